@@ -20,6 +20,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use crate::applied;
+use crate::config::Mode;
 use crate::effect::Event;
 use crate::id::{Incarnation, Key, PartitionId};
 use crate::message::{Message, Purpose, Replicate};
@@ -55,6 +56,8 @@ pub(crate) struct AntiEntropy {
     pub(crate) trees: Trees,
     me: Incarnation,
     replication_factor: u32,
+    /// Whether the cluster has a leader. Then a state travels with the puts that its newest write has covered.
+    is_led: bool,
     /// The time between two turns.
     interval_ms: u64,
     verify_interval_ms: u64,
@@ -98,6 +101,7 @@ impl AntiEntropy {
         AntiEntropy {
             me: settings.incarnation,
             replication_factor: settings.cluster.replication_factor,
+            is_led: settings.cluster.mode != Mode::Leaderless,
             interval_ms: settings.tree_interval_ms,
             verify_interval_ms: settings.verify_interval_ms,
             patience_ms: settings.replica_timeout_ms.saturating_mul(10),
@@ -207,6 +211,7 @@ impl AntiEntropy {
             let owners = ring.primaries(partition).iter().filter(|owner| **owner != me);
             self.dirty.extend(owners.map(|owner| (partition, *owner)));
         }
+        self.dirty.retain(|(partition, peer)| ring.is_primary(*partition, me) && ring.is_primary(*partition, *peer));
         let may = |partition, peer| peers.is_reachable(peer) && self.may_begin(partition, peer);
         if !self.was_dirty {
             let following = self.dirty.range((Bound::Excluded(self.last_dirty), Bound::Unbounded));
@@ -291,7 +296,7 @@ impl AntiEntropy {
             Message::TreeBranches { branches, .. } => self.on_branches(outbox, round, &branches),
             Message::TreeLeaves { leaves, .. } => self.on_leaves(store, outbox, round, &leaves)?,
             Message::TreeKeys { leaves, keys, .. } => self.on_keys(store, outbox, round, &leaves, keys)?,
-            Message::TreeWant { keys, .. } => on_want(store, outbox, round, &keys)?,
+            Message::TreeWant { keys, .. } => self.on_want(store, outbox, round, &keys)?,
             _ => true,
         };
         if !is_well_formed {
@@ -368,46 +373,59 @@ impl AntiEntropy {
         }
         // There may be more differences than one round takes, so this pair comes again soon.
         self.dirty.insert((partition, peer));
-        push_states(store, outbox, peer, found.push)?;
+        self.push_states(store, outbox, peer, found.push)?;
         if !found.want.is_empty() {
             outbox.send(Hold::Batch, peer, Message::TreeWant { partition, round: number, keys: found.want });
         }
         Ok(true)
     }
-}
 
-fn on_want(store: &dyn Store, outbox: &mut Outbox, round: Round, keys: &[Bytes]) -> Result<bool, StoreError> {
-    if keys.len() > KEYS_MAX || keys.iter().any(|key| !is_key_of(key, round.partition, round.q)) {
-        return Ok(false);
-    }
-    let (mut pairs, mut bytes) = (Vec::new(), 0usize);
-    for key in keys {
-        if bytes >= PUSH_BYTES_MAX {
-            break;
+    fn on_want(
+        &self,
+        store: &dyn Store,
+        outbox: &mut Outbox,
+        round: Round,
+        keys: &[Bytes],
+    ) -> Result<bool, StoreError> {
+        if keys.len() > KEYS_MAX || keys.iter().any(|key| !is_key_of(key, round.partition, round.q)) {
+            return Ok(false);
         }
-        if let Some(value) = store.get(Space::Data, key)? {
-            bytes = bytes.saturating_add(value.len());
-            pairs.push((key.clone(), value));
+        let (mut pairs, mut bytes) = (Vec::new(), 0usize);
+        for key in keys {
+            if bytes >= PUSH_BYTES_MAX {
+                break;
+            }
+            if let Some(value) = store.get(Space::Data, key)? {
+                bytes = bytes.saturating_add(value.len());
+                pairs.push((key.clone(), value));
+            }
         }
+        self.push_states(store, outbox, round.peer, pairs)?;
+        Ok(true)
     }
-    push_states(store, outbox, round.peer, pairs)?;
-    Ok(true)
-}
 
-fn push_states(store: &dyn Store, outbox: &mut Outbox, to: Incarnation, records: Vec<Pair>) -> Result<(), StoreError> {
-    if planted(Bug::AntiEntropySendsNothing) {
-        return Ok(());
+    fn push_states(
+        &self,
+        store: &dyn Store,
+        outbox: &mut Outbox,
+        to: Incarnation,
+        records: Vec<Pair>,
+    ) -> Result<(), StoreError> {
+        if planted(Bug::AntiEntropySendsNothing) {
+            return Ok(());
+        }
+        for (storage_key, value) in records {
+            let Some(key) = Key::from_storage_key(&storage_key) else {
+                return Err(StoreError(format!("damaged key of {} bytes", storage_key.len())));
+            };
+            let state = Stored::read(&storage_key, value)?.state;
+            let purpose = Purpose::AntiEntropy;
+            let covered = if self.is_led { applied::newest_of(store, &key)? } else { Vec::new() };
+            let (hint_for, applied) = (None, applied::encode(&covered));
+            let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
+            outbox.send(Hold::Batch, to, Message::Replicate(replicate));
+            outbox.observe(Event::AntiEntropyPush(to));
+        }
+        Ok(())
     }
-    for (storage_key, value) in records {
-        let Some(key) = Key::from_storage_key(&storage_key) else {
-            return Err(StoreError(format!("damaged key of {} bytes", storage_key.len())));
-        };
-        let state = Stored::read(&storage_key, value)?.state;
-        let purpose = Purpose::AntiEntropy;
-        let (hint_for, applied) = (None, applied::encode(&applied::newest_of(store, &key)?));
-        let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
-        outbox.send(Hold::Batch, to, Message::Replicate(replicate));
-        outbox.observe(Event::AntiEntropyPush(to));
-    }
-    Ok(())
 }

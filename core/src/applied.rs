@@ -17,7 +17,7 @@ use crate::id::RequestId;
 use crate::planted::{Bug, planted};
 
 mod covered;
-pub(crate) use covered::{Covered, newest_of, puts_of};
+pub(crate) use covered::{Covered, is_note, newest_of, puts_of};
 
 const VERSION: u8 = 1;
 /// The bytes of one put in a message: its request id, the hash of its value, and its dot.

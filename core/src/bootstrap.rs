@@ -25,18 +25,20 @@ const HISTORY_END: &[u8] = b"layouts0";
 const HISTORY_MAX: usize = 32;
 
 impl Node {
-    pub(crate) fn load_layout(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+    pub(crate) fn load_layout(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         if let Some(bytes) = store.get(Space::Meta, LAYOUT)? {
             let layout = Layout::decode(bytes).map_err(|e| StoreError(format!("damaged layout: {}", e.0)))?;
             self.outbox.layout_version = layout.version;
             self.use_layout(layout);
         }
+        self.load_moves(store)?;
         self.load_chain(store)
     }
 
-    /// Writes the newest layout, and keeps the one before for people who ask what has changed.
+    /// Writes the newest layout, and keeps the one before for people who ask what has changed. Steps of
+    /// moves are not kept, because they would crowd out the decisions.
     pub(crate) fn save_layout(&mut self, store: &mut dyn Store, layout: &Layout) -> Result<(), StoreError> {
-        if let Some(before) = &self.layout {
+        if let Some(before) = self.layout.as_ref().filter(|before| before.decided == before.version) {
             let key = [HISTORY, &before.version.to_be_bytes()].concat();
             store.put(Space::Meta, Bytes::from(key), before.encode());
             let kept = store.scan(Space::Meta, HISTORY, Some(HISTORY_END), HISTORY_MAX + 1)?;
@@ -56,34 +58,36 @@ impl Node {
         Ok(earlier.into_iter().chain(self.layout.clone()).collect())
     }
 
-    pub(crate) fn use_layout(&mut self, layout: Layout) {
+    /// Goes by `layout` from now on, and returns the one before.
+    pub(crate) fn use_layout(&mut self, layout: Layout) -> Option<Layout> {
         let (me, now) = (self.me(), self.now());
         // Most changes move nothing. With many partitions, a new ring is work that requests would wait for.
         let rows = Rows::new(&layout);
-        let nodes = |layout: &Layout| layout.members.iter().map(|m| m.incarnation).collect::<Vec<_>>();
-        let is_same_ring =
-            self.layout.as_ref().is_some_and(|old| rows == self.outbox.rows && nodes(old) == nodes(&layout));
-        if !is_same_ring {
-            let ring = Ring::new(&layout);
-            self.antientropy.set_partitions(ring.owned_by(me));
-            self.ring = Some(ring);
+        let nodes = |layout: &Layout| {
+            layout.members.iter().map(|m| (m.incarnation, layout.duty(m.incarnation))).collect::<Vec<_>>()
+        };
+        let has_same_members = self.layout.as_ref().is_some_and(|old| nodes(old) == nodes(&layout));
+        if !has_same_members || rows != self.outbox.rows {
+            self.ring = Some(Ring::new(&layout));
         }
         self.peers.set_members(&layout, me);
         // SWIM goes on through a change. It knows members by their incarnations, not by addresses.
-        if let Some(member) = layout.member(me).filter(|_| self.peers.membership.is_none()) {
+        if let Some(member) = layout.member(me).filter(|_| !has_same_members) {
             let identity = PeerIdentity::new(me, self.minting.boot, member.peer_address.clone());
             let others = layout.members.iter().filter(|m| m.incarnation != me);
             let others: Vec<PeerIdentity> =
                 others.map(|m| PeerIdentity::new(m.incarnation, 0, m.peer_address.clone())).collect();
-            let mut membership = Membership::new(identity, self.settings.seed, SwimConfig::default());
-            membership.start(now, &others);
-            self.peers.membership = Some(membership);
+            let first = || Membership::new(identity, self.settings.seed, SwimConfig::default());
+            self.peers.membership.get_or_insert_with(first).start(now, &others);
         }
         self.outbox.rows = rows;
-        self.outbox.push(Hold::Batch, Effect::Connect(layout.clone()));
-        let before = self.leader();
-        self.layout = Some(layout);
-        self.begin_term(before);
+        // A copy of a disk must not call the cluster that it was taken from.
+        if self.settings.restored_from.iter().all(|old| layout.member(*old).is_none()) {
+            self.outbox.push(Hold::Batch, Effect::Connect(layout.clone()));
+        }
+        let (leader, before) = (self.leader(), self.layout.replace(layout));
+        self.begin_term(leader);
+        before
     }
 
     pub(crate) fn bootstrap(&mut self, store: &mut dyn Store, layout: Layout) -> Result<AdminReply, StoreError> {
@@ -124,7 +128,7 @@ impl Node {
             == (cluster.mode, cluster.partitions, cluster.replication_factor)
     }
 
-    /// Takes a layout from a linked member if this node missed the bootstrap or a change. If it has
+    /// Takes a layout from a member if this node is new, or missed the bootstrap or a change. If it has
     /// none yet, the layout must name both nodes. It must always fit the settings of this one.
     pub(crate) fn on_layout_give(
         &mut self,
@@ -132,11 +136,9 @@ impl Node {
         from: Incarnation,
         bytes: Bytes,
     ) -> Result<(), StoreError> {
-        if self.peers.seen(from).is_none() {
-            return Ok(());
-        }
         let names_both = |layout: &Layout| [self.me(), from].iter().all(|node| layout.member(*node).is_some());
         match Layout::decode(bytes) {
+            Ok(layout) if layout.version == 1 && self.peers.seen(from).is_none() => Ok(()),
             Ok(layout) if self.fits_settings(&layout) && self.layout.is_some() => self.take_newer(store, from, layout),
             Ok(layout) if self.fits_settings(&layout) && names_both(&layout) => self.adopt(store, layout),
             _ => {
@@ -152,6 +154,9 @@ impl Node {
             _ if self.fence.halted.is_some() => "halted",
             (None, _) => "empty",
             _ if self.is_stopping => "stopping",
+            _ if self.restoring().is_some() => "restoring",
+            _ if self.is_retired() => "retired",
+            _ if self.is_former() => "retiring",
             (_, Some(_)) => "fencing",
             (_, None) => "serving",
         };
@@ -168,7 +173,10 @@ impl Node {
             peers: self.peers.statuses(self.layout.as_ref(), self.antientropy.completed()),
             hints: self.hints.iter().collect(),
             partitions_owned: owned,
-            partitions_built: self.antientropy.trees.built(),
+            partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
+            moves: self.move_status(),
+            hold: self.hold,
+            restoring: self.restoring(),
             partitions_dirty: self.antientropy.count_dirty(),
             keys: self.antientropy.trees.keys(),
             in_flight: self.in_flight() as u64,

@@ -12,7 +12,8 @@
 use crate::causality::Context;
 use crate::effect::{Failure, Intent, Origin, Put, Reply, Request};
 use crate::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId};
-use crate::message::Message;
+use crate::layout::Slot;
+use crate::message::{Message, Refusal};
 use crate::minting::COUNTER_MAX;
 use crate::node::Node;
 use crate::outbox::Hold;
@@ -55,6 +56,15 @@ impl Node {
         self.ring.as_ref().map_or_else(Vec::new, |ring| ring.primaries(partition).to_vec())
     }
 
+    /// The nodes that get the writes of a partition.
+    pub(crate) fn named(&self, partition: PartitionId) -> Vec<Incarnation> {
+        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.named(partition).collect())
+    }
+
+    pub(crate) fn moving(&self, partition: PartitionId) -> &[Slot] {
+        self.ring.as_ref().map_or(&[], |ring| ring.moving(partition))
+    }
+
     pub(crate) fn fallbacks(&self, partition: PartitionId) -> Vec<Incarnation> {
         self.ring.as_ref().map_or_else(Vec::new, |ring| ring.fallbacks(partition).to_vec())
     }
@@ -72,12 +82,13 @@ impl Node {
     }
 
     pub(crate) fn route(&self, partition: PartitionId) -> Route {
-        if self.is_primary(partition, self.me()) {
+        if self.is_primary(partition, self.me()) || (planted(Bug::JoinerMints) && self.stores(partition)) {
             return Route::Here(Role::Primary);
         }
         let reachable = self.primaries(partition).into_iter().filter(|p| self.peers.is_reachable(*p));
-        // Among those with room, or without any, the first one is taken.
-        if let Some(primary) = reachable.min_by_key(|p| self.has_no_room(*p)) {
+        // The first one with room is taken. One whose slot moves may be no primary when the put arrives.
+        let moves = |primary| self.moving(partition).iter().any(|slot| slot.names(primary));
+        if let Some(primary) = reachable.min_by_key(|p| (self.has_no_room(*p), moves(*p))) {
             return Route::Forward(primary);
         }
         if !self.is_sloppy() {
@@ -178,12 +189,10 @@ impl Node {
 
     /// Refuses a context that covers writes which were never made. Anybody can compute the checksum
     /// of a token, and such a context would hide the writes that are made next. How many writers it
-    /// may name depends on what replicas know, so the coordinator checks that later.
+    /// may name depends on what replicas know, so the coordinator checks that later. A writer need not be a
+    /// member: it may have left, or have joined in a version that this node has not heard of.
     fn check_context(&self, context: &Context) -> Result<(), &'static str> {
         for (actor, top) in &context.0 {
-            if self.layout.as_ref().is_none_or(|layout| layout.member(actor.incarnation).is_none()) {
-                return Err("it names a writer that is no member of this cluster");
-            }
             if actor.incarnation == self.me() && !self.minting.has_made(actor.epoch) {
                 return Err("it covers writes of this node that were never made");
             }
@@ -214,6 +223,7 @@ impl Node {
         self.on_put_stored_here(op);
         self.on_fold_stored_here(op);
         self.on_chain_synced(op);
+        self.on_progress_synced(op);
     }
 
     pub(crate) fn on_timer(&mut self, store: &mut dyn Store, op: u64) -> Result<(), StoreError> {
@@ -224,14 +234,14 @@ impl Node {
         self.on_put_timer(store, op)?;
         self.on_fetch_timer(store, op)?;
         self.on_forward_timer(op);
-        Ok(())
+        self.on_list_timer(store, op)
     }
 
     /// The owners that this node suspects, if the quorum cannot be reached in time without them.
     /// They may only be slow: where nodes share a disk, it can stop all of them for a second.
     pub(crate) fn last_hopes(
         &self,
-        partition: PartitionId,
+        owners: Vec<Incarnation>,
         quorum: &Quorum,
         waiting: &Waiting,
         here: impl IntoIterator<Item = (Incarnation, Option<Incarnation>)>,
@@ -240,7 +250,7 @@ impl Node {
             return Vec::new();
         }
         let may_help = |owner: &Incarnation| !waiting.waits_for(*owner) && self.peers.may_be_slow(*owner);
-        self.primaries(partition).into_iter().filter(may_help).collect()
+        owners.into_iter().filter(may_help).collect()
     }
 
     /// Lets the operations that wait for `peer` turn to other nodes. Forwards to it fail.
@@ -271,8 +281,8 @@ impl Node {
             self.on_put_ack(from, op, state_hash);
         } else if self.fetches.contains_key(&op) {
             self.on_repair_ack(from, op, state_hash);
-        } else {
-            let handed_over = self.hints.on_ack(store, &mut self.outbox, &self.peers, from, op, state_hash)?;
+        } else if let Some(ring) = self.ring.as_ref().filter(|_| self.hold.is_none()) {
+            let handed_over = self.hints.on_ack(store, &mut self.outbox, (&self.peers, ring), from, op, state_hash)?;
             if let Some(key) = handed_over {
                 self.minting.fallback.hand_over(&key);
             }
@@ -285,10 +295,12 @@ impl Node {
         store: &mut dyn Store,
         from: Incarnation,
         op: u64,
-        reason: crate::message::Refusal,
+        reason: Refusal,
     ) -> Result<(), StoreError> {
         if self.lead.has(op) {
             self.on_lead_refused(op);
+        } else if reason == Refusal::NewerRow {
+            // The operation begins again when the new layout arrives.
         } else if self.puts.contains_key(&op) {
             self.note_refusal(from, op, reason);
             self.replace_in_put(store, op, from, true)?;

@@ -3,13 +3,19 @@
 //! Invariant: effects leave only through `Node::run_batch` and `Node::synced`, which hold back what
 //! is not yet durable.
 
+mod event;
+
 use bytes::Bytes;
 
+pub use crate::backup::BackupHold;
 use crate::causality::Payload;
 use crate::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, RequestId};
-use crate::layout::{Edit, Layout, Leader};
+use crate::layout::{Layout, Leader, Order, Restored};
+pub use crate::listing::{List, Listed};
 use crate::message::{Class, Envelope};
+pub use crate::moves::MoveStatus;
 use crate::time::Time;
+pub use event::Event;
 
 /// Something that happened to the node.
 #[derive(Clone, Debug)]
@@ -268,15 +274,33 @@ pub enum AdminRequest {
         /// The version that the edits are meant for.
         expected_version: u64,
         /// What changes.
-        edits: Vec<Edit>,
+        order: Order,
         /// The time, in milliseconds since 1970.
         at_ms: u64,
     },
+    /// Show the layout that this order would make, and change nothing.
+    Preview(Order),
     /// Have the members choose this node as their leader.
     Lead {
         /// The version of the layout that this is meant for.
         expected_version: u64,
     },
+    /// Delete nothing for a while, so that the disk can be copied for a backup.
+    Hold {
+        /// The same on all members.
+        id: u64,
+        /// For how long; 0 ends the hold.
+        for_ms: u64,
+    },
+    /// Make a cluster of nodes that run on copies of disks.
+    Restore {
+        /// All its nodes.
+        nodes: Vec<Restored>,
+        /// Whether to go on although the copies may lack acknowledged writes.
+        accepts_loss: bool,
+    },
+    /// The next keys of the ring. Clients may ask for this too.
+    List(List),
     /// Show the state of this node.
     Status,
     /// The digest of one partition as this node stores it.
@@ -352,6 +376,10 @@ pub struct Status {
     pub partitions_built: u32,
     /// Partitions that differ from a co-owner's, or are likely to. They are compared next.
     pub partitions_dirty: u32,
+    pub moves: MoveStatus,
+    pub hold: Option<BackupHold>,
+    /// The member whose disk this is a copy of, while the node waits for the restore.
+    pub restoring: Option<Incarnation>,
     pub keys: u64,
     pub in_flight: u64,
     pub counters: Vec<(&'static str, u64)>,
@@ -389,6 +417,8 @@ pub enum AdminReply {
     Digests(Vec<PartitionDigest>),
     /// In the order of the keys that were asked for.
     Peeked(Vec<Peeked>),
+    Held(Option<BackupHold>),
+    Listed(Result<Listed, Failure>),
     /// Nothing was changed.
     Refused(String),
     /// Nobody knows whether the change will still happen.
@@ -437,57 +467,4 @@ pub enum Effect {
     Connect(Layout),
     /// This incarnation must never serve again, for this reason.
     Halt(String),
-}
-
-/// What telemetry sees. Events are also counted by name, and `Status` shows the counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Event {
-    PeerUp(Incarnation),
-    PeerDown(Incarnation),
-    PeerSuspected(Incarnation),
-    FencePassed,
-    LayoutAdopted(u64),
-    HintStored(Incarnation),
-    HintDelivered(Incarnation),
-    HintRefused(Incarnation),
-    HintDropped(Incarnation),
-    HintsDrained(Incarnation),
-    ReadRepair(Incarnation),
-    /// A get found that at least one replica was behind.
-    StaleRead,
-    AntiEntropyPush(Incarnation),
-    DotCorrupt(PartitionId),
-    TreeMismatch(PartitionId),
-    Forwarded(Incarnation),
-    MalformedMessage(Incarnation),
-    FreshEpoch,
-    RetryRecognised,
-}
-
-impl Event {
-    /// The counter that this event adds to.
-    pub fn counter(&self) -> &'static str {
-        match self {
-            Event::PeerUp(_) => "peers_up",
-            Event::PeerDown(_) => "peers_down",
-            Event::PeerSuspected(_) => "peers_suspected",
-            Event::FencePassed => "fences_passed",
-            Event::LayoutAdopted(_) => "layouts_adopted",
-            Event::HintStored(_) => "hints_stored",
-            Event::HintDelivered(_) => "hints_delivered",
-            Event::HintRefused(_) => "hints_refused",
-            Event::HintDropped(_) => "hints_dropped",
-            Event::HintsDrained(_) => "hints_drained",
-            Event::ReadRepair(_) => "read_repairs",
-            Event::StaleRead => "stale_reads",
-            Event::AntiEntropyPush(_) => "anti_entropy_pushes",
-            Event::DotCorrupt(_) => "dots_corrupt",
-            Event::TreeMismatch(_) => "tree_mismatches",
-            Event::Forwarded(_) => "puts_forwarded",
-            Event::MalformedMessage(_) => "messages_malformed",
-            Event::FreshEpoch => "fresh_epochs",
-            Event::RetryRecognised => "retries_recognised",
-        }
-    }
 }

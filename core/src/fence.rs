@@ -11,10 +11,14 @@
 //!   halts for good. The disk has lost a boot, or the last commits of one. Otherwise the peer notes
 //!   the new boot.
 //! - Until a majority of members, itself included, has denied that, the node does not coordinate,
-//!   answer reads or take handoffs. It does keep other states that it is sent.
+//!   answer reads or take handoffs. It does keep other states that it is sent. It also waits a moment
+//!   for the other linked members, because any of them may be the one that has seen more.
+//! - A new member denies nothing before it has learnt what the others remember (`fence/novice`).
 //!
 //! Invariant: a node stops for good once it learns that its disk lacks anything a peer has seen of
 //! it.
+
+mod novice;
 
 use std::collections::BTreeSet;
 
@@ -23,10 +27,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::codec::{Malformed, Reader};
 use crate::effect::{Effect, Event};
 use crate::id::{CommitNo, Incarnation};
-use crate::message::{BootMark, Message};
+use crate::message::{BootMark, Message, Seen};
 use crate::node::Node;
 use crate::outbox::Hold;
-use crate::peers::Seen;
+
 use crate::store::{Space, Store, StoreError};
 use crate::time::Time;
 
@@ -46,6 +50,9 @@ pub(crate) struct Fence {
     /// Why this incarnation must not serve again.
     pub(crate) halted: Option<String>,
     probe_at: Time,
+    /// When a majority had answered.
+    majority_at: Option<Time>,
+    novice: Option<novice::Novice>,
 }
 
 impl Fence {
@@ -60,7 +67,7 @@ impl Fence {
         marks.drain(..marks.len().saturating_sub(BOOTS_KEPT));
         store.put(Space::Meta, Bytes::from_static(BOOTS), write_marks(&marks));
         let halted = store.get(Space::Meta, HALTED)?.map(|why| String::from_utf8_lossy(&why).into_owned());
-        Ok(Fence { marks, halted, ..Fence::default() })
+        Ok(Fence { marks, halted, novice: novice::Novice::open(store)?, ..Fence::default() })
     }
 }
 
@@ -78,6 +85,7 @@ impl Node {
         for peer in self.peers.to_probe(&self.fence.answered) {
             self.ask_fence(peer);
         }
+        self.ask_for_memories();
         self.pass_fence_by_majority();
     }
 
@@ -94,6 +102,9 @@ impl Node {
         };
         let Some(seen) = self.peers.seen(from) else { return };
         let is_behind = has_lost(boots, seen);
+        if !is_behind && !self.may_vouch_for(from) {
+            return;
+        }
         if !is_behind && seen.boot < boot {
             self.peers.see(from, Seen { boot, nonce: last.nonce, commit: synced });
         }
@@ -118,7 +129,7 @@ impl Node {
             let why = format!(
                 "this disk was rolled back: {from} has seen this incarnation at boot {}, commit {}, which the disk does not \
                  know. It began boot {boot} at commit {}. Do not use any copy of this disk. This node is lost to its cluster; \
-                 keep the others running. Nodes cannot be replaced yet: only a new cluster has all its replicas again",
+                 keep the others running. Start it with --start-anew, and run `driftkv layout replace` for it",
                 seen.0, seen.1.0, self.commit_at_boot.0
             );
             self.halt(store, why);
@@ -136,11 +147,23 @@ impl Node {
         self.fence.halted = Some(why);
     }
 
+    /// Forgets that the fence has halted the incarnation of which this disk is a copy.
+    pub(crate) fn forget_halt(&mut self, store: &mut dyn Store) {
+        store.delete(Space::Meta, Bytes::from_static(HALTED));
+        self.fence.halted = None;
+    }
+
     pub(crate) fn pass_fence_by_majority(&mut self) {
         let Some(layout) = &self.layout else { return };
         let members = layout.members.len();
         let answers = 1 + self.fence.answered.iter().filter(|n| layout.member(**n).is_some()).count();
-        if !self.fence.has_passed && answers > members / 2 {
+        if self.fence.has_passed || answers <= members / 2 {
+            return;
+        }
+        let now = self.now();
+        let are_late = now >= self.fence.majority_at.get_or_insert(now).plus(self.settings.replica_timeout_ms);
+        let is_awaited = |node: &Incarnation| self.peers.is_linked(*node) && !self.fence.answered.contains(node);
+        if are_late || !self.other_members().iter().any(is_awaited) {
             self.fence.has_passed = true;
             self.outbox.observe(Event::FencePassed);
         }

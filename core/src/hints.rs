@@ -4,6 +4,8 @@
 //!
 //! - A hint is handed over when the link to its target comes up, and again at regular intervals
 //!   until the target has acknowledged it.
+//! - A hint is for a slot. While that moves, both of its nodes must acknowledge it, under one row. If its
+//!   target has left the partition, all nodes of the partition must.
 //! - A hint that has no room in the budget is refused. The coordinator then cannot count it. If it
 //!   was surplus, anti-entropy compares the partition soon. Hints that were accepted are never
 //!   dropped.
@@ -21,15 +23,17 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::applied::{self, Covered};
 use crate::causality::State;
 use crate::effect::Event;
-use crate::id::{Incarnation, Key};
+use crate::id::{Incarnation, Key, PartitionId};
 use crate::message::{Message, Purpose, Refusal, Replicate};
 use crate::outbox::{Hold, Outbox};
 use crate::peers::Peers;
 use crate::planted::{Bug, planted};
 use crate::record::{Record, Stored};
+use crate::ring::Ring;
 use crate::settings::Settings;
 use crate::store::{Space, Store, StoreError};
 use crate::time::Time;
+use crate::tree::partition_range;
 
 /// The most unanswered handoffs to one target.
 const HANDOFFS_MAX: usize = 64;
@@ -39,6 +43,9 @@ const HANDOFF_BYTES_MAX: u64 = 4 << 20;
 const SCAN_CHUNK: usize = 16;
 /// The length of the target's incarnation, with which the key of a hint begins.
 const TARGET_BYTES: usize = 8;
+
+/// Who can be reached, and who owns what.
+type Routes<'a> = (&'a Peers, &'a Ring);
 
 /// The hints held for each target, and the handoffs under way.
 #[derive(Debug)]
@@ -54,6 +61,8 @@ pub(crate) struct Hints {
     targets: BTreeMap<Incarnation, Target>,
     /// The handoffs under way by operation, which means oldest first.
     in_flight: BTreeMap<u64, Handoff>,
+    /// The handoffs that go to this node itself.
+    own: Vec<Replicate>,
     next_pass: Time,
 }
 
@@ -71,6 +80,9 @@ struct Target {
 #[derive(Debug)]
 struct Handoff {
     target: Incarnation,
+    partition: PartitionId,
+    /// The nodes that have not acknowledged it yet.
+    awaited: Vec<Incarnation>,
     storage_key: Bytes,
     hash: u64,
     bytes: u64,
@@ -88,6 +100,7 @@ impl Hints {
             patience_ms: settings.replica_timeout_ms.saturating_mul(10),
             targets: BTreeMap::new(),
             in_flight: BTreeMap::new(),
+            own: Vec::new(),
             next_pass: Time::default(),
         };
         let mut from = Bytes::new();
@@ -160,7 +173,12 @@ impl Hints {
 
     /// Gives up handoffs that were not answered. At regular intervals it also starts a pass over
     /// the hints of every reachable target.
-    pub(crate) fn tick(&mut self, store: &dyn Store, outbox: &mut Outbox, peers: &Peers) -> Result<(), StoreError> {
+    pub(crate) fn tick(
+        &mut self,
+        store: &dyn Store,
+        outbox: &mut Outbox,
+        routes: Routes<'_>,
+    ) -> Result<(), StoreError> {
         self.expire(outbox.now);
         if outbox.now < self.next_pass {
             return Ok(());
@@ -168,7 +186,7 @@ impl Hints {
         self.next_pass = outbox.now.plus(self.interval_ms);
         let targets: Vec<Incarnation> = self.targets.keys().copied().collect();
         for target in targets {
-            self.drain(store, outbox, peers, target)?;
+            self.drain(store, outbox, routes, target)?;
         }
         Ok(())
     }
@@ -179,13 +197,13 @@ impl Hints {
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
-        peers: &Peers,
+        routes: Routes<'_>,
         target: Incarnation,
     ) -> Result<(), StoreError> {
         if let Some(held) = self.targets.get_mut(&target) {
             held.cursor.get_or_insert_with(Bytes::new);
         }
-        self.continue_pass(store, outbox, peers, target)
+        self.continue_pass(store, outbox, routes, target)
     }
 
     /// Takes the acknowledgement that `from` has the state of `op` on disk. Deletes the hint if it
@@ -195,32 +213,61 @@ impl Hints {
         &mut self,
         store: &mut dyn Store,
         outbox: &mut Outbox,
-        peers: &Peers,
+        routes: Routes<'_>,
         from: Incarnation,
         op: u64,
         state_hash: u64,
     ) -> Result<Option<Key>, StoreError> {
-        if self.in_flight.get(&op).is_some_and(|handoff| handoff.target != from) {
-            outbox.observe(Event::MalformedMessage(from));
+        let Some(handoff) = self.in_flight.get_mut(&op) else { return Ok(None) };
+        if !handoff.awaited.contains(&from) {
             return Ok(None);
         }
-        let Some(handoff) = self.end(op) else { return Ok(None) };
+        handoff.awaited.retain(|node| *node != from);
+        if !handoff.awaited.is_empty() && state_hash == handoff.hash {
+            return Ok(None);
+        }
+        let Some(Handoff { target, storage_key, hash, .. }) = self.end(op) else { return Ok(None) };
         let mut handed_over = None;
-        let place = hint_key(from, &handoff.storage_key);
+        let place = hint_key(target, &storage_key);
         if let Some(value) = store.get(Space::Hints, &place)? {
-            let is_same = state_hash == handoff.hash && state_hash == Record::hash_of(&value);
+            let is_same = state_hash == hash && state_hash == Record::hash_of(&value);
             if is_same || planted(Bug::HintDeletedUnchecked) {
                 let bytes = size(&place, &value);
                 store.delete(Space::Hints, place);
-                handed_over = Key::from_storage_key(&handoff.storage_key);
-                outbox.observe(Event::HintDelivered(from));
-                if self.account(from, bytes, 0) {
-                    outbox.observe(Event::HintsDrained(from));
+                handed_over = Key::from_storage_key(&storage_key);
+                outbox.observe(Event::HintDelivered(target));
+                if self.account(target, bytes, 0) {
+                    outbox.observe(Event::HintsDrained(target));
                 }
             }
         }
-        self.continue_pass(store, outbox, peers, from)?;
+        self.continue_pass(store, outbox, routes, target)?;
         Ok(handed_over)
+    }
+
+    /// Takes out the handoffs that go to this node itself.
+    pub(crate) fn take_own(&mut self) -> Vec<Replicate> {
+        std::mem::take(&mut self.own)
+    }
+
+    /// Gives up the handoffs of partitions that have a new row. A later pass sends them again.
+    pub(crate) fn give_up(&mut self, partitions: &BTreeSet<PartitionId>) {
+        let stale = self.in_flight.iter().filter(|(_, handoff)| partitions.contains(&handoff.partition));
+        for op in stale.map(|(op, _)| *op).collect::<Vec<_>>() {
+            self.end(op);
+        }
+    }
+
+    /// Whether there is a hint of a key in this partition, out of `q`.
+    pub(crate) fn has_any_of(&self, store: &dyn Store, partition: PartitionId, q: u32) -> Result<bool, StoreError> {
+        let (start, end) = partition_range(partition, q);
+        for target in self.targets.keys().copied() {
+            let end = end.map(|end| hint_key(target, &end)).or_else(|| end_of(target));
+            if !store.scan(Space::Hints, &hint_key(target, &start), end.as_deref(), 1)?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Notes that the target did not take `op`. A later pass tries again.
@@ -243,10 +290,11 @@ impl Hints {
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
-        peers: &Peers,
+        routes: Routes<'_>,
         target: Incarnation,
     ) -> Result<(), StoreError> {
-        if planted(Bug::HintsNeverDrain) || !peers.is_reachable(target) {
+        let (peers, ring) = routes;
+        if planted(Bug::HintsNeverDrain) || (ring.has_member(target) && !peers.is_reachable(target)) {
             return Ok(());
         }
         while let Some((cursor, limit)) = self.next_chunk(target) {
@@ -257,7 +305,7 @@ impl Hints {
             for (place, value) in pairs {
                 let (_, storage_key) = parse(&place)?;
                 next = after(&storage_key);
-                self.hand_off(store, outbox, target, storage_key, value)?;
+                self.hand_off(store, outbox, ring, target, storage_key, value)?;
             }
             if let Some(held) = self.targets.get_mut(&target) {
                 held.cursor = (!is_over).then_some(next);
@@ -270,6 +318,7 @@ impl Hints {
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
+        ring: &Ring,
         target: Incarnation,
         storage_key: Bytes,
         value: Bytes,
@@ -280,12 +329,25 @@ impl Hints {
         let state = Stored::read(&hint_key(target, &storage_key), value.clone())?.state;
         let op = outbox.new_op();
         let (hash, bytes) = (Record::hash_of(&value), value.len() as u64);
-        if self.begin(op, Handoff { target, storage_key, hash, bytes, sent_at: outbox.now }) {
+        let partition = ring.partition_of(&key);
+        let mut heirs = ring.heirs(partition, target);
+        if planted(Bug::HandoffToOne) {
+            heirs.truncate(1);
+        }
+        if self.begin(
+            op,
+            Handoff { target, partition, awaited: heirs.clone(), storage_key, hash, bytes, sent_at: outbox.now },
+        ) {
             // The target may never have seen these puts, and the hint no longer shows them.
             let applied = applied::encode(&applied::puts_of(store, &key)?);
             let purpose = Purpose::Handoff;
             let replicate = Replicate { op, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
-            outbox.send(Hold::Batch, target, Message::Replicate(replicate));
+            for heir in heirs {
+                match heir == self.me {
+                    true => self.own.push(replicate.clone()),
+                    false => outbox.send(Hold::Batch, heir, Message::Replicate(replicate.clone())),
+                }
+            }
         }
         Ok(())
     }

@@ -2,24 +2,60 @@
 //! with equal shares follow Dynamo (SOSP 2007) 6.2, strategy 3. Zones and few moves follow Garage's
 //! layout. See `docs/design.md`, Ring and layouts.
 //!
-//! Invariants: members are sorted by incarnation. Each partition has N distinct owners. Equal
-//! layouts have equal bytes.
+//! Invariants: members are sorted by incarnation. Each partition has N slots, which name no node twice.
+//! Equal layouts have equal bytes.
 //! Not here: how owners are chosen (`layout/assign.rs`), lookup for requests (`ring`), and how the
 //! nodes agree on a version (`chain`).
 
 mod assign;
 mod edit;
+mod restore;
+mod slot;
+mod step;
 mod wire;
 
-pub use edit::Edit;
+pub use edit::{Edit, Order};
+pub use restore::Restored;
+pub use slot::{Joiner, Slot};
+pub use step::Progress;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{Mode, PARTITIONS_MAX, REPLICAS_MAX, REPLICATION_FACTOR_MAX};
 use crate::id::{ClusterId, Incarnation, PartitionId};
 
 /// The longest name, zone or address of a member.
 pub const MEMBER_TEXT_BYTES_MAX: usize = 255;
+
+/// How many bytes a second a node copies when partitions move, unless an operator has set another limit.
+pub const MOVE_RATE_DEFAULT: u64 = 32 << 20;
+/// The lowest such limit.
+pub const MOVE_RATE_MIN: u64 = 1 << 10;
+/// How many former members a layout remembers.
+const FORMER_MAX: usize = 1_024;
+
+/// What a member is meant to do.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Duty {
+    /// It takes its share of the partitions.
+    #[default]
+    Own,
+    /// It gives all partitions away, and stays a member.
+    Drain,
+    /// It gives all partitions and hints away, and is then removed.
+    Leave,
+}
+
+/// A data directory that was a member, and can never be one again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Former {
+    /// Its identity.
+    pub incarnation: Incarnation,
+    /// The first version without it.
+    pub version: u64,
+    /// Whether it went without handing over its data.
+    pub is_lost: bool,
+}
 
 /// One node as the layout knows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -109,6 +145,25 @@ pub enum LayoutError {
     /// An edit names a node that is no member.
     #[error("the layout has no member {0}")]
     NoMember(Incarnation),
+    /// A newcomer has been a member before.
+    #[error(
+        "the data directory of {0} has left this cluster for good; start that node with an empty one (--start-anew)"
+    )]
+    WasMember(String),
+    /// The change is not possible in this mode.
+    #[error(
+        "in a cluster with a leader every node has all data, so a lost node can be replaced, but none can be added, drained or removed"
+    )]
+    FixedByLeader,
+    /// Nobody votes in this cluster.
+    #[error("the members of a cluster with unsafe leadership cannot change")]
+    FixedByUnsafeLeader,
+    /// Every other member has a part in this partition already.
+    #[error("no member is free to take the lost copy of partition {0}; replace the lost node by a new one instead")]
+    NoHeir(u32),
+    /// The limit for moves would stop them.
+    #[error("a limit of {0} bytes a second is too low; the least is {MOVE_RATE_MIN}")]
+    RateTooLow(u64),
     /// There is no version after this one.
     #[error("layout version {0} has no successor")]
     VersionsExhausted(u64),
@@ -150,8 +205,18 @@ pub struct Layout {
     pub leader: Option<Leader>,
     /// The members, sorted by incarnation.
     pub members: Vec<Member>,
-    /// For each partition, N indices into `members`, the first primary first.
-    owners: Vec<u16>,
+    /// The last version that did more than take steps of moves. A change that was meant for it is still good.
+    pub decided: u64,
+    /// How many bytes a second each node may copy.
+    pub move_rate: u64,
+    /// The members that have left, the earliest first.
+    pub former: Vec<Former>,
+    /// The duties other than [`Duty::Own`].
+    duties: BTreeMap<Incarnation, Duty>,
+    /// For each partition its *row* of N slots, the first primary first.
+    slots: Vec<Slot>,
+    /// For each partition, the N nodes that should own it. Empty once they do.
+    goal: Vec<Incarnation>,
     /// For each partition, the version that last changed its owners.
     since: Vec<u64>,
 }
@@ -171,6 +236,7 @@ impl Layout {
         let members = check(partitions, replication_factor, members)?;
         let owners = assign::assign(partitions, replication_factor, &members, &[])?;
         let since = vec![1; partitions as usize];
+        let slots = held(&members, &owners);
         let (version, proposed_at_ms, leader) = (1, 0, None);
         Ok(Layout {
             version,
@@ -180,7 +246,12 @@ impl Layout {
             replication_factor,
             leader,
             members,
-            owners,
+            decided: version,
+            move_rate: MOVE_RATE_DEFAULT,
+            former: Vec::new(),
+            duties: BTreeMap::new(),
+            slots,
+            goal: Vec::new(),
             since,
         })
     }
@@ -225,28 +296,28 @@ impl Layout {
     pub(crate) fn led_by(&self, incarnation: Incarnation, at_ms: u64) -> Result<Layout, LayoutError> {
         let version = self.version.checked_add(1).ok_or(LayoutError::VersionsExhausted(self.version))?;
         let leader = Some(Leader { incarnation, term: version, since_ms: at_ms, is_unsafe: false });
-        Ok(Layout { version, proposed_at_ms: at_ms, leader, ..self.clone() })
+        Ok(Layout { version, decided: version, proposed_at_ms: at_ms, leader, ..self.clone() })
     }
 
-    /// The next version, for `members`. It moves few tokens: an owner that still fits stays, and
-    /// keeps its place in the preference list if it can.
+    /// The layout in which `members` have their shares, as if partitions could move at once. It moves few
+    /// tokens: an owner that still fits stays, and keeps its place in the preference list if it can.
     pub fn next(&self, members: Vec<Member>) -> Result<Layout, LayoutError> {
         let version = self.version.checked_add(1).ok_or(LayoutError::VersionsExhausted(self.version))?;
         let members = check(self.partitions, self.replication_factor, members)?;
-        let old = self.owners.iter().map(|i| {
-            let incarnation = self.members.get(usize::from(*i))?.incarnation;
-            members.binary_search_by_key(&incarnation, |m| m.incarnation).ok()
-        });
-        let old: Vec<Option<usize>> = old.collect();
-        let owners = assign::assign(self.partitions, self.replication_factor, &members, &old)?;
-        let mut next = Layout { version, members, owners, since: Vec::new(), ..*self };
-        let is_same = |partition| {
-            let incarnations = |layout: &Layout| layout.owners_of(partition).map(|m| m.incarnation).collect::<Vec<_>>();
-            incarnations(self) == incarnations(&next)
-        };
-        let since = |partition| if is_same(partition) { self.since(partition) } else { version };
-        next.since = (0..self.partitions).map(PartitionId).map(since).collect();
+        let index = |slot: &Slot| members.binary_search_by_key(&slot.owner(), |m| m.incarnation).ok();
+        let old: Vec<Option<usize>> = self.slots.iter().map(index).collect();
+        let slots = held(&members, &assign::assign(self.partitions, self.replication_factor, &members, &old)?);
+        let (duties, goal) = (BTreeMap::new(), Vec::new());
+        let mut next = Layout { version, decided: version, members, slots, duties, goal, ..self.clone() };
+        next.date_rows(self);
         Ok(next)
+    }
+
+    /// Gives this version to the rows that differ from those `before`.
+    fn date_rows(&mut self, before: &Layout) {
+        let since =
+            |(partition, row)| if before.row(partition) == row { before.since(partition) } else { self.version };
+        self.since = self.rows().map(since).collect();
     }
 
     /// The version that last changed the owners of a partition. Two nodes may talk about its keys only
@@ -258,15 +329,40 @@ impl Layout {
     /// The owners of a partition, the first primary first. There are none if the partition does not
     /// exist.
     pub fn owners_of(&self, partition: PartitionId) -> impl Iterator<Item = &Member> {
-        self.owner_indices(partition).iter().filter_map(|i| self.members.get(usize::from(*i)))
+        self.row(partition).iter().filter_map(|slot| self.member(slot.owner()))
     }
 
-    /// The indices into `members` of the owners of a partition; empty if the partition does not
-    /// exist.
-    pub(crate) fn owner_indices(&self, partition: PartitionId) -> &[u16] {
-        let factor = self.replication_factor as usize;
-        let start = (partition.0 as usize).saturating_mul(factor);
-        self.owners.get(start..start.saturating_add(factor)).unwrap_or_default()
+    /// The slots of a partition; empty if the partition does not exist.
+    pub fn row(&self, partition: PartitionId) -> &[Slot] {
+        self.slots.chunks(self.factor()).nth(partition.0 as usize).unwrap_or_default()
+    }
+
+    /// All partitions with their slots.
+    pub fn rows(&self) -> impl Iterator<Item = (PartitionId, &[Slot])> {
+        (0..).map(PartitionId).zip(self.slots.chunks(self.factor()))
+    }
+
+    fn factor(&self) -> usize {
+        self.replication_factor.max(1) as usize
+    }
+
+    /// What a member is meant to do.
+    pub fn duty(&self, member: Incarnation) -> Duty {
+        self.duties.get(&member).copied().unwrap_or_default()
+    }
+
+    /// What is known of a data directory that has left the cluster.
+    pub fn former(&self, incarnation: Incarnation) -> Option<&Former> {
+        self.former.iter().find(|former| former.incarnation == incarnation)
+    }
+
+    /// Takes a member out for good.
+    fn dismiss(&mut self, incarnation: Incarnation, is_lost: bool) {
+        self.members.retain(|member| member.incarnation != incarnation);
+        self.duties.remove(&incarnation);
+        self.former.push(Former { incarnation, version: self.version, is_lost });
+        self.former.drain(..self.former.len().saturating_sub(FORMER_MAX));
+        self.decided = self.version;
     }
 
     /// The member with this data directory.
@@ -284,6 +380,11 @@ impl Layout {
     pub fn hash(&self) -> u128 {
         twox_hash::XxHash3_128::oneshot(&self.encode())
     }
+}
+
+/// The slots of these owners, which are indices into `members`.
+fn held(members: &[Member], owners: &[u16]) -> Vec<Slot> {
+    owners.iter().filter_map(|index| members.get(usize::from(*index))).map(|m| Slot::Held(m.incarnation)).collect()
 }
 
 /// Checks the parameters and returns the members sorted.

@@ -37,6 +37,7 @@ mod version;
 use hear::Hearing;
 pub(crate) use request::{Task, What};
 use task::Op;
+pub(crate) use task::live;
 use trail::Trails;
 
 /// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
@@ -107,7 +108,7 @@ impl Node {
         Some(self.lead.unvoted.unwrap_or(leader))
     }
 
-    /// The wall clock, in milliseconds since 1970. It is only for people.
+    /// The wall clock, in milliseconds since 1970. No promise rests on it.
     pub(crate) fn wall_ms(&self) -> u64 {
         self.settings.wall_at_zero_ms.saturating_add(self.now().0)
     }

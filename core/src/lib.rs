@@ -19,10 +19,13 @@
 //! - `fence`, `peers`, `membership`: which disk may speak, and who is reachable
 //! - `layout`, `ring`, `rows`, `bootstrap`, `chain`: who owns what, how a node learns it, and how the
 //!   members change it
+//! - `moves`: how partitions pass to other nodes, and members come and go
+//! - `backup`, `listing`: how data is saved, by copies of disks or key by key
 //! - `lead`: the leader, in clusters that have one
 mod admin;
 mod antientropy;
 mod applied;
+mod backup;
 mod bootstrap;
 pub mod causality;
 pub mod chain;
@@ -35,9 +38,11 @@ mod hints;
 pub mod id;
 pub mod layout;
 mod lead;
+mod listing;
 pub mod membership;
 pub mod message;
 mod minting;
+mod moves;
 pub mod node;
 mod outbox;
 mod pace;

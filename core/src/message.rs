@@ -18,6 +18,11 @@
 //!               P -> F       ReplicateAck, then F deletes its hint
 //! leader        node -> all  LeadAsk           all -> node  LeadTell
 //!               in clusters with a leader, several times a second; LeadTake when the leader goes away
+//! move          J -> P       CopyAsk           P -> J       CopyGive
+//!               all -> S     Tell
+//!               J joins a partition, and S is the steward, who proposes the next steps
+//! memory        new -> all   MemoryAsk         all -> new   MemoryGive
+//!               a new member learns what the others remember for the fence
 //! anti-entropy  a -> b       TreeRoot          b -> a       TreeSame | TreeBranches
 //!               a -> b       TreeLeaves        b -> a       TreeKeys
 //!               a -> b       Replicate(AntiEntropy) and TreeWant
@@ -27,11 +32,14 @@
 //! Invariant: the state of a key always travels whole, never a lone value (`causality` says why).
 //! Not here: the form on the wire, which is protobuf (`proto/proto/driftkv/v1/peer.proto`).
 
+mod moves;
+
 use bytes::Bytes;
 
 use crate::chain::{Ballot, Vote};
 use crate::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use crate::time::Time;
+pub use moves::{Move, Seen};
 
 /// Identifies a request that is traced across nodes (W3C Trace Context). Core neither reads nor
 /// sets it; the driver does.
@@ -90,6 +98,8 @@ pub enum Refusal {
     Expired,
     /// The bytes were not a state.
     Malformed,
+    /// The partition has taken a step that the sender has not heard of. The newer layout is on its way.
+    NewerRow,
 }
 
 /// Asks the receiver to keep this state, which is all that the sender knows of the key.
@@ -222,6 +232,7 @@ pub enum Message {
     LeadTell(LeadTell),
     /// The sender leads no more, and asks the receiver to.
     LeadTake,
+    Move(Move),
     Forward {
         op: u64,
         put: Bytes,
@@ -288,6 +299,20 @@ pub enum Class {
 }
 
 impl Message {
+    /// Whether a node sends this only in answer to a message of the receiver.
+    pub fn is_answer(&self) -> bool {
+        matches!(
+            self,
+            Message::FenceAnswer { .. }
+                | Message::ForwardReply { .. }
+                | Message::ReplicateAck { .. }
+                | Message::ReplicateRefused { .. }
+                | Message::FetchReply(_)
+                | Message::FetchRefused { .. }
+                | Message::LeadTell(_)
+        )
+    }
+
     /// The stream that carries this message.
     pub fn class(&self) -> Class {
         match self {
@@ -300,6 +325,7 @@ impl Message {
             | Message::TreeLeaves { .. }
             | Message::TreeKeys { .. }
             | Message::TreeWant { .. } => Class::Background,
+            Message::Move(Move::CopyGive { .. }) => Class::Background,
             // Requests must not wait behind a layout of a megabyte.
             Message::Accept { layout, .. } | Message::LayoutGive(layout) if layout.len() > LAYOUT_BYTES_FAST => {
                 Class::Background

@@ -13,14 +13,18 @@
 //!
 //! Nothing at all leaves before the commit with this boot's count is synced.
 //!
-//! This file has the dispatch and this rule. `peers`, `hints` and `antientropy` own their state and
+//! This file has this rule and the dispatch, with `node/inbound` for messages.
+//! `peers`, `hints` and `antientropy` own their state and
 //! send through the `outbox`. `coordinator`, `replica`, `fence` and `bootstrap` work on many parts
 //! at once, so they are methods of `Node` in files of their own. See `docs/design.md`, Durability.
+
+mod inbound;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::antientropy::AntiEntropy;
 use crate::applied::Covered;
+use crate::backup::BackupHold;
 use crate::chain::change::Chain;
 use crate::coordinator::{FetchOp, ForwardOp, PutOp, Timers};
 use crate::effect::{Effect, Failure, Input, Origin, Request};
@@ -29,9 +33,10 @@ use crate::hints::Hints;
 use crate::id::{CommitNo, Incarnation};
 use crate::layout::Layout;
 use crate::lead::Lead;
+use crate::listing::ListOp;
 use crate::membership::Membership;
-use crate::message::{Envelope, Message, Refusal};
 use crate::minting::Minting;
+use crate::moves::Moves;
 use crate::outbox::{Hold, Outbox};
 use crate::pace::Pace;
 use crate::peers::Peers;
@@ -61,6 +66,9 @@ pub struct Node {
     pub(crate) ring: Option<Ring>,
     pub(crate) chain: Chain,
     pub(crate) lead: Lead,
+    pub(crate) moves: Moves,
+    pub(crate) hold: Option<BackupHold>,
+    pub(crate) lists: BTreeMap<u64, ListOp>,
     pub(crate) peers: Peers,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
@@ -108,6 +116,9 @@ impl Node {
             ring: None,
             chain: Chain::default(),
             lead: Lead::default(),
+            moves: Moves::default(),
+            hold: BackupHold::load(store)?,
+            lists: BTreeMap::new(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
             forwards: BTreeMap::new(),
@@ -122,6 +133,9 @@ impl Node {
             held: Vec::new(),
         };
         node.load_layout(store)?;
+        if node.restoring().is_some() {
+            node.forget_halt(store);
+        }
         node.boot_commit = store.commit()?;
         if let Some(why) = node.fence.halted.clone() {
             node.outbox.push(Hold::Now, Effect::Halt(why));
@@ -143,6 +157,9 @@ impl Node {
         self.outbox.now = self.now().max(now);
         for input in inputs {
             self.step(store, input)?;
+            for early in self.take_early() {
+                self.step(store, early)?;
+            }
         }
         let commit = store.commit()?;
         for op in std::mem::take(&mut self.opened) {
@@ -175,7 +192,10 @@ impl Node {
         let operation = self.timers.next();
         let housekeeping = self.antientropy.next_wake(self.now()).min(self.now().plus(self.settings.probe_interval_ms));
         let swim = self.peers.membership.as_ref().and_then(Membership::next_timer);
-        [operation, swim, self.chain_wake(), self.lead_wake()].into_iter().flatten().fold(housekeeping, Time::min)
+        [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake()]
+            .into_iter()
+            .flatten()
+            .fold(housekeeping, Time::min)
     }
 
     /// The count of this boot. The first boot of a data directory is 1.
@@ -192,6 +212,11 @@ impl Node {
     /// rollback fence, and is not stopping.
     pub fn is_serving(&self) -> bool {
         !self.is_stopping && self.not_ready().is_none()
+    }
+
+    /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
+    pub fn is_spent(&self) -> bool {
+        self.fence.halted.is_some() || self.is_retired()
     }
 
     /// Stops taking client requests. Operations under way go on until [`Node::is_idle`]; then call
@@ -276,114 +301,11 @@ impl Node {
         Ok(())
     }
 
-    fn on_peer(
-        &mut self,
-        store: &mut dyn Store,
-        from: Incarnation,
-        at: Time,
-        envelope: Envelope,
-    ) -> Result<(), StoreError> {
-        if self.fence.halted.is_some() {
-            return Ok(());
-        }
-        self.peers.hear(from, envelope.boot, envelope.synced);
-        if is_answer(&envelope.message) {
-            self.peers.hear_answer(from, self.now());
-        }
-        self.compare_layouts(from, envelope.layout_version);
-        let is_same_row = (envelope.row == self.outbox.rows.of(&envelope.message) && envelope.layout_version > 0)
-            || planted(Bug::OldLeaderObeyed);
-        match envelope.message {
-            Message::FenceAsk { boots } => self.on_fence_ask(from, envelope.boot, envelope.synced, &boots),
-            Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit } => {
-                self.on_fence_answer(store, from, asked_boot, is_behind, (seen_boot, seen_commit));
-            }
-            Message::Swim(data) => self.peers.on_swim(&mut self.outbox, from, data),
-            Message::LayoutAsk => self.give_layout(from),
-            Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
-            // The envelope has said it all.
-            Message::LayoutHave => {}
-            Message::Prepare { version, ballot } => self.on_prepare(store, from, version, ballot),
-            Message::Promise { version, ballot, accepted } => self.on_promise(store, from, version, ballot, accepted),
-            Message::Accept { version, ballot, layout } => self.on_accept(store, from, version, ballot, layout),
-            Message::Accepted { version, ballot } => self.on_accepted(store, from, version, ballot)?,
-            Message::Outvoted { version, ballot, promised } => self.on_outvoted(version, ballot, promised),
-            _ if self.layout.is_none() => self.outbox.send(Hold::Now, from, Message::LayoutAsk),
-            // Answers are never refused, because they say what was done under the row of the question.
-            Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),
-            Message::ReplicateAck { op, state_hash } => self.on_replicate_ack(store, from, op, state_hash)?,
-            Message::ReplicateRefused { op, reason } => self.on_replicate_refused(store, from, op, reason)?,
-            Message::FetchReply(reply) => self.on_fetch_reply(store, from, reply)?,
-            Message::FetchRefused { op, .. } => self.on_fetch_refused(store, from, op)?,
-            // These say something about one term only.
-            Message::LeadTell(tell) if is_same_row => self.on_lead_tell(from, tell),
-            // Order: this check comes before the requests, which assume that both sides go by the same
-            // row. Otherwise a node that does not own the key could be counted as an owner.
-            message if !is_same_row => self.refuse_other_row(from, message),
-            Message::Forward { op, put, remaining_ms } => self.on_forward(store, from, at, op, put, remaining_ms)?,
-            Message::LeadAsk { at, roots } => self.on_lead_ask(from, at, &roots),
-            Message::LeadTake => self.on_lead_take(store),
-            Message::Replicate(replicate) => self.on_replicate(store, from, at, replicate)?,
-            Message::Fetch(fetch) => self.on_fetch(store, from, at, fetch)?,
-            tree => {
-                if self.not_ready().is_none()
-                    && self.may_compare()
-                    && let Some(ring) = &self.ring
-                {
-                    self.antientropy.on_message(store, &mut self.outbox, ring, from, tree)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Refuses a request from a node that goes by another row. The two rows may name different owners,
-    /// so the request cannot be judged.
-    fn refuse_other_row(&mut self, from: Incarnation, message: Message) {
-        let reason = Refusal::NotReady;
-        match message {
-            Message::Replicate(r) if r.op != 0 => {
-                self.outbox.send(Hold::Now, from, Message::ReplicateRefused { op: r.op, reason });
-            }
-            Message::Fetch(f) => self.outbox.send(Hold::Now, from, Message::FetchRefused { op: f.op, reason }),
-            // Order: it is noted as seen, so that a copy which arrives later is not run.
-            Message::Forward { op, .. } if self.forwarded_here.insert((from, op)) => {
-                let why = "the node that was asked goes by another layout";
-                self.respond(Origin::Forwarded { from, op }, Hold::Now, Err(Failure::NotReady(why.to_owned())));
-            }
-            _ => {}
-        }
-    }
-
-    fn on_link_up(
-        &mut self,
-        store: &mut dyn Store,
-        peer: Incarnation,
-        boot: u32,
-        synced: CommitNo,
-        level: u32,
-    ) -> Result<(), StoreError> {
-        if !self.peers.link_up(peer, level, self.now()) {
-            return Ok(());
-        }
-        self.peers.hear(peer, boot, synced);
-        self.ask_fence(peer);
-        if self.not_ready().is_none() {
-            self.hints.drain(store, &mut self.outbox, &self.peers, peer)?;
-        }
-        Ok(())
-    }
-
-    fn on_link_down(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
-        self.peers.link_down(peer);
-        self.hints.lose(peer);
-        self.on_peer_lost(store, peer)
-    }
-
     fn on_tick(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if self.fence.halted.is_some() {
+        if self.fence.halted.is_some() || self.restoring().is_some() {
             return Ok(());
         }
+        self.tick_hold(store);
         while let Some(op) = self.timers.pop(self.now()) {
             self.on_timer(store, op)?;
         }
@@ -391,12 +313,19 @@ impl Node {
         self.tick_lead(store)?;
         self.tick_chain(store)?;
         self.covered.tick(store, self.outbox.now)?;
-        self.tick_fence();
+        self.tick_farewell(store);
+        if !self.is_former() {
+            self.tick_fence();
+        }
         if self.not_ready().is_none()
             && let Some(ring) = &self.ring
         {
-            self.hints.tick(store, &mut self.outbox, &self.peers)?;
+            if self.hold.is_none() {
+                self.hints.tick(store, &mut self.outbox, (&self.peers, ring))?;
+            }
             self.antientropy.tick(store, &mut self.outbox, &self.peers, ring)?;
+            self.take_own_handoffs(store)?;
+            self.tick_moves(store)?;
         }
         Ok(())
     }
@@ -417,11 +346,14 @@ impl Node {
         if self.outbox.synced < self.boot_commit {
             return Some("its boot count is not on disk yet");
         }
-        let Some(layout) = &self.layout else {
+        if self.layout.is_none() {
             return Some("it has no layout yet; bootstrap the cluster");
-        };
-        if layout.member(self.me()).is_none() {
-            return Some("the layout does not name it");
+        }
+        if self.restoring().is_some() {
+            return Some("it runs on a copy of a disk, and waits for `driftkv restore`");
+        }
+        if self.is_former() {
+            return Some("it has left its cluster; ask another node");
         }
         (!self.fence.has_passed).then_some("it is asking a majority whether its disk is the newest they know of it")
     }
@@ -478,19 +410,5 @@ fn may_leave_halted(effect: &Effect) -> bool {
     }
 }
 
-/// Whether a peer sends this only in answer to a message of ours.
-fn is_answer(message: &Message) -> bool {
-    matches!(
-        message,
-        Message::FenceAnswer { .. }
-            | Message::ForwardReply { .. }
-            | Message::ReplicateAck { .. }
-            | Message::ReplicateRefused { .. }
-            | Message::FetchReply(_)
-            | Message::FetchRefused { .. }
-            | Message::LeadTell(_)
-    )
-}
-
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -22,7 +22,7 @@ use crate::effect::{Event, PeerStatus};
 use crate::id::{CommitNo, Incarnation};
 use crate::layout::Layout;
 use crate::membership::{Membership, Rumour, SwimOut};
-use crate::message::Message;
+use crate::message::{Message, Seen};
 use crate::outbox::{Hold, Outbox};
 use crate::store::{Space, Store, StoreError};
 use crate::time::Time;
@@ -34,14 +34,6 @@ const SAVE_INTERVAL_MS: u64 = 1_000;
 const SAVE_COMMITS: u64 = 64;
 /// The most linked peers that no layout names. It is the most members that a cluster can have.
 const STRANGERS_MAX: usize = 1_024;
-
-/// The newest progress seen of a peer. Boot 0 means that none was seen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(crate) struct Seen {
-    pub(crate) boot: u32,
-    pub(crate) nonce: u64,
-    pub(crate) commit: CommitNo,
-}
 
 #[derive(Debug, Default)]
 struct Peer {
@@ -222,10 +214,34 @@ impl Peers {
     }
 
     pub(crate) fn set_members(&mut self, layout: &Layout, me: Incarnation) {
+        self.peers.values_mut().for_each(|peer| peer.is_member = false);
         for member in layout.members.iter().filter(|m| m.incarnation != me) {
             self.peers.entry(member.incarnation).or_default().is_member = true;
         }
-        self.peers.retain(|_, peer| peer.is_member || peer.is_linked);
+        self.peers.retain(|node, peer| (peer.is_member || peer.is_linked) && layout.former(*node).is_none());
+    }
+
+    /// Deletes what is remembered of a member that has left.
+    pub(crate) fn forget(store: &mut dyn Store, former: Incarnation) {
+        store.delete(Space::Meta, place(former));
+    }
+
+    /// What is remembered of each member.
+    pub(crate) fn memories(&self) -> Vec<(Incarnation, Seen)> {
+        self.peers.iter().filter(|(_, peer)| peer.is_member).map(|(node, peer)| (*node, peer.seen)).collect()
+    }
+
+    /// Takes over what another node remembers of a member, if that is newer, and saves it.
+    pub(crate) fn inherit(&mut self, store: &mut dyn Store, node: Incarnation, seen: Seen) {
+        let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.is_member) else { return };
+        if (seen.boot, seen.commit) > (peer.seen.boot, peer.seen.commit) {
+            (peer.seen, peer.saved) = (seen, seen);
+            store.put(Space::Meta, place(node), write_seen(seen));
+        }
+    }
+
+    pub(crate) fn is_linked(&self, peer: Incarnation) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| peer.is_linked)
     }
 
     /// The newest progress seen of `peer`; `None` if it is neither a member nor linked.
@@ -272,12 +288,14 @@ impl Peers {
             }
             peer.saved = seen;
             has_saved = true;
-            let mut key = BytesMut::from(SEEN);
-            key.put_u64(incarnation.0);
-            store.put(Space::Meta, key.freeze(), write_seen(seen));
+            store.put(Space::Meta, place(*incarnation), write_seen(seen));
         }
         self.saved_at = CommitNo(store.last_commit().0.saturating_add(u64::from(has_saved)));
     }
+}
+
+fn place(peer: Incarnation) -> Bytes {
+    [SEEN, &peer.0.to_be_bytes()].concat().into()
 }
 
 fn write_seen(seen: Seen) -> Bytes {

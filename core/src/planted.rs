@@ -68,7 +68,7 @@ pub enum Bug {
     VersionNamedEarly,
     /// The layout is changed although a member runs a release that cannot read it (Changing the layout).
     OldMembersIgnored,
-    // The others break what ARCHITECTURE.md says in Life of a put under a leader.
+    // These break what ARCHITECTURE.md says in Life of a put under a leader.
     /// A leader shows a value that no majority holds.
     LeaderSkipsWriteBack,
     /// A leader shows what an older one wrote, and does not write it again.
@@ -89,11 +89,58 @@ pub enum Bug {
     LostMajorityIgnored,
     /// Replicas obey a leader whose term is over.
     OldLeaderObeyed,
+    // These break what `docs/design.md` says in Moving partitions.
+    /// A replica obeys a request that goes by another row.
+    RowsNotCompared,
+    /// A reader gives its records before it has the row that names the joiner.
+    CopiedBeforeAdoption,
+    /// A write counts for a slot that moves although only its reader has it.
+    ReaderAloneCounts,
+    /// The node that replaces a lost one counts as a primary before it has copied.
+    ReplacementCountsAtOnce,
+    /// A joiner becomes the reader before its copy is whole.
+    SwapBeforeCopy,
+    /// A lost copy is made again from one of the other readers only.
+    FilledFromOneReader,
+    /// The old reader leaves the row in the step in which the new one begins to read.
+    SwapDropsOldReader,
+    /// A row takes a step before all its nodes have the last one.
+    NextStepEarly,
+    /// A hint goes to only one of the nodes that must get it.
+    HandoffToOne,
+    /// The acknowledgement of a handoff counts although the row has changed since.
+    HandoffOutlivesItsRow,
+    /// A member is removed while it holds hints.
+    LeavesWithHints,
+    /// A joiner reports a partition as copied while it holds hints of it.
+    CopiedWithHints,
+    /// The cursor of a copy is saved without its records.
+    CursorWithoutRecords,
+    /// A copy goes on at a cursor that was made under another row.
+    CursorOutlivesItsRow,
+    /// A member reports its progress before that is synced.
+    ProgressBeforeSync,
+    /// A put keeps its count when its row changes.
+    AnswersOfTwoRowsAdded,
+    /// The old reader deletes the partition while the row still names it.
+    SweepBeforeEnd,
+    /// A joiner answers reads in place of the reader.
+    JoinerAnswersReads,
+    /// A joiner coordinates puts.
+    JoinerMints,
+    /// A node that has left takes requests.
+    FormerMemberServes,
+    /// Members answer a node that has left.
+    FormerMemberHeard,
+    /// A removed node says that it may be switched off before a majority knows of the removal.
+    RetiredTooEarly,
+    /// A new member vouches for a disk that it has never seen.
+    NoviceVouches,
 }
 
 impl Bug {
     /// All of them, in order.
-    pub const ALL: [Bug; 40] = [
+    pub const ALL: [Bug; 63] = [
         Bug::EffectBeforeSync,
         Bug::LoneValue,
         Bug::NoFreshEpochOnAbsentKey,
@@ -134,6 +181,29 @@ impl Bug {
         Bug::FollowerNeverLags,
         Bug::LostMajorityIgnored,
         Bug::OldLeaderObeyed,
+        Bug::RowsNotCompared,
+        Bug::CopiedBeforeAdoption,
+        Bug::ReaderAloneCounts,
+        Bug::ReplacementCountsAtOnce,
+        Bug::SwapBeforeCopy,
+        Bug::FilledFromOneReader,
+        Bug::SwapDropsOldReader,
+        Bug::NextStepEarly,
+        Bug::HandoffToOne,
+        Bug::HandoffOutlivesItsRow,
+        Bug::LeavesWithHints,
+        Bug::CopiedWithHints,
+        Bug::CursorWithoutRecords,
+        Bug::CursorOutlivesItsRow,
+        Bug::ProgressBeforeSync,
+        Bug::AnswersOfTwoRowsAdded,
+        Bug::SweepBeforeEnd,
+        Bug::JoinerAnswersReads,
+        Bug::JoinerMints,
+        Bug::FormerMemberServes,
+        Bug::FormerMemberHeard,
+        Bug::RetiredTooEarly,
+        Bug::NoviceVouches,
     ];
 }
 

@@ -3,12 +3,13 @@
 //!
 //! Invariants: in strict mode a stand-in never counts. An owner and its stand-in are one copy,
 //! because the stand-in hands its copy over to the owner. No node counts twice, however often it
-//! answers.
+//! answers. A write counts for a slot that moves only if both of its nodes have it, or a stand-in does.
 
 use std::collections::BTreeMap;
 
 use crate::effect::{Achieved, Failure};
 use crate::id::Incarnation;
+use crate::layout::Slot;
 use crate::planted::{Bug, planted};
 
 /// The answers that count towards one decision.
@@ -18,13 +19,30 @@ pub struct Quorum {
     is_sloppy: bool,
     /// The owners for which there is an answer, and whether it is the owner's own.
     owners: BTreeMap<Incarnation, bool>,
+    /// The slots that move, if this is a quorum of a write.
+    moving: Vec<Slot>,
     repeats: u32,
 }
 
 impl Quorum {
     /// A quorum without answers. `is_sloppy`: whether stand-ins count.
     pub fn new(needed: u32, is_sloppy: bool) -> Self {
-        Quorum { needed, is_sloppy, owners: BTreeMap::new(), repeats: 0 }
+        Quorum { needed, is_sloppy, owners: BTreeMap::new(), moving: Vec::new(), repeats: 0 }
+    }
+
+    /// The same quorum without answers, for a write to a partition of which these slots move.
+    pub fn anew(&self, moving: &[Slot]) -> Self {
+        Quorum { moving: moving.to_vec(), ..Quorum::new(self.needed, self.is_sloppy) }
+    }
+
+    /// Whether a slot that moves has its own copy (`true`), that of a stand-in (`false`), or none.
+    fn copy_of(&self, slot: Slot) -> Option<bool> {
+        let answers = || slot.nodes().map(|node| self.owners.get(&node).copied());
+        let needed = if planted(Bug::ReaderAloneCounts) { 1 } else { 2 };
+        if answers().take(needed).all(|answer| answer == Some(true)) {
+            return Some(slot.reader().is_some() || planted(Bug::ReplacementCountsAtOnce));
+        }
+        answers().any(|answer| answer == Some(false)).then_some(false)
     }
 
     /// Counts an answer of `node`, for itself or for the owner that it stands in for.
@@ -53,8 +71,10 @@ impl Quorum {
 
     /// The counts for the client.
     pub fn achieved(&self) -> Achieved {
-        let own = self.owners.values().filter(|is_own| **is_own).count() as u32;
-        let (primaries, fallbacks) = (own + self.repeats, self.owners.len() as u32 - own);
+        let held = self.owners.iter().filter(|(owner, _)| !self.moving.iter().any(|slot| slot.names(**owner)));
+        let copies = held.map(|(_, is_own)| *is_own).chain(self.moving.iter().filter_map(|slot| self.copy_of(*slot)));
+        let (mut primaries, mut fallbacks) = (self.repeats, 0);
+        copies.for_each(|is_own| if is_own { primaries += 1 } else { fallbacks += 1 });
         Achieved { primaries, fallbacks, is_strict: primaries >= self.needed }
     }
 

@@ -16,6 +16,7 @@ use crate::applied::{self, AppliedPut};
 use crate::causality::{Actor, Context, Payload, State};
 use crate::effect::{Event, Peeked};
 use crate::id::{Incarnation, Key, RequestId};
+use crate::layout::{Duty, Slot};
 use crate::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::node::Node;
 use crate::outbox::Hold;
@@ -71,6 +72,10 @@ impl Node {
         local: Local,
         incoming: &State,
     ) -> Result<Local, StoreError> {
+        debug_assert!(
+            self.stores(self.partition_of(key)) || cfg!(feature = "planted"),
+            "a record of another partition"
+        );
         let Local { mut record, hash, is_present } = local;
         self.see_terms(incoming);
         let me = self.me();
@@ -185,7 +190,8 @@ impl Node {
         let is_recent = matches!(replicate.purpose, Purpose::Put | Purpose::Handoff);
         let (me, owner) = (self.me(), replicate.hint_for.unwrap_or(self.me()));
         let Some(ring) = &self.ring else { return Ok(Err(Refusal::NotReady)) };
-        if !ring.is_primary(ring.partition_of(&replicate.key), owner) {
+        let partition = ring.partition_of(&replicate.key);
+        if !ring.is_named(partition, owner) || (owner == me && !self.stores(partition)) {
             return Ok(Err(Refusal::NotOwner));
         }
         if !self.has_room_for(store, replicate, &incoming)? {
@@ -216,6 +222,18 @@ impl Node {
         Ok(Ok(()))
     }
 
+    /// Hands hints over to this node itself, which has joined their slot. The hint goes in the same commit
+    /// as the record comes, or in a later one.
+    pub(crate) fn take_own_handoffs(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        for handoff in self.hints.take_own() {
+            match self.keep(store, self.now(), &handoff)? {
+                Ok(()) => self.on_replicate_ack(store, self.me(), handoff.op, state_hash(&handoff.state))?,
+                Err(_) => self.hints.on_refused(handoff.op),
+            }
+        }
+        Ok(())
+    }
+
     /// Merges `state` into the hint for `owner`, or returns why it is not kept.
     pub(crate) fn keep_hint(
         &mut self,
@@ -224,6 +242,13 @@ impl Node {
         key: &Key,
         state: &State,
     ) -> Result<Result<(), Refusal>, StoreError> {
+        // A member that leaves reports that it has no hints, and a joiner that it has none of its partition.
+        // That must stay true.
+        let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == self.me());
+        let leaves = self.layout.as_ref().is_some_and(|layout| layout.duty(self.me()) == Duty::Leave);
+        if leaves || self.moving(self.partition_of(key)).iter().any(joins) {
+            return Ok(Err(Refusal::NotOwner));
+        }
         let kept = self.hints.keep(store, &mut self.outbox, &mut self.covered, owner, key, state)?;
         if kept.is_ok() {
             self.room.wrote(state.size());

@@ -10,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use crate::id::{Incarnation, Key, PartitionId};
-use crate::layout::Layout;
+use crate::layout::{Duty, Layout, Slot};
+use crate::planted::{Bug, planted};
 
 /// The most fallbacks of one partition. The limit keeps the tables of a large cluster small.
 pub const FALLBACKS_MAX: usize = 64;
@@ -26,22 +27,32 @@ pub struct Ring {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 struct Row {
     primaries: Vec<Incarnation>,
+    /// The slots that move.
+    moving: Vec<Slot>,
     fallbacks: Vec<Incarnation>,
+}
+
+impl Row {
+    fn names(&self, node: Incarnation) -> bool {
+        self.primaries.contains(&node) || self.moving.iter().any(|slot| slot.names(node))
+    }
 }
 
 impl Ring {
     /// Computes all preference lists. This takes time in proportion to partitions times members.
     pub fn new(layout: &Layout) -> Ring {
         let mut rows: Vec<Row> = Vec::with_capacity(layout.partitions as usize);
-        let mut owned: BTreeMap<Incarnation, Vec<PartitionId>> = BTreeMap::new();
-        for partition in (0..layout.partitions).map(PartitionId) {
-            let primaries: Vec<Incarnation> = layout.owners_of(partition).map(|m| m.incarnation).collect();
+        let mut owned: BTreeMap<_, _> = layout.members.iter().map(|member| (member.incarnation, Vec::new())).collect();
+        for (partition, slots) in layout.rows() {
+            let reader = |slot: &Slot| slot.other().filter(|_| planted(Bug::JoinerAnswersReads)).or(slot.reader());
+            let primaries: Vec<Incarnation> = slots.iter().filter_map(reader).collect();
             for owner in &primaries {
                 owned.entry(*owner).or_default().push(partition);
             }
-            rows.push(Row { primaries, fallbacks: Vec::new() });
+            let moving = slots.iter().copied().filter(|slot| slot.is_moving()).collect();
+            rows.push(Row { primaries, moving, fallbacks: Vec::new() });
         }
-        walk(&mut rows, layout.members.iter().map(|m| m.incarnation).collect());
+        walk(&mut rows, layout);
         Ring { partitions: layout.partitions, rows, owned }
     }
 
@@ -55,13 +66,13 @@ impl Ring {
         key.partition(self.partitions)
     }
 
-    /// The N owners, the first primary first; empty if the partition does not exist.
+    /// The owners that answer reads, the first primary first. They are N, unless a lost one is being replaced.
     pub fn primaries(&self, partition: PartitionId) -> &[Incarnation] {
         self.rows.get(partition.0 as usize).map_or(&[], |row| &row.primaries)
     }
 
-    /// The nodes that can stand in for an owner, nearest first. These are all other members, but at
-    /// most [`FALLBACKS_MAX`].
+    /// The nodes that can stand in for an owner, nearest first. These are the members that the row
+    /// does not name and that are not leaving, but at most [`FALLBACKS_MAX`].
     pub fn fallbacks(&self, partition: PartitionId) -> &[Incarnation] {
         self.rows.get(partition.0 as usize).map_or(&[], |row| &row.fallbacks)
     }
@@ -71,23 +82,54 @@ impl Ring {
         self.primaries(partition).contains(&node)
     }
 
+    /// The slots of a partition that are on their way to another node.
+    pub fn moving(&self, partition: PartitionId) -> &[Slot] {
+        self.rows.get(partition.0 as usize).map_or(&[], |row| &row.moving)
+    }
+
+    /// The nodes that get the writes of a partition: its primaries, and those that join or leave it.
+    pub fn named(&self, partition: PartitionId) -> impl Iterator<Item = Incarnation> {
+        let others = self.moving(partition).iter().filter_map(|slot| slot.other());
+        self.primaries(partition).iter().copied().chain(others)
+    }
+
+    /// Whether `node` gets the writes of a partition.
+    pub fn is_named(&self, partition: PartitionId, node: Incarnation) -> bool {
+        self.rows.get(partition.0 as usize).is_some_and(|row| row.names(node))
+    }
+
+    /// The nodes that must get a hint for `target`: those of its slot, or all if it is in none any more.
+    pub fn heirs(&self, partition: PartitionId, target: Incarnation) -> Vec<Incarnation> {
+        match self.moving(partition).iter().find(|slot| slot.names(target)) {
+            Some(slot) => slot.nodes().collect(),
+            None if self.is_primary(partition, target) => vec![target],
+            None => self.named(partition).collect(),
+        }
+    }
+
+    /// Whether `node` is a member.
+    pub fn has_member(&self, node: Incarnation) -> bool {
+        self.owned.contains_key(&node)
+    }
+
     /// The partitions that `node` owns, ascending.
     pub fn owned_by(&self, node: Incarnation) -> &[PartitionId] {
         self.owned.get(&node).map_or(&[], Vec::as_slice)
     }
 }
 
-/// Fills in the fallbacks. `next`: all members, kept in the order in which a walk from here meets
+/// Fills in the fallbacks. `next` has all members, kept in the order in which a walk from here meets
 /// them.
 ///
 /// The loop goes backwards around the ring. That way the order changes only in one respect: the
 /// owners of each partition move to the front. The first turn puts the members in order, and those
 /// without tokens stay behind the others. The second turn uses the order.
-fn walk(rows: &mut [Row], mut next: Vec<Incarnation>) {
+fn walk(rows: &mut [Row], layout: &Layout) {
+    let mut next: Vec<Incarnation> = layout.members.iter().map(|member| member.incarnation).collect();
     for turn in 0..2 {
         for row in rows.iter_mut().rev() {
             if turn == 1 {
-                let others = next.iter().filter(|m| !row.primaries.contains(m));
+                let others = next.iter().filter(|m| !row.names(**m) && layout.duty(**m) != Duty::Leave);
                 row.fallbacks = others.take(FALLBACKS_MAX).copied().collect();
             }
             next.retain(|m| !row.primaries.contains(m));

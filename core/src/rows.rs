@@ -6,7 +6,7 @@
 use crate::coordinator::decode_forwarded_put;
 use crate::id::PartitionId;
 use crate::layout::Layout;
-use crate::message::Message;
+use crate::message::{Message, Move};
 
 /// For each partition, the version of the layout that last changed its owners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub(crate) struct Rows {
     since: Vec<u64>,
     /// The version of all partitions if they have the same. Then no message has to be looked into.
     all: Option<u64>,
+    /// The term of the leader; 0 if there is none.
+    term: u64,
 }
 
 impl Rows {
@@ -23,12 +25,19 @@ impl Rows {
         let since = |partition| layout.since(PartitionId(partition)).max(term);
         let since: Vec<u64> = (0..layout.partitions).map(since).collect();
         let all = since.first().copied().filter(|first| since.iter().all(|version| version == first));
-        Rows { since, all }
+        Rows { since, all, term }
     }
 
     /// The version for the partition that `message` is about. It has no meaning if the message is about
     /// none.
     pub(crate) fn of(&self, message: &Message) -> u64 {
+        let is_for_leader = matches!(
+            message,
+            Message::LeadAsk { .. } | Message::LeadTell(_) | Message::LeadTake | Message::Forward { .. }
+        );
+        if is_for_leader && self.term > 0 {
+            return self.term;
+        }
         if let Some(all) = self.all {
             return all;
         }
@@ -39,6 +48,7 @@ impl Rows {
         let partition = match message {
             Message::Replicate(replicate) => replicate.key.partition(q),
             Message::Fetch(fetch) => fetch.key.partition(q),
+            Message::Move(Move::CopyAsk { partition, .. }) => *partition,
             Message::Forward { put, .. } => match decode_forwarded_put(put.clone()) {
                 Ok(put) => put.key.partition(q),
                 Err(_) => return 1,

@@ -9,6 +9,8 @@ use crate::id::Incarnation;
 #[allow(missing_docs)]
 pub struct Settings {
     pub incarnation: Incarnation,
+    /// The incarnations that the data directory had before it was restored from backups.
+    pub restored_from: Vec<Incarnation>,
     pub cluster: ClusterConfig,
     /// Seeds the generator and names this boot to the rollback fence. Each start needs another
     /// random number.
@@ -21,6 +23,12 @@ pub struct Settings {
     pub hint_interval_ms: u64,
     pub tree_interval_ms: u64,
     pub verify_interval_ms: u64,
+    /// How often a node reports its progress while partitions move.
+    pub move_interval_ms: u64,
+    /// A move is given up when its joiner has been away for so long. Until then the slot counts for no write.
+    pub joiner_patience_ms: u64,
+    /// About how many bytes of a partition are copied or deleted in one step.
+    pub part_bytes: u32,
     pub in_flight_max: u32,
     /// How long a node remembers the request id of a put whose value was covered.
     pub retry_memory_ms: u64,
@@ -28,7 +36,8 @@ pub struct Settings {
     pub retry_memory_puts: u32,
     /// The most writers that a context may name although none of R replicas knows them.
     pub unknown_writers_max: usize,
-    /// The wall clock when the driver's time is 0, in milliseconds since 1970. Only people see it.
+    /// The wall clock when the driver's time is 0, in milliseconds since 1970. People see it, and a
+    /// hold ends by it.
     pub wall_at_zero_ms: u64,
     /// Whether the node reports which operation serves which request
     /// ([`crate::effect::Effect::Runs`]).
@@ -41,6 +50,7 @@ impl Settings {
         Settings {
             incarnation,
             cluster,
+            restored_from: Vec::new(),
             seed: incarnation.0,
             timeout_ms: 5_000,
             timeout_ms_max: 60_000,
@@ -49,6 +59,9 @@ impl Settings {
             hint_interval_ms: 1_000,
             tree_interval_ms: 50,
             verify_interval_ms: 600_000,
+            move_interval_ms: 100,
+            joiner_patience_ms: 60_000,
+            part_bytes: 512 << 10,
             in_flight_max: 4_096,
             retry_memory_ms: 3_600_000,
             retry_memory_puts: 1 << 20,

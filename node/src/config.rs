@@ -48,6 +48,10 @@ pub struct Config {
     pub capacity: Option<u32>,
     /// The directory with its data.
     pub data: PathBuf,
+    /// Whether data that cannot serve is put aside.
+    pub start_anew: bool,
+    /// The name of a restore, if the directory is a copy from a backup.
+    pub restore: Option<String>,
     /// How many bytes must stay free on the volume of that directory. With `None`, that depends on
     /// the volume's size.
     pub disk_bytes_reserved: Option<u64>,

@@ -1,10 +1,13 @@
 //! `driftkv-node` is one node of a cluster.
 //! Exit codes: 0 means that it stopped in order, 1 that it failed, 2 that the configuration is
 //! wrong, and 3 that the disk was rolled back and must not serve.
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use driftkv_node::config::Config;
 use driftkv_node::server::{self, ServeError};
+use driftkv_node::store::anew;
 use driftkv_node::telemetry;
 use driftkv_typed::terminal::ignores_hangup;
 use driftkv_typed::workers;
@@ -50,12 +53,21 @@ async fn serve(config: Config) -> Result<(), ServeError> {
     let mut hangup = signal(hangup).map_err(failed)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-    let stop = async move {
+    let (data, is_told_to_end) = (config.data.clone(), AtomicBool::new(false));
+    let stop = async {
         tokio::select! {
             _ = hangup.recv() => {}
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
+        is_told_to_end.store(true, Ordering::Relaxed);
     };
-    server::serve(config, stop).await
+    server::serve(config, stop).await?;
+    if is_told_to_end.into_inner() || !anew::is_ordered(&data) {
+        return Ok(());
+    }
+    // The process stays the same for whoever supervises it, and nothing of the old incarnation is left in it.
+    let again = |program| Command::new(program).args(std::env::args_os().skip(1)).exec();
+    let error = std::env::current_exe().map_or_else(|error| error, again);
+    Err(ServeError::Serve(format!("cannot start anew by itself ({error}); start the node again")))
 }

@@ -1,8 +1,8 @@
 //! The streams between nodes, as the engine sees them.
 //!
 //! A node dials every other member of its layout and keeps two long-lived streams to it: a
-//! foreground and a background stream. It sends its messages only on the streams that it dialled. A
-//! node without a layout dials nobody and answers on the stream on which it was called. Messages
+//! foreground and a background stream. It sends its messages on the streams that it dialled. While it
+//! has none to a peer, it answers on the stream on which that peer called. Messages
 //! that wait together are written together, and no timer delays them. Each stream has a queue for
 //! 4,096 messages or 64 MiB. SWIM has a short queue of its own and overtakes the others.
 //!
@@ -18,13 +18,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::{Layout, Member};
-use driftkv_core::message::{Class, Envelope, Message};
+use driftkv_core::message::{Class, Envelope, Message, Move};
 use driftkv_proto::v1::PeerFrame;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::driver::Handle;
-use crate::faults::{Faults, Membership};
+use crate::faults::{Fate, Faults, Membership};
 use driftkv_wire::to_wire;
 
 pub mod frames;
@@ -42,6 +42,8 @@ const LANE_MESSAGES_MAX: usize = 4_096;
 const LANE_BYTES_MAX: usize = 64 << 20;
 /// How many SWIM messages may wait for one stream.
 const URGENT_MAX: usize = 64;
+/// The largest answer that goes back on the stream of a caller.
+const BACK_BYTES_MAX: usize = 256 << 10;
 
 /// The sending end of one stream's queue.
 #[derive(Debug)]
@@ -137,11 +139,16 @@ impl Peers {
     /// lost messages.
     pub fn send(&self, to: Incarnation, class: Class, envelope: Envelope) {
         let Some(outlet) = self.outlets.get(&to) else {
-            // A node without a layout dials nobody. It answers on the stream on which it was
-            // called.
-            self.identity.answer(to, || PeerFrame { envelopes: vec![to_wire(envelope)], ..PeerFrame::default() });
-            return;
+            // Only members are dialled, and none without a layout.
+            return self.send_back(to, envelope);
         };
+        if !outlet.foreground.state.is_up.load(Ordering::Acquire) && may_go_back(&envelope) {
+            // The way back has no line for injected delays, so it is closed while a fault is on the link.
+            if self.faults.outgoing(&outlet.name) == Fate::Pass {
+                self.send_back(to, envelope);
+            }
+            return;
+        }
         if matches!(envelope.message, Message::Swim(_)) {
             if outlet.foreground.state.is_up.load(Ordering::Acquire) {
                 let _ = outlet.urgent.try_send(envelope);
@@ -154,6 +161,10 @@ impl Peers {
         {
             tracing::warn!(peer = %outlet.name, ?class, dropped, "the queue to a peer is full: messages are dropped");
         }
+    }
+
+    fn send_back(&self, to: Incarnation, envelope: Envelope) {
+        self.identity.answer(to, || PeerFrame { envelopes: vec![to_wire(envelope)], ..PeerFrame::default() });
     }
 
     /// Records that `commit` is durable. Every message from now on says so.
@@ -208,12 +219,29 @@ impl LaneState {
     }
 }
 
+/// Whether this is an answer that a peer should get although this node cannot dial it. A pod that was replaced
+/// has a new address, and its peers learn that one by one. Meanwhile its clients would wait in vain.
+///
+/// Answers of the rollback fence are left out, so that a node is ready only once a majority can dial it.
+fn may_go_back(envelope: &Envelope) -> bool {
+    let is_awaited = match &envelope.message {
+        Message::FenceAnswer { .. } => false,
+        Message::LayoutGive(_) => true,
+        other => other.is_answer(),
+    };
+    is_awaited && size(envelope) <= BACK_BYTES_MAX
+}
+
 /// The size of the parts that make a message large, such as states and puts.
 pub(crate) fn size(envelope: &Envelope) -> usize {
     match &envelope.message {
         Message::Replicate(replicate) => replicate.state.len(),
         Message::FetchReply(reply) => reply.state.as_ref().map_or(0, |state| state.len()),
         Message::Forward { put, .. } => put.len(),
+        Message::Move(Move::CopyGive { states, notes, .. }) => {
+            states.iter().chain(notes).map(|(key, value)| key.len() + value.len()).sum()
+        }
+        Message::ForwardReply { outcome, .. } => outcome.len(),
         Message::LayoutGive(layout) | Message::Accept { layout, .. } => layout.len(),
         Message::Promise { accepted, .. } => accepted.as_ref().map_or(0, |(_, layout)| layout.len()),
         Message::TreeKeys { keys, .. } => keys.iter().map(|(key, _)| key.len() + 16).sum(),

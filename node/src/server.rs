@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::id::Incarnation;
-use driftkv_core::node::Node;
+use driftkv_core::node::{Node, Settings};
 use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::v1::peer_server::PeerServer;
 use driftkv_proto::v1::{admin_server, kv_server};
@@ -42,7 +42,9 @@ use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
 use crate::peers::link::WINDOW_BYTES;
 use crate::peers::{Identity, Peers, Quorums};
-use crate::store::{dir::DataDir, disk};
+use crate::store::anew::{self, OldData};
+use crate::store::dir::{DataDir, DirError};
+use crate::store::disk::{self, DiskStore, Syncer};
 use crate::traces::{self, Exporter, Spans};
 
 /// How long the requests in flight may take to finish after a stop was asked for.
@@ -70,7 +72,7 @@ pub enum ServeError {
     },
     /// The data directory cannot be used.
     #[error(transparent)]
-    Dir(#[from] crate::store::dir::DirError),
+    Dir(#[from] DirError),
     /// The database failed before anything was served.
     #[error(transparent)]
     Store(#[from] driftkv_core::store::StoreError),
@@ -109,12 +111,8 @@ struct Ports {
 /// Serves until `stop` completes or the node must not go on.
 pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
     let ports = bind(&config).await?;
-    let dir = DataDir::open(&config.data)?;
-    let (mut store, syncer) = disk::open(&dir, config.memory)?;
-    let clock = Clock::start();
-    let settings = config.settings(dir.incarnation());
-    let cluster = settings.cluster;
-    let node = Node::open(settings, &mut store, clock.time(Instant::now()))?;
+    let (clock, cluster) = (Clock::start(), config.cluster);
+    let (node, store, syncer, dir) = open_or_start_anew(&config, &clock)?;
     check_layout(&node, &cluster)?;
     tracing::info!(
         name = %config.name, incarnation = %dir.incarnation(), boot = node.boot(), data = ?config.data,
@@ -149,6 +147,34 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         End::Halted(why) => return Err(ServeError::Halted(why)),
     }
     Ok(())
+}
+
+/// The directory comes last, so that its lock is released last.
+type Opened = (Node, DiskStore, Syncer, DataDir);
+
+fn open(config: &Config, clock: &Clock) -> Result<Opened, ServeError> {
+    let mut dir = DataDir::open(&config.data)?;
+    let restored_from = dir.restore(config.restore.as_deref())?;
+    let (mut store, syncer) = disk::open(&dir, config.memory)?;
+    let (settings, now) = (config.settings(dir.incarnation()), clock.time(Instant::now()));
+    let wall_at_zero_ms = settings.wall_at_zero_ms.saturating_sub(now.0);
+    let node = Node::open(Settings { restored_from, wall_at_zero_ms, ..settings }, &mut store, now)?;
+    Ok((node, store, syncer, dir))
+}
+
+/// Opens the data. If it cannot serve and the flags allow it, puts it aside and begins without any.
+fn open_or_start_anew(config: &Config, clock: &Clock) -> Result<Opened, ServeError> {
+    let why = match open(config, clock) {
+        opened if !config.start_anew => return opened,
+        Ok((node, ..)) if node.is_spent() => "it was rolled back, or has left its cluster".to_owned(),
+        Err(error @ (ServeError::Store(_) | ServeError::Dir(DirError::Damaged(_) | DirError::NoIncarnation(_)))) => {
+            error.to_string()
+        }
+        opened => return opened,
+    };
+    tracing::warn!(%why, "the data cannot serve");
+    anew::order(&config.data, OldData::Keep).map_err(|error| DirError::Io { path: config.data.clone(), error })?;
+    open(config, clock)
 }
 
 /// Refuses flags that contradict what the layout has fixed for the cluster's life.

@@ -1,5 +1,5 @@
 //! The node's disk.
-//! - `dir`: the data directory with its lock and its incarnation
+//! - `dir`: the data directory with its lock and its incarnation; `anew`: empties it for a new member
 //! - `journal`: checks the database's journals before the database opens
 //! - `unfinished`: removes a database that was never completed
 //! - `disk`: the store that core reads and writes
@@ -8,6 +8,7 @@
 //! - `merges`: how much space the next merge of tables needs; `patience`: lets a merge wait for it;
 //!   `tidy`: merges while the disk is full
 //! - `trickle`: sends new tables to the disk while they are written
+pub mod anew;
 pub mod dir;
 pub mod disk;
 pub mod journal;
@@ -20,10 +21,10 @@ mod trickle;
 mod unfinished;
 pub mod volume;
 
-/// What an operator can do about a node whose data is gone. Nobody may start it on an older copy or
-/// on an empty directory, because that would break what the node has promised.
-const LOST: &str = "This node is lost to its cluster; keep the others running. Nodes cannot be replaced yet, so only a new cluster has \
-                    all its replicas again";
+/// What an operator can do about a node whose data is gone. Nobody may start it on an older copy, because that
+/// would break what the node has promised.
+const LOST: &str = "This node is lost to its cluster; keep the others running. Start it with --start-anew, and run \
+    `driftkv layout replace` for it. On Kubernetes, delete its claim and its pod";
 
 #[cfg(test)]
 mod tests;

@@ -56,6 +56,7 @@ pub fn event(event: Event, name: impl Fn(Incarnation) -> String) {
         Event::PeerSuspected(peer) => tracing::warn!(peer = name(peer), "peer missed a deadline; others are asked"),
         Event::FencePassed => tracing::info!("a majority knows no newer state of this disk: serving"),
         Event::LayoutAdopted(version) => tracing::info!(version, "layout adopted"),
+        Event::Retired => tracing::warn!("this node has left its cluster for good, and may be switched off"),
         Event::HintsDrained(peer) => tracing::info!(peer = name(peer), "all hints for the peer are delivered"),
         Event::HintDropped(peer) => {
             tracing::warn!(peer = name(peer), "a surplus hint was dropped; anti-entropy will repair it")

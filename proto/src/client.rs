@@ -30,7 +30,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::error::{KvError, from_status};
 use crate::v1::kv_client::KvClient;
-use crate::v1::{ErrorCode, GetReply, GetRequest, PutReply};
+use crate::v1::{ErrorCode, GetReply, GetRequest, ListReply, ListRequest, PutReply};
 use retry::Route;
 
 pub use caller::{Caller, TERM_METADATA};
@@ -38,6 +38,8 @@ pub use channel::{AdminAs, admin, admin_as};
 pub use options::{GetOptions, PutOptions, TIMEOUT_DEFAULT};
 pub use session::Session;
 
+/// How long all attempts to get one page of a listing may take.
+const LIST_TIMEOUT: Duration = Duration::from_secs(15);
 /// No further attempt begins with less time than this.
 const ATTEMPT_LEAST: Duration = Duration::from_millis(5);
 
@@ -158,6 +160,15 @@ impl Client {
             async move { kv.delete(request).await }
         };
         self.attempts(Write::new(options.is_retry), options.timeout, call).await
+    }
+
+    /// Returns one page of keys. Pass its `next_page_token` with the next request, until that is empty.
+    pub async fn list(&self, request: ListRequest) -> Result<ListReply, KvError> {
+        let call = |mut kv: KvClient<Channel>, _| {
+            let request = self.request(request.clone());
+            async move { kv.list(request).await }
+        };
+        self.attempts(Write::No, Some(LIST_TIMEOUT), call).await
     }
 
     async fn attempts<T, F, Call>(&self, mut write: Write, limit: Option<Duration>, call: F) -> Result<T, KvError>

@@ -159,7 +159,7 @@ impl Experiment {
     /// Why this version cannot inject the experiment although it is well written; `None` if it can.
     pub fn unsupported(&self) -> Option<ParseError> {
         let (index, fault) = self.faults.iter().enumerate().find(|(_, fault)| matches!(fault, Fault::Wipe { .. }))?;
-        let why = "a wiped node must be replaced by a new one, and this version cannot replace nodes yet";
+        let why = "a wiped node must be replaced by a new one, so this fault would not end by itself";
         let message = format!("kind {} is not supported: {why}: {}", fault.kind(), fault.to_flow());
         let (line, column) = self.places.kinds.get(index).copied().unwrap_or((1, 1));
         Some(ParseError { line, column, message })

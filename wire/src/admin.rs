@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use driftkv_core::config::{KEY_BYTES_CEILING, Mode};
-use driftkv_core::effect::{AdminRequest, PartitionDigest, Peeked, PeerStatus, Status};
+use driftkv_core::effect::{AdminRequest, BackupHold, PartitionDigest, Peeked, PeerStatus, Status};
 use driftkv_core::id::{ClusterId, Incarnation, Key, PartitionId};
-use driftkv_core::layout::{Edit, Layout, Member};
+use driftkv_core::layout::{Duty, Edit, Former, Layout, Member, Order, Restored, Slot};
 use driftkv_proto::v1;
 
 use super::client;
@@ -70,16 +70,27 @@ fn mode_from_wire(mode: v1::Mode) -> Mode {
 /// The wire form of a layout. Without a layout, the version is 0 and all other fields are empty.
 pub fn layout(layout: Option<&Layout>) -> v1::Layout {
     let Some(layout) = layout else { return v1::Layout::default() };
-    let index = |member: &Member| layout.members.binary_search_by_key(&member.incarnation, |m| m.incarnation).ok();
-    let partitions = (0..layout.partitions).map(PartitionId);
-    let owners = partitions.flat_map(|partition| layout.owners_of(partition).filter_map(index));
+    let index = |node| layout.members.partition_point(|member| member.incarnation < node) as u32;
+    let slots = || layout.rows().flat_map(|(partition, row)| row.iter().map(move |slot| (partition, *slot)));
+    let with_duty =
+        |duty| layout.members.iter().filter(|m| layout.duty(m.incarnation) == duty).map(|m| m.incarnation.0).collect();
+    let former =
+        |&Former { incarnation, version, is_lost }| v1::FormerMember { incarnation: incarnation.0, version, is_lost };
     v1::Layout {
         version: layout.version,
         cluster_id: cluster_id_bytes(layout.cluster_id),
         partitions: layout.partitions,
         replication_factor: layout.replication_factor,
         members: layout.members.iter().map(member_to_wire).collect(),
-        owners: owners.map(|index| index as u32).collect(),
+        owners: slots().map(|(_, slot)| index(slot.owner())).collect(),
+        goal: layout.rows().flat_map(|(partition, _)| layout.goal_of(partition)).copied().map(index).collect(),
+        moves: slots().filter_map(slot_move).collect(),
+        slots_left: layout.rows().map(|(partition, _)| layout.unsettled_slots(partition) as u32).sum(),
+        draining: with_duty(Duty::Drain),
+        leaving: with_duty(Duty::Leave),
+        former: layout.former.iter().map(former).collect(),
+        move_bytes_per_second: layout.move_rate,
+        decided: layout.decided,
         proposed_at_ms: layout.proposed_at_ms,
         mode: mode(layout.mode()).into(),
         leader: layout.leader.map_or(0, |leader| leader.incarnation.0),
@@ -88,9 +99,20 @@ pub fn layout(layout: Option<&Layout>) -> v1::Layout {
     }
 }
 
+fn slot_move((partition, slot): (PartitionId, Slot)) -> Option<v1::SlotMove> {
+    let (from, to, is_copied) = match slot {
+        Slot::Held(_) => return None,
+        Slot::Joining(reader, joiner) => (reader.0, joiner.node.0, false),
+        Slot::Leaving(reader, leaver) => (leaver.0, reader.0, true),
+        Slot::Filling(joiner) => (0, joiner.node.0, false),
+    };
+    Some(v1::SlotMove { partition: partition.0, from, to, is_copied })
+}
+
 /// The reply to a request for the last versions of the layout.
 pub fn layouts_reply(layouts: &[Layout]) -> v1::GetLayoutsReply {
-    let one = |one: &Layout| v1::Layout { owners: Vec::new(), ..layout(Some(one)) };
+    let one =
+        |one: &Layout| v1::Layout { owners: Vec::new(), goal: Vec::new(), moves: Vec::new(), ..layout(Some(one)) };
     v1::GetLayoutsReply { layouts: layouts.iter().map(one).collect() }
 }
 
@@ -109,30 +131,69 @@ pub fn check_address(field: &str, address: &str) -> Result<(), String> {
 ///
 /// Errors: a sentence for the operator, if an address is none. Nothing has changed.
 pub fn edit(request: v1::EditLayoutRequest, at_ms: u64) -> Result<AdminRequest, String> {
-    for edit in &request.edits {
-        for (field, address) in [
-            ("client_address", &edit.client_address),
-            ("peer_address", &edit.peer_address),
-            ("admin_address", &edit.admin_address),
-        ] {
-            address.iter().try_for_each(|address| check_address(field, address))?;
-        }
-    }
-    let edit = |edit: v1::MemberEdit| Edit {
-        incarnation: Incarnation(edit.incarnation),
-        zone: edit.zone,
-        capacity: edit.capacity,
-        client_address: edit.client_address,
-        peer_address: edit.peer_address,
-        admin_address: edit.admin_address,
+    let order = Order {
+        edits: request.edits.into_iter().map(member_edit).collect::<Result<_, _>>()?,
+        newcomers: request.newcomers.into_iter().map(newcomer).collect::<Result<_, _>>()?,
+        lost: request.lost.into_iter().map(Incarnation).collect(),
+        accepts_loss: request.accept_loss,
+        move_rate: request.move_bytes_per_second,
     };
-    let v1::EditLayoutRequest { expected_version, edits } = request;
-    Ok(AdminRequest::Propose { expected_version, edits: edits.into_iter().map(edit).collect(), at_ms })
+    Ok(match request.dry_run {
+        true => AdminRequest::Preview(order),
+        false => AdminRequest::Propose { expected_version: request.expected_version, order, at_ms },
+    })
+}
+
+fn member_edit(edit: v1::MemberEdit) -> Result<Edit, String> {
+    let v1::MemberEdit { incarnation, zone, capacity, client_address, peer_address, admin_address, duty } = edit;
+    for (field, address) in
+        [("client_address", &client_address), ("peer_address", &peer_address), ("admin_address", &admin_address)]
+    {
+        address.iter().try_for_each(|address| check_address(field, address))?;
+    }
+    let duty = duty.map(|number| match v1::Duty::try_from(number) {
+        Ok(v1::Duty::Own) => Ok(Duty::Own),
+        Ok(v1::Duty::Drain) => Ok(Duty::Drain),
+        Ok(v1::Duty::Leave) => Ok(Duty::Leave),
+        Err(_) => Err(format!("duty {number} is not known to this version; allowed is 0 to 2")),
+    });
+    let (incarnation, duty) = (Incarnation(incarnation), duty.transpose()?);
+    Ok(Edit { incarnation, zone, capacity, client_address, peer_address, admin_address, duty })
+}
+
+fn newcomer(member: v1::Member) -> Result<Member, String> {
+    if member.incarnation == 0 {
+        return Err(format!("member {:?} has no incarnation; `Status` of that node reports it", member.name));
+    }
+    check_address("client_address", &member.client_address)?;
+    check_address("peer_address", &member.peer_address)?;
+    check_address("admin_address", &member.admin_address)?;
+    Ok(member_from_wire(member))
+}
+
+/// The restore that an operator asks for.
+///
+/// Errors: a sentence for the operator. Nothing has changed.
+pub fn restore(request: v1::RestoreRequest) -> Result<AdminRequest, String> {
+    let node = |node: v1::RestoredMember| {
+        let (member, from) = (
+            newcomer(node.member.unwrap_or_default())?,
+            (node.restored_from != 0).then_some(Incarnation(node.restored_from)),
+        );
+        Ok(Restored { member, from, hold: node.hold, layout_version: node.layout_version })
+    };
+    let nodes = request.members.into_iter().map(node).collect::<Result<_, String>>()?;
+    Ok(AdminRequest::Restore { nodes, accepts_loss: request.accept_loss })
+}
+
+/// The wire form of a hold.
+pub fn hold(BackupHold { id, until_ms }: BackupHold) -> v1::BackupHold {
+    v1::BackupHold { id, until_ms }
 }
 
 /// The reply to an edit of the layout. `hash` is the hash of the layout.
 pub fn edit_reply(version: u64, hash: u128, is_new: bool) -> v1::EditLayoutReply {
-    v1::EditLayoutReply { version, layout_hash: Bytes::copy_from_slice(&hash.to_be_bytes()), is_new }
+    v1::EditLayoutReply { version, layout_hash: Bytes::copy_from_slice(&hash.to_be_bytes()), is_new, preview: None }
 }
 
 /// The state of the node as core knows it. The caller adds the faults and the counts of syncs.
@@ -156,8 +217,19 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
         age_ms: status.age_ms,
         leads: status.leads,
     });
+    let moves = v1::MoveStatus {
+        slots_left: status.moves.slots_left,
+        blocked_by: status.moves.blocked_by.iter().copied().map(name).collect(),
+        partitions_copying: status.moves.copying,
+        partitions_deleting: status.moves.sweeping,
+        bytes_copied: status.moves.bytes_copied,
+        bytes_stored: status.moves.bytes_stored,
+    };
     v1::StatusReply {
         leadership,
+        moves: Some(moves),
+        hold: status.hold.map(hold),
+        restored_from: status.restoring.map_or(0, |old| old.0),
         incarnation: about.incarnation.0,
         name: about.name.clone(),
         version: env!("CARGO_PKG_VERSION").to_owned(),

@@ -8,6 +8,9 @@
 pub mod admin;
 pub mod answer;
 pub mod client;
+pub mod page;
+
+mod moves;
 #[cfg(test)]
 mod tests;
 pub mod traceparent;
@@ -105,6 +108,7 @@ fn message_to_wire(message: Message) -> Wire {
             same: same.into_iter().map(|partition| partition.0).collect(),
         }),
         Message::LeadTake => Wire::LeadTake(v1::LeadTake {}),
+        Message::Move(message) => Wire::Move(moves::to_wire(message)),
         Message::Forward { op, put, remaining_ms } => Wire::Forward(v1::Forward { op, put, remaining_ms }),
         Message::ForwardReply { op, outcome } => Wire::ForwardReply(v1::ForwardReply { op, outcome }),
         Message::Replicate(replicate) => Wire::Replicate(replicate_to_wire(replicate)),
@@ -185,6 +189,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
             same: m.same.into_iter().map(PartitionId).collect(),
         }),
         Wire::LeadTake(_) => Message::LeadTake,
+        Wire::Move(m) => Message::Move(moves::from_wire(m)?),
         Wire::Forward(m) => Message::Forward { op: m.op, put: m.put, remaining_ms: m.remaining_ms },
         Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome },
         Wire::Replicate(m) => Message::Replicate(replicate_from_wire(m)?),
@@ -324,6 +329,7 @@ fn refusal_number(reason: Refusal) -> u32 {
         Refusal::HintsFull => 3,
         Refusal::Expired => 4,
         Refusal::Malformed => 5,
+        Refusal::NewerRow => 6,
     }
 }
 
@@ -334,6 +340,7 @@ fn refusal(number: u32) -> Result<Refusal, Malformed> {
         3 => Refusal::HintsFull,
         4 => Refusal::Expired,
         5 => Refusal::Malformed,
+        6 => Refusal::NewerRow,
         _ => return Err(Malformed("unknown reason of a refusal")),
     })
 }

@@ -37,7 +37,8 @@ fn refusal() -> impl Strategy<Value = Refusal> {
         Just(Refusal::NotOwner),
         Just(Refusal::HintsFull),
         Just(Refusal::Expired),
-        Just(Refusal::Malformed)
+        Just(Refusal::Malformed),
+        Just(Refusal::NewerRow)
     ]
 }
 

@@ -78,6 +78,7 @@ impl Trees {
     }
 
     /// The number of partitions whose tree is built.
+    #[cfg(test)]
     pub(crate) fn built(&self) -> u32 {
         self.slots.values().filter(|slot| slot.ready.is_some()).count() as u32
     }

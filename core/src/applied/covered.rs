@@ -22,11 +22,15 @@ use crate::planted::{Bug, planted};
 use crate::settings::Settings;
 use crate::store::{Pair, Space, Store, StoreError};
 use crate::time::Time;
+use crate::tree::PrefixRange;
 
 /// Each note lies under `put/`, its generation, the position of its key, and its request id.
 const NOTE: &[u8] = b"put/";
 /// The length of what stands before the request id.
 const PREFIX_BYTES: usize = NOTE.len() + 4 + 8;
+/// The length of a position with a request id, and that of a note.
+const NAME_BYTES: usize = 8 + 16;
+const NOTE_BYTES: usize = 36;
 const MARK: &[u8] = b"puts";
 /// So many notes are counted on disk at once, before they are written.
 const RESERVED: u32 = 1_024;
@@ -120,6 +124,13 @@ impl Covered {
 
     /// Notes one put.
     pub(crate) fn keep(&mut self, store: &mut dyn Store, key: &Key, put: &AppliedPut) {
+        self.count_note(store);
+        let mut note = BytesMut::with_capacity(NOTE_BYTES);
+        put.write(&mut note);
+        store.put(Space::Meta, place(self.mark.generation, key, put.request), note.freeze());
+    }
+
+    fn count_note(&mut self, store: &mut dyn Store) {
         if self.count >= self.notes_max {
             self.begin_generation(store);
         }
@@ -129,9 +140,44 @@ impl Covered {
         }
         self.count += 1;
         self.added += 1;
-        let mut note = BytesMut::with_capacity(36);
-        put.write(&mut note);
-        store.put(Space::Meta, place(self.mark.generation, key, put.request), note.freeze());
+    }
+
+    /// Up to `limit` notes of the keys in `range` for another node, from the place `from` on. Also returns
+    /// where more may follow. Their names have no generation.
+    pub(crate) fn export(
+        &self,
+        store: &dyn Store,
+        (start, end): PrefixRange,
+        from: Bytes,
+        limit: usize,
+    ) -> Result<(Vec<Pair>, Option<Bytes>), StoreError> {
+        let mut notes = Vec::new();
+        for generation in generations(self.mark).into_iter().rev() {
+            let at = |position: [u8; 16]| Bytes::from([&start_of(generation), position.split_at(8).0].concat());
+            let (first, end) =
+                (at(start).max(from.clone()), end.map_or_else(|| start_of(generation.saturating_add(1)), at));
+            if first < end && notes.len() < limit {
+                notes.extend(store.scan(Space::Meta, &first, Some(&end), limit - notes.len())?);
+            }
+        }
+        let next = notes.last().filter(|_| notes.len() == limit).map(|(place, _)| after(place));
+        Ok((notes.into_iter().map(|(place, note)| (place.slice(NOTE.len() + 4..), note)).collect(), next))
+    }
+
+    /// Keeps the notes of another node. They must pass [`is_note`].
+    pub(crate) fn import(&mut self, store: &mut dyn Store, notes: Vec<Pair>) -> Result<(), StoreError> {
+        for (name, mut note) in notes {
+            self.count_note(store);
+            let place = Bytes::from([start_of(self.mark.generation), name.clone()].concat());
+            // Nobody knows which of two lists belongs to the newer write, so both stay.
+            if name.len() > NAME_BYTES
+                && let Some(own) = store.get(Space::Meta, &place)?
+            {
+                note = encode(&[decode(own).map_err(damaged)?, decode(note).map_err(damaged)?].concat());
+            }
+            store.put(Space::Meta, place, Bytes::copy_from_slice(&note));
+        }
+        Ok(())
     }
 
     /// Notes puts that the newest write of `key` has covered, and that they belong to it.
@@ -193,6 +239,14 @@ impl Covered {
         }
         old.into_iter().for_each(|(place, _)| store.delete(Space::Meta, place));
         Ok(())
+    }
+}
+
+/// Whether this is a note, or the list of a newest write, as another node exports it.
+pub(crate) fn is_note((name, note): &Pair) -> bool {
+    match name.len() {
+        NAME_BYTES => note.len() == NOTE_BYTES,
+        length => length == NAME_BYTES + 1 && name.ends_with(&[u8::MAX; 17]) && decode(note.clone()).is_ok(),
     }
 }
 

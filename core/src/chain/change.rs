@@ -19,7 +19,7 @@ use bytes::Bytes;
 use super::{Acceptor, Ballot, LAYOUT_LEVEL, Proposer, Vote};
 use crate::effect::{AdminReply, Effect, Event};
 use crate::id::Incarnation;
-use crate::layout::{Edit, Layout};
+use crate::layout::{Layout, Order};
 use crate::message::Message;
 use crate::node::Node;
 use crate::outbox::Hold;
@@ -69,14 +69,14 @@ pub(crate) struct Ask {
 #[derive(Debug)]
 enum Wants {
     /// Changes of members, at this time in milliseconds since 1970.
-    Edits(Vec<Edit>, u64),
+    Order(Order, u64),
     /// To lead.
     Lead,
 }
 
 impl Ask {
-    pub(crate) fn new(token: u64, expected_version: u64, edits: Vec<Edit>, at_ms: u64, now: Time) -> Ask {
-        Ask { token: Some(token), expected_version, wants: Wants::Edits(edits, at_ms), until: now.plus(CHANGE_MS) }
+    pub(crate) fn new(token: u64, expected_version: u64, order: Order, at_ms: u64, now: Time) -> Ask {
+        Ask { token: Some(token), expected_version, wants: Wants::Order(order, at_ms), until: now.plus(CHANGE_MS) }
     }
 
     /// This node wants to lead from the version after `expected_version` on.
@@ -90,6 +90,8 @@ impl Ask {
 struct Change {
     token: Option<u64>,
     wish: Layout,
+    /// What is asked again if a step of a move takes the version.
+    again: Option<Ask>,
     /// Whether the wish differs from the layout that this node had.
     is_new: bool,
     until: Time,
@@ -121,8 +123,13 @@ struct OwnAnswer {
     accepted: Option<Vote>,
 }
 
-#[cfg(test)]
 impl Chain {
+    /// Whether this node neither proposes a change nor has one waiting.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.change.is_none() && self.waiting.is_empty()
+    }
+
+    #[cfg(test)]
     pub(crate) fn promised(&self) -> Ballot {
         self.acceptor.promised()
     }
@@ -164,19 +171,21 @@ impl Node {
         }
         let layout = self.layout.as_ref()?;
         let wish = match &ask.wants {
-            Wants::Edits(edits, at_ms) => layout.edited(edits, *at_ms),
-            Wants::Lead => layout.led_by(self.me(), self.wall_ms()),
+            Wants::Order(order, at_ms) => self.wish(layout, order, *at_ms),
+            Wants::Lead => {
+                self.may_lead().and_then(|()| layout.led_by(self.me(), self.wall_ms()).map_err(|e| e.to_string()))
+            }
         };
         let wish = match wish {
             Ok(wish) => wish,
-            Err(error) => return refused(&error.to_string()),
+            Err(why) => return refused(&why),
         };
         // Order: a change can be repeated after it was made, although the version is another one by then.
-        let is_new = (&wish.members, wish.leader) != (&layout.members, layout.leader);
-        if is_new && layout.version != ask.expected_version {
+        let is_new = !wish.decides_like(layout);
+        if is_new && !(layout.decided..=layout.version).contains(&ask.expected_version) {
             return Some(AdminReply::Outrun { version: layout.version });
         }
-        if is_new && let Some(why) = self.who_cannot_follow() {
+        if is_new && let Some(why) = self.who_cannot_follow(&wish) {
             return refused(&why);
         }
         let now = self.now();
@@ -185,7 +194,8 @@ impl Node {
             true => (wish, Step::Pausing),
             false => (layout.clone(), Step::Spreading(BTreeSet::new())),
         };
-        self.chain.change = Some(Change { token: ask.token, wish, is_new, until: ask.until, at: now, step });
+        self.chain.change =
+            Some(Change { token: ask.token, wish, is_new, until: ask.until, at: now, step, again: Some(ask) });
         match is_new {
             true => self.begin_round(store),
             false if self.chain.adopting.is_none() => self.layout_is_durable(),
@@ -194,15 +204,24 @@ impl Node {
         None
     }
 
+    /// Proposes the next steps of moves. Nobody waits for the outcome.
+    pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, wish: Layout) {
+        let (at, until) = (self.now(), self.now().plus(CHANGE_MS));
+        self.chain.change =
+            Some(Change { token: None, wish, again: None, is_new: true, until, at, step: Step::Pausing });
+        self.begin_round(store);
+    }
+
     /// Names the members that keep the layout from changing. From version 2 on, a node that cannot change
     /// the layout cannot read it either.
-    fn who_cannot_follow(&self) -> Option<String> {
+    fn who_cannot_follow(&self, wish: &Layout) -> Option<String> {
         let layout = self.layout.as_ref().filter(|layout| layout.version == 1 && !planted(Bug::OldMembersIgnored))?;
         // No old release can have joined a cluster with a leader.
         if layout.leader.is_some() {
             return None;
         }
-        let others = || layout.members.iter().filter(|member| member.incarnation != self.me());
+        let stays = |node| node != self.me() && wish.member(node).is_some();
+        let others = || layout.members.iter().filter(|member| stays(member.incarnation));
         let named = |is_it: &dyn Fn(Option<u32>) -> bool| {
             let names = others().filter(|member| is_it(self.peers.level(member.incarnation)));
             names.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")

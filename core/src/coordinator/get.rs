@@ -13,6 +13,7 @@
 //! Not here: which replicas must hold the fold, before or after the answer (`repair`).
 
 mod repair;
+mod restart;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -22,7 +23,7 @@ use crate::applied::{self, Evidence};
 use crate::causality::State;
 use crate::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
 use crate::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
-use crate::message::{Fetch, FetchReply, Message};
+use crate::message::{Fetch, FetchReply, Message, Refusal};
 use crate::node::Node;
 use crate::outbox::Hold;
 use crate::planted::{Bug, planted};
@@ -213,7 +214,7 @@ impl Node {
         if primaries.contains(&me) {
             self.show_local(store, &mut op, None)?;
         } else if matches!(&op.reader, Reader::Put(start) if start.role == Role::Fallback) {
-            stood_for = missing.first().or(primaries.first()).copied();
+            stood_for = missing.first().or(self.named(partition).first()).copied();
             self.show_local(store, &mut op, stood_for)?;
         }
         for primary in primaries.into_iter().filter(|p| *p != me) {
@@ -224,6 +225,10 @@ impl Node {
                 // add no copy and use up a fallback.
                 self.ask_other(store, &mut op, id, primary)?;
             }
+        }
+        let unread = self.moving(partition).iter().filter(|slot| slot.reader().is_none());
+        for joiner in unread.map(|slot| slot.owner()).collect::<Vec<_>>() {
+            self.ask_other(store, &mut op, id, joiner)?;
         }
         if op.is_local_shown {
             self.opened_in_batch(id);
@@ -303,7 +308,7 @@ impl Node {
             return;
         }
         let idle = op.idle.iter().map(|(node, owner)| (*node, Some(*owner)));
-        for owner in self.last_hopes(op.partition, &op.quorum, &op.waiting, idle) {
+        for owner in self.last_hopes(self.primaries(op.partition), &op.quorum, &op.waiting, idle) {
             self.ask(op, id, owner, None);
             op.waiting.replace(owner, false);
         }
@@ -360,9 +365,11 @@ impl Node {
         store: &mut dyn Store,
         from: Incarnation,
         id: u64,
+        reason: Refusal,
     ) -> Result<(), StoreError> {
         self.on_lead_refused(id);
-        self.replace_in_fetch(store, id, from, true)
+        // The read begins again when the new layout arrives.
+        if reason == Refusal::NewerRow { Ok(()) } else { self.replace_in_fetch(store, id, from, true) }
     }
 
     /// Asks another node in place of `from`, which is late, or, if `is_gone`, will never answer.

@@ -4,7 +4,8 @@ use super::*;
 use crate::causality::{Actor, Dot, Epoch, Payload};
 use crate::config::{ClusterConfig, Limits};
 use crate::effect::Effect;
-use crate::id::{CommitNo, RequestId};
+use crate::id::{ClusterId, CommitNo, RequestId};
+use crate::layout::{Layout, Member};
 use crate::record::state_hash;
 use crate::store::MemStore;
 
@@ -19,6 +20,7 @@ struct Holder {
     store: MemStore,
     outbox: Outbox,
     peers: Peers,
+    ring: Ring,
 }
 
 impl Holder {
@@ -27,9 +29,12 @@ impl Holder {
         let settings = Settings::new(ME, ClusterConfig { limits, ..ClusterConfig::default() });
         let mut peers = Peers::default();
         peers.link_up(A, 2, Time(0));
+        let member = |(i, incarnation)| Member { incarnation, ..crate::node::tests::member(i) };
+        let members = [ME, A, LAST].into_iter().enumerate().map(member).collect();
+        let ring = Ring::new(&Layout::first(ClusterId(1), 4, 3, members).unwrap());
         let hints = Hints::open(&store, &settings).unwrap();
         let covered = Covered::open(&store, &settings, Time(0)).unwrap();
-        Holder { hints, covered, store, outbox: Outbox::new(1, CommitNo(0), Time(0)), peers }
+        Holder { hints, covered, store, outbox: Outbox::new(1, CommitNo(0), Time(0)), peers, ring }
     }
 
     /// Keeps a write of `bytes` bytes for `target`. Every `write` is another event.
@@ -44,14 +49,14 @@ impl Holder {
 
     /// Starts a pass over the hints for `A`, and returns the handoffs that it sends.
     fn drain(&mut self) -> Vec<Replicate> {
-        self.hints.drain(&self.store, &mut self.outbox, &self.peers, A).unwrap();
+        self.hints.drain(&self.store, &mut self.outbox, (&self.peers, &self.ring), A).unwrap();
         self.sent()
     }
 
     /// Has `A` confirm what it was sent, and returns the handoffs that follow.
     fn ack(&mut self, handoff: &Replicate) -> Vec<Replicate> {
         let hash = state_hash(&handoff.state);
-        self.hints.on_ack(&mut self.store, &mut self.outbox, &self.peers, A, handoff.op, hash).unwrap();
+        self.hints.on_ack(&mut self.store, &mut self.outbox, (&self.peers, &self.ring), A, handoff.op, hash).unwrap();
         self.sent()
     }
 
@@ -114,7 +119,7 @@ fn only_a_reachable_target_is_sent_its_hints_and_is_forgotten_when_it_has_them()
     let mut holder = Holder::new(MemStore::default(), 1000);
     holder.keep(A, 1, 1, 10).unwrap();
     holder.keep(LAST, 1, 1, 10).unwrap();
-    holder.hints.tick(&holder.store, &mut holder.outbox, &holder.peers).unwrap();
+    holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring)).unwrap();
     let sent = holder.sent();
     assert_eq!(sent.len(), 1);
     assert!(holder.ack(&sent[0]).is_empty());
@@ -143,7 +148,7 @@ fn a_hint_is_in_flight_once_and_again_only_after_it_expired() {
     let first = holder.drain();
     assert_eq!((first.len(), holder.drain().len()), (1, 0));
     holder.outbox.now = Time(holder.hints.patience_ms);
-    holder.hints.tick(&holder.store, &mut holder.outbox, &holder.peers).unwrap();
+    holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring)).unwrap();
     let again = holder.sent();
     assert_eq!(again.len(), 1);
     holder.ack(&first[0]);

@@ -154,7 +154,7 @@ proptest! {
         let before = first(q, n, members.clone());
         let after = before.next(members).unwrap();
         prop_assert_eq!(after.version, 2);
-        prop_assert_eq!(after.owners, before.owners);
+        prop_assert_eq!(after.slots, before.slots);
     }
 
     #[test]
@@ -275,7 +275,7 @@ fn an_unknown_partition_or_member_is_nobody() {
 #[test]
 fn unsorted_members_and_double_owners_are_malformed() {
     let mut layout = first(4, 2, members(3));
-    layout.owners[1] = layout.owners[0];
+    layout.slots[1] = layout.slots[0];
     assert!(Layout::decode(layout.encode()).is_err());
     let mut layout = first(4, 2, members(3));
     layout.members.swap(0, 1);

@@ -5,13 +5,19 @@
 //!   and the runs of partitions with the same `since` follow the members, as `length (u32) | version`.
 //! - A cluster with a leader has format 3 in all versions. It is format 2 with the leader after the time:
 //!   `incarnation | term | since | is unsafe (u8)`.
+//! - Once members or owners change, a layout has format 4: `4 (u8) | length (u32) | format 2 or 3`, and
+//!   then what `wire/moves.rs` describes.
 //!
 //! Invariant: `decode` accepts exactly what `encode` writes for a layout that keeps every rule of
 //! `layout`.
 
+mod moves;
+
+use std::collections::BTreeMap;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{Layout, Leader, Member, check};
+use super::{Layout, Leader, MOVE_RATE_DEFAULT, Member, check, held};
 use crate::codec::{Malformed, Reader};
 use crate::config::PARTITIONS_MAX;
 use crate::id::{ClusterId, Incarnation};
@@ -27,7 +33,16 @@ const MEMBER_BYTES_MIN: usize = 8 + 4 + 5 * 4;
 impl Layout {
     /// The canonical bytes.
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(64 + self.members.len() * 128 + self.owners.len() * 2);
+        if self.is_plain() { self.encode_plain() } else { self.encode_with_moves() }
+    }
+
+    /// The place of a member in `members`.
+    fn index_of(&self, member: Incarnation) -> u16 {
+        self.members.partition_point(|known| known.incarnation < member) as u16
+    }
+
+    fn encode_plain(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(64 + self.members.len() * 128 + self.slots.len() * 2);
         let format = match self.leader {
             Some(_) => LED_FORMAT,
             None if self.version == 1 => FIRST_FORMAT,
@@ -60,14 +75,21 @@ impl Layout {
                 out.put_u64(run.first().copied().unwrap_or_default());
             }
         }
-        for index in &self.owners {
-            out.put_u16(*index);
+        for slot in &self.slots {
+            out.put_u16(self.index_of(slot.owner()));
         }
         out.freeze()
     }
 
     /// Reads a layout back. Checks every rule that a layout keeps, but not whether it is balanced.
     pub fn decode(bytes: Bytes) -> Result<Layout, Malformed> {
+        let has_moves = bytes.first() == Some(&moves::FORMAT);
+        let layout = if has_moves { Layout::decode_with_moves(bytes)? } else { Layout::decode_plain(bytes)? };
+        layout.check_decoded()?;
+        Ok(layout)
+    }
+
+    fn decode_plain(bytes: Bytes) -> Result<Layout, Malformed> {
         let mut reader = Reader::new(bytes);
         let format = reader.u8()?;
         let is_first = match format {
@@ -99,7 +121,11 @@ impl Layout {
         }
         let since = if is_first { vec![1; partitions as usize] } else { read_since(&mut reader, partitions, version)? };
         let owners = read_owners(reader.rest())?;
-        let layout = Layout {
+        let slots = held(&members, &owners);
+        if slots.len() != owners.len() {
+            return Err(Malformed("layout: owners of a partition"));
+        }
+        Ok(Layout {
             version,
             proposed_at_ms,
             cluster_id,
@@ -107,11 +133,14 @@ impl Layout {
             replication_factor,
             leader,
             members,
-            owners,
+            decided: version,
+            move_rate: MOVE_RATE_DEFAULT,
+            former: Vec::new(),
+            duties: BTreeMap::new(),
+            slots,
+            goal: Vec::new(),
             since,
-        };
-        layout.check_decoded()?;
-        Ok(layout)
+        })
     }
 
     fn check_decoded(&self) -> Result<(), Malformed> {
@@ -119,7 +148,7 @@ impl Layout {
         if sorted.map_err(|_| Malformed("layout: bad parameters or members"))? != self.members {
             return Err(Malformed("layout: members not sorted"));
         }
-        if self.owners.len() as u64 != u64::from(self.partitions) * u64::from(self.replication_factor) {
+        if self.slots.len() as u64 != u64::from(self.partitions) * u64::from(self.replication_factor) {
             return Err(Malformed("layout: wrong number of owners"));
         }
         if let Some(leader) = self.leader
@@ -129,14 +158,18 @@ impl Layout {
         {
             return Err(Malformed("layout: bad leader"));
         }
-        for row in self.owners.chunks(self.replication_factor.max(1) as usize) {
-            let is_distinct = row.iter().enumerate().all(|(i, owner)| !row.iter().skip(i + 1).any(|o| o == owner));
-            if !is_distinct || row.iter().any(|owner| usize::from(*owner) >= self.members.len()) {
+        for (partition, row) in self.rows() {
+            let named: Vec<Incarnation> = row.iter().flat_map(|slot| slot.nodes()).collect();
+            if !is_distinct(&named) || !is_distinct(self.goal_of(partition)) {
                 return Err(Malformed("layout: owners of a partition"));
             }
         }
         Ok(())
     }
+}
+
+fn is_distinct(nodes: &[Incarnation]) -> bool {
+    nodes.iter().enumerate().all(|(i, node)| !nodes.iter().skip(i + 1).any(|other| other == node))
 }
 
 fn put_member(out: &mut BytesMut, member: &Member) {

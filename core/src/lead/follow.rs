@@ -36,7 +36,8 @@ impl Node {
         deadline: Time,
     ) -> Result<(), StoreError> {
         let leads = self.leader().is_some_and(|leader| leader.incarnation == self.me());
-        if get.mode != ReadMode::Eventual && !(leads && planted(Bug::LeaderReadsUnconfirmed)) {
+        let is_own = get.mode == ReadMode::Eventual && self.is_primary(self.partition_of(&get.key), self.me());
+        if !(is_own || (leads && planted(Bug::LeaderReadsUnconfirmed))) {
             return self.ask_leader(store, Task::new(origin, get.key, What::Get, deadline));
         }
         let age_ms = self.age_ms();
@@ -98,6 +99,13 @@ impl Node {
             self.lead.retry_at = self.now().plus(AGAIN_MS);
         }
         self.lead.parked.push(task);
+    }
+
+    /// Refuses the requests that wait for a leader, because none will hear this node again.
+    pub(crate) fn refuse_parked(&mut self) {
+        for task in std::mem::take(&mut self.lead.parked) {
+            self.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: task.maybe_applied }));
+        }
     }
 
     /// Tries parked requests again.

@@ -116,7 +116,7 @@ impl Node {
     /// When the next questions are due, if the cluster has a leader.
     pub(crate) fn lead_wake(&self) -> Option<Time> {
         let parked = (!self.lead.parked.is_empty()).then_some(self.lead.retry_at);
-        let ask = self.leader().map(|_| self.lead.hearing.next_ask);
+        let ask = self.leader().filter(|_| self.not_ready().is_none()).map(|_| self.lead.hearing.next_ask);
         ask.into_iter().chain(parked).min()
     }
 
@@ -168,7 +168,10 @@ impl Node {
         let Some(leader) = self.leader().filter(|_| self.not_ready().is_none() && !self.is_stopping) else { return };
         let trees = &self.antientropy.trees;
         let is_same = |(partition, root): &&(PartitionId, u64)| trees.ready(*partition).map(Tree::root) == Some(*root);
-        let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).collect();
+        // A node that still copies a partition is no part of a majority for it.
+        let both_read =
+            |partition: &PartitionId| [from, self.me()].iter().all(|node| self.is_primary(*partition, *node));
+        let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).filter(both_read).collect();
         let books = (leader.incarnation == self.me()).then(|| (self.books_of(from), self.lag_of(from)));
         let tell = LeadTell { at, hears_leader: self.hears_leader(), books, same };
         // Order: the answer waits for the disk. A leader whose disk stands still is not heard.

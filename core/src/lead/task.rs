@@ -3,7 +3,7 @@
 //!
 //! - A put of a key that this leader wrote last begins with the decision, because nobody can know more.
 //! - Reads, refusals and recognised retries show a winner. A majority must hold it before they are
-//!   answered.
+//!   answered. That also holds before a put replaces it, because the put notes it as done.
 //!
 //! Invariant: each phase has an operation number of its own, so that late answers to one never count for
 //! the other.
@@ -38,8 +38,12 @@ const WAITING_MAX: usize = 1_024;
 #[derive(Clone, Debug)]
 enum Answer {
     Shown,
-    Written { was_applied: bool },
+    Written {
+        was_applied: bool,
+    },
     Refused(Failure),
+    /// Nothing yet: its put replaces the winner next.
+    GoOn,
 }
 
 #[derive(Debug)]
@@ -102,7 +106,7 @@ impl Node {
             && !self.minting.recent.contains(put.request)
             && refusal(put, *expected, &local.record.state).is_none()
         {
-            return self.write_new(store, task, local, Vec::new());
+            return self.write_new(store, task, local);
         }
         let request = task.what.request();
         let evidence = Evidence {
@@ -297,11 +301,15 @@ impl Node {
             false => self.adopt_covered(store, &task.key, &local, covered)?,
         };
         let covered = if is_settled { Vec::new() } else { covered };
+        // Repair may have brought a newer write while the members were read, and with it the note of this put.
+        if let Some(request) = task.what.request().filter(|_| local.hash != known_hash) {
+            evidence.puts.extend(self.applied_here(store, &task.key, &local.record.state, request)?);
+        }
         let answer = match &task.what {
             What::Get => Answer::Shown,
             What::Put(put, expected) if planted(Bug::LeaderRunsRetriesAgain) => {
                 match refusal(put, *expected, &local.record.state) {
-                    None => return self.write_new(store, task, local, covered),
+                    None => Answer::GoOn,
                     Some(failure) => Answer::Refused(failure),
                 }
             }
@@ -309,7 +317,7 @@ impl Node {
                 Earlier::ThisPut => Answer::Written { was_applied: true },
                 Earlier::AnotherPut => Answer::Refused(Failure::RequestIdReused),
                 Earlier::Nothing => match refusal(put, *expected, &local.record.state) {
-                    None => return self.write_new(store, task, local, covered),
+                    None => Answer::GoOn,
                     Some(failure) => Answer::Refused(failure),
                 },
             },
@@ -324,7 +332,7 @@ impl Node {
         evidence.judge(put.value.as_ref())
     }
 
-    /// Has a majority hold the winner before the client is told something that rests on it.
+    /// Has a majority hold the winner before anything rests on it.
     fn show(
         &mut self,
         store: &mut dyn Store,
@@ -351,18 +359,12 @@ impl Node {
         Ok(())
     }
 
-    /// `covered`: what the value that it replaces has covered, unless a majority knows that.
-    fn write_new(
-        &mut self,
-        store: &mut dyn Store,
-        task: Task,
-        local: Local,
-        mut covered: Vec<AppliedPut>,
-    ) -> Result<(), StoreError> {
+    /// Replaces the winner, which a majority must hold in this term.
+    fn write_new(&mut self, store: &mut dyn Store, task: Task, local: Local) -> Result<(), StoreError> {
         let What::Put(put, _) = &task.what else { return Ok(()) };
         let payload = Payload { request: put.request, value: put.value.clone() };
         // What this write covers had an effect, and a retry of it must be recognised.
-        covered.extend(winner(&local.record.state).map(|(dot, payload)| AppliedPut::new(dot, payload)));
+        let covered = Vec::from_iter(winner(&local.record.state).map(|(dot, payload)| AppliedPut::new(dot, payload)));
         self.covered.keep_newest(store, &task.key, &covered);
         let (state, encoded) = self.mint_in_term(store, &task.key, local, payload);
         self.write(task, state, encoded, applied::encode(&covered), Answer::Written { was_applied: false }, true);
@@ -386,7 +388,13 @@ impl Node {
 
     fn answer_if_written(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let majority = self.majority_of_members();
-        let is_written = |op: &Op| matches!(&op.phase, Phase::Writing { holders, .. } if holders.len() >= majority);
+        // A node that replaces a lost one gets all writes, but counts only once it has copied the partition.
+        let readers = |op: &Op, holders: &BTreeSet<Incarnation>| {
+            let counts = |node: &&Incarnation| self.is_primary(self.partition_of(&op.task.key), **node);
+            holders.iter().filter(counts).count()
+        };
+        let is_written =
+            |op: &Op| matches!(&op.phase, Phase::Writing { holders, .. } if readers(op, holders) >= majority);
         if !self.lead.ops.get(&id).is_some_and(is_written) {
             return Ok(());
         }
@@ -424,6 +432,10 @@ impl Node {
             Answer::Shown => Ok(Reply::Get { siblings: live(state), context, achieved, by: None }),
             Answer::Written { was_applied } => Ok(Reply::Put { context, siblings: 1, achieved, was_applied, by: None }),
             Answer::Refused(failure) => Err(failure),
+            Answer::GoOn => {
+                let local = self.load(store, &task.key)?;
+                return self.write_new(store, task, local);
+            }
         };
         self.respond(task.origin, Hold::Now, outcome);
         self.next_task(store, &task.key)
@@ -483,6 +495,6 @@ impl Node {
 }
 
 /// What a read shows of a state: the winner, if it has a value.
-pub(super) fn live(state: &State) -> Vec<Payload> {
+pub(crate) fn live(state: &State) -> Vec<Payload> {
     winner(state).map(|(_, payload)| payload.clone()).filter(|payload| payload.value.is_some()).into_iter().collect()
 }

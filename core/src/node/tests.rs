@@ -8,6 +8,7 @@ use crate::config::ClusterConfig;
 use crate::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
 use crate::id::{ClusterId, Key, RequestId};
 use crate::layout::Member;
+use crate::message::{Envelope, Message};
 use crate::store::MemStore;
 
 struct Net {
@@ -26,7 +27,7 @@ struct Net {
     halts: BTreeMap<usize, Option<String>>,
 }
 
-fn member(i: usize) -> Member {
+pub(crate) fn member(i: usize) -> Member {
     Member {
         incarnation: Incarnation(i as u64 + 1),
         name: format!("n{i}"),
@@ -412,6 +413,7 @@ mod bounds;
 mod layouts;
 mod led;
 mod liveness;
+mod members;
 mod retries;
 mod room;
 mod safety;

@@ -11,9 +11,9 @@ mod gate;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{AdminReply, AdminRequest};
 use driftkv_core::id::{Incarnation, PartitionId};
@@ -22,9 +22,10 @@ use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use tonic::{Request, Response, Status};
 
 use crate::config::{Config, unix_ms};
-use crate::driver::Handle;
+use crate::driver::{Handle, Job};
 use crate::faults::{FaultError, Faults};
 use crate::peers::Identity;
+use crate::store::anew::{self, OldData};
 use crate::store::volume::Space;
 use driftkv_wire::admin::{self, About};
 use expected::Expected;
@@ -46,6 +47,7 @@ pub struct AdminApi {
     expected: Expected,
     fence: Fence,
     identity: Arc<Identity>,
+    data: PathBuf,
 }
 
 impl AdminApi {
@@ -56,7 +58,7 @@ impl AdminApi {
         let started_with = expected::started_with(config);
         let about = About { incarnation, name: config.name.clone(), zone, started_with };
         let (expected, fence) = (Expected::new(config, incarnation), Fence::default());
-        AdminApi { handle, faults, about, expected, fence, identity }
+        AdminApi { handle, faults, about, expected, fence, identity, data: config.data.clone() }
     }
 
     /// The service with its limits for messages.
@@ -85,6 +87,10 @@ impl AdminApi {
         match self.ask(request).await? {
             AdminReply::Proposed { version, hash, is_new } => {
                 Ok(Response::new(admin::edit_reply(version, hash, is_new)))
+            }
+            AdminReply::Layout(preview) => {
+                let preview = Some(admin::layout(preview.as_ref()));
+                Ok(Response::new(v1::EditLayoutReply { preview, ..v1::EditLayoutReply::default() }))
             }
             AdminReply::Outrun { version } => {
                 Err(Status::aborted(format!("the layout has version {version} now; nothing was changed")))
@@ -148,6 +154,40 @@ impl Admin for AdminApi {
             self.identity.meet(Incarnation(peer.incarnation), peer.peer_address);
         }
         Ok(Response::new(v1::MeetReply {}))
+    }
+
+    async fn start_anew(&self, request: Request<v1::StartAnewRequest>) -> Result<Response<v1::StartAnewReply>, Status> {
+        self.fence.admit(request.metadata())?;
+        let (me, meant) = (self.about.incarnation, Incarnation(request.into_inner().incarnation));
+        let (AdminReply::Status(status), AdminReply::Layout(layout)) =
+            (self.ask(AdminRequest::Status).await?, self.ask(AdminRequest::GetLayout).await?)
+        else {
+            return Err(wrong_kind());
+        };
+        if me != meant || status.state != "retired" {
+            let why =
+                format!("this node is {me} and {}; only {meant} may start anew, once it is retired", status.state);
+            return Err(Status::failed_precondition(why));
+        }
+        let has_handed_over = layout.is_some_and(|layout| layout.former(me).is_some_and(|former| !former.is_lost));
+        anew::order(&self.data, if has_handed_over { OldData::Delete } else { OldData::Keep })
+            .map_err(|error| Status::internal(format!("{}: {error}", self.data.display())))?;
+        self.handle.send(Job::Stop { until: Instant::now() }).await;
+        Ok(Response::new(v1::StartAnewReply {}))
+    }
+
+    async fn hold(&self, request: Request<v1::HoldRequest>) -> Result<Response<v1::BackupHold>, Status> {
+        self.fence.admit(request.metadata())?;
+        let v1::HoldRequest { id, for_ms } = request.into_inner();
+        match self.ask(AdminRequest::Hold { id, for_ms }).await? {
+            AdminReply::Held(hold) => Ok(Response::new(hold.map(admin::hold).unwrap_or_default())),
+            _ => Err(wrong_kind()),
+        }
+    }
+
+    async fn restore(&self, request: Request<v1::RestoreRequest>) -> Result<Response<v1::EditLayoutReply>, Status> {
+        self.fence.admit(request.metadata())?;
+        self.change_layout(admin::restore(request.into_inner()).map_err(Status::invalid_argument)?).await
     }
 
     async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusReply>, Status> {

@@ -1,4 +1,4 @@
-//! The `Kv` service: unary get, put and delete, and sessions with many requests at once.
+//! The `Kv` service: unary get, put, delete and list, and sessions with many requests at once.
 //! Invariants: every refusal has its code, its numbers and the field that is wrong. If a client
 //! goes away, core still finishes its request, and the answer is dropped.
 //! Not here: decisions about a request, which core makes.
@@ -8,14 +8,18 @@ mod session;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{Failure, Put, Request};
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Put, Request};
 use driftkv_core::id::RequestId;
 use driftkv_proto::v1::ErrorCode;
 use driftkv_proto::v1::kv_server::{Kv, KvServer};
 use driftkv_proto::v1::session_reply::Reply as Wire;
 use driftkv_proto::{FRAME_BYTES_MAX, REPLY_BYTES_MAX, v1};
 use prost::Message;
+use tokio::sync::Semaphore;
 use tonic::metadata::MetadataMap;
 use tonic::{Response, Status, Streaming};
 
@@ -25,6 +29,7 @@ use crate::connections::ConnectInfo;
 use crate::driver::{Handle, Outcome};
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
+use driftkv_wire::page::Page;
 use driftkv_wire::traceparent::{self, Caller};
 use oversize::Explained;
 use session::Session;
@@ -33,11 +38,18 @@ use session::Session;
 /// framing.
 const REQUEST_BYTES_MORE: usize = 4 << 20;
 
+/// After this time a page of a listing ends, however few keys it has.
+const PAGE_TIME: Duration = Duration::from_secs(1);
+
+/// How many pages are made at a time. Each of them takes turns with the requests of all other clients.
+const PAGES_MAX: u32 = 8;
+
 /// Serves `Kv`.
 #[derive(Clone, Debug)]
 pub struct KvApi {
     handle: Handle,
     cluster: ClusterConfig,
+    pages: Arc<Semaphore>,
 }
 
 impl KvApi {
@@ -48,7 +60,7 @@ impl KvApi {
     /// session goes on.
     /// gRPC itself refuses larger requests, which ends the call or the session (`oversize`).
     pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
-        KvApi { handle, cluster }
+        KvApi { handle, cluster, pages: Arc::new(Semaphore::new(PAGES_MAX as usize)) }
     }
 
     /// The service with its limits for messages.
@@ -101,6 +113,24 @@ impl Kv for KvApi {
         self.put(client::delete(request).map_err(status::invalid)?, &metadata).await
     }
 
+    async fn list(&self, request: tonic::Request<v1::ListRequest>) -> Result<Response<v1::ListReply>, Status> {
+        let (_, extensions, request) = request.into_parts();
+        let (mut page, began) = (Page::new(request).map_err(status::invalid)?, Instant::now());
+        let too_many = |_| status::failed(&Failure::Overloaded { in_flight: PAGES_MAX });
+        let _turn = self.pages.try_acquire().map_err(too_many)?;
+        while let Some(step) = page.next_step() {
+            match self.handle.admin(AdminRequest::List(step)).await {
+                Some(AdminReply::Listed(listed)) => page.add(listed.map_err(|failure| status::failed(&failure))?),
+                Some(_) => return Err(wrong_kind()),
+                None => return Err(status::failed(&Failure::ShuttingDown { maybe_applied: false })),
+            }
+            if began.elapsed() > PAGE_TIME {
+                break;
+            }
+        }
+        held(page.finish(), extensions.get::<ConnectInfo>())
+    }
+
     async fn session(
         &self,
         request: tonic::Request<Streaming<v1::SessionRequest>>,
@@ -118,7 +148,7 @@ fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum) -> Result<
 }
 
 /// Makes a response of `reply` if the connection has room for it.
-fn held(reply: v1::GetReply, connection: Option<&ConnectInfo>) -> Result<Response<v1::GetReply>, Status> {
+fn held<T: Message>(reply: T, connection: Option<&ConnectInfo>) -> Result<Response<T>, Status> {
     let held =
         connection.map(|connection| connection.unsent.take(reply.encoded_len()).ok_or_else(unread)).transpose()?;
     let mut response = Response::new(reply);

@@ -45,18 +45,13 @@ impl PeerApi {
             return Err(Status::invalid_argument("the first frame of a stream must be a handshake"));
         };
         let (answers, outgoing) = mpsc::channel(ANSWERS_MAX);
-        let refusal = match self.identity.judge(&theirs) {
-            Ok(caller) => {
-                self.read(class, caller.incarnation, caller.name, frames, answers.clone());
-                String::new()
-            }
-            Err(why) => {
-                tracing::warn!(caller = %Incarnation(theirs.incarnation), %why, "a stream was refused");
-                why
-            }
-        };
-        let ours = self.identity.handshake(Incarnation(theirs.incarnation), refusal);
-        let _ = answers.try_send(Ok(hello(ours)));
+        let (from, judged) = (Incarnation(theirs.incarnation), self.identity.judge(&theirs));
+        // Order: the handshake is queued before any answer can be. The caller would hang up otherwise.
+        let _ = answers.try_send(Ok(hello(self.identity.handshake(from, judged.clone().err().unwrap_or_default()))));
+        match judged {
+            Ok(caller) => self.read(class, from, caller.name, frames, answers),
+            Err(why) => tracing::warn!(caller = %from, %why, "a stream was refused"),
+        }
         Ok(Response::new(ReceiverStream::new(outgoing)))
     }
 

@@ -48,6 +48,8 @@ settings! {
     zone: String,
     capacity: u32,
     data: PathBuf,
+    start_anew: bool,
+    restore: String,
     disk_bytes_reserved: Size<u64>,
     listen_client: SocketAddr,
     listen_peer: SocketAddr,

@@ -64,6 +64,8 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         in_flight_max: flags.in_flight_max,
         memory: Memory { memtable_bytes: flags.memtable_bytes, cache_bytes: flags.cache_bytes },
         allow_faults: flags.allow_faults,
+        start_anew: flags.start_anew,
+        restore: flags.restore,
         traces,
         log_format: flags.log_format,
         log_level: flags.log_level,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use driftkv_core::effect::{AdminReply, AdminRequest, Status};
 use driftkv_proto::faults::kinds;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
@@ -67,6 +68,7 @@ impl Snapshot {
         }
         if let Some(status) = &self.status {
             tell(&mut registry, status);
+            tell_moves(&mut registry, status);
         }
         registry
     }
@@ -117,6 +119,26 @@ fn tell(registry: &mut Registry, status: &Status) {
     }
     registry.register("layout_version", "Version of the layout; 0: none", gauge(status.layout_version));
     registry.register("boots", "Starts of this data directory", gauge(status.boot.into()));
+}
+
+fn tell_moves(registry: &mut Registry, status: &Status) {
+    let moves = &status.moves;
+    let words = "Copies of partitions in the cluster that move, or still have to";
+    registry.register("moves_left", words, gauge(moves.slots_left.into()));
+    let named = status.peers.iter().filter(|peer| !peer.name.is_empty());
+    let blocks = named.map(|peer| (peer.name.clone(), u64::from(moves.blocked_by.contains(&peer.incarnation))));
+    registry.register(
+        "moves_blocked",
+        "1 while moves wait for a member that cannot be reached",
+        family("target", blocks),
+    );
+    let words = "What this node has copied of partitions that move to it";
+    registry.register_with_unit("moved", words, Unit::Bytes, ConstCounter::new(moves.bytes_copied));
+    registry.register(
+        "backup_hold",
+        "1 while a backup keeps this node from deleting",
+        gauge(status.hold.is_some().into()),
+    );
 }
 
 fn gauge(value: u64) -> Gauge {

@@ -34,6 +34,9 @@ fn status() -> Status {
     Status {
         leader: Some(Leader { incarnation: PEER, term: 1, since_ms: 0, is_unsafe: false }),
         leads: false,
+        moves: Default::default(),
+        hold: None,
+        restoring: None,
         age_ms: Some(200),
         boot: 3,
         synced: CommitNo(9),

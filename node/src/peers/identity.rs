@@ -21,7 +21,7 @@ use tonic::Status;
 pub type Back = mpsc::Sender<Result<PeerFrame, Status>>;
 
 /// How many frames may wait on a stream on which another node called us.
-pub const ANSWERS_MAX: usize = 16;
+pub const ANSWERS_MAX: usize = 256;
 
 /// What this node's handshakes say. All streams share it.
 pub struct Identity {
@@ -40,6 +40,7 @@ struct Known {
     cluster: ClusterId,
     version: u64,
     members: BTreeMap<Incarnation, Named>,
+    former: Vec<Incarnation>,
 }
 
 /// A member as the layout names it.
@@ -53,7 +54,7 @@ struct Named {
 pub struct Caller {
     /// Its incarnation.
     pub incarnation: Incarnation,
-    /// Its name, or `None` while this node has no layout.
+    /// Its name, or `None` if the layout of this node does not have it.
     pub name: Option<String>,
     /// Its boot count.
     pub boot: u32,
@@ -88,7 +89,8 @@ impl Identity {
     pub(super) fn set_layout(&self, layout: &Layout) {
         let named = |member: &Member| Named { name: member.name.clone(), address: member.peer_address.clone() };
         let members = layout.members.iter().map(|member| (member.incarnation, named(member))).collect();
-        let known = Known { cluster: layout.cluster_id, version: layout.version, members };
+        let former = layout.former.iter().map(|former| former.incarnation).collect();
+        let known = Known { cluster: layout.cluster_id, version: layout.version, members, former };
         // A newer address in the layout replaces the one that an operator gave before.
         let before = self.known();
         let is_same = |peer: &Incarnation| {
@@ -156,7 +158,13 @@ impl Identity {
                     return Err("the other node belongs to another cluster".to_owned());
                 }
                 let name = known.members.get(&incarnation).map(|member| member.name.clone());
-                Some(name.ok_or_else(|| format!("incarnation {incarnation} is not a member of this cluster"))?)
+                // A former member must learn that it is one, and a newer member can tell this node of itself.
+                let may_call =
+                    known.former.contains(&incarnation) || (is_ours && theirs.layout_version > known.version);
+                if name.is_none() && !may_call {
+                    return Err(format!("incarnation {incarnation} is not a member of this cluster"));
+                }
+                name
             }
         };
         let (synced, level) = (CommitNo(theirs.synced_commit), theirs.level);
@@ -219,10 +227,10 @@ mod tests {
             let (zone, peer_address) = (zone.map(str::to_owned), address.map(str::to_owned));
             Edit { incarnation: peer, zone, peer_address, ..Edit::default() }
         };
-        let second = first.edited(&[edit(Some("z"), None)], 0).unwrap();
+        let second = first.edited(&edit(Some("z"), None).into(), 0).unwrap();
         identity.set_layout(&second);
         assert_eq!(address(), "met:1", "another change says nothing about the address");
-        identity.set_layout(&second.edited(&[edit(None, Some("new:1"))], 0).unwrap());
+        identity.set_layout(&second.edited(&edit(None, Some("new:1")).into(), 0).unwrap());
         assert_eq!(address(), "new:1");
     }
 }

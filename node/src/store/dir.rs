@@ -17,6 +17,10 @@ const INCARNATION: &str = "incarnation";
 /// A file that exists once the first commit is durable. With it, an empty `db` means lost data and
 /// not a new node.
 const WRITTEN: &str = "written";
+/// A file with the incarnations that the data had before its restores, and the name of the last restore.
+const RESTORED: &str = "restored";
+/// Everything that belongs to one incarnation.
+pub(super) const CONTENT: [&str; 4] = ["db", WRITTEN, RESTORED, INCARNATION];
 
 /// Why the directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
@@ -62,6 +66,7 @@ impl DataDir {
             TryLockError::WouldBlock => DirError::Locked(path.to_owned()),
             TryLockError::Error(error) => io(error),
         })?;
+        super::anew::obey(path).map_err(io)?;
         let file = path.join(INCARNATION);
         let incarnation = match fs::read_to_string(&file) {
             Ok(text) => parse(&text).ok_or(DirError::Damaged(file))?,
@@ -74,6 +79,30 @@ impl DataDir {
             Err(_) => create(path).map_err(io)?,
         };
         Ok(DataDir { path: path.to_owned(), incarnation, _lock: lock })
+    }
+
+    /// Gives a copy of a directory a new incarnation, once for each `name` of a restore. So the flag that asks
+    /// for it may stay. Returns all earlier incarnations, because a restore may have been left unfinished.
+    ///
+    /// Order: the old incarnation is noted first. After a crash, the next start finishes the rest.
+    pub fn restore(&mut self, name: Option<&str>) -> Result<Vec<Incarnation>, DirError> {
+        let io = |error| DirError::Io { path: self.path.clone(), error };
+        let note = match fs::read_to_string(self.path.join(RESTORED)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+            note => note.map_err(io)?,
+        };
+        let (old, last) = note.trim_end().split_once(' ').unwrap_or_default();
+        let mut old: Vec<Incarnation> = old.split(',').filter_map(parse).collect();
+        if let Some(name) = name.map(str::trim).filter(|name| !name.is_empty() && *name != last) {
+            // An empty directory is no copy, and what it stores later must not be taken for one.
+            old.extend(self.is_written().map_err(io)?.then_some(self.incarnation));
+            let all: Vec<String> = old.iter().map(ToString::to_string).collect();
+            write_whole(&self.path, RESTORED, &format!("{} {name}", all.join(","))).map_err(io)?;
+        }
+        if old.contains(&self.incarnation) {
+            self.incarnation = create(&self.path).map_err(io)?;
+        }
+        Ok(old)
     }
 
     /// The path of the directory.
@@ -116,17 +145,21 @@ fn parse(text: &str) -> Option<Incarnation> {
     (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok())?.filter(|n| *n != 0).map(Incarnation)
 }
 
-/// Creates the incarnation file.
-///
-/// Order: write, sync, rename, sync the directory. After a crash, the file is either absent or
-/// whole.
+/// Writes a fresh incarnation.
 fn create(path: &Path) -> std::io::Result<Incarnation> {
     let incarnation = Incarnation(rand::random::<u64>().max(1));
-    let draft = path.join("incarnation.new");
-    let mut file = File::create(&draft)?;
-    writeln!(file, "{incarnation}")?;
-    file.sync_all()?;
-    fs::rename(&draft, path.join(INCARNATION))?;
-    File::open(path)?.sync_all()?;
+    write_whole(path, INCARNATION, &incarnation.to_string())?;
     Ok(incarnation)
+}
+
+/// Writes one line to the file `name` in the directory `path`.
+///
+/// Order: write, sync, rename, sync the directory. After a crash, the file is either as before or whole.
+pub(super) fn write_whole(path: &Path, name: &str, line: &str) -> std::io::Result<()> {
+    let draft = path.join(format!("{name}.new"));
+    let mut file = File::create(&draft)?;
+    writeln!(file, "{line}")?;
+    file.sync_all()?;
+    fs::rename(&draft, path.join(name))?;
+    File::open(path)?.sync_all()
 }

@@ -81,6 +81,9 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
         Status {
             leader: None,
             leads: false,
+            moves: Default::default(),
+            hold: None,
+            restoring: None,
             age_ms: None,
             boot: 5,
             synced: CommitNo(6),

@@ -32,7 +32,14 @@ impl Node {
         let op = self.outbox.new_op();
         self.opened_in_batch(op);
         self.chain.adopting = Some(op);
-        self.use_layout(layout);
+        if self.layout.is_none() && layout.version > 1 {
+            self.become_novice(store);
+        }
+        if self.restoring().is_some() {
+            self.set_hold(store, None);
+        }
+        let before = self.use_layout(layout);
+        self.follow_layout(store, before.as_ref())?;
         if planted(Bug::VersionNamedEarly) {
             self.layout_is_durable();
         }
@@ -60,7 +67,11 @@ impl Node {
         let Some(Change { step: Step::Spreading(adopted), at: next, .. }) = &mut self.chain.change else { return };
         *next = at;
         let adopted = adopted.clone();
-        self.other_members().into_iter().filter(|to| !adopted.contains(to)).for_each(|to| self.give_layout(to));
+        let just_left =
+            self.layout.iter().flat_map(|layout| layout.former.iter().filter(|f| f.version == layout.version));
+        let all: Vec<Incarnation> = just_left.map(|former| former.incarnation).chain(self.other_members()).collect();
+        let me = self.me();
+        all.into_iter().filter(|to| *to != me && !adopted.contains(to)).for_each(|to| self.give_layout(to));
     }
 
     pub(crate) fn other_members(&self) -> Vec<Incarnation> {
@@ -90,7 +101,9 @@ impl Node {
     /// Ends the change once a majority of the members has the chosen layout on disk.
     fn note_adopted(&mut self, member: Incarnation, version: u64) {
         let Some(layout) = &self.layout else { return };
-        let Some(Change { step: Step::Spreading(adopted), wish, is_new, .. }) = &mut self.chain.change else { return };
+        let Some(Change { step: Step::Spreading(adopted), wish, is_new, again, .. }) = &mut self.chain.change else {
+            return;
+        };
         if version < layout.version || layout.member(member).is_none() {
             return;
         }
@@ -98,7 +111,12 @@ impl Node {
         let is_done = adopted.len() > layout.members.len() / 2 || planted(Bug::DoneTooEarly);
         if is_done {
             let (version, hash, is_new) = (layout.version, layout.hash(), *is_new);
-            let has_won = hash == wish.hash();
+            let has_won = hash == wish.hash() || (layout.decided == wish.decided && layout.decides_like(wish));
+            // A step of a move is no reason to give up.
+            if let Some(ask) = again.take_if(|_| !has_won && layout.decided < wish.version) {
+                self.chain.change = None;
+                return self.chain.waiting.push_front(ask);
+            }
             self.end_change(if has_won {
                 AdminReply::Proposed { version, hash, is_new }
             } else {
@@ -120,7 +138,8 @@ impl Node {
             return Ok(());
         }
         if layout.version > mine.version {
-            if mine.member(from).is_some() || layout.member(self.me()).is_some() {
+            let names_me = layout.member(self.me()).is_some() || layout.former(self.me()).is_some();
+            if mine.member(from).is_some() || names_me {
                 self.chain.givers.insert(from);
                 self.adopt(store, layout)?;
             }

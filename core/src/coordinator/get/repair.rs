@@ -24,16 +24,22 @@ use crate::store::{Store, StoreError};
 impl Node {
     /// Fixes the fold, and makes sure that a majority of primaries holds it.
     pub(super) fn begin_monotonic(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
-        let majority = self.majority();
+        let Some(partition) = self.fetches.get(&id).map(|op| op.partition) else { return Ok(()) };
+        let holders = Quorum::new(self.majority(), false).anew(self.moving(partition));
+        let others = self.moving(partition).iter().filter_map(|slot| slot.other());
+        let others: Vec<Incarnation> = others.filter(|node| *node != self.me() || self.stores(partition)).collect();
         let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
         let achieved = op.quorum.achieved();
-        op.phase = Phase::Repairing { holders: Quorum::new(majority, false), achieved };
+        op.phase = Phase::Repairing { holders, achieved };
+        if op.shown.values().any(|hash| *hash != op.fold.hash()) {
+            self.outbox.observe(Event::StaleRead);
+        }
+        // A slot that moves holds the fold only if both of its nodes do. The other one was not asked.
+        op.shown.extend(others.into_iter().map(|node| (node, 0)));
         let shown: Vec<(Incarnation, u64)> = op.shown.iter().map(|(n, h)| (*n, *h)).collect();
         let (key, fold, me) = (op.key.clone(), op.fold.clone(), self.settings.incarnation);
         let mut merged_here = false;
-        if shown.iter().any(|(_, hash)| *hash != fold.hash()) {
-            self.outbox.observe(Event::StaleRead);
-        }
+
         for (node, hash) in shown {
             if node == me && hash != fold.hash() {
                 let local = self.load(store, &key)?;

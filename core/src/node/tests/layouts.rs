@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use super::{Net, key, put_of, value};
-use crate::config::ClusterConfig;
+use crate::config::{ClusterConfig, Mode};
 use crate::effect::{AdminReply, AdminRequest, Input, Reply};
 use crate::id::{CommitNo, Incarnation, PartitionId};
 use crate::layout::Edit;
-use crate::message::{Fetch, Message};
+use crate::message::{Fetch, Message, Refusal};
 
 fn three() -> Net {
     Net::new(3, ClusterConfig { partitions: 16, ..ClusterConfig::default() })
@@ -18,7 +18,7 @@ fn zone(node: usize, zone: &str) -> Edit {
 }
 
 fn propose(net: &mut Net, node: usize, token: u64, expected_version: u64, edit: Edit) {
-    let request = AdminRequest::Propose { expected_version, edits: vec![edit], at_ms: 5 };
+    let request = AdminRequest::Propose { expected_version, order: edit.into(), at_ms: 5 };
     net.input(node, Input::Admin { token, request });
 }
 
@@ -69,7 +69,7 @@ fn a_change_is_confirmed_only_once_a_majority_has_it() {
     let mut net = Net::new(5, ClusterConfig { replicas: 5, partitions: 16, ..ClusterConfig::default() });
     propose(&mut net, 0, 1, 1, zone(0, "new"));
     net.unsynced.extend([1, 2, 3, 4]);
-    let layout = net.nodes[0].layout().unwrap().edited(&[zone(1, "newer")], 0).unwrap();
+    let layout = net.nodes[0].layout().unwrap().edited(&zone(1, "newer").into(), 0).unwrap();
     let gift = Message::LayoutGive(layout.encode());
     let envelope =
         super::Envelope { layout_version: 3, boot: 1, synced: CommitNo(1), trace: None, row: 1, message: gift };
@@ -141,22 +141,24 @@ fn a_member_that_missed_a_change_still_serves_and_soon_learns_of_it() {
 }
 
 #[test]
-fn a_request_by_another_row_is_refused() {
+fn a_request_that_is_ahead_waits_for_its_row_and_one_that_is_behind_is_refused() {
     let mut net = three();
     let fetch = Fetch { op: 5, key: key(), known_hash: 0, request: None, remaining_ms: 0, as_fallback: false };
-    for (row, is_refused) in [(1, false), (2, true)] {
+    let next = net.nodes[0].layout().unwrap().next([0, 1, 3].map(super::member).into()).unwrap();
+    let mut answers = |row, message| {
         net.sent.clear();
-        let message = Message::Fetch(fetch.clone());
-        let envelope = super::Envelope { layout_version: 2, boot: 1, synced: CommitNo(1), trace: None, row, message };
+        let envelope = super::Envelope { layout_version: row, boot: 1, synced: CommitNo(1), trace: None, row, message };
         net.input(0, Input::Peer { from: Incarnation(2), at: net.now, envelope });
-        let refusals = net.sent.iter().filter(|(_, _, message)| matches!(message, Message::FetchRefused { .. }));
-        assert_eq!(refusals.count() > 0, is_refused, "row {row}: {:?}", net.sent);
-    }
+        net.sent.drain(..).map(|(_, _, message)| message).filter(Message::is_answer).collect::<Vec<_>>()
+    };
+    assert_eq!(answers(2, Message::Fetch(fetch.clone())), []);
+    assert!(matches!(answers(2, Message::LayoutGive(next.encode()))[..], [Message::FetchReply(_)]));
+    assert_eq!(answers(1, Message::Fetch(fetch)), [Message::FetchRefused { op: 5, reason: Refusal::NewerRow }]);
 }
 
 #[test]
 fn a_forward_that_was_refused_for_its_row_is_never_run() {
-    let mut net = three();
+    let mut net = Net::new(3, ClusterConfig { partitions: 16, mode: Mode::Leader, ..ClusterConfig::default() });
     let put = Bytes::from_static(b"never read");
     for (row, answers) in [(2, 1), (1, 0)] {
         net.sent.clear();
@@ -224,7 +226,7 @@ fn every_change_leaves_the_ring_of_the_newest_layout() {
     let mut net = Net::new(4, ClusterConfig { replicas: 4, partitions: 16, ..ClusterConfig::default() });
     let is_right = |net: &Net| net.nodes[0].ring == net.nodes[0].layout().map(crate::ring::Ring::new);
     let first = net.nodes[0].layout().unwrap().clone();
-    propose(&mut net, 0, 1, 1, zone(0, "new"));
+    propose(&mut net, 0, 1, 1, Edit { admin_address: Some("new:1".to_owned()), ..zone(0, "z0") });
     net.pass(300);
     assert!(versions(&net) == [2, 2, 2, 2] && is_right(&net));
     let mut moved = net.nodes[0].layout().unwrap().next(first.members[..3].to_vec()).unwrap();

@@ -2,7 +2,9 @@
 
 use super::{Net, put_of};
 use crate::config::{ClusterConfig, Mode};
-use crate::effect::{Put, Reply};
+use crate::effect::{Failure, Input, Put, Reply};
+use crate::id::{CommitNo, Incarnation};
+use crate::message::{Envelope, Message};
 
 fn five_led() -> Net {
     let factor = ClusterConfig { replicas: 5, partitions: 16, replication_factor: 5, ..ClusterConfig::default() };
@@ -28,4 +30,55 @@ fn a_retry_is_recognised_although_an_unfinished_write_has_covered_it() {
     net.pass(1_000);
     assert!(matches!(net.replies[&3], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&3]);
     assert_eq!(net.get(2, 4, true).0, [super::value("second")]);
+}
+
+#[test]
+fn a_swap_that_never_counted_is_not_done_because_an_unfinished_write_has_covered_it() {
+    let mut net = Net::new(3, ClusterConfig { mode: Mode::Leader, partitions: 16, ..ClusterConfig::default() });
+    net.pass(1_000);
+    net.put(0, 1, put_of("first", 1));
+    let context = net.get(0, 2, true).1;
+    let swap = |value, request| Put { context: context.clone(), timeout_ms: 50, ..put_of(value, request) };
+    // The swap stays on the leader. The next put reads a majority, but what it writes stays there too.
+    net.cut.extend([1, 2]);
+    net.unsynced.insert(0);
+    net.put(0, 3, swap("lost", 3));
+    net.pass(60);
+    net.cut.remove(&1);
+    net.put(0, 4, Put { timeout_ms: 50, ..put_of("unfinished", 4) });
+    net.cut.clear();
+    net.cut(0);
+    net.sync(0);
+    net.pass(10_000);
+    net.put(1, 5, swap("won", 5));
+    net.pass(100);
+    assert!(net.replies[&5].is_ok(), "{:?}", net.replies[&5]);
+    net.heal(0);
+    net.pass(10_000);
+    net.put(1, 6, Put { is_retry: true, ..swap("lost", 3) });
+    net.pass(100);
+    assert_eq!(net.replies[&6], Err(Failure::Conflict), "two swaps of one value cannot both succeed");
+}
+
+#[test]
+fn a_retry_is_recognised_although_repair_covers_it_while_the_leader_reads() {
+    let mut net = Net::new(3, ClusterConfig { mode: Mode::Leader, partitions: 16, ..ClusterConfig::default() });
+    net.pass(1_000);
+    net.put(0, 1, put_of("first", 1));
+    net.cut(0);
+    net.sent.clear();
+    net.put(0, 2, put_of("unfinished", 2));
+    let (_, _, message) = net.sent.drain(..).find(|(_, _, sent)| matches!(sent, Message::Replicate(_))).unwrap();
+    net.pass(10_000);
+    let elected = net.nodes[1].leader().unwrap();
+    let (leader, term) = (elected.incarnation.0 as usize - 1, elected.term);
+    net.cut.insert(3 - leader);
+    net.put(leader, 3, Put { is_retry: true, ..put_of("first", 1) });
+    let envelope = Envelope { layout_version: term, boot: 1, synced: CommitNo(1), trace: None, row: term, message };
+    net.input(leader, Input::Peer { from: Incarnation(1), at: net.now, envelope });
+    // The follower must answer before anti-entropy gives it the note too.
+    net.pass(490);
+    net.cut.remove(&(3 - leader));
+    net.pass(1_000);
+    assert!(matches!(net.replies[&3], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&3]);
 }

@@ -166,7 +166,7 @@ fn a_layout_from_a_peer_is_taken_only_if_it_names_both_and_fits() {
     assert!(given(2, &first(16)));
     assert!(!given(2, &first(32)), "another number of partitions");
     assert!(!given(9, &first(16)), "from a node that it does not name");
-    let second = first(16).edited(&[], 1).unwrap();
+    let second = first(16).edited(&Default::default(), 1).unwrap();
     assert!(given(2, &second), "a node that missed the bootstrap may have missed changes too");
 }
 
@@ -206,7 +206,6 @@ fn a_context_that_covers_what_was_never_written_is_refused() {
     let other = Incarnation(owners[1] as u64 + 1);
     let actor = |incarnation, boot, number| Actor { incarnation, epoch: Epoch { boot, number } };
     let forged = [
-        vec![(actor(Incarnation(77), 1, 1), 1)],
         vec![(actor(me, 1, 1), 1)],
         vec![(actor(me, 2, 0), 1)],
         vec![(actor(other, 1, 1), u64::MAX)],

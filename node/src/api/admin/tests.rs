@@ -163,6 +163,9 @@ async fn status_layout_and_digest_come_from_the_engine() {
         let status = CoreStatus {
             leader: None,
             leads: false,
+            moves: Default::default(),
+            hold: None,
+            restoring: None,
             age_ms: None,
             boot: 3,
             synced: CommitNo(4),

@@ -116,6 +116,13 @@ impl kv_server::Kv for Fake {
         self.scripted().map(|()| Response::new(PutReply::default()))
     }
 
+    async fn list(
+        &self,
+        _: tonic::Request<crate::v1::ListRequest>,
+    ) -> Result<tonic::Response<crate::v1::ListReply>, Status> {
+        Err(Status::unimplemented("nobody lists keys here"))
+    }
+
     async fn session(
         &self,
         requests: Request<Streaming<SessionRequest>>,

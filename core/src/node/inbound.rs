@@ -1,0 +1,112 @@
+//! Hands what peers send to the protocol that it belongs to, if this node may hear it.
+
+use super::Node;
+use crate::id::{CommitNo, Incarnation};
+use crate::message::{Envelope, Message, Move};
+use crate::outbox::Hold;
+use crate::planted::{Bug, planted};
+use crate::store::{Store, StoreError};
+use crate::time::Time;
+
+impl Node {
+    pub(super) fn on_peer(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        at: Time,
+        envelope: Envelope,
+    ) -> Result<(), StoreError> {
+        if self.fence.halted.is_some() {
+            return Ok(());
+        }
+        if self.restoring().is_some() {
+            return self.on_peer_while_restoring(store, from, envelope);
+        }
+        if self.has_left(from) || self.is_former() {
+            return self.on_farewell(store, from, envelope);
+        }
+        self.ask_stranger(from, &envelope);
+        self.peers.hear(from, envelope.boot, envelope.synced);
+        if envelope.message.is_answer() {
+            self.peers.hear_answer(from, self.now());
+        }
+        self.compare_layouts(from, envelope.layout_version);
+        let is_same_row = (envelope.row == self.outbox.rows.of(&envelope.message) && envelope.layout_version > 0)
+            || planted(Bug::OldLeaderObeyed)
+            || planted(Bug::RowsNotCompared);
+        match envelope.message {
+            Message::FenceAsk { boots } => self.on_fence_ask(from, envelope.boot, envelope.synced, &boots),
+            Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit } => {
+                self.on_fence_answer(store, from, asked_boot, is_behind, (seen_boot, seen_commit));
+            }
+            Message::Swim(data) => self.peers.on_swim(&mut self.outbox, from, data),
+            Message::LayoutAsk => self.give_layout(from),
+            Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
+            // The envelope has said it all.
+            Message::LayoutHave => {}
+            Message::Prepare { version, ballot } => self.on_prepare(store, from, version, ballot),
+            Message::Promise { version, ballot, accepted } => self.on_promise(store, from, version, ballot, accepted),
+            Message::Accept { version, ballot, layout } => self.on_accept(store, from, version, ballot, layout),
+            Message::Accepted { version, ballot } => self.on_accepted(store, from, version, ballot)?,
+            Message::Outvoted { version, ballot, promised } => self.on_outvoted(version, ballot, promised),
+            _ if self.layout.is_none() => self.outbox.send(Hold::Now, from, Message::LayoutAsk),
+            // Answers are never refused, because they say what was done under the row of the question.
+            Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),
+            Message::ReplicateAck { op, state_hash } => self.on_replicate_ack(store, from, op, state_hash)?,
+            Message::ReplicateRefused { op, reason } => self.on_replicate_refused(store, from, op, reason)?,
+            Message::FetchReply(reply) => self.on_fetch_reply(store, from, reply)?,
+            Message::FetchRefused { op, reason } => self.on_fetch_refused(store, from, op, reason)?,
+            Message::Move(message)
+                if is_same_row || !matches!(message, Move::CopyAsk { .. }) || planted(Bug::CopiedBeforeAdoption) =>
+            {
+                self.on_move(store, from, message)?
+            }
+            // These say something about one term only.
+            Message::LeadTell(tell) if is_same_row => self.on_lead_tell(from, tell),
+            // Order: this check comes before the requests, which assume that both sides go by the same
+            // row. Otherwise a node that does not own the key could be counted as an owner.
+            message if !is_same_row => self.on_other_row(store, from, at, Envelope { message, ..envelope })?,
+            Message::Forward { op, put, remaining_ms } => self.on_forward(store, from, at, op, put, remaining_ms)?,
+            Message::LeadAsk { at, roots } => self.on_lead_ask(from, at, &roots),
+            Message::LeadTake => self.on_lead_take(store),
+            Message::Replicate(replicate) => self.on_replicate(store, from, at, replicate)?,
+            Message::Fetch(fetch) => self.on_fetch(store, from, at, fetch)?,
+            tree => {
+                if self.not_ready().is_none()
+                    && self.may_compare()
+                    && let Some(ring) = &self.ring
+                {
+                    self.antientropy.on_message(store, &mut self.outbox, ring, from, tree)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_link_up(
+        &mut self,
+        store: &mut dyn Store,
+        peer: Incarnation,
+        boot: u32,
+        synced: CommitNo,
+        level: u32,
+    ) -> Result<(), StoreError> {
+        if self.has_left(peer) || !self.peers.link_up(peer, level, self.now()) {
+            return Ok(());
+        }
+        self.peers.hear(peer, boot, synced);
+        self.ask_fence(peer);
+        if self.not_ready().is_none()
+            && let Some(ring) = &self.ring
+        {
+            self.hints.drain(store, &mut self.outbox, (&self.peers, ring), peer)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_link_down(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
+        self.peers.link_down(peer);
+        self.hints.lose(peer);
+        self.on_peer_lost(store, peer)
+    }
+}
