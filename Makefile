@@ -43,12 +43,12 @@ test: ## all tests, or with T=storm those of one suite and what they print; buil
 	cargo build --quiet --locked --workspace --bins $(if $(T),--test '$(T)',--tests)
 	cargo test --workspace --locked $(if $(T),--test '$(T)' -- --nocapture)
 
-sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader
-	cargo run --quiet --locked -p driftkv-sim --bin sim
+sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change
+	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 
 planted: ## plants bugs one by one and shows what catches each; first, a model does so with ballots
 	cargo test --quiet --locked -p driftkv-core chain::model
-	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
+	cargo run --quiet --locked --profile sim -p driftkv-sim --features planted --bin planted
 
 bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --bin driftkv-node --bin bench
@@ -60,7 +60,7 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 
 test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, every fault at every call of the operator
 	cargo build --quiet --locked --workspace --bins
-	SEEDS=20000 cargo run --quiet --locked -p driftkv-sim --bin sim
+	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	STORM_SECONDS=600 cargo test --locked -p driftkv-tests --test storm -- --nocapture
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::tests::damage -- --nocapture
 	PROPTEST_CASES=20000 cargo test --locked -p driftkv-tests --test decoders

@@ -11,13 +11,13 @@ use bytes::Bytes;
 use driftkv_core::causality::{Actor, Context, Dot, Payload, State};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Get, Intent, Put, Request};
-use driftkv_core::id::{Key, RequestId};
+use driftkv_core::id::{Key, PartitionId, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::record::Record;
 use driftkv_core::store::Space;
 
 use crate::world::disk::Write;
-use crate::world::{PARTITIONS, index};
+use crate::world::{MACHINES_MAX, PARTITIONS, incarnation, index};
 
 /// A put that a client sent, once or several times.
 #[derive(Debug, Clone)]
@@ -56,8 +56,18 @@ pub type Tops = BTreeMap<(Key, Actor), u64>;
 
 /// Everything that was seen in one run.
 pub struct Facts {
-    /// The layout, which names the owners of each key.
+    /// The newest layout that any node has adopted.
     pub layout: Layout,
+    /// All of them, by version.
+    pub layouts: BTreeMap<u64, Layout>,
+    /// The node whose data counts as gone. A run has one at most, which every write with W=2 must outlive.
+    pub lost: Option<usize>,
+    /// The node whose disk was rolled back, and the first node that was created after that.
+    pub rolled_back: Option<(usize, usize)>,
+    /// The version of the layout by which each node goes, and the newest one that its disk ever had.
+    versions: Vec<(u64, u64)>,
+    /// What the synced disk of each node holds now, by the place of the record.
+    held: Vec<BTreeMap<(Space, Bytes), (Key, State)>>,
     /// The quorums and limits.
     pub config: ClusterConfig,
     /// The puts of all clients, by request id.
@@ -86,8 +96,13 @@ pub struct Facts {
 impl Facts {
     /// No facts yet.
     pub fn new(layout: Layout, config: ClusterConfig) -> Facts {
-        let count = layout.members.len();
+        let count = MACHINES_MAX;
         Facts {
+            layouts: BTreeMap::from([(layout.version, layout.clone())]),
+            lost: None,
+            rolled_back: None,
+            versions: vec![(0, 0); count],
+            held: vec![BTreeMap::new(); count],
             layout,
             config,
             sent: BTreeMap::new(),
@@ -103,9 +118,44 @@ impl Facts {
         }
     }
 
-    /// Whether `node` is one of the N owners of `key`.
+    /// Whether `node` is one of the N owners of `key`, and always was.
     pub fn is_primary(&self, node: usize, key: &Key) -> bool {
-        self.layout.owners_of(key.partition(PARTITIONS)).any(|m| index(m.incarnation) == node)
+        let reads = |layout: &Layout| {
+            layout.row(key.partition(PARTITIONS)).iter().any(|slot| slot.reader() == Some(incarnation(node)))
+        };
+        self.layouts.values().all(reads)
+    }
+
+    /// Records a write that is not synced yet. Returns whether it is of a layout that nobody had before.
+    pub fn note_adopted(&mut self, node: usize, write: &Write) -> bool {
+        let Some(layout) = layout_in(write) else { return false };
+        self.versions[node].0 = layout.version;
+        let is_new = layout.version > self.layout.version;
+        if is_new {
+            self.layouts.insert(layout.version, layout.clone());
+            self.layout = layout;
+        }
+        is_new
+    }
+
+    /// The layout by which `node` goes.
+    pub fn layout_of(&self, node: usize) -> Option<&Layout> {
+        self.layouts.get(&self.versions[node].0)
+    }
+
+    /// The newest version of the layout that `node` ever had synced.
+    pub fn version_on_disk(&self, node: usize) -> u64 {
+        self.versions[node].1
+    }
+
+    /// Whether the synced record that `node` has of `key` now knows this event.
+    pub fn stores_now(&self, node: usize, key: &Key, dot: Dot) -> bool {
+        self.held[node].get(&(Space::Data, key.storage_key())).is_some_and(|(_, state)| state.knows(dot))
+    }
+
+    /// The partitions of the hints on the synced disk of `node`.
+    pub fn hinted(&self, node: usize) -> impl Iterator<Item = PartitionId> {
+        self.held[node].range((Space::Hints, Bytes::new())..).map(|(_, (key, _))| key.partition(PARTITIONS))
     }
 
     /// Records a request of a client.
@@ -143,12 +193,23 @@ impl Facts {
     /// Records that these writes are durable on the disk of `node`.
     pub fn note_synced(&mut self, node: usize, writes: &[Write]) {
         for write in writes {
+            if let Some(layout) = layout_in(write) {
+                self.versions[node].1 = self.versions[node].1.max(layout.version);
+            }
+            let place = (write.space, write.key.clone());
+            if write.new.is_none()
+                && let Some((key, _)) = self.held[node].remove(&place)
+                && write.space == Space::Data
+            {
+                self.shown[node].retain(|(shown, _)| *shown != key);
+            }
             let Some((key, state)) = state_of(write.space, &write.key, write.new.as_ref()) else { continue };
             raise(&mut self.on_disk[node], &key, &state.context());
             if write.space == Space::Data {
                 self.shown[node].extend(state.dots().map(|(_, payload)| (key.clone(), payload.request)));
             }
             self.hashes[node].insert((key.storage_key(), state.hash()));
+            self.held[node].insert(place, (key, state));
         }
     }
 
@@ -160,6 +221,7 @@ impl Facts {
     /// Records that `node` starts. Its memory is empty then.
     pub fn note_boot(&mut self, node: usize) {
         self.fetched[node].clear();
+        self.versions[node].0 = self.versions[node].1;
         self.boots[node] += 1;
     }
 
@@ -193,7 +255,7 @@ impl Facts {
         let dots = self.dots_of.get(&request);
         let has =
             |node: usize| dots.is_some_and(|dots| dots.iter().any(|d| self.has_on_disk(node, key, d.actor, d.counter)));
-        let holders: Vec<usize> = (0..self.layout.members.len()).filter(|node| has(*node)).collect();
+        let holders: Vec<usize> = (0..MACHINES_MAX).filter(|node| has(*node)).collect();
         let primaries = holders.iter().filter(|node| self.is_primary(**node, key)).count();
         (primaries as u32, (holders.len() - primaries) as u32)
     }
@@ -222,6 +284,12 @@ impl Facts {
         let dots = self.dots_of.get(&request).into_iter().flatten();
         dots.filter_map(|dot| self.mints.get(&(key.clone(), *dot)).map(|mint| (*dot, mint)))
     }
+}
+
+/// The layout that a write stores as the newest one, if it does.
+fn layout_in(write: &Write) -> Option<Layout> {
+    let bytes = write.new.as_ref().filter(|_| write.space == Space::Meta && write.key == "layout")?;
+    Some(Layout::decode(bytes.clone()).expect("a node stores whole layouts"))
 }
 
 fn raise(tops: &mut Tops, key: &Key, context: &Context) {

@@ -10,16 +10,20 @@ use driftkv_core::effect::{AdminReply, Event, Failure, Input, Reply, Request};
 use driftkv_core::id::Key;
 use driftkv_core::layout::Layout;
 use driftkv_core::message::{Envelope, Message};
+use driftkv_core::store::Space;
 
 use crate::facts::{Facts, state_of};
 use crate::world::disk::Write;
 
 mod acknowledged_writes_stay;
+mod copies_are_kept;
+mod copies_go_by_their_row;
 mod deleted_values_stay_away;
 mod forwarded_once;
 mod hints_go_home;
 mod honest_quorums;
 mod layouts_are_agreed;
+mod members_keep_the_rules;
 mod monotonic_reads;
 mod nothing_unsynced_shows;
 mod one_dot_one_value;
@@ -82,11 +86,15 @@ pub enum Invariant {
     Linearizable,
     /// An eventual read of a follower misses nothing that is older than the answer admits (`run/led.rs`).
     AgesAreTrue,
+    /// A write stays on as many readers as its client was told, however partitions move (`copies_are_kept.rs`).
+    CopiesAreKept,
+    /// Members that join, leave or are lost do only what they may (`members_keep_the_rules.rs`).
+    MembersKeepTheRules,
 }
 
 impl Invariant {
     /// All invariants, in order.
-    pub const ALL: [Invariant; 22] = [
+    pub const ALL: [Invariant; 24] = [
         Invariant::AcknowledgedWritesStay,
         Invariant::DeletedValuesStayAway,
         Invariant::UnseenSiblingsStay,
@@ -109,6 +117,8 @@ impl Invariant {
         Invariant::EveryMemberReadsIt,
         Invariant::Linearizable,
         Invariant::AgesAreTrue,
+        Invariant::CopiesAreKept,
+        Invariant::MembersKeepTheRules,
     ];
 }
 
@@ -136,8 +146,11 @@ pub struct Judge {
     only: Option<Invariant>,
     /// Whether the cluster has a leader. What clients may expect is then judged elsewhere.
     is_led: bool,
+    /// Whether owners have begun to change. `CopiesAreKept` then takes the place of `HonestQuorums`.
+    pub has_moves: bool,
     forwards: forwarded_once::Forwards,
     layouts: layouts_are_agreed::Layouts,
+    questions: copies_go_by_their_row::Questions,
     quorums: honest_quorums::Quorums,
     reads: monotonic_reads::Reads,
     retries: retries_are_recognised::Retries,
@@ -149,11 +162,13 @@ impl Judge {
     pub fn new(layout: Layout, config: ClusterConfig, only: Option<Invariant>) -> Judge {
         Judge {
             is_led: layout.leader.is_some(),
+            has_moves: false,
             facts: Facts::new(layout, config),
             breaches: Vec::new(),
             only,
             forwards: Default::default(),
             layouts: Default::default(),
+            questions: Default::default(),
             quorums: Default::default(),
             reads: Default::default(),
             retries: Default::default(),
@@ -163,7 +178,8 @@ impl Judge {
 
     /// Records a violation.
     pub fn breach(&mut self, invariant: Invariant, what: String) {
-        if self.only.is_none_or(|only| only == invariant) {
+        let applies = !(self.has_moves && invariant == Invariant::HonestQuorums);
+        if applies && self.only.is_none_or(|only| only == invariant) {
             self.breaches.push(Breach { invariant, what });
         }
     }
@@ -200,6 +216,9 @@ impl Judge {
     /// A message leaves `from`.
     pub fn sends(&mut self, from: usize, to: usize, envelope: &Envelope) {
         let message = &envelope.message;
+        self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::sends(from, to, envelope, &self.facts));
+        let broken = self.questions.sends(from, to, envelope, &self.facts);
+        self.all(Invariant::MembersKeepTheRules, broken);
         let broken = self.layouts.sends(from, envelope);
         self.all(Invariant::VotesAreOnDisk, broken);
         if self.is_led {
@@ -233,6 +252,11 @@ impl Judge {
     /// A node has committed these writes. They are not synced yet.
     pub fn wrote(&mut self, node: usize, writes: &[Write]) {
         for write in writes {
+            if self.facts.note_adopted(node, write) {
+                self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::chosen(&self.facts));
+                self.count_copies();
+            }
+            self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::wrote(node, write, &self.facts));
             let broken = states_only_grow::check(node, write);
             self.all(Invariant::StatesOnlyGrow, broken);
             if self.is_led {
@@ -246,9 +270,17 @@ impl Judge {
         }
     }
 
+    fn count_copies(&mut self) {
+        let broken = self.facts.sent.keys().find_map(|request| copies_are_kept::check(*request, &self.facts));
+        self.all(Invariant::CopiesAreKept, broken);
+    }
+
     /// These writes of a node now survive every crash.
     pub fn synced(&mut self, node: usize, writes: &[Write]) {
         self.facts.note_synced(node, writes);
+        if writes.iter().any(|write| write.space == Space::Data && write.new.is_none()) {
+            self.count_copies();
+        }
         self.layouts.synced(node, writes);
         let broken = self.layouts.doubles();
         self.all(Invariant::OneLayoutAVersion, broken);
@@ -256,6 +288,7 @@ impl Judge {
 
     /// A node reports an event.
     pub fn observes(&mut self, node: usize, event: Event) {
+        self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::observes(node, event, &self.facts));
         let broken = self.layouts.unread(event);
         self.all(Invariant::EveryMemberReadsIt, broken);
         let broken = self.layouts.observes(node, event);
@@ -304,6 +337,7 @@ impl Judge {
             Ok(reply) => {
                 sent.is_acknowledged = true;
                 sent.primaries = sent.primaries.max(reply.achieved().primaries);
+                self.all(Invariant::CopiesAreKept, copies_are_kept::check(request, &self.facts));
             }
             // A put that succeeded may be repeated, and these attempts are not counted.
             Err(failure) => sent.refusals += u32::from(is_certain(failure) && !sent.is_acknowledged),

@@ -1,7 +1,7 @@
 //! One run of a seed. First, clients and faults act. Then everything heals, the run waits for
 //! convergence, and the result is judged.
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
-//! changes of the layout (`operators`) and the faults (`faults`).
+//! changes of the layout (`operators`) and of the members (`keeper`), and the faults (`faults`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
@@ -15,17 +15,45 @@ mod converge;
 mod faults;
 mod history;
 mod hunt;
+mod keeper;
 mod led;
 mod operators;
 mod shape;
 use clients::Clients;
 use faults::Faults;
 use hunt::Hunt;
+use keeper::Keeper;
 use led::Led;
 use operators::Operators;
 use shape::Shape;
 
 const SAFETY_MS: u64 = 4_000;
+
+/// The kinds of clusters that a seed can stand for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// Without a leader, and with the same members all the time.
+    #[default]
+    Leaderless,
+    /// With a leader.
+    Leader,
+    /// With members that come, go and lose their disks.
+    Members,
+}
+
+impl Mode {
+    /// All of them.
+    pub const ALL: [Mode; 3] = [Mode::Leaderless, Mode::Leader, Mode::Members];
+
+    /// The value of `MODE` that chooses it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Mode::Leaderless => "leaderless",
+            Mode::Leader => "leader",
+            Mode::Members => "members",
+        }
+    }
+}
 
 /// The options for watching a run. They do not change the run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,8 +62,8 @@ pub struct Watch {
     pub is_traced: bool,
     /// Checks only this invariant.
     pub only: Option<Invariant>,
-    /// Runs a cluster with a leader.
-    pub is_led: bool,
+    /// The kind of cluster.
+    pub mode: Mode,
 }
 
 /// The numbers of a run.
@@ -52,6 +80,8 @@ pub struct Counts {
     pub returned_by_retry: usize,
     /// Changes of the layout that reached a disk.
     pub layouts: usize,
+    /// Members that left by plan, that were lost, and of these the ones whose disk was rolled back.
+    pub gone: [usize; 3],
 }
 
 impl Counts {
@@ -62,6 +92,7 @@ impl Counts {
         self.gets += other.gets;
         self.returned_by_retry += other.returned_by_retry;
         self.layouts += other.layouts;
+        self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
     }
 }
 
@@ -81,8 +112,8 @@ pub fn key(n: u32) -> Key {
 }
 
 /// Runs `seed`. The error says what is wrong, including a panic, and how to replay the run.
-pub fn check(seed: u64, is_led: bool) -> Result<Counts, String> {
-    let outcome = std::panic::catch_unwind(|| run(seed, Watch { is_led, ..Watch::default() }));
+pub fn check(seed: u64, mode: Mode) -> Result<Counts, String> {
+    let outcome = std::panic::catch_unwind(|| run(seed, Watch { mode, ..Watch::default() }));
     let why = match outcome {
         Ok(outcome) => match outcome.breaches.first() {
             None => return Ok(outcome.counts),
@@ -90,31 +121,37 @@ pub fn check(seed: u64, is_led: bool) -> Result<Counts, String> {
         },
         Err(_) => "panics".to_owned(),
     };
-    Err(format!(
-        "seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1{}",
-        if is_led { " MODE=leader" } else { "" }
-    ))
+    Err(format!("seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={}", mode.name()))
 }
 
 /// Runs `seed` to its end, or to the first violation.
 pub fn run(seed: u64, watch: Watch) -> Outcome {
-    if watch.is_led {
-        return run_led(seed, watch);
+    let shape = match watch.mode {
+        Mode::Leaderless => Shape::of(seed),
+        Mode::Leader => Shape::led(seed),
+        Mode::Members => Shape::moving(seed),
+    };
+    if shape.is_led {
+        return run_led(seed, shape, watch);
     }
-    let shape = Shape::of(seed);
     let judge = Judge::new(layout(shape.config), shape.config, watch.only);
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let mut clients = Clients::new(shape);
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
+    let mut keeper = Keeper::new(shape);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
+        keeper.act(&mut world);
         operators.act(&mut world);
         faults.disturb(&mut world);
     }
     if world.judge.breaches.is_empty() {
         faults.recover(&mut world);
-        converge::converge(&mut world, &mut clients, shape.keys);
+        converge::converge(&mut world, shape.keys, |world| {
+            clients.only_hear(world);
+            keeper.mend(world);
+        });
         for what in clients.history.broken() {
             world.judge.breach(Invariant::PromisesAreKept, what);
         }
@@ -126,20 +163,22 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         gets: clients.gets_answered,
         returned_by_retry: world.judge.facts.returned_by_retry,
         layouts: world.judge.layouts_changed(),
+        gone: gone(&world),
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
 }
 
 /// The same for a cluster with a leader.
-fn run_led(seed: u64, watch: Watch) -> Outcome {
-    let shape = Shape::led(seed);
+fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
     let judge = Judge::new(layout(shape.config), shape.config, watch.only);
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
+    let mut keeper = Keeper::new(shape);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
+        keeper.act(&mut world);
         match &mut hunt {
             Some(hunt) => hunt.disturb(&mut world),
             None => {
@@ -150,9 +189,23 @@ fn run_led(seed: u64, watch: Watch) -> Outcome {
     }
     if world.judge.breaches.is_empty() {
         faults.recover(&mut world);
-        converge::settle(&mut world, shape.keys, |world| clients.hear(world, false));
+        converge::settle(&mut world, shape.keys, |world| {
+            clients.hear(world, false);
+            keeper.mend(world);
+        });
         clients.judge(&mut world);
     }
-    let counts = Counts { acknowledged: clients.answered, layouts: world.judge.layouts_changed(), ..Counts::default() };
+    let counts = Counts {
+        acknowledged: clients.answered,
+        layouts: world.judge.layouts_changed(),
+        gone: gone(&world),
+        ..Counts::default()
+    };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
+}
+
+fn gone(world: &World) -> [usize; 3] {
+    let facts = &world.judge.facts;
+    let left = facts.layout.former.iter().filter(|former| !former.is_lost).count();
+    [left, facts.lost.is_some().into(), facts.rolled_back.is_some().into()]
 }

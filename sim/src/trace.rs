@@ -6,7 +6,8 @@ use bytes::Bytes;
 use driftkv_core::causality::{Actor, Context, Dot, Payload, State};
 use driftkv_core::effect::{Failure, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
-use driftkv_core::message::{Message, Replicate};
+use driftkv_core::layout::{Layout, Slot};
+use driftkv_core::message::{Message, Move, Replicate};
 use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
 
@@ -118,6 +119,19 @@ pub fn outcome(outcome: &Result<Reply, Failure>) -> String {
     }
 }
 
+/// The rows of a layout. `1>4`: n4 joins in place of n1. `4<1`: n1 leaves. `>4`: n4 replaces a lost node.
+pub fn layout(layout: &Layout) -> String {
+    let slot = |slot: &Slot| match *slot {
+        Slot::Held(reader) => index(reader).to_string(),
+        Slot::Joining(reader, joiner) => format!("{}>{}", index(reader), index(joiner.node)),
+        Slot::Leaving(reader, leaver) => format!("{}<{}", index(reader), index(leaver)),
+        Slot::Filling(joiner) => format!(">{}", index(joiner.node)),
+    };
+    let rows: Vec<String> = layout.rows().map(|(_, row)| row.iter().map(slot).collect::<Vec<_>>().join(" ")).collect();
+    let members: Vec<usize> = layout.members.iter().map(|member| index(member.incarnation)).collect();
+    format!("layout {} of {members:?}: {}", layout.version, rows.join(" | "))
+}
+
 /// A message between nodes.
 pub fn message(message: &Message) -> String {
     match message {
@@ -137,6 +151,11 @@ pub fn message(message: &Message) -> String {
         Message::ForwardReply { op, outcome: bytes } => {
             let heard = decode_forwarded_outcome(bytes.clone()).map(|heard| outcome(&heard));
             format!("ForwardReply {} {}", short(*op), heard.unwrap_or_else(|e| e.to_string()))
+        }
+        Message::Accept { version, ballot, .. } => format!("Accept {version} {ballot:?}"),
+        Message::Move(Move::CopyGive { op, states, notes, .. }) => {
+            let states: Vec<String> = states.iter().map(|(_, state)| state_of(state)).collect();
+            format!("CopyGive {} {} and {} notes", short(*op), states.join(" "), notes.len())
         }
         Message::LayoutGive(_) => "LayoutGive".to_owned(),
         Message::TreeBranches { partition, .. } => format!("TreeBranches {}", partition.0),

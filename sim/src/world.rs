@@ -26,6 +26,7 @@ pub mod disk;
 mod events;
 pub mod faults;
 pub mod machine;
+mod members;
 pub mod network;
 use machine::Machine;
 use network::Network;
@@ -35,6 +36,8 @@ pub const CLUSTER: ClusterId = ClusterId(77);
 /// The number of partitions of the ring.
 pub const PARTITIONS: u32 = 8;
 
+/// The most machines of a run, including those that are gone.
+pub const MACHINES_MAX: usize = 10;
 /// The token of the bootstraps, which must succeed.
 const BOOTSTRAP: u64 = 0;
 
@@ -77,7 +80,6 @@ pub struct World {
     seed: u64,
     network: Network,
     machines: Vec<Machine>,
-    layout: Layout,
     config: ClusterConfig,
     tuning: Tuning,
     due: BTreeMap<(Time, u64), Due>,
@@ -94,7 +96,8 @@ pub fn index(incarnation: Incarnation) -> usize {
     incarnation.0 as usize - 1
 }
 
-fn member(i: usize) -> Member {
+/// The entry of the node with this index in a layout.
+pub fn member(i: usize) -> Member {
     Member {
         incarnation: incarnation(i),
         name: format!("n{i}"),
@@ -128,7 +131,6 @@ impl World {
             machines: (0..config.replicas as usize)
                 .map(|node| Machine { is_old: node < tuning.old_nodes, ..Machine::default() })
                 .collect(),
-            layout,
             config,
             tuning,
             due: BTreeMap::new(),
@@ -136,7 +138,7 @@ impl World {
         };
         for node in 0..world.count() {
             world.start(node);
-            let request = AdminRequest::Bootstrap(world.layout.clone());
+            let request = AdminRequest::Bootstrap(layout.clone());
             world.input(node, Input::Admin { token: BOOTSTRAP, request });
         }
         world
@@ -173,6 +175,8 @@ impl World {
         settings.probe_interval_ms = 60;
         settings.tree_interval_ms = self.tuning.tree_interval_ms;
         settings.verify_interval_ms = 700;
+        // A part has one record, so that copies of a few keys take several steps.
+        (settings.move_interval_ms, settings.joiner_patience_ms, settings.part_bytes) = (40, 400, 1);
         settings.unknown_writers_max = self.tuning.unknown_writers_max;
         settings
     }
@@ -195,7 +199,7 @@ impl World {
 
     /// The state of `key` on each of its owners, as (node, state).
     pub fn stored(&self, key: &Key) -> Vec<(usize, State)> {
-        let owners = self.layout.owners_of(key.partition(PARTITIONS)).map(|m| index(m.incarnation));
+        let owners = self.judge.facts.layout.owners_of(key.partition(PARTITIONS)).map(|m| index(m.incarnation));
         let place = key.storage_key();
         let state = |node: usize| {
             let bytes = self.machines[node].disk.get(Space::Data, &place).expect("the store works");
@@ -204,14 +208,14 @@ impl World {
         owners.map(state).collect()
     }
 
-    /// The hints that all nodes hold, as (holder, target, bytes).
+    /// The hints that all members hold, as (holder, target, bytes).
     pub fn hints(&self) -> Vec<(usize, usize, usize)> {
         let held = |(node, machine): (usize, &Machine)| {
             let hints = machine.disk.scan(Space::Hints, b"", None, usize::MAX).expect("the store works");
             let one = move |(key, value): (Bytes, Bytes)| (node, hint_target(&key), value.len());
             hints.into_iter().map(one).collect::<Vec<_>>()
         };
-        self.machines.iter().enumerate().flat_map(held).collect()
+        self.members().into_iter().map(|node| (node, &self.machines[node])).flat_map(held).collect()
     }
 }
 

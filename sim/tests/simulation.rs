@@ -1,8 +1,8 @@
 //! Runs the simulator over many seeds, and checks that it is deterministic.
-use driftkv_sim::run::{Counts, Watch, check, run};
+use driftkv_sim::run::{Counts, Mode, Watch, check, run};
 
 fn hold(seeds: impl Iterator<Item = u64>) {
-    let broken: Vec<String> = seeds.filter_map(|seed| check(seed, false).err()).collect();
+    let broken: Vec<String> = seeds.filter_map(|seed| check(seed, Mode::Leaderless).err()).collect();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 
@@ -20,7 +20,7 @@ fn a_thousand_seeds_break_nothing_odd() {
 fn five_hundred_histories_under_a_leader_are_linearizable() {
     let (mut answered, mut broken) = (0, Vec::new());
     for seed in 0..500 {
-        match check(seed, true) {
+        match check(seed, Mode::Leader) {
             Ok(counts) => answered += counts.acknowledged,
             Err(why) => broken.push(why),
         }
@@ -29,8 +29,16 @@ fn five_hundred_histories_under_a_leader_are_linearizable() {
 }
 
 #[test]
+fn three_hundred_seeds_with_members_that_come_and_go_break_nothing() {
+    let mut all = Counts::default();
+    let broken: Vec<String> =
+        (0..300).filter_map(|seed| check(seed, Mode::Members).map(|counts| all.add(counts)).err()).collect();
+    assert!(broken.is_empty() && all.gone.iter().all(|count| *count > 5), "{all:?}; {}", broken.join("\n"));
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
-    let watch = Watch { is_traced: true, only: None, is_led: false };
+    let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
     for seed in 0..5 {
         let (first, second) = (run(seed, watch), run(seed, watch));
         assert!(first.trace.len() > 100, "seed {seed}: {} lines", first.trace.len());
@@ -41,8 +49,8 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 fn watching_a_run_does_not_change_it() {
     for seed in 0..5 {
-        let watched = run(seed, Watch { is_traced: true, only: None, is_led: false });
-        assert_eq!(run(seed, Watch::default()).counts, watched.counts, "seed {seed}");
+        let watched = run(seed, Watch { is_traced: true, only: None, mode: Mode::Members });
+        assert_eq!(run(seed, Watch { mode: Mode::Members, ..Watch::default() }).counts, watched.counts, "seed {seed}");
     }
 }
 

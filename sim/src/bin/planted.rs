@@ -8,7 +8,10 @@ use std::time::Instant;
 
 use driftkv_core::planted::{Bug, plant};
 use driftkv_sim::invariants::Invariant;
-use driftkv_sim::run::{Watch, check, run};
+use driftkv_sim::run::{Mode, Watch, check, run};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const SEEDS: u64 = 5_000;
 
@@ -60,21 +63,58 @@ const PLANTED: [(Bug, Invariant); 44] = [
     (Bug::LostMajorityIgnored, Invariant::AgesAreTrue),
 ];
 
+/// The same for the bugs that show only while members change.
+const MOVING: [(Bug, Invariant); 23] = [
+    (Bug::RowsNotCompared, Invariant::MembersKeepTheRules),
+    (Bug::CopiedBeforeAdoption, Invariant::MembersKeepTheRules),
+    (Bug::ReaderAloneCounts, Invariant::CopiesAreKept),
+    (Bug::ReplacementCountsAtOnce, Invariant::CopiesAreKept),
+    (Bug::SwapBeforeCopy, Invariant::CopiesAreKept),
+    (Bug::FilledFromOneReader, Invariant::MembersKeepTheRules),
+    (Bug::CursorWithoutRecords, Invariant::CopiesAreKept),
+    (Bug::CursorOutlivesItsRow, Invariant::MembersKeepTheRules),
+    (Bug::AnswersOfTwoRowsAdded, Invariant::CopiesAreKept),
+    (Bug::SweepBeforeEnd, Invariant::CopiesAreKept),
+    (Bug::SwapDropsOldReader, Invariant::MembersKeepTheRules),
+    (Bug::NextStepEarly, Invariant::MembersKeepTheRules),
+    (Bug::LeavesWithHints, Invariant::MembersKeepTheRules),
+    (Bug::CopiedWithHints, Invariant::MembersKeepTheRules),
+    (Bug::ProgressBeforeSync, Invariant::MembersKeepTheRules),
+    (Bug::JoinerMints, Invariant::MembersKeepTheRules),
+    (Bug::FormerMemberServes, Invariant::MembersKeepTheRules),
+    (Bug::FormerMemberHeard, Invariant::MembersKeepTheRules),
+    (Bug::RetiredTooEarly, Invariant::MembersKeepTheRules),
+    (Bug::NoviceVouches, Invariant::MembersKeepTheRules),
+    (Bug::HandoffToOne, Invariant::HintsGoHome),
+    (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome),
+    (Bug::JoinerAnswersReads, Invariant::PromisesAreKept),
+];
+
+/// All bugs, or those whose names contain the word in `ONLY`.
+fn chosen() -> Vec<(Bug, Invariant)> {
+    let word = std::env::var("ONLY").unwrap_or_default();
+    MOVING.into_iter().chain(PLANTED).filter(|(bug, _)| format!("{bug:?}").contains(&word)).collect()
+}
+
 /// Plants `bug` and looks for a seed that violates `invariant`. The error says why there is none.
 fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
     plant(Some(bug));
-    let is_led = matches!(invariant, Invariant::Linearizable | Invariant::AgesAreTrue);
-    let watch = Watch { is_traced: false, only: Some(invariant), is_led };
+    let mode = match invariant {
+        _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
+        Invariant::Linearizable | Invariant::AgesAreTrue => Mode::Leader,
+        _ => Mode::Leaderless,
+    };
+    let watch = Watch { is_traced: false, only: Some(invariant), mode };
     let found = (0..SEEDS).find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
-    check(seed, is_led).map(|_| (seed, what)).map_err(|why| format!("seed {seed} fails without the bug: {why}"))
+    check(seed, mode).map(|_| (seed, what)).map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }
 
 /// Takes bugs from the list until none is left. Returns how many were caught.
 fn hunt_all(next: &AtomicUsize) -> usize {
     let mut caught = 0;
-    while let Some((bug, invariant)) = PLANTED.get(next.fetch_add(1, Ordering::Relaxed)) {
+    while let Some((bug, invariant)) = chosen().get(next.fetch_add(1, Ordering::Relaxed)) {
         let began = Instant::now();
         let found = hunt(*bug, *invariant);
         let (bug, invariant, seconds) = (format!("{bug:?}"), format!("{invariant:?}"), began.elapsed().as_secs_f64());
@@ -90,8 +130,9 @@ fn hunt_all(next: &AtomicUsize) -> usize {
 
 fn main() -> ExitCode {
     let unproven: Vec<Invariant> =
-        Invariant::ALL.into_iter().filter(|i| !PLANTED.iter().any(|(_, by)| by == i)).collect();
-    let unplanted: Vec<Bug> = Bug::ALL.into_iter().filter(|b| !PLANTED.iter().any(|(bug, _)| bug == b)).collect();
+        Invariant::ALL.into_iter().filter(|i| !PLANTED.iter().chain(&MOVING).any(|(_, by)| by == i)).collect();
+    let unplanted: Vec<Bug> =
+        Bug::ALL.into_iter().filter(|b| !PLANTED.iter().chain(&MOVING).any(|(bug, _)| bug == b)).collect();
     if !unproven.is_empty() || !unplanted.is_empty() {
         eprintln!("no bug is planted for {unproven:?}, and no invariant is named for {unplanted:?}");
     }
@@ -101,7 +142,7 @@ fn main() -> ExitCode {
         let hunters: Vec<_> = (0..threads).map(|_| scope.spawn(|| hunt_all(&next))).collect();
         hunters.into_iter().map(|hunter| hunter.join().unwrap_or(0)).sum()
     });
-    println!("caught {caught} of {}", PLANTED.len());
-    let is_proven = caught == PLANTED.len() && unproven.is_empty() && unplanted.is_empty();
+    println!("caught {caught} of {}", chosen().len());
+    let is_proven = caught > 0 && caught == chosen().len() && unproven.is_empty() && unplanted.is_empty();
     if is_proven { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

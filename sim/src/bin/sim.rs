@@ -1,11 +1,15 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
-//! one seed with its trace. `MODE=leader` runs clusters with a leader.
+//! one seed with its trace. `MODE=leader` runs clusters with a leader, and `MODE=members` those whose
+//! members change.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use driftkv_sim::run::{Counts, Watch, check, run};
+use driftkv_sim::run::{Counts, Mode, Watch, check, run};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn number(name: &str) -> Option<u64> {
     env::var(name).ok().filter(|v| !v.is_empty()).map(|v| match v.parse() {
@@ -19,14 +23,14 @@ fn number(name: &str) -> Option<u64> {
 
 /// Takes seeds from `next` and runs them, up to but not including `until`. Returns how many failed,
 /// and the numbers of the others.
-fn hunt(next: &AtomicU64, until: u64, is_led: bool) -> (u64, Counts) {
+fn hunt(next: &AtomicU64, until: u64, mode: Mode) -> (u64, Counts) {
     let (mut failed, mut counts) = (0, Counts::default());
     loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         if seed >= until {
             return (failed, counts);
         }
-        match check(seed, is_led) {
+        match check(seed, mode) {
             Ok(of_one) => counts.add(of_one),
             Err(why) => {
                 failed += 1;
@@ -36,20 +40,24 @@ fn hunt(next: &AtomicU64, until: u64, is_led: bool) -> (u64, Counts) {
     }
 }
 
-/// Whether the clusters have a leader.
-fn is_led() -> bool {
-    env::var("MODE").is_ok_and(|mode| mode == "leader")
+/// The kind of cluster that `MODE` asks for.
+fn mode() -> Mode {
+    let Some(name) = env::var("MODE").ok().filter(|name| !name.is_empty()) else { return Mode::default() };
+    Mode::ALL.into_iter().find(|mode| mode.name() == name).unwrap_or_else(|| {
+        eprintln!("MODE={name} is none of {:?}", Mode::ALL.map(Mode::name));
+        std::process::exit(2)
+    })
 }
 
 fn show(counts: Counts) -> String {
-    let Counts { puts, acknowledged, gets, returned_by_retry, layouts } = counts;
+    let Counts { puts, acknowledged, gets, returned_by_retry, layouts, gone: [left, lost, rolled_back] } = counts;
     format!(
-        "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout"
+        "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback"
     )
 }
 
 fn replay(seed: u64) -> ExitCode {
-    let outcome = run(seed, Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, is_led: is_led() });
+    let outcome = run(seed, Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode() });
     outcome.trace.iter().for_each(|line| println!("{line}"));
     println!("seed {seed}: {}", show(outcome.counts));
     outcome.breaches.iter().for_each(|breach| println!("BROKEN {breach}"));
@@ -65,7 +73,7 @@ fn main() -> ExitCode {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let (mut failed, mut counts) = (0, Counts::default());
     std::thread::scope(|scope| {
-        let hunters: Vec<_> = (0..threads).map(|_| scope.spawn(|| hunt(&next, first + seeds, is_led()))).collect();
+        let hunters: Vec<_> = (0..threads).map(|_| scope.spawn(|| hunt(&next, first + seeds, mode()))).collect();
         for hunter in hunters {
             let (of_one, what) = hunter.join().unwrap_or((1, Counts::default()));
             failed += of_one;

@@ -12,6 +12,7 @@ use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Space;
 
 use crate::world::disk::Write;
+use crate::world::index;
 
 /// What a disk holds of the chain of layouts.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +29,8 @@ struct OnDisk {
 pub struct Layouts {
     hashes: BTreeMap<u64, BTreeSet<u128>>,
     nodes: BTreeMap<usize, OnDisk>,
-    members: usize,
+    /// The members of each version.
+    members: BTreeMap<u64, Vec<usize>>,
 }
 
 impl Layouts {
@@ -52,8 +54,8 @@ impl Layouts {
             match (&write.key[..], &write.new) {
                 (b"layout", Some(bytes)) => {
                     let layout = Layout::decode(bytes.clone()).expect("a node stores whole layouts");
-                    disk.layout = layout.version;
-                    self.members = layout.members.len();
+                    disk.layout = disk.layout.max(layout.version);
+                    self.members.insert(layout.version, layout.members.iter().map(|m| index(m.incarnation)).collect());
                     self.hashes.entry(layout.version).or_default().insert(layout.hash());
                 }
                 (b"chain", Some(bytes)) => {
@@ -87,10 +89,8 @@ impl Layouts {
                     let vote = disk.vote.as_ref().filter(|(of, acceptor)| *of == version && acceptor.has_accepted());
                     disk.layout >= version || vote.is_some()
                 };
-                let count = self.nodes.values().filter(has_accepted).count();
-                (count * 2 <= self.members).then(|| {
-                    format!("n{node} adopts version {version}, which {count} of {} have accepted", self.members)
-                })
+                let few = self.minority(version - 1, has_accepted)?;
+                Some(format!("n{node} adopts version {version}, which {few} have accepted"))
             }
             _ => None,
         }
@@ -118,8 +118,14 @@ impl Layouts {
 
     /// An operator hears that `version` is done. Returns what is wrong with that, if anything.
     pub fn done(&self, version: u64) -> Option<String> {
-        let count = self.nodes.values().filter(|disk| disk.layout >= version).count();
-        (count * 2 <= self.members)
-            .then(|| format!("version {version} is reported as done, and {count} of {} have it", self.members))
+        let few = self.minority(version, |disk| disk.layout >= version)?;
+        Some(format!("version {version} is reported as done, and {few} have it"))
+    }
+
+    /// How many of the members of `version` pass, if they are no majority.
+    fn minority(&self, version: u64, passes: impl Fn(&&OnDisk) -> bool) -> Option<String> {
+        let members = self.members.get(&version).map_or(&[][..], Vec::as_slice);
+        let count = members.iter().filter_map(|member| self.nodes.get(member)).filter(passes).count();
+        (count * 2 <= members.len()).then(|| format!("{count} of {}", members.len()))
     }
 }

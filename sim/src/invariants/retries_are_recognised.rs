@@ -55,7 +55,7 @@ impl Retries {
     pub fn sends(&mut self, from: usize, to: usize, message: &Message) -> Option<String> {
         let Message::FetchReply(reply) = message else { return None };
         let request = self.asked.get(&(to, reply.op, from)).copied().flatten()?;
-        (!reply.was_applied).then(|| format!("n{from} has forgotten put {}", request.0 >> 64))
+        (!reply.was_applied && !reply.as_fallback).then(|| format!("n{from} has forgotten put {}", request.0 >> 64))
     }
 
     /// Checks the answer to a client. Returns what is wrong, if anything.

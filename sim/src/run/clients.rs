@@ -138,7 +138,7 @@ impl Clients {
 
     fn send(&mut self, world: &mut World, c: usize, request: Request) {
         self.next += 1;
-        let node = world.rng.random_range(0..world.count());
+        let node = world.any_node();
         let patience = if self.shape.is_impatient { world.rng.random_range(20..800) } else { 1_500 };
         self.clients[c].doing = Some((self.next, request.clone(), world.now.plus(patience)));
         world.ask(node, self.next, request);

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_core::causality::State;
 
-use super::clients::Clients;
 use super::key;
 use crate::invariants::Invariant;
 use crate::trace;
@@ -16,8 +15,8 @@ const CONVERGE_MS: u64 = 60_000;
 const LOOK_INTERVAL_MS: u64 = 100;
 
 /// Lets the run go on until everything has converged, then judges the final states.
-pub fn converge(world: &mut World, clients: &mut Clients, keys: u32) {
-    settle(world, keys, |world| clients.only_hear(world));
+pub fn converge(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
+    settle(world, keys, hear);
     let finals = (0..keys).map(|n| (key(n), fold(world, n))).collect::<BTreeMap<_, _>>();
     world.judge.ended(&finals);
 }
@@ -53,6 +52,9 @@ fn fold(world: &World, n: u32) -> State {
 
 /// The first thing that has not converged yet, or `None` if everything has.
 fn unconverged(world: &World, keys: u32) -> Option<(Invariant, String)> {
+    if let Some(what) = world.unsettled() {
+        return Some((Invariant::ReplicasConverge, what));
+    }
     for n in 0..keys {
         let stored = world.stored(&key(n));
         if stored.windows(2).any(|pair| pair[0].1 != pair[1].1) {
@@ -60,7 +62,7 @@ fn unconverged(world: &World, keys: u32) -> Option<(Invariant, String)> {
             return Some((Invariant::ReplicasConverge, format!("{:?} differs: {}", key(n).key(), states.join("; "))));
         }
     }
-    let versions: BTreeSet<Option<u64>> = (0..world.count()).map(|node| world.layout_version(node)).collect();
+    let versions: BTreeSet<Option<u64>> = world.members().into_iter().map(|node| world.layout_version(node)).collect();
     if versions.len() > 1 {
         return Some((Invariant::ReplicasConverge, format!("the versions of the layout differ: {versions:?}")));
     }

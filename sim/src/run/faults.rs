@@ -15,12 +15,14 @@ const FIRST_MS: u64 = 400;
 pub struct Faults {
     next: Time,
     calm_ms: u64,
+    /// Whether all faults end now and then. A partition moves only while all its nodes are there.
+    has_lulls: bool,
 }
 
 impl Faults {
     /// No fault is active yet.
     pub fn new(shape: Shape) -> Faults {
-        Faults { next: Time(FIRST_MS), calm_ms: shape.calm_ms }
+        Faults { next: Time(FIRST_MS), calm_ms: shape.calm_ms, has_lulls: shape.changes_members }
     }
 
     /// If it is time, injects a random fault or ends one.
@@ -29,6 +31,9 @@ impl Faults {
             return;
         }
         self.next = world.now.plus(world.rng.random_range(20..self.calm_ms));
+        if self.has_lulls && world.rng.random_range(0..6) == 0 {
+            return self.recover(world);
+        }
         let (a, b) = (world.rng.random_range(0..world.count()), world.rng.random_range(0..world.count()));
         match world.rng.random_range(0..24u32) {
             0 | 1 if world.is_up(a) => world.crash(a),

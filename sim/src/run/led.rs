@@ -130,7 +130,7 @@ impl Led {
 
     fn send(&mut self, world: &mut World, c: usize, request: Request, place: Option<usize>) {
         self.next += 1;
-        let node = world.rng.random_range(0..world.count());
+        let node = world.any_node();
         self.clients[c].doing = Some((self.next, request.clone(), place));
         self.clients[c].asked_at = world.now;
         world.ask(node, self.next, request);

@@ -1,5 +1,5 @@
 //! Operators who change the layout while clients and faults are busy. Each change gives a member another
-//! zone, so that no partition moves. Under a leader, most changes name another one.
+//! address, so that no partition moves. Under a leader, most changes name another one.
 
 use driftkv_core::layout::Edit;
 use driftkv_core::time::Time;
@@ -36,7 +36,7 @@ impl Operators {
             return world.lead(node);
         }
         let (node, member) = (world.rng.random_range(0..world.count()), world.rng.random_range(0..world.count()));
-        let zone = Some(format!("z{}", world.rng.random_range(0..1_000)));
-        world.propose(node, Edit { incarnation: incarnation(member), zone, ..Edit::default() });
+        let admin_address = Some(format!("a{member}:{}", world.rng.random_range(0..1_000)));
+        world.propose(node, Edit { incarnation: incarnation(member), admin_address, ..Edit::default() }.into());
     }
 }

@@ -29,6 +29,8 @@ pub struct Shape {
     pub tuning: Tuning,
     /// Whether operators change the layout.
     pub changes_layout: bool,
+    /// Whether members come, go and are lost, so that partitions move.
+    pub changes_members: bool,
     /// Whether the cluster has a leader.
     pub is_led: bool,
     /// Whether faults chase the leader, instead of coming at random.
@@ -45,6 +47,22 @@ impl Shape {
         (shape.config.replicas, shape.config.replication_factor, shape.config.sloppy) = (replicas, replicas, false);
         (shape.keys, shape.tuning.old_nodes, shape.is_led) = (shape.keys.min(2), 0, true);
         shape.hunts_leaders = seed % 4 == 1;
+        shape
+    }
+
+    /// The shape that belongs to this seed in clusters whose members change. Some of them have a leader.
+    pub fn moving(seed: u64) -> Shape {
+        let mut shape = if seed % 8 == 7 { Shape::led(seed) } else { Shape::of(seed) };
+        (shape.changes_members, shape.changes_layout, shape.tuning.old_nodes) = (true, false, 0);
+        // A lost disk may have been the only one to know a writer.
+        shape.tuning.unknown_writers_max = 4_096;
+        // Fast anti-entropy would mend what a move has missed before anybody could notice.
+        shape.tuning.tree_interval_ms = shape.tuning.tree_interval_ms.max(100);
+        // So would the next write of the same key, and a third copy that nobody counted.
+        shape.keys *= if seed.is_multiple_of(2) { 8 } else { 1 };
+        if seed.is_multiple_of(4) {
+            (shape.config.read_quorum, shape.config.write_quorum) = (1, 3);
+        }
         shape
     }
 
@@ -85,6 +103,7 @@ impl Shape {
             },
             is_led: false,
             hunts_leaders: false,
+            changes_members: false,
             changes_layout: rng.random_range(0..3) == 0,
         }
     }

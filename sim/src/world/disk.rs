@@ -75,6 +75,11 @@ impl Disk {
         durable
     }
 
+    /// The value of a key that every crash keeps.
+    pub fn durable(&self, space: Space, key: &[u8]) -> Option<&Bytes> {
+        self.synced.pairs(space).get(key)
+    }
+
     /// The number of commits that a crash may lose.
     pub fn unsynced(&self) -> usize {
         self.unsynced.len()

@@ -4,8 +4,8 @@
 //! (`invariants`) sees every send, commit, sync and answer at the moment it happens.
 
 use bytes::Bytes;
-use driftkv_core::effect::{AdminReply, AdminRequest, Effect, Input, Request};
-use driftkv_core::layout::{Edit, Layout};
+use driftkv_core::effect::{AdminReply, AdminRequest, Effect, Event, Input, Request};
+use driftkv_core::layout::{Layout, Order};
 use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Store;
 use rand::RngExt;
@@ -24,13 +24,13 @@ impl World {
     }
 
     /// Asks `node` to change the layout that it has. Nothing happens if the node is down, or too old.
-    pub fn propose(&mut self, node: usize, edit: Edit) {
+    pub fn propose(&mut self, node: usize, order: Order) {
         if self.machines[node].is_old {
             return;
         }
         let Some(version) = self.layout_version(node) else { return };
-        self.trace.note(self.now, || format!("an operator asks n{node} to change layout {version}: {edit:?}"));
-        let request = AdminRequest::Propose { expected_version: version, edits: vec![edit], at_ms: self.now.0 };
+        self.trace.note(self.now, || format!("an operator asks n{node} to change layout {version}: {order:?}"));
+        let request = AdminRequest::Propose { expected_version: version, order, at_ms: self.now.0 };
         self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
     }
 
@@ -93,7 +93,11 @@ impl World {
         self.effects(node, effects);
         self.judge.stepped();
         if commit > before {
+            let version = self.judge.facts.layout.version;
             self.judge.wrote(node, self.machines[node].disk.last_writes());
+            if self.judge.facts.layout.version > version {
+                self.trace.note(self.now, || trace::layout(&self.judge.facts.layout));
+            }
             let delay = self.rng.random_range(1..self.tuning.sync_ms);
             self.after(delay, Due::Synced { node, boot, commit });
         }
@@ -119,6 +123,9 @@ impl World {
                     self.judge.replies(node, token, &outcome);
                     self.replies.push((token, outcome));
                 }
+                Effect::Halt(_) if self.judge.facts.rolled_back.is_some_and(|(lost, _)| lost == node) => {
+                    self.machines[node].is_spent = true
+                }
                 Effect::Halt(why) => self.judge.breach(Invariant::NoFalseFence, format!("n{node}: {why}")),
                 Effect::AdminReply { token: BOOTSTRAP, reply: AdminReply::Refused(why) } => {
                     self.judge.breach(Invariant::NoFalseFence, format!("n{node} refused the bootstrap: {why}"));
@@ -130,6 +137,7 @@ impl World {
                 Effect::Observe(event) => {
                     self.trace.note(self.now, || format!("n{node} observes {event:?}"));
                     self.judge.observes(node, event);
+                    self.machines[node].is_spent |= event == Event::Retired;
                 }
                 Effect::Connect(_) | Effect::Runs { .. } => {}
             }

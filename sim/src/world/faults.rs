@@ -13,6 +13,9 @@ impl World {
     /// Starts a node with the contents of its disk. If it was down with an old release, it may have been
     /// upgraded.
     pub fn start(&mut self, node: usize) {
+        if self.machines[node].is_gone {
+            return;
+        }
         if self.machines[node].is_old && self.machines[node].boot > 0 {
             self.machines[node].is_old = self.rng.random_range(0..2) == 0;
         }

@@ -65,6 +65,12 @@ pub struct Machine {
     pub is_paused: bool,
     /// Whether the node still runs a release that cannot change the layout.
     pub is_old: bool,
+    /// Whether the node has said that it may be switched off, or that it must never serve again.
+    pub is_spent: bool,
+    /// Whether the machine is gone for good.
+    pub is_gone: bool,
+    /// The disk as it was before the running boot.
+    pub snapshot: Disk,
     /// The nodes to which this node believes it has a link.
     pub links: BTreeSet<usize>,
     /// The newest commit that was synced, if the node does not know of it yet. This happens while
@@ -76,6 +82,7 @@ impl Machine {
     /// Starts the node and syncs the record of its boot before the node serves. Returns the writes
     /// that became durable, and the effects that may now leave.
     pub fn start(&mut self, settings: Settings, now: Time) -> (Vec<Write>, Vec<Effect>) {
+        self.snapshot = self.disk.clone();
         let mut node = Node::open(settings, &mut self.disk, self.clock.read(now)).expect("the store opens");
         let commit = driftkv_core::store::Store::last_commit(&self.disk);
         let durable = self.disk.sync_to(commit);

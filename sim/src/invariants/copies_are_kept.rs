@@ -1,0 +1,33 @@
+//! Moves keep the copies of a write. If a client was told that so many primaries have it, as many readers of
+//! the newest layout have it on their synced disks, then and after every later step. So R + W > N holds.
+//! The one excuse is a lost disk that had the write, until its slot has a reader again.
+//! Source: docs/design.md, Moving partitions.
+
+use driftkv_core::id::{Incarnation, RequestId};
+use driftkv_core::layout::Slot;
+
+use crate::facts::Facts;
+use crate::world::{PARTITIONS, index};
+
+/// What is wrong with the copies of a put, if anything.
+pub fn check(request: RequestId, facts: &Facts) -> Option<String> {
+    let (sent, dots) = (facts.sent.get(&request)?, facts.dots_of.get(&request)?);
+    let key = &sent.put.key;
+    let was_lost =
+        facts.lost.is_some_and(|lost| dots.iter().any(|dot| facts.has_on_disk(lost, key, dot.actor, dot.counter)));
+    let has = |node: Incarnation| match facts.lost == Some(index(node)) {
+        true => was_lost,
+        false => dots.iter().any(|dot| facts.stores_now(index(node), key, *dot)),
+    };
+    let counts = |slot: &&Slot| match **slot {
+        Slot::Held(reader) | Slot::Joining(reader, _) => has(reader),
+        Slot::Leaving(reader, leaver) => has(reader) && has(leaver),
+        Slot::Filling(_) => was_lost,
+    };
+    let row = facts.layout.row(key.partition(PARTITIONS));
+    let (copies, told) = (row.iter().filter(counts).count() as u32, sent.primaries);
+    (copies < told && !(was_lost && told == 1)).then(|| {
+        let (number, version) = (request.0 >> 64, facts.layout.version);
+        format!("put {number} was on {told} primaries, and is on {copies} in layout {version}: {row:?}")
+    })
+}
