@@ -90,6 +90,19 @@ test:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 128Mi}
 
+# The objects of the release are named RELEASE-nameOverride, or fullnameOverride, if one is set.
+nameOverride: ""
+fullnameOverride: ""
+# More labels for the operator's objects and pods.
+commonLabels: {}
+serviceAccount:
+  annotations: {}
+# Lets connections reach the operator only on port 8080, which has its metrics.
+networkPolicy:
+  enabled: false
+  # Who may connect, as in a NetworkPolicy. Empty means everybody.
+  from: []
+
 # The values below apply to the pods of the operator. For nodes, set spec.pods of the KVCluster.
 podAnnotations: {}
 # Empty means the default PriorityClass. `system-cluster-critical` keeps the operator running when a
@@ -98,3 +111,11 @@ priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {}
+topologySpreadConstraints: []
+podLabels: {}
+# These are merged into the defaults of the pod and the container, which meet the level `restricted`.
+podSecurityContext: {}
+securityContext: {}
+# More flags and environment variables for driftkv-operator.
+extraArgs: []
+extraEnv: []

@@ -6,10 +6,11 @@
 //!    (`token`).
 //! 3. Carry an experiment on (`chaos`). It comes before the rest, because a paused node answers
 //!    nothing else and must not delay its own healing.
-//! 4. Build every object that the spec asks for (`resources`).
-//! 5. Observe: read all objects, pods and nodes once (`observe`).
+//! 4. Observe: read all objects, pods and nodes once (`observe`).
+//! 5. Build every object that the spec and the present members need (`resources`).
 //! 6. Plan what to do, as a pure function of what was observed (`plan`).
-//! 7. Apply the plan (`apply`), and write status, events and metrics, whatever the outcome.
+//! 7. Apply the plan (`apply`), and carry a backup on (`backup`).
+//! 8. Write status, events and metrics, whatever the outcome.
 //!
 //! Invariants:
 //! - What is unknown never counts as done. A node that does not answer is neither healthy nor
@@ -17,7 +18,7 @@
 //! - A pass starts from what it reads and from the status, so an operator may stop at any point.
 //! - Objects are written by server-side apply under one field manager, and deleted by UID.
 //! - The operator never writes the spec or the metadata of a KVCluster. They belong to its user.
-//! - A cluster that had data is never bootstrapped again, and no volume is deleted.
+//! - A cluster that had data is never bootstrapped again, and no member's volume is deleted.
 //! - A settled cluster is read, but not written.
 //!
 //! Reading order:
@@ -29,6 +30,7 @@
 
 pub mod apply;
 pub mod args;
+pub mod backup;
 pub mod chaos;
 pub mod election;
 pub mod error;
@@ -48,6 +50,7 @@ pub mod reconcile;
 pub mod resources;
 pub mod run;
 pub mod selftest;
+pub mod snapshots;
 pub mod token;
 pub mod traces;
 pub mod web;

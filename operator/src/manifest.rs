@@ -28,7 +28,7 @@ mod document;
 mod rules;
 mod strict;
 mod value;
-mod words;
+pub(crate) mod words;
 
 pub use document::Metadata;
 

@@ -19,9 +19,11 @@ use serde::{Deserialize, Serialize};
 
 mod pods;
 mod resources;
+mod templates;
 
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use resources::{Claim, Resources};
+pub use templates::{Optional, Template, Templates};
 
 #[cfg(feature = "crd")]
 use crate::crd::KVClusterStatus;
@@ -49,10 +51,10 @@ pub const KIND: &str = "KVCluster";
         derive = "PartialEq",
         validation = Rule::new("self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
             .message("metadata.name must have at most 40 characters (a-z, 0-9 and -), start with a letter and not end with -, because Services and nodes are named after it"),
-        validation = Rule::new("self.spec.storage == oldSelf.spec.storage || (has(oldSelf.status) && oldSelf.status.layoutVersion == 0 && !has(oldSelf.status.volumeSize))")
-            .message("storage cannot change, because the operator cannot grow volumes yet. Create a new cluster with the volumes that you need.")
-            .field_path(".spec.storage"),
-        scale(spec_replicas_path = ".spec.replicas", status_replicas_path = ".status.readyReplicas"),
+        validation = Rule::new("!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0))")
+            .message("storage.size cannot be less than the volumes have, because volumes cannot shrink")
+            .field_path(".spec.storage.size"),
+        scale(spec_replicas_path = ".spec.replicas", status_replicas_path = ".status.replicas", label_selector_path = ".status.selector"),
         doc = "A cluster of driftkv, a replicated key-value store in the style of Dynamo.",
         printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
         printcolumn(name = "Available", type_ = "string", json_path = ".status.conditions[?(@.type==\"Available\")].status",
@@ -73,6 +75,15 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = Rule::new("self.mode != 'Leader' || self.replicationFactor >= self.replicas")
         .message("replicationFactor must equal replicas if mode is Leader, because every node must own every key")
         .field_path(".replicationFactor")),
+    x_kube(validation = Rule::new("self.mode != 'Leader' || self.replicas == oldSelf.replicas")
+        .message("replicas cannot change if mode is Leader, because every node owns every key")
+        .field_path(".replicas")),
+    x_kube(validation = Rule::new("!has(self.restoreFrom) || (has(oldSelf.restoreFrom) && self.restoreFrom == oldSelf.restoreFrom)")
+        .message("restoreFrom can only be set when a KVCluster is created. Restore the backup into a new one.")
+        .field_path(".restoreFrom")),
+    x_kube(validation = Rule::new("self.?templates.?claim.hasValue() == oldSelf.?templates.?claim.hasValue() && (!self.?templates.?claim.hasValue() || self.templates.claim == oldSelf.templates.claim)")
+        .message("templates.claim cannot change, because it would not reach the claims that exist")
+        .field_path(".templates")),
     x_kube(validation = Rule::new("!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)")
         .message("unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes")
         .field_path(".unsafeLeadership")),
@@ -106,13 +117,8 @@ pub struct KVClusterSpec {
     )]
     pub unsafe_leadership: bool,
     /// The number of nodes, from 1 to 1024.
-    /// It cannot change yet.
-    #[cfg_attr(
-        feature = "crd",
-        schemars(range(min = 1, max = 1024)),
-        x_kube(validation = Rule::new("self == oldSelf")
-            .message("replicas cannot change, because driftkv cannot move data between nodes yet. Create a new cluster of the size that you need."))
-    )]
+    /// It can change while the cluster serves, unless the cluster has a leader.
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1024)))]
     pub replicas: u32,
     /// The number of partitions, which are the equal slices of the hash ring.
     /// It is a power of two from 1 to 65536 and cannot change. The default is 256.
@@ -150,9 +156,19 @@ pub struct KVClusterSpec {
     #[serde(default = "defaults::sloppy")]
     pub sloppy: bool,
     /// The volume of each node.
-    /// It cannot change once a node has a volume. It stays when the KVCluster is deleted.
+    /// It can grow, and it stays when the KVCluster is deleted.
     #[serde(default)]
     pub storage: StorageSpec,
+    /// The backup whose VolumeSnapshots a new cluster starts with.
+    /// It can only be set when the KVCluster is created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 63)),
+        x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')")
+            .message("restoreFrom must be the name of a backup (a-z and 0-9, with - only in between)"))
+    )]
+    pub restore_from: Option<String>,
     /// Limits on the sizes of keys, values and hints, and on the use of the disk.
     #[serde(default)]
     pub limits: LimitsSpec,
@@ -194,6 +210,12 @@ pub struct KVClusterSpec {
     /// A change replaces the pods one by one.
     #[serde(default, skip_serializing_if = "PodsSpec::is_default")]
     pub pods: PodsSpec,
+    /// Parts of Kubernetes objects, which are merged into those that the operator makes.
+    #[serde(default, skip_serializing_if = "Templates::is_default")]
+    pub templates: Templates,
+    /// The objects that the operator should not make: NetworkPolicy, PodDisruptionBudget or ServiceMonitor.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omit: Vec<Optional>,
     /// Where the nodes send their traces.
     /// By default they record none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -274,11 +296,25 @@ pub struct StorageSpec {
             .message("storage.className must be the name of a StorageClass (a-z and 0-9, with - and . only in between)"))
     )]
     pub class_name: Option<String>,
+    /// The VolumeSnapshotClass of backups.
+    /// The default is the default class of the storage driver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 253)),
+        x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')")
+            .message("storage.snapshotClassName must be the name of a VolumeSnapshotClass (a-z and 0-9, with - and . only in between)"))
+    )]
+    pub snapshot_class_name: Option<String>,
+    /// Whether the claim of a node is deleted when the node has left, because `replicas` was lowered.
+    /// The default is false.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub delete_when_scaled: bool,
 }
 
 impl Default for StorageSpec {
     fn default() -> Self {
-        StorageSpec { size: defaults::size(), class_name: None }
+        StorageSpec { size: defaults::size(), class_name: None, snapshot_class_name: None, delete_when_scaled: false }
     }
 }
 

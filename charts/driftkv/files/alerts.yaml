@@ -106,6 +106,20 @@ groups:
     annotations:
       summary: "{{ $labels.namespace }}/{{ $labels.pod }} saw two values under one dot: a damaged disk, or a bug"
       runbook_url: docs/troubleshooting.md#two-values-under-one-dot
+  - alert: DriftkvMovesBlocked
+    expr: max by (namespace, target) (driftkv_moves_blocked) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "Partitions cannot move while {{ $labels.namespace }}/{{ $labels.target }} is away"
+      runbook_url: docs/troubleshooting.md#moves-are-blocked
+  - alert: DriftkvBackupHoldLasts
+    expr: max by (namespace, pod) (driftkv_backup_hold) > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} has been under the hold of a backup for an hour"
+      runbook_url: docs/troubleshooting.md#a-hold-lasts
   - alert: DriftkvFaultsActive
     expr: max by (namespace, pod, kind) (driftkv_faults_active) > 0
     for: 5m

@@ -139,6 +139,16 @@ spec:
                 x-kubernetes-validations:
                 - message: mode cannot change, because the data of both modes differ. Create a new cluster.
                   rule: self == oldSelf
+              omit:
+                description: "The objects that the operator should not make: NetworkPolicy, PodDisruptionBudget or ServiceMonitor."
+                items:
+                  description: An object that a cluster can do without.
+                  enum:
+                  - NetworkPolicy
+                  - PodDisruptionBudget
+                  - ServiceMonitor
+                  type: string
+                type: array
               partitions:
                 default: 256
                 description: |-
@@ -293,15 +303,10 @@ spec:
               replicas:
                 description: |-
                   The number of nodes, from 1 to 1024.
-                  It cannot change yet.
+                  It can change while the cluster serves, unless the cluster has a leader.
                 maximum: 1024
                 minimum: 1
                 type: integer
-                x-kubernetes-validations:
-                - message: >-
-                    replicas cannot change, because driftkv cannot move data between nodes yet.
-                    Create a new cluster of the size that you need.
-                  rule: self == oldSelf
               replicationFactor:
                 default: 3
                 description: |-
@@ -367,6 +372,17 @@ spec:
                   rule: "!has(self.limits) || !has(self.requests) || self.requests.all(name, !(name in self.limits) || !isQuantity(string(self.requests[name])) || !isQuantity(string(self.limits[name])) || quantity(string(self.requests[name])).compareTo(quantity(string(self.limits[name]))) <= 0)"
                 - message: resources.claims must be empty, because the pods have no resource claims
                   rule: "!has(self.claims) || self.claims.size() == 0"
+              restoreFrom:
+                description: |-
+                  The backup whose VolumeSnapshots a new cluster starts with.
+                  It can only be set when the KVCluster is created.
+                maxLength: 63
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: restoreFrom must be the name of a backup (a-z and 0-9, with - only in between)
+                  rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               sloppy:
                 default: true
                 description: |-
@@ -378,7 +394,7 @@ spec:
                   size: 10Gi
                 description: |-
                   The volume of each node.
-                  It cannot change once a node has a volume. It stays when the KVCluster is deleted.
+                  It can grow, and it stays when the KVCluster is deleted.
                 properties:
                   className:
                     description: |-
@@ -393,6 +409,11 @@ spec:
                         storage.className must be the name of a StorageClass (a-z and 0-9, with - and .
                         only in between)
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                  deleteWhenScaled:
+                    description: |-
+                      Whether the claim of a node is deleted when the node has left, because `replicas` was lowered.
+                      The default is false.
+                    type: boolean
                   size:
                     default: 10Gi
                     description: |-
@@ -408,6 +429,65 @@ spec:
                         storage.size must be at least 1Mi. A number without a unit counts bytes, so add
                         one, as in 10Gi.
                       rule: "!isQuantity(self) || quantity(self).compareTo(quantity('1Mi')) >= 0"
+                  snapshotClassName:
+                    description: |-
+                      The VolumeSnapshotClass of backups.
+                      The default is the default class of the storage driver.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        storage.snapshotClassName must be the name of a VolumeSnapshotClass (a-z and
+                        0-9, with - and . only in between)
+                      rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                type: object
+              templates:
+                description: >-
+                  Parts of Kubernetes objects, which are merged into those that the operator
+                  makes.
+                properties:
+                  claim:
+                    description: |-
+                      A part of each PersistentVolumeClaim.
+                      It cannot change.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  metadata:
+                    description: >-
+                      The `labels` and `annotations` of the pods and of all objects but claims and
+                      the Secret.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  networkPolicy:
+                    description: |-
+                      A part of the NetworkPolicy.
+                      An ingress rule is merged into the rule for its first port.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  pod:
+                    description: |-
+                      A PodTemplateSpec, in which the container of driftkv has the name `node`.
+                      A change replaces the pods one by one.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  podDisruptionBudget:
+                    description: A part of the PodDisruptionBudget.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  service:
+                    description: "A part of the Service for clients, such as `spec: {type: LoadBalancer}`."
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceAccount:
+                    description: A part of the ServiceAccount of the pods.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceMonitor:
+                    description: A part of the ServiceMonitor.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
               tracing:
                 description: |-
@@ -484,6 +564,20 @@ spec:
                 replicationFactor must equal replicas if mode is Leader, because every node
                 must own every key
               rule: self.mode != 'Leader' || self.replicationFactor >= self.replicas
+            - fieldPath: .replicas
+              message: replicas cannot change if mode is Leader, because every node owns every key
+              rule: self.mode != 'Leader' || self.replicas == oldSelf.replicas
+            - fieldPath: .restoreFrom
+              message: >-
+                restoreFrom can only be set when a KVCluster is created. Restore the backup
+                into a new one.
+              rule: "!has(self.restoreFrom) || (has(oldSelf.restoreFrom) && self.restoreFrom == oldSelf.restoreFrom)"
+            - fieldPath: .templates
+              message: templates.claim cannot change, because it would not reach the claims that exist
+              rule: >-
+                self.?templates.?claim.hasValue() == oldSelf.?templates.?claim.hasValue() &&
+                (!self.?templates.?claim.hasValue() || self.templates.claim ==
+                oldSelf.templates.claim)
             - fieldPath: .unsafeLeadership
               message: "unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
               rule: "!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)"
@@ -678,6 +772,7 @@ spec:
                   - Degraded: something is wrong.
                   - Ready: all of the spec is true now.
                   - ChaosActive: faults are being injected. It exists once an experiment was requested.
+                  - BackedUp: the last backup is ready to use. It exists once a backup was requested.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -761,6 +856,12 @@ spec:
                 items:
                   description: The state of one node when the operator last looked.
                   properties:
+                    claimUid:
+                      description: |-
+                        The UID of the PersistentVolumeClaim on which this member was last seen.
+                        An empty node on another claim replaces it.
+                      nullable: true
+                      type: string
                     hintsOwed:
                       default: 0
                       description: >-
@@ -786,7 +887,7 @@ spec:
                       type: boolean
                     state:
                       description: |-
-                        What the node reports: empty, fencing, serving, stopping or halted.
+                        What the node reports: empty, fencing, serving, stopping, halted, restoring, retiring or retired.
                         If it does not answer, the state of its pod: no pod, starting, silent, stuck or ending.
                       type: string
                     version:
@@ -831,6 +932,16 @@ spec:
                 description: The number of nodes that take requests.
                 minimum: 0
                 type: integer
+              replicas:
+                default: 0
+                description: The number of pods, including those of nodes that are joining or leaving.
+                minimum: 0
+                nullable: true
+                type: integer
+              selector:
+                description: The label query that finds the pods.
+                nullable: true
+                type: string
               updatedReplicas:
                 default: 0
                 description: The number of nodes that run the current spec.
@@ -839,7 +950,8 @@ spec:
               volumeSize:
                 description: |-
                   The size of the smallest volume of a node.
-                  It is absent until a node has a volume. Until then, `spec.storage` can change.
+                  It is absent until a node has a volume.
+                maxLength: 64
                 nullable: true
                 type: string
               zonesFrom:
@@ -865,17 +977,14 @@ spec:
           rule: >-
             self.metadata.name.size() <= 40 &&
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - fieldPath: .spec.storage
-          message: >-
-            storage cannot change, because the operator cannot grow volumes yet. Create a
-            new cluster with the volumes that you need.
-          rule: >-
-            self.spec.storage == oldSelf.spec.storage || (has(oldSelf.status) &&
-            oldSelf.status.layoutVersion == 0 && !has(oldSelf.status.volumeSize))
+        - fieldPath: .spec.storage.size
+          message: storage.size cannot be less than the volumes have, because volumes cannot shrink
+          rule: "!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0))"
     served: true
     storage: true
     subresources:
       scale:
+        labelSelectorPath: .status.selector
         specReplicasPath: .spec.replicas
-        statusReplicasPath: .status.readyReplicas
+        statusReplicasPath: .status.replicas
       status: {}

@@ -4,7 +4,11 @@
 {{- if regexMatch "^[0-9]" $release -}}
 {{- $release = printf "r-%s" $release -}}
 {{- end -}}
-{{- if contains "driftkv" $release -}}
+{{- if .Values.fullnameOverride -}}
+{{ .Values.fullnameOverride }}
+{{- else if .Values.nameOverride -}}
+{{ printf "%s-%s" $release .Values.nameOverride | trunc 63 | trimSuffix "-" }}
+{{- else if contains "driftkv" $release -}}
 {{ printf "%s-operator" $release | trunc 63 | trimSuffix "-" }}
 {{- else -}}
 {{ printf "%s-driftkv-operator" $release | trunc 63 | trimSuffix "-" }}
@@ -41,6 +45,9 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ include "driftkv.selector" . }}
 app.kubernetes.io/version: {{ include "driftkv.label" .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
 {{- define "driftkv.labels" -}}
@@ -83,6 +90,13 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]
+# Claims are enlarged, and made from the snapshots of a backup. Neither kind is ever deleted.
+- apiGroups: [""]
+  resources: [persistentvolumeclaims]
+  verbs: [list, create, patch]
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshots]
+  verbs: [list, create]
 # The admin token of each cluster: made, rotated, never listed.
 - apiGroups: [""]
   resources: [secrets]

@@ -14,7 +14,7 @@ spec:
     matchLabels: {{- include "driftkv.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "driftkv.podLabels" . | nindent 8 }}
+      labels: {{- merge (dict) (.Values.podLabels | default dict) (include "driftkv.podLabels" . | fromYaml) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -23,18 +23,19 @@ spec:
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 6 }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        {{- if not .Values.openshift }}
-        runAsUser: 65532
-        runAsGroup: 65532
-        {{- end }}
-        seccompProfile: {type: RuntimeDefault}
+      {{- $pod := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+      {{- if not .Values.openshift }}
+      {{- $pod = merge $pod (dict "runAsUser" 65532 "runAsGroup" 65532) }}
+      {{- end }}
+      securityContext: {{- mergeOverwrite $pod (.Values.podSecurityContext | default dict) | toYaml | nindent 8 }}
       containers:
       - name: operator
         image: {{ include "driftkv.image" . | quote }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
         command: [/usr/local/bin/driftkv-operator]
+        {{- with .Values.extraArgs }}
+        args: {{- toYaml . | nindent 8 }}
+        {{- end }}
         env:
         - {name: DRIFTKV_OPERATOR_IMAGE, value: {{ include "driftkv.image" . | quote }}}
         {{- with include "driftkv.namespaces" . | fromJsonArray }}
@@ -58,6 +59,9 @@ spec:
         {{- end }}
         - name: DRIFTKV_OPERATOR_IDENTITY
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        {{- with .Values.extraEnv }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - {name: http, containerPort: 8080}
         livenessProbe:
@@ -70,10 +74,11 @@ spec:
           periodSeconds: 2
           timeoutSeconds: 2
         resources: {{- toYaml .Values.resources | nindent 10 }}
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
+        {{- $container := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+        securityContext: {{- mergeOverwrite $container (.Values.securityContext | default dict) | toYaml | nindent 10 }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- toYaml . | nindent 6 }}
+      {{- end }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . | quote }}
       {{- end }}

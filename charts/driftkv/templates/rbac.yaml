@@ -1,8 +1,8 @@
 {{- /* What the operator reads to explain why a node does not run. It works without these rights, and then explains less. */ -}}
 {{- define "driftkv.explanations" -}}
-# Whether volumes are as the spec says, and why a pod or a volume was not created.
+# Why a pod or a volume was not created.
 - apiGroups: [""]
-  resources: [persistentvolumeclaims, events]
+  resources: [events]
   verbs: [list]
 {{- if .Values.openshift }}
 # OpenShift asks for this right when the Secret of a cluster gets another owner. Nothing is deleted with it.

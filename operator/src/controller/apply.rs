@@ -1,29 +1,32 @@
 //! Carries out a plan: applies objects, deletes objects and pods, sends first layouts to nodes, and has
-//! them change zones.
+//! them change members and zones. It also enlarges claims.
 //! Invariants: all objects are written under one field manager. Only the object with the observed
 //! UID is deleted. The first error ends the work, and the next pass finds what was done before it.
 
 use futures_util::future::join_all;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::Client;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions, PropagationPolicy};
+use serde_json::json;
 
 use driftkv_proto::ADMIN_PORT;
 
 use super::error::{Error, call, call_opt};
 use super::events::Happening;
 use super::names::{MANAGER, Names};
-use super::nodes::NodeAdmin;
+use super::nodes::{NodeAdmin, NodeError};
 use super::observe::{api, at};
-use super::plan::{Bootstrap, Change, Doomed, HandOver, Plan, Replacement, Rezoning};
+use super::plan::{Bootstrap, Change, Doomed, HandOver, Plan, Replacement, Request, Rezoning, Step};
 use super::reason::Reason;
 
 /// Carries out `plan`. `done` receives an event for each step, even if a later step fails.
+///
+/// If the nodes refuse a change of members, the status of `plan` gets their words.
 pub async fn apply(
     client: &Client,
     admin: &dyn NodeAdmin,
     names: &Names,
-    plan: &Plan,
+    plan: &mut Plan,
     done: &mut Vec<Happening>,
 ) -> Result<(), Error> {
     for change in &plan.apply {
@@ -44,7 +47,47 @@ pub async fn apply(
     if let Some(rezoning) = &plan.rezone {
         done.push(rezone(admin, names, rezoning).await);
     }
+    if let Some(Step { reason, words, request: Some((ip, request)) }) = plan.members.clone() {
+        // A refusal fails no pass. The cluster serves meanwhile, and the next pass asks again.
+        match ask(admin, &at(&ip, ADMIN_PORT), request).await {
+            Ok(()) => {
+                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %words, "changed members");
+                done.push(Happening::normal(reason, words));
+            }
+            Err(error) => {
+                let told = plan.status.conditions.iter_mut().filter(|condition| condition.message == words);
+                told.for_each(|condition| condition.message += &format!(" The nodes have not agreed yet: {error}"));
+            }
+        }
+    }
+    for (claim, size) in &plan.enlarge {
+        enlarge(client, names, claim, size, false).await?;
+        let happening = Happening::normal(Reason::GrowingVolumes, format!("Asked for {size} in {claim}."));
+        done.push(happening.to("PersistentVolumeClaim", claim));
+    }
     Ok(())
+}
+
+async fn ask(admin: &dyn NodeAdmin, address: &str, request: Request) -> Result<(), NodeError> {
+    match request {
+        Request::Edit(request) => admin.edit_layout(address, request).await.map(drop),
+        Request::StartAnew(incarnation) => admin.start_anew(address, incarnation).await,
+        Request::Restore(request) => admin.restore(address, request).await,
+    }
+}
+
+/// Has a claim ask for `size`. This is a merge patch, because applying would create a claim that is gone.
+pub(super) async fn enlarge(
+    client: &Client,
+    names: &Names,
+    claim: &str,
+    size: &str,
+    dry_run: bool,
+) -> Result<(), Error> {
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
+    let params = PatchParams { dry_run, field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let patch = Patch::Merge(json!({"spec": {"resources": {"requests": {"storage": size}}}}));
+    call_opt(&format!("enlarge PersistentVolumeClaim {claim}"), api.patch(claim, &params, &patch)).await.map(drop)
 }
 
 async fn put(client: &Client, names: &Names, change: &Change) -> Result<Happening, Error> {
@@ -64,9 +107,13 @@ async fn put(client: &Client, names: &Names, change: &Change) -> Result<Happenin
 }
 
 async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<Happening, Error> {
-    let Doomed { kind, name, uid, why } = doomed;
+    let Doomed { kind, name, uid, why, keeps_pods } = doomed;
+    let mut params = by_uid(uid);
+    if *keeps_pods {
+        params.propagation_policy = Some(PropagationPolicy::Orphan);
+    }
     let what = format!("delete {kind} {name}");
-    call_opt(&what, api(client, names, *kind).delete(name, &by_uid(uid))).await?;
+    call_opt(&what, api(client, names, *kind).delete(name, &params)).await?;
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %kind, %name, "swept");
     Ok(Happening::normal(Reason::Swept, format!("Deleted {kind} {name}, {why}.")).to(kind, name))
 }

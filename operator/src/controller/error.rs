@@ -61,6 +61,14 @@ pub enum Error {
         /// The kind and name of the object.
         what: String,
     },
+    /// The operator will not do what the spec asks for. Nothing was changed, and a person must act.
+    #[error("{why}")]
+    Declined {
+        /// The reason for the status.
+        reason: Reason,
+        /// What is wrong, and what to do.
+        why: String,
+    },
     /// A node knows an operator with a newer lease. The node changed nothing.
     #[error("{why}. If somebody deleted the Lease, this operator takes a newer term by itself.")]
     Fenced {
@@ -105,6 +113,8 @@ impl Error {
                 match status.code {
                     403 if !is_about_rights(&why) => Error::Rejected { what, why },
                     400 | 404 | 405 | 413 | 415 | 422 => Error::Rejected { what, why },
+                    // This is how server-side apply refuses unknown fields and wrong types.
+                    500 if why.contains("failed to create typed patch object") => Error::Rejected { what, why },
                     401 | 403 => Error::Forbidden { what, why },
                     409 => Error::Conflict { what, why },
                     _ => Error::Unavailable { what, why },
@@ -119,6 +129,7 @@ impl Error {
     pub fn reason(&self) -> Reason {
         match self {
             Error::Rejected { .. } | Error::Unreadable { .. } => Reason::ApplyRejected,
+            Error::Declined { reason, .. } => *reason,
             Error::Forbidden { .. } => Reason::Forbidden,
             Error::Bootstrap { .. } => Reason::BootstrapRefused,
             Error::NameTaken { .. } => Reason::NameTaken,
@@ -132,7 +143,7 @@ impl Error {
     /// The label in the metrics.
     pub fn label(&self) -> &'static str {
         match self {
-            Error::Rejected { .. } => "rejected",
+            Error::Rejected { .. } | Error::Declined { .. } => "rejected",
             Error::Forbidden { .. } => "forbidden",
             Error::Conflict { .. } => "conflict",
             Error::Unavailable { .. } => "unavailable",

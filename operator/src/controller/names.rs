@@ -28,6 +28,8 @@ pub const LABEL_CHAOS: &str = "chaos.driftkv.io/allowed";
 pub const ANNOTATION_ROTATE: &str = "driftkv.io/rotate";
 /// The last value of [`ANNOTATION_ROTATE`] that was obeyed.
 pub const ANNOTATION_ROTATED: &str = "driftkv.io/rotated";
+/// The annotation that asks for a backup of this name, on a KVCluster, and the label of its snapshots.
+pub const BACKUP: &str = "driftkv.io/backup";
 /// The label with the zone of a machine or pod, as Kubernetes defines it.
 pub const LABEL_ZONE: &str = "topology.kubernetes.io/zone";
 
@@ -113,6 +115,11 @@ impl Names {
     pub fn selector(&self) -> BTreeMap<String, String> {
         let pairs = [("app.kubernetes.io/name", "driftkv"), (LABEL_CLUSTER, &self.cluster)];
         pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+    }
+
+    /// The label query that finds the pods.
+    pub fn pod_query(&self) -> String {
+        self.selector().iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
     }
 
     /// The labels of every object.

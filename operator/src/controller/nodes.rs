@@ -14,7 +14,8 @@ use std::time::Duration;
 use driftkv_proto::client::{self, AdminAs, Caller, TERM_METADATA};
 use driftkv_proto::v1::{
     ApplyFaultsRequest, BootstrapReply, BootstrapRequest, ClearFaultsRequest, EditLayoutReply, EditLayoutRequest,
-    FaultStatus, GetFaultsRequest, GetLayoutRequest, Layout, LeadRequest, StatusReply, StatusRequest,
+    FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, RestoreRequest,
+    StartAnewRequest, StatusReply, StatusRequest,
 };
 use tokio::time::timeout;
 use tonic::{Code, Response, Status};
@@ -87,6 +88,12 @@ pub trait NodeAdmin: Send + Sync {
     async fn edit_layout(&self, address: &str, request: EditLayoutRequest) -> Result<EditLayoutReply, NodeError>;
     /// Has the members choose this node as their leader. Errors also if another change came first.
     async fn lead(&self, address: &str, request: LeadRequest) -> Result<EditLayoutReply, NodeError>;
+    /// Has the retired node with this incarnation start again with an empty directory.
+    async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError>;
+    /// Begins or ends the hold of a backup at this node.
+    async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError>;
+    /// Makes a cluster of nodes that run on the copies of a backup. Sending it again is harmless.
+    async fn restore(&self, address: &str, request: RestoreRequest) -> Result<(), NodeError>;
     /// The faults of the node. A paused node answers this, too.
     async fn faults(&self, address: &str) -> Result<FaultStatus, FaultsError>;
     /// Starts an experiment that has `left_ms` left. Sending the same id again is harmless.
@@ -195,6 +202,24 @@ impl NodeAdmin for Grpc {
 
     async fn lead(&self, address: &str, request: LeadRequest) -> Result<EditLayoutReply, NodeError> {
         Ok(self.ask(address, self.0.term.get(), |mut admin| async move { admin.lead(request).await }).await?)
+    }
+
+    async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {
+        let ask = |mut admin: AdminAs| async move { admin.start_anew(StartAnewRequest { incarnation }).await };
+        Ok(self.ask(address, self.0.term.get(), ask).await.map(drop)?)
+    }
+
+    async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError> {
+        let ask = |mut admin: AdminAs| async move { admin.hold(request).await };
+        Ok(self.ask(address, self.0.term.get(), ask).await.map(drop)?)
+    }
+
+    async fn restore(&self, address: &str, request: RestoreRequest) -> Result<(), NodeError> {
+        let ask = |mut admin: AdminAs| {
+            let request = request.clone();
+            async move { admin.restore(request).await }
+        };
+        Ok(self.ask(address, self.0.term.get(), ask).await.map(drop)?)
     }
 
     async fn faults(&self, address: &str) -> Result<FaultStatus, FaultsError> {

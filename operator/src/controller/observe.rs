@@ -28,6 +28,7 @@ use super::homes::Machines;
 use super::kind::Kind;
 use super::names::{LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names};
 use super::nodes::NodeAdmin;
+use super::plan::hex;
 use super::resources::Wanted;
 use crate::crd::{KVCluster, ZoneSource};
 
@@ -82,9 +83,9 @@ pub struct Observed {
     pub nodes: BTreeMap<u32, StatusReply>,
     /// Why the other nodes did not answer, by ordinal.
     pub silent: BTreeMap<u32, String>,
-    /// The newest layout that any node holds.
+    /// The newest layout that any node holds, but for nodes that are retired or being restored.
     pub layout: Option<Layout>,
-    /// The zones of the pods by ordinal. They are read only before a bootstrap, while the status does not
+    /// The zones of the pods by ordinal. They are read only while a node is empty, while the status does not
     /// say where zones come from, and if a pod has moved to another machine.
     pub zones: BTreeMap<u32, Zone>,
 }
@@ -116,7 +117,9 @@ impl Known {
                 && condition.status == "True"
                 && condition.observed_generation == cluster.metadata.generation
         });
-        let volumes = is_ready && status.volume_size.is_some();
+        // An earlier operator has not recorded the claims, and an older CRD has no place for them.
+        let has_claims = status.replicas.is_none() || status.nodes.iter().any(|node| node.claim_uid.is_some());
+        let volumes = is_ready && has_claims && status.volume_size.is_some();
         Known { zones: status.zones_from.is_some(), machines: Machines::new(), volumes }
     }
 
@@ -133,10 +136,11 @@ impl Known {
 pub async fn observe(
     client: &Client,
     admin: &dyn NodeAdmin,
-    names: &Names,
+    cluster: &KVCluster,
     wanted: &[Wanted],
     known: Known,
 ) -> Result<Observed, Error> {
+    let names = &Names::new(cluster);
     let lists = try_join_all(Kind::ALL.map(|kind| list(client, names, kind))).await?;
     let mut observed = Observed::default();
     for (kind, found) in Kind::ALL.into_iter().zip(lists) {
@@ -145,25 +149,32 @@ pub async fn observe(
             None => observed.kinds_absent.push(kind),
         }
     }
-    for wanted in wanted.iter().filter(|wanted| !observed.kinds_absent.contains(&wanted.kind)) {
-        if observed.object(wanted.kind, &wanted.name).is_none() {
-            // The object may belong to somebody else. Then it has no labels of ours, and the list
-            // misses it.
-            let what = format!("get {} {}", wanted.kind, wanted.name);
-            let other = call_opt(&what, api(client, names, wanted.kind).get(&wanted.name)).await?;
-            observed.objects.extend(other.and_then(|other| found(names, wanted.kind, other)));
-        }
+    // The name of the ConfigMap depends on what is observed.
+    for wanted in wanted.iter().filter(|wanted| wanted.kind != Kind::ConfigMap) {
+        look_for(client, names, wanted, &mut observed).await?;
     }
     observe_nodes(client, admin, names, &mut observed).await?;
+    observed.layout = newest_layout(admin, cluster, &observed).await;
     observed.absent = absent::absent(client, names, &observed).await?;
-    if !known.volumes {
-        observed.volumes = volumes::volumes(client, names, &observed.pods).await?;
+    let has_newcomers = observed.nodes.values().any(|node| node.layout_version == 0 || node.state == "restoring");
+    if !known.volumes || has_newcomers {
+        observed.volumes = volumes::volumes(client, names, &observed.pods, &cluster.spec.storage.size).await?;
     }
-    let is_first = observed.nodes.values().all(|node| node.layout_version == 0);
-    if is_first || !known.zones || !observed.pods.values().all(|pod| known.is_at_home(pod)) {
+    if has_newcomers || !known.zones || !observed.pods.values().all(|pod| known.is_at_home(pod)) {
         observed.zones = zones(client, observed.pods.values()).await?;
     }
     Ok(observed)
+}
+
+/// Adds the object that has the name of `wanted`, if the lists missed it. It may belong to somebody else,
+/// and then has no labels of ours.
+pub async fn look_for(client: &Client, names: &Names, wanted: &Wanted, observed: &mut Observed) -> Result<(), Error> {
+    if !observed.kinds_absent.contains(&wanted.kind) && observed.object(wanted.kind, &wanted.name).is_none() {
+        let what = format!("get {} {}", wanted.kind, wanted.name);
+        let other = call_opt(&what, api(client, names, wanted.kind).get(&wanted.name)).await?;
+        observed.objects.extend(other.and_then(|other| found(names, wanted.kind, other)));
+    }
+    Ok(())
 }
 
 /// Access to one kind of object in the namespace of the cluster.
@@ -212,8 +223,7 @@ async fn observe_nodes(
     observed: &mut Observed,
 ) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(client.clone(), &names.namespace);
-    let selector: Vec<String> = names.selector().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
-    let pods = call("list pods", api.list(&ListParams::default().labels(&selector.join(",")))).await?;
+    let pods = call("list pods", api.list(&ListParams::default().labels(&names.pod_query()))).await?;
     let now = Timestamp::now();
     let set = observed.object(Kind::StatefulSet, &names.cluster).map(|set| set.uid.clone());
     observed.pods = pods.items.into_iter().filter_map(|pod| pods::view(names, set.as_deref(), pod, now)).collect();
@@ -221,25 +231,27 @@ async fn observe_nodes(
     let questions = reached.map(|(ordinal, name, ip)| async move {
         let address = at(&ip, ADMIN_PORT);
         let answer = admin.status(&address).await;
-        (ordinal, address, answer.map_err(|error| error.to_string()).and_then(|reply| meant(names, &name, reply)))
+        (ordinal, answer.map_err(|error| error.to_string()).and_then(|reply| meant(names, &name, reply)))
     });
-    let mut best: Option<(u64, String)> = None;
-    for (ordinal, address, answer) in join_all(questions).await {
+    for (ordinal, answer) in join_all(questions).await {
         match answer {
-            Ok(reply) => {
-                let is_newer = best.as_ref().is_none_or(|(version, _)| *version < reply.layout_version);
-                if reply.layout_version > 0 && is_newer {
-                    best = Some((reply.layout_version, address));
-                }
-                observed.nodes.insert(ordinal, reply);
-            }
+            Ok(reply) => drop(observed.nodes.insert(ordinal, reply)),
             Err(why) => drop(observed.silent.insert(ordinal, why)),
         }
     }
-    if let Some((_, address)) = &best {
-        observed.layout = admin.layout(address).await.ok().filter(|layout| layout.version > 0);
-    }
     Ok(())
+}
+
+/// Asks the node with the newest layout. A claim that another cluster left behind has no say.
+async fn newest_layout(admin: &dyn NodeAdmin, cluster: &KVCluster, observed: &Observed) -> Option<Layout> {
+    let id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
+    let holders = observed.nodes.iter().rev().filter(|(_, node)| {
+        let is_ours = id.is_none_or(|id| *id == hex(&node.cluster_id));
+        is_ours && node.layout_version > 0 && !matches!(node.state.as_str(), "retired" | "restoring")
+    });
+    let (ordinal, _) = holders.max_by_key(|(_, node)| node.layout_version)?;
+    let address = at(observed.pods.get(ordinal)?.ip.as_ref()?, ADMIN_PORT);
+    admin.layout(&address).await.ok().filter(|layout| layout.version > 0)
 }
 
 /// Accepts an answer only from the node that was asked, because its IP may belong to another

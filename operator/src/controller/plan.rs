@@ -9,12 +9,16 @@
 //!
 //! Not here: doing it (`apply`).
 
+pub mod backup;
 pub mod chaos;
 mod drift;
 mod formation;
 mod handover;
+mod lost;
+mod members;
 mod quantity;
 mod rollout;
+mod shape;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -23,7 +27,7 @@ mod zones;
 
 use std::time::Duration;
 
-use driftkv_proto::v1::BootstrapRequest;
+use driftkv_proto::v1::{BootstrapRequest, Member, StatusReply};
 use k8s_openapi::jiff::Timestamp;
 
 use super::kind::Kind;
@@ -36,13 +40,16 @@ use crate::crd::{KVCluster, KVClusterStatus};
 pub use drift::holds;
 pub use formation::{Formation, hex};
 pub use handover::HandOver;
+pub use members::{Request, Step};
+pub(super) use quantity::is_less;
 pub use rollout::Rollout;
+pub use shape::shape;
 pub use status::{CHAOS_ACTIVE, condition, with_chaos, with_error};
 pub use zones::Rezoning;
 
 /// When to look again without an event. Nodes change their state without one in Kubernetes.
 const SETTLED: Duration = Duration::from_secs(30);
-const MOVING: Duration = Duration::from_secs(1);
+pub(super) const MOVING: Duration = Duration::from_secs(1);
 const REFUSED: Duration = Duration::from_secs(10);
 
 /// What one pass does, and what it reports.
@@ -58,6 +65,10 @@ pub struct Plan {
     pub replace: Option<Replacement>,
     /// The node that should lead, because the present leader is replaced next.
     pub hand_over: Option<HandOver>,
+    /// The change of members that is under way.
+    pub members: Option<Step>,
+    /// The claims that should ask for more, each with the size.
+    pub enlarge: Vec<(String, String)>,
     /// The zones that the layout must learn.
     pub rezone: Option<Rezoning>,
     /// Whether the layout has the zones of all pods.
@@ -88,6 +99,8 @@ pub struct Doomed {
     pub uid: String,
     /// Why it is deleted, for the event.
     pub why: &'static str,
+    /// Whether its pods go on running, for the next StatefulSet to adopt.
+    pub keeps_pods: bool,
 }
 
 /// A first layout to send to nodes.
@@ -127,15 +140,39 @@ pub struct Inputs<'a> {
     pub now: Timestamp,
 }
 
-impl Inputs<'_> {
+impl<'a> Inputs<'a> {
     /// Whether the KVCluster is paused, so that only its status may be written.
     pub fn is_paused(&self) -> bool {
         pause(self.cluster).is_some()
     }
 
-    /// The number of nodes that the spec asks for.
+    /// The number of pods that there should be now. Nodes that are still leaving count too.
     pub fn replicas(&self) -> u32 {
-        self.cluster.spec.replicas
+        let set = self.wanted.iter().find(|wanted| wanted.kind == Kind::StatefulSet);
+        let pods = set.and_then(|set| u32::try_from(set.body.pointer("/spec/replicas")?.as_u64()?).ok());
+        pods.unwrap_or(self.cluster.spec.replicas)
+    }
+
+    /// The member that has the name of this pod.
+    pub fn member(&self, ordinal: u32) -> Option<&'a Member> {
+        let name = self.names.node(ordinal);
+        self.observed.layout.as_ref()?.members.iter().find(|member| member.name == name)
+    }
+
+    /// Whether this pod is known to be no member, because it has yet to join or has left.
+    pub fn is_outsider(&self, ordinal: u32) -> bool {
+        self.observed.layout.is_some() && self.member(ordinal).is_none()
+    }
+
+    /// The IP of a pod that runs.
+    pub fn ip(&self, ordinal: u32) -> Option<String> {
+        self.observed.pods.get(&ordinal)?.ip.clone()
+    }
+
+    /// The id of the hold that `node` is under now.
+    pub fn hold_of(&self, node: &StatusReply) -> Option<u64> {
+        let now_ms = self.now.as_millisecond().unsigned_abs();
+        node.hold.filter(|hold| hold.id != 0 && hold.until_ms > now_ms).map(|hold| hold.id)
     }
 
     /// What is known about a pod that does not exist.
@@ -165,12 +202,15 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     let formation = formation::form(inputs);
     let is_written = drift.is_none();
     let rollout = if is_written { rollout::next(inputs, &formation) } else { Rollout::Unknown };
-    let status = status::status(inputs, &drift, &formation, &rollout);
-    let rezone = zones::next(inputs, &formation, &rollout);
+    let members = members::next(inputs, &formation);
+    let status = status::status(inputs, &drift, &formation, &rollout, members.as_ref());
+    let is_held = inputs.observed.nodes.values().any(|node| inputs.hold_of(node).is_some());
+    let rezone = zones::next(inputs, &formation, &rollout).filter(|_| members.is_none() && !is_held);
     let requeue = match (&drift.obstacle, &formation) {
         _ if inputs.is_paused() => SETTLED,
         (Some((Reason::NameTaken | Reason::OtherVolumes, _)), _) | (_, Formation::Refused(..)) => REFUSED,
-        _ if rezone.is_some() => REFUSED,
+        _ if members.is_some() => MOVING,
+        _ if rezone.is_some() || (rollout == Rollout::Done && volumes::growing(inputs).is_some()) => REFUSED,
         (None, Formation::Formed) if matches!(rollout, Rollout::Done) && is_written && is_calm(&status) => SETTLED,
         _ => MOVING,
     };
@@ -180,6 +220,8 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
         bootstrap: None,
         replace: None,
         hand_over: None,
+        members: None,
+        enlarge: Vec::new(),
         rezone,
         has_all_zones: zones::are_known(inputs),
         status,
@@ -200,12 +242,15 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
         plan.sweep = drift.orphans;
     }
     plan.sweep.extend(drift.outdated);
+    plan.enlarge = volumes::to_enlarge(inputs);
     if let Formation::Bootstrap(bootstrap) = formation {
         plan.bootstrap = Some(bootstrap);
     }
     match rollout {
         Rollout::Replace(replacement) => plan.replace = Some(replacement),
         Rollout::HandOver(hand_over) => plan.hand_over = Some(hand_over),
+        // Members change only in a pass that takes no pod away.
+        _ if is_written => plan.members = members,
         _ => {}
     }
     plan

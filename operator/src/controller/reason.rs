@@ -38,6 +38,26 @@ reasons! {
     RollingUpdate,
     /// The next pod must not be replaced yet. The message says what is missing.
     WaitingForNodes,
+    /// Nodes join or leave, because `spec.replicas` has changed.
+    Scaling,
+    /// An empty node takes the place of a member whose volume is lost.
+    ReplacingNode,
+    /// Partitions move between nodes.
+    MovingData,
+    /// The storage driver enlarges volumes.
+    GrowingVolumes,
+    /// Nodes run on the copies of a backup, and become a cluster.
+    Restoring,
+    /// The backup in `spec.restoreFrom` cannot be used. Nothing was created.
+    RestoreRefused,
+    /// A backup has been asked for, and its snapshots are not all taken yet.
+    BackupRunning,
+    /// The content of all snapshots is fixed, but the storage driver has not finished them.
+    BackupTaken,
+    /// The backup can be restored.
+    BackupDone,
+    /// The backup was given up.
+    BackupFailed,
     /// Some nodes were away, and are coming back.
     Recovering,
     /// The annotation `driftkv.io/paused` stops all changes.
@@ -56,8 +76,7 @@ reasons! {
     MixedClusters,
     /// The volume of a node is empty, or not the one that the layout knows. Nothing was changed.
     UnknownNodes,
-    /// The data belongs to a cluster with another number of nodes than the spec says. Nothing was
-    /// changed.
+    /// The data belongs to a cluster that cannot take the size or the mode of the spec. Nothing was changed.
     OtherSize,
     /// Volumes are smaller than the spec says, or of another StorageClass. Or claims from an earlier
     /// spec are in the way.
@@ -74,7 +93,7 @@ reasons! {
     ApiUnavailable,
     /// The operator lacks a right that it needs.
     Forbidden,
-    /// The operator cannot read the KVCluster.
+    /// The operator cannot read the KVCluster, or refuses one of its templates.
     InvalidSpec,
     /// An object was created.
     Created,

@@ -19,19 +19,21 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::apply;
+use super::backup;
 use super::chaos;
 use super::election::Term;
 use super::error::{Error, call, call_opt, pause};
 use super::events::{Happening, publish, transitions};
 use super::homes::Homes;
 use super::invalid;
+use super::kind::Kind;
 use super::metrics::Metrics;
 use super::names::{MANAGER, Names};
 use super::newest::Newest;
 use super::nodes::{NodeAdmin, Speaker};
-use super::observe::{Known, observe};
+use super::observe::{Known, Observed, look_for, observe};
 use super::plan::{self, Inputs, with_error};
-use super::resources::{Defaults, build};
+use super::resources::{Defaults, Wanted, build, build_in};
 use super::token;
 use super::traces::{Phases, Traces};
 use crate::crd::{KVCluster, KVClusterStatus};
@@ -136,10 +138,11 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
     let prepared = prepare(context, &mut cluster, &mut done, phases).await;
     let cluster = &cluster;
     let before = cluster.status.clone().unwrap_or_default();
-    let (status, outcome) = match prepared {
+    let (mut status, outcome) = match prepared {
         Ok(ready) => pass(context, cluster, &names, &before, &ready, &mut done, phases).await,
         Err(error) => failed(cluster, &before, before.clone(), error),
     };
+    status.fit(&before);
     done.extend(transitions(&before.conditions, &status.conditions));
     context.metrics.tell(&names, cluster.spec.replicas, &status, outcome.is_ok());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
@@ -199,29 +202,23 @@ async fn pass(
     phases: &mut Phases,
 ) -> (KVClusterStatus, Result<Action, Error>) {
     let failed = |status, error| failed(cluster, before, status, error);
-    let wanted = match build(cluster, &context.defaults) {
-        Ok(wanted) => wanted,
-        Err(error) => {
-            let error = Error::Unreadable { what: "build objects".to_owned(), why: error.to_string() };
-            return failed(before.clone(), error);
-        }
-    };
     let (client, admin) = (&context.client, ready.admin.as_ref());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let known = Known { machines: context.homes.of(uid), ..Known::of(cluster) };
-    let observed = match phases.time("observe", observe(client, admin, names, &wanted, known)).await {
-        Ok(observed) => observed,
+    let (wanted, observed) = match phases.time("observe", look(context, admin, cluster, names)).await {
+        Ok(seen) => seen,
         Err(error) => return failed(before.clone(), error),
     };
     let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now: Timestamp::now() };
-    let plan = plan::plan(&inputs);
+    let mut plan = plan::plan(&inputs);
     if plan.has_all_zones {
         context.homes.remember(uid, &observed);
     }
     let acts = async {
-        apply::apply(client, admin, names, &plan, done).await?;
+        backup::claim_copies(client, &inputs, &plan).await?;
+        apply::apply(client, admin, names, &mut plan, done).await?;
+        backup::pass(client, admin, &inputs, &mut plan, done).await?;
         let tokens = &ready.speaker.tokens;
-        let do_all_answer = observed.nodes.len() == cluster.spec.replicas as usize;
+        let do_all_answer = observed.nodes.len() == inputs.replicas() as usize;
         if tokens.are_several() && do_all_answer && !ready.speaker.needed_older() && !inputs.is_paused() {
             token::retire(client, names, tokens).await?;
         }
@@ -234,6 +231,23 @@ async fn pass(
         }
         Err(error) => failed(plan.status, error),
     }
+}
+
+/// Returns the objects as they should be now, and what exists.
+async fn look(
+    context: &Context,
+    admin: &dyn NodeAdmin,
+    cluster: &KVCluster,
+    names: &Names,
+) -> Result<(Vec<Wanted>, Observed), Error> {
+    let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
+    let known = Known { machines: context.homes.of(uid), ..Known::of(cluster) };
+    let mut observed = observe(&context.client, admin, cluster, &build(cluster, &context.defaults)?, known).await?;
+    let wanted = build_in(cluster, &context.defaults, plan::shape(cluster, names, &observed))?;
+    if let Some(config) = wanted.iter().find(|wanted| wanted.kind == Kind::ConfigMap) {
+        look_for(&context.client, names, config, &mut observed).await?;
+    }
+    Ok((wanted, observed))
 }
 
 /// Writes `status` by server-side apply, so that fields which are no longer set disappear.

@@ -1,5 +1,5 @@
-//! Builds every object of a cluster from the spec alone.
-//! Invariants: the same spec gives the same bytes. Every object has an owner reference, so
+//! Builds every object of a cluster from its spec and its [`Shape`].
+//! Invariants: the same inputs give the same bytes. Every object has an owner reference, so
 //! Kubernetes deletes it together with the KVCluster, even without an operator. Volumes have none,
 //! because they must outlive the KVCluster.
 //! Not here: whether an object must be written (`plan/drift.rs`).
@@ -7,6 +7,7 @@
 mod config;
 mod network;
 mod statefulset;
+mod templates;
 #[cfg(test)]
 mod tests;
 
@@ -16,11 +17,13 @@ use kube::Resource;
 use serde_json::{Value, json};
 use twox_hash::XxHash3_64;
 
+use super::error::Error;
 use super::kind::Kind;
 use super::names::{ANNOTATION_APPLIED, Names};
 use crate::crd::KVCluster;
+use crate::spec::Optional;
 
-pub use config::config_text;
+pub use config::{config_name, config_text};
 
 /// An object as it should be.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,14 +54,57 @@ impl Defaults {
     }
 }
 
-/// Builds every object of `cluster`, in the order of creation.
+/// What the objects depend on besides the spec, while members come and go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shape {
+    /// The number of pods. It is more than `spec.replicas` until the other nodes have left.
+    pub pods: u32,
+    /// The setting `replicas` of the nodes, which only matters for the bootstrap.
+    pub founders: u32,
+    /// Whether pods are being removed whose nodes hold nothing.
+    pub is_shedding: bool,
+    /// Whether a replacement still lacks data. Its pod is ready, but it is no whole copy.
+    pub is_healing: bool,
+}
+
+/// Builds every object of a new `cluster`, in the order of creation.
 ///
-/// Errors: none that a valid KVCluster can cause.
-pub fn build(cluster: &KVCluster, defaults: &Defaults) -> Result<Vec<Wanted>, serde_json::Error> {
+/// Errors: a template changes what it must not.
+pub fn build(cluster: &KVCluster, defaults: &Defaults) -> Result<Vec<Wanted>, Error> {
+    let pods = cluster.spec.replicas;
+    build_in(cluster, defaults, Shape { pods, founders: pods, is_shedding: false, is_healing: false })
+}
+
+/// Like [`build`], for a cluster that has this shape.
+pub fn build_in(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<Vec<Wanted>, Error> {
     let names = Names::new(cluster);
-    let config = config::map(cluster, &names);
-    let config_name = config.metadata.name.clone().unwrap_or_default();
-    let objects = [
+    let objects = plain(cluster, defaults, shape);
+    let objects =
+        objects.map_err(|error| Error::Unreadable { what: "build objects".to_owned(), why: error.to_string() })?;
+    let is_omitted = |kind: Kind| cluster.spec.omit.iter().any(|omitted| kind_of(*omitted) == kind);
+    let complete = |(kind, mut body): (Kind, Value)| {
+        templates::customise(&cluster.spec.templates, &names, kind, &mut body)?;
+        if kind == Kind::PodDisruptionBudget {
+            network::settle_budget(&mut body, shape.is_healing);
+        }
+        Ok(finish(cluster, &names, kind, body))
+    };
+    objects.into_iter().filter(|(kind, _)| !is_omitted(*kind)).map(complete).collect()
+}
+
+fn kind_of(optional: Optional) -> Kind {
+    match optional {
+        Optional::NetworkPolicy => Kind::NetworkPolicy,
+        Optional::PodDisruptionBudget => Kind::PodDisruptionBudget,
+        Optional::ServiceMonitor => Kind::ServiceMonitor,
+    }
+}
+
+/// The objects without the templates of the user.
+fn plain(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<[(Kind, Value); 8], serde_json::Error> {
+    let names = Names::new(cluster);
+    let config = config::map(&cluster.spec, &names, shape.founders);
+    Ok([
         (Kind::ServiceAccount, serde_json::to_value(network::service_account(&names))?),
         (Kind::ConfigMap, serde_json::to_value(config)?),
         (Kind::Service, serde_json::to_value(network::nodes_service(&names))?),
@@ -66,9 +112,8 @@ pub fn build(cluster: &KVCluster, defaults: &Defaults) -> Result<Vec<Wanted>, se
         (Kind::NetworkPolicy, serde_json::to_value(network::policy(&names, cluster.spec.allow_faults))?),
         (Kind::PodDisruptionBudget, serde_json::to_value(network::disruption_budget(&names))?),
         (Kind::ServiceMonitor, network::monitor(&names, &defaults.monitor_labels)),
-        (Kind::StatefulSet, serde_json::to_value(statefulset::stateful_set(cluster, &names, defaults, &config_name))?),
-    ];
-    Ok(objects.into_iter().map(|(kind, body)| finish(cluster, &names, kind, body)).collect())
+        (Kind::StatefulSet, serde_json::to_value(statefulset::stateful_set(cluster, &names, defaults, shape))?),
+    ])
 }
 
 /// Adds what every object has: namespace, labels, owner, and a hash of its content.
@@ -91,7 +136,7 @@ fn finish(cluster: &KVCluster, names: &Names, kind: Kind, mut body: Value) -> Wa
 }
 
 /// Merges `more` into `body`. The value of `more` wins where both have one.
-fn merge(body: &mut Value, more: Value) {
+pub(super) fn merge(body: &mut Value, more: Value) {
     match (body, more) {
         (Value::Object(body), Value::Object(more)) => {
             more.into_iter().for_each(|(key, value)| merge(body.entry(key).or_insert(Value::Null), value));

@@ -1,6 +1,6 @@
 //! The status of a `KVCluster`.
-//! Invariant: the operator can compute everything except `chaos` again from what it observes. So a
-//! lost status does no harm.
+//! Invariant: a lost status harms no data. The operator computes most of it again, and asks a person
+//! where it would have needed the rest.
 //! Not here: the reasons that conditions give (`controller/reason.rs`).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -21,6 +21,13 @@ pub struct KVClusterStatus {
     /// - Degraded: somebody must act. The conditions say what is wrong.
     #[serde(default)]
     pub phase: Phase,
+    /// The number of pods, including those of nodes that are joining or leaving.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = 0))]
+    pub replicas: Option<u32>,
+    /// The label query that finds the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<String>,
     /// The number of nodes that take requests.
     #[serde(default)]
     pub ready_replicas: u32,
@@ -33,6 +40,7 @@ pub struct KVClusterStatus {
     /// - Degraded: something is wrong.
     /// - Ready: all of the spec is true now.
     /// - ChaosActive: faults are being injected. It exists once an experiment was requested.
+    /// - BackedUp: the last backup is ready to use. It exists once a backup was requested.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -55,8 +63,9 @@ pub struct KVClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zones_from: Option<ZoneSource>,
     /// The size of the smallest volume of a node.
-    /// It is absent until a node has a volume. Until then, `spec.storage` can change.
+    /// It is absent until a node has a volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
     pub volume_size: Option<String>,
     /// The last experiment that the annotation `chaos.driftkv.io/experiment` started.
     /// Unlike the rest of the status, the operator cannot compute it again if it is lost.
@@ -65,6 +74,18 @@ pub struct KVClusterStatus {
     /// The generation of the spec that this status describes.
     #[serde(default)]
     pub observed_generation: i64,
+}
+
+impl KVClusterStatus {
+    /// Leaves out the fields that an older CRD lacks, because the API server would refuse the whole status.
+    ///
+    /// `read`: the status as the server returned it. A CRD that has these fields fills in `replicas`.
+    pub fn fit(&mut self, read: &KVClusterStatus) {
+        if read.replicas.is_none() {
+            (self.replicas, self.selector) = (None, None);
+            self.nodes.iter_mut().for_each(|node| node.claim_uid = None);
+        }
+    }
 }
 
 /// The state of a cluster in one word.
@@ -89,7 +110,7 @@ pub enum Phase {
 pub struct NodeStatus {
     /// The name of the node and of its pod.
     pub name: String,
-    /// What the node reports: empty, fencing, serving, stopping or halted.
+    /// What the node reports: empty, fencing, serving, stopping, halted, restoring, retiring or retired.
     /// If it does not answer, the state of its pod: no pod, starting, silent, stuck or ending.
     pub state: String,
     /// Whether the pod is ready, so that Kubernetes sends clients to it.
@@ -98,6 +119,10 @@ pub struct NodeStatus {
     /// The identity of the node's data directory, in hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
+    /// The UID of the PersistentVolumeClaim on which this member was last seen.
+    /// An empty node on another claim replaces it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim_uid: Option<String>,
     /// The version of driftkv that the node runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,

@@ -94,6 +94,11 @@ impl Problems {
         });
         let allowed = "the name of a StorageClass (a-z and 0-9, with - and . only in between)";
         self.text("spec.storage.className", spec.storage.class_name.as_deref(), NAME_MAX, is_class, allowed);
+        let allowed = "the name of a VolumeSnapshotClass (a-z and 0-9, with - and . only in between)";
+        let class = spec.storage.snapshot_class_name.as_deref();
+        self.text("spec.storage.snapshotClassName", class, NAME_MAX, is_class, allowed);
+        let allowed = "the name of a backup (a-z and 0-9, with - only in between)";
+        self.text("spec.restoreFrom", spec.restore_from.as_deref(), 63, is_label, allowed);
     }
 
     fn reserved(&mut self, bytes: Option<u64>) {

@@ -17,7 +17,7 @@ fn is_word(text: &str, is_end: fn(char) -> bool, inner: &str) -> bool {
 }
 
 /// A label of RFC 1123.
-pub(super) fn is_label(text: &str) -> bool {
+pub(crate) fn is_label(text: &str) -> bool {
     is_word(text, is_low, "-")
 }
 

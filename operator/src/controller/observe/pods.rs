@@ -43,7 +43,8 @@ pub struct PodView {
 /// The view of `pod`. `None`: it belongs to another StatefulSet of that name, or has no ordinal.
 pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -> Option<(u32, PodView)> {
     let owner = pod.owner_references().iter().find(|owner| owner.controller == Some(true));
-    if owner.map(|owner| owner.uid.as_str()) != set {
+    // Pods have no owner while their StatefulSet is made again.
+    if owner.is_some_and(|owner| Some(owner.uid.as_str()) != set) {
         return None;
     }
     let name = pod.name_any();

@@ -137,6 +137,7 @@ fn a_claim_is_read_with_the_size_that_it_has_or_asks_for() {
         claim: "data-demo-1".to_owned(),
         class: Some("slow".to_owned()),
         size: "1Gi".to_owned(),
+        asked: "1Gi".to_owned(),
         ..VolumeView::default()
     };
     assert_eq!(claim(json!({"phase": "Pending"})), waiting);

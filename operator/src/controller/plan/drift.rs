@@ -5,7 +5,7 @@
 //! - An object that belongs to somebody else is neither written nor deleted.
 //! - Fields that the operator does not set are left alone.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::quantity::is_same;
 use super::{Change, Doomed, Inputs, volumes};
@@ -37,7 +37,8 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
             Some(found) => match obstacle(found, inputs.uid()) {
                 Some(obstacle) => drift.obstacle = drift.obstacle.or(Some(obstacle)),
                 None if volumes::is_outdated(inputs, found) => {
-                    drift.outdated = Some(doomed(found, "because the spec asks for other volumes"));
+                    let set = doomed(found, "because the spec asks for other volumes");
+                    drift.outdated = Some(Doomed { keeps_pods: observed.layout.is_some(), ..set });
                 }
                 None => drift.apply.extend(change(found, wanted)),
             },
@@ -51,7 +52,7 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
 }
 
 fn doomed(found: &Found, why: &'static str) -> Doomed {
-    Doomed { kind: found.kind, name: found.name.clone(), uid: found.uid.clone(), why }
+    Doomed { kind: found.kind, name: found.name.clone(), uid: found.uid.clone(), why, keeps_pods: false }
 }
 
 /// What to apply to `found`. `None`: it has everything that is asked for.
@@ -68,6 +69,10 @@ fn change(found: &Found, wanted: &Wanted) -> Option<Change> {
 /// An object that lost its owner (`--cascade=orphan`) is no obstacle. The operator takes it back.
 fn obstacle(found: &Found, uid: &str) -> Option<(Reason, String)> {
     let Found { kind, name, .. } = found;
+    if found.is_deleting && found.owner.as_deref() == Some(uid) {
+        let words = format!("{kind} {name} is being deleted. The operator makes it again after that.");
+        return Some((Reason::WaitingForDeletion, words));
+    }
     if found.is_labelled && (found.is_deleting || found.owner.as_deref().is_some_and(|owner| owner != uid)) {
         let words = format!(
             "{kind} {name} still exists from an earlier KVCluster of this name. The operator waits until it is \
@@ -92,9 +97,9 @@ pub fn holds(live: &Value, wanted: &Value) -> bool {
     match (live, wanted) {
         (Value::Object(live), Value::Object(wanted)) => wanted.iter().all(|(key, wanted)| match live.get(key) {
             Some(live) if wanted.is_object() && (key == "limits" || key == "requests") => has_amounts(live, wanted),
+            Some(live) if key == "sizeLimit" || key == "divisor" => is_same_amount(live, wanted),
             Some(live) => holds(live, wanted),
-            // The API server leaves out empty fields.
-            None => wanted.as_object().is_some_and(|map| map.is_empty()) || wanted.as_str().is_some_and(str::is_empty),
+            None => is_left_out(key, wanted),
         }),
         (Value::Array(live), Value::Array(wanted)) => match wanted.first().and_then(merge_key) {
             Some(key) => wanted
@@ -108,12 +113,22 @@ pub fn holds(live: &Value, wanted: &Value) -> bool {
 
 /// Whether `live` has every amount that `wanted` asks for, in whatever words.
 fn has_amounts(live: &Value, wanted: &Value) -> bool {
-    let is_there = |(name, wanted): (&String, &Value)| {
-        let live = live.get(name);
-        let texts = live.and_then(Value::as_str).zip(wanted.as_str());
-        live == Some(wanted) || texts.is_some_and(|(live, wanted)| is_same(live, wanted))
-    };
+    let is_there = |(name, wanted): (&String, &Value)| live.get(name).is_some_and(|live| is_same_amount(live, wanted));
     wanted.as_object().is_some_and(|wanted| wanted.iter().all(is_there))
+}
+
+fn is_same_amount(live: &Value, wanted: &Value) -> bool {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    live == wanted || is_same(&text(live), &text(wanted))
+}
+
+/// Whether the API server may leave out this field, because it is empty.
+fn is_left_out(key: &str, wanted: &Value) -> bool {
+    /// Fields of ours that mean something else when they are missing.
+    const EXPLICIT: [&str; 4] =
+        ["automountServiceAccountToken", "enableServiceLinks", "allowPrivilegeEscalation", "maxUnavailable"];
+    let is_empty = [json!({}), json!([]), json!(""), json!(false), json!(0)].contains(wanted);
+    is_empty && !EXPLICIT.contains(&key)
 }
 
 /// The field by which server-side apply identifies the elements of a list like this.

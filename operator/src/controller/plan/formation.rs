@@ -5,18 +5,17 @@
 //!   data.
 //! - An interrupted bootstrap is finished with the layout that some nodes already have, if that
 //!   layout names the others.
+//! - Nodes on the copies of a backup become a cluster when all of them answer.
 //! - Volumes that do not fit together are never touched. A person must decide.
 //!
 //! Invariant: the id of a new cluster is the UID of its KVCluster, so two operators at once would
 //! make the same cluster.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use driftkv_proto::v1::{BootstrapRequest, Layout, Member, StatusReply};
+use driftkv_proto::v1::{BootstrapRequest, Layout, Member, Mode, RestoreRequest, RestoredMember, StatusReply};
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
-use super::{Bootstrap, Inputs, volumes};
+use super::{Bootstrap, Inputs, Request, Step, lost, volumes};
 use crate::controller::reason::Reason;
 
 /// How far the nodes are on their way to one cluster.
@@ -26,7 +25,9 @@ pub enum Formation {
     Waiting(String),
     /// All nodes are empty, or some still are after an interrupted bootstrap.
     Bootstrap(Bootstrap),
-    /// All nodes that answer are members of one cluster.
+    /// Nodes run on the copies of a backup.
+    Restoring(Step),
+    /// All nodes that answer are members of one cluster, have left it, or can join it.
     Formed,
     /// The volumes do not fit together, and a person must decide what to do.
     Refused(Reason, String),
@@ -40,6 +41,7 @@ pub(super) fn form(inputs: &Inputs<'_>) -> Formation {
     ids.dedup();
     let has_data = nodes.values().any(|node| !node.cluster_id.is_empty());
     match (ids.as_slice(), has_data) {
+        ([] | [_], _) if nodes.values().any(|node| node.state == "restoring") => Formation::Restoring(restore(inputs)),
         ([], _) => first(inputs),
         ([_], true) => match &inputs.observed.layout {
             Some(layout) => adopt(inputs, layout),
@@ -67,6 +69,16 @@ fn first(inputs: &Inputs<'_>) -> Formation {
     if let Some(missing) = missing(inputs) {
         return Formation::Waiting(missing);
     }
+    let (spec, nodes) = (&inputs.cluster.spec, &inputs.observed.nodes);
+    if let Some(backup) = &spec.restore_from {
+        let words = format!("All volumes are empty, so the storage driver has not filled them with backup {backup}.");
+        return Formation::Refused(Reason::RestoreRefused, words);
+    }
+    // A node refuses a first layout of another size than it was started for.
+    let mut sizes = nodes.values().filter_map(|node| node.started_with.as_ref()).map(|with| with.replicas);
+    if nodes.len() != spec.replicas as usize || sizes.any(|size| size != 0 && size != spec.replicas) {
+        return Formation::Waiting("Waiting for pods that match spec.replicas.".to_owned());
+    }
     let id = inputs.uid().replace('-', "");
     let parsed = u128::from_str_radix(&id, 16);
     let Ok(id) = parsed else { return Formation::Waiting(format!("The UID of the KVCluster is not a UUID: {id:?}")) };
@@ -82,7 +94,28 @@ fn first(inputs: &Inputs<'_>) -> Formation {
     Formation::Bootstrap(Bootstrap { request, ips, is_resumed: false })
 }
 
-fn member(inputs: &Inputs<'_>, ordinal: u32, node: &StatusReply) -> Member {
+fn restore(inputs: &Inputs<'_>) -> Step {
+    if let Some(missing) = missing(inputs) {
+        return Step::wait(Reason::Restoring, missing);
+    }
+    if inputs.observed.layout.is_some() {
+        return Step::wait(Reason::Restoring, "Some nodes have yet to learn the layout of the restored cluster.");
+    }
+    let nodes = &inputs.observed.nodes;
+    let members = nodes.iter().map(|(ordinal, node)| RestoredMember {
+        member: Some(member(inputs, *ordinal, node)),
+        restored_from: node.restored_from,
+        hold: node.hold.map_or(0, |hold| hold.id),
+        layout_version: node.layout_version,
+    });
+    let request = Request::Restore(RestoreRequest { members: members.collect(), accept_loss: false });
+    let newest = nodes.iter().max_by_key(|(_, node)| node.layout_version).filter(|(_, node)| node.state == "restoring");
+    let request = newest.and_then(|(ordinal, _)| inputs.ip(*ordinal)).map(|ip| (ip, request));
+    Step { reason: Reason::Restoring, words: "The copies of the backup become a cluster.".to_owned(), request }
+}
+
+/// The node in this pod, as a layout would name it.
+pub(super) fn member(inputs: &Inputs<'_>, ordinal: u32, node: &StatusReply) -> Member {
     let name = inputs.names.node(ordinal);
     let address = |port| inputs.names.address(&name, port);
     Member {
@@ -122,10 +155,11 @@ fn missing(inputs: &Inputs<'_>) -> Option<String> {
     (!words.is_empty()).then(|| format!("Waiting for {}", words.join(", ")))
 }
 
-/// Adopts the data of one cluster. Its layout must know every node that answers.
+/// Adopts the data of one cluster. Its layout must know every node that has data.
 fn adopt(inputs: &Inputs<'_>, layout: &Layout) -> Formation {
-    let replicas = inputs.replicas();
-    if layout.members.len() as u64 != u64::from(replicas) {
+    let replicas = inputs.cluster.spec.replicas;
+    let is_fixed = layout.mode() != Mode::Leaderless;
+    if replicas < layout.replication_factor || (is_fixed && layout.members.len() != replicas as usize) {
         let words = format!(
             "The volumes hold data of a cluster of {0} nodes, but spec.replicas is {replicas}. Nothing was changed. \
              Delete the KVCluster, and apply it again with replicas: {0}.",
@@ -138,22 +172,12 @@ fn adopt(inputs: &Inputs<'_>, layout: &Layout) -> Formation {
                      KVCluster, and apply it again with the mode that it had.";
         return Formation::Refused(Reason::OtherSize, words.to_owned());
     }
-    let known: BTreeMap<&str, u64> = layout.members.iter().map(|m| (m.name.as_str(), m.incarnation)).collect();
-    let mut empty = Vec::new();
-    for (ordinal, node) in &inputs.observed.nodes {
-        let name = inputs.names.node(*ordinal);
-        if known.get(name.as_str()) != Some(&node.incarnation) {
-            let what = if node.cluster_id.is_empty() { "is empty" } else { "is another one than the cluster knows" };
-            let words = format!(
-                "The volume of {name} {what}. Nothing was changed, because the writes that {name} acknowledged \
-                 could be lost. Put its old volume back."
-            );
-            return Formation::Refused(Reason::UnknownNodes, words);
-        }
-        if node.cluster_id.is_empty() {
-            empty.extend(inputs.observed.pods.get(ordinal).and_then(|pod| pod.ip.clone()));
-        }
+    if let Some(words) = lost::doubt(inputs, layout) {
+        return Formation::Refused(Reason::UnknownNodes, words);
     }
+    let is_named = |node: &StatusReply| layout.members.iter().any(|member| member.incarnation == node.incarnation);
+    let empty = inputs.observed.nodes.iter().filter(|(_, node)| node.cluster_id.is_empty() && is_named(node));
+    let empty: Vec<String> = empty.filter_map(|(ordinal, _)| inputs.ip(*ordinal)).collect();
     // Later versions come from the peers. The members of such a layout would make another first one.
     if empty.is_empty() || layout.version > 1 {
         return Formation::Formed;

@@ -8,7 +8,7 @@ pub(super) fn is_same(a: &str, b: &str) -> bool {
 }
 
 /// Whether `a` is a smaller amount than `b`. A text that is no quantity is never smaller.
-pub(super) fn is_less(a: &str, b: &str) -> bool {
+pub(crate) fn is_less(a: &str, b: &str) -> bool {
     amount(a).zip(amount(b)).is_some_and(|(a, b)| a < b)
 }
 

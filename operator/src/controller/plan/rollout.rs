@@ -6,6 +6,7 @@
 //! - A healthy pod is replaced only when every other node is known to be healthy. Readiness is not
 //!   enough. The others must also see the node alive, have compared their data with it, and owe it
 //!   no hints.
+//! - A replacement that still lacks data is not healthy. Pods that are no members do not count.
 //! - If one node leads, it goes last, after another one has taken over (`handover`).
 //! - The gate counts only the other nodes. What the candidate sees, and what others see of it, does
 //!   not matter.
@@ -50,7 +51,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Rollout {
     let set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster);
     let Some(revision) = set.and_then(revision) else { return Rollout::Unknown };
     let pods = &inputs.observed.pods;
-    let is_outdated = |pod: &&PodView| pod.revision != revision && !pod.is_deleting;
+    let is_outdated = |pod: &&PodView| pod.revision != revision && !pod.is_deleting && pod.ordinal < inputs.replicas();
     let outdated: Vec<&PodView> = pods.values().filter(is_outdated).collect();
     let away = (0..inputs.replicas()).find(|ordinal| pods.get(ordinal).is_none_or(|pod| pod.is_deleting));
     let unclaimed = pods.values().find(|pod| volumes::lacks_claim(inputs, pod));
@@ -108,7 +109,7 @@ fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
     let layout = inputs.observed.layout.as_ref();
     let Some(layout) = layout else { return Some("no node reports its layout".to_owned()) };
     let mut others = Vec::new();
-    for ordinal in (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate) {
+    for ordinal in (0..inputs.replicas()).filter(|ordinal| *ordinal != candidate && !inputs.is_outsider(*ordinal)) {
         match is_well(inputs, ordinal) {
             Ok(status) => others.push(status),
             Err(why) => return Some(why),
@@ -145,6 +146,10 @@ fn is_well<'a>(inputs: &Inputs<'a>, ordinal: u32) -> Result<&'a StatusReply, Str
         let why = inputs.observed.silent.get(&ordinal).cloned().unwrap_or_default();
         return Err(format!("{name} does not answer the operator: {why}"));
     };
+    let mut moves = inputs.observed.layout.iter().flat_map(|layout| &layout.moves);
+    if moves.any(|slot| slot.from == 0 && slot.to == status.incarnation) {
+        return Err(format!("{name} still copies the data of a lost volume"));
+    }
     match status.state.as_str() {
         "serving" => Ok(status),
         state => Err(format!("{name} is {state}")),

@@ -4,15 +4,18 @@
 //! - The transition time of a condition changes only with its status.
 //! - Ready is true only if the whole spec is true now. A paused cluster can be Ready, too.
 
+use std::collections::BTreeSet;
+
 use driftkv_proto::v1::{Layout, StatusReply};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
+use super::backup::BACKED_UP;
 use super::chaos::{ChaosPlan, Verdict};
 use super::drift::Drift;
 use super::formation::hex;
 use super::rollout::revision;
-use super::{Formation, Inputs, Rollout, volumes};
+use super::{Formation, Inputs, Rollout, Step, lost, volumes};
 use crate::controller::error::Error;
 use crate::controller::kind::Kind;
 use crate::controller::names::pause;
@@ -36,22 +39,30 @@ fn claim(kind: &'static str, holds: impl Into<Option<bool>>, reason: Reason, mes
     Claim { kind, holds: holds.into(), reason, message: message.into() }
 }
 
-pub(super) fn status(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> KVClusterStatus {
+pub(super) fn status(
+    inputs: &Inputs<'_>,
+    drift: &Drift,
+    formation: &Formation,
+    rollout: &Rollout,
+    step: Option<&Step>,
+) -> KVClusterStatus {
     let observed = inputs.observed;
     let last = inputs.cluster.status.clone().unwrap_or_default();
     let layout = observed.layout.as_ref();
     let revision = observed.object(Kind::StatefulSet, &inputs.names.cluster).and_then(revision);
     let updated = observed.pods.values().filter(|pod| Some(pod.revision.as_str()) == revision && !pod.is_deleting);
-    let claims = claims(inputs, drift, formation, rollout);
+    let claims = claims(inputs, drift, formation, rollout, step);
     let from = observed.zones.values().map(|zone| zone.source).max();
     let from = from.filter(|_| layout.is_none_or(|layout| are_zones_of(inputs, layout)));
     KVClusterStatus {
         phase: phase(inputs, formation, &claims),
+        replicas: Some(count(observed.pods.len())),
+        selector: Some(inputs.names.pod_query()),
         ready_replicas: count(observed.pods.values().filter(|pod| pod.is_ready && !pod.is_deleting).count()),
         updated_replicas: count(updated.count()),
         conditions: conditions(inputs.cluster, claims, inputs.now),
         nodes: (0..inputs.replicas()).map(|ordinal| node(inputs, ordinal)).collect(),
-        endpoints: Some(inputs.names.endpoints(inputs.replicas())),
+        endpoints: Some(inputs.names.endpoints(inputs.cluster.spec.replicas)),
         layout_version: layout.map_or(last.layout_version, |layout| layout.version),
         cluster_id: layout.map(|layout| hex(&layout.cluster_id)).or(last.cluster_id),
         zones_from: from.or(last.zones_from),
@@ -79,10 +90,18 @@ fn phase(inputs: &Inputs<'_>, formation: &Formation, claims: &[Claim]) -> Phase 
     match formation {
         _ if matches!(reason("Degraded"), Some(reason) if needs_a_person(reason)) => Phase::Degraded,
         Formation::Waiting(_) if !was_formed(inputs) => Phase::Pending,
-        Formation::Bootstrap(_) => Phase::Bootstrapping,
+        Formation::Bootstrap(_) | Formation::Restoring(_) => Phase::Bootstrapping,
         _ if matches!(
             reason("Progressing"),
-            Some(Reason::RollingUpdate | Reason::WaitingForNodes | Reason::WaitingForChaos)
+            Some(
+                Reason::RollingUpdate
+                    | Reason::WaitingForNodes
+                    | Reason::WaitingForChaos
+                    | Reason::Scaling
+                    | Reason::ReplacingNode
+                    | Reason::MovingData
+                    | Reason::GrowingVolumes
+            )
         ) =>
         {
             Phase::Updating
@@ -95,15 +114,25 @@ fn needs_a_person(reason: Reason) -> bool {
     !matches!(reason, Reason::AsSpecified | Reason::NodesNotReady)
 }
 
-fn claims(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> Vec<Claim> {
+fn claims(
+    inputs: &Inputs<'_>,
+    drift: &Drift,
+    formation: &Formation,
+    rollout: &Rollout,
+    step: Option<&Step>,
+) -> Vec<Claim> {
     let available = available(inputs);
-    let progressing = progressing(inputs, drift, formation, rollout);
+    let is_rolling = matches!(rollout, Rollout::Replace(_) | Rollout::HandOver(_));
+    let progressing = match step.filter(|_| !is_rolling && !inputs.is_paused() && drift.obstacle.is_none()) {
+        Some(step) => claim("Progressing", true, step.reason, &step.words),
+        None => progressing(inputs, drift, formation, rollout),
+    };
     let degraded = degraded(inputs, drift, formation);
     let ready = if degraded.holds == Some(true) {
         claim("Ready", false, degraded.reason, degraded.message.clone())
     } else if progressing.holds == Some(true) || progressing.reason == Reason::Paused {
         let is_true = progressing.reason == Reason::Paused && drift.apply.is_empty() && *rollout == Rollout::Done;
-        claim("Ready", is_true, progressing.reason, progressing.message.clone())
+        claim("Ready", is_true && step.is_none(), progressing.reason, progressing.message.clone())
     } else if available.holds == Some(true) && inputs.cluster.spec.unsafe_leadership {
         let words =
             format!("{} Nobody votes for the leader, so a partition makes two and writes are lost.", available.message);
@@ -143,13 +172,15 @@ fn available(inputs: &Inputs<'_>) -> Claim {
             (true, false) => claim("Available", false, Reason::QuorumLost, words),
         };
     };
-    let is_serving = |member: &u32| {
-        let member = layout.members.get(*member as usize);
+    let filling: BTreeSet<(u32, u64)> =
+        layout.moves.iter().filter(|slot| slot.from == 0).map(|slot| (slot.partition, slot.to)).collect();
+    let is_serving = |partition: u32, owner: u32| {
+        let member = layout.members.get(owner as usize).filter(|it| !filling.contains(&(partition, it.incarnation)));
         member.and_then(|member| inputs.names.ordinal(&member.name)).is_some_and(|ordinal| serving.contains(&ordinal))
     };
-    let owners = layout.owners.chunks(layout.replication_factor.max(1) as usize);
-    let short =
-        owners.filter(|owners| owners.iter().filter(|owner| is_serving(owner)).count() < needed as usize).count();
+    let rows = (0..).zip(layout.owners.chunks(layout.replication_factor.max(1) as usize));
+    let copies = rows.map(|(partition, row)| row.iter().filter(|owner| is_serving(partition, **owner)).count());
+    let short = copies.filter(|copies| *copies < needed as usize).count();
     if short == 0 {
         return claim("Available", true, Reason::QuorumServing, format!("{ready} of {all} nodes serve."));
     }
@@ -191,6 +222,7 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
         (_, Rollout::Blocked(why)) => yes(Reason::WaitingForNodes, why),
         (Formation::Waiting(why), _) if was_formed(inputs) => yes(Reason::Recovering, why),
         (Formation::Waiting(why), _) => yes(Reason::Creating, why),
+        (Formation::Restoring(step), _) => yes(step.reason, &step.words),
         (Formation::Bootstrap(_), _) => yes(Reason::Bootstrapping, "The operator gives the nodes their first layout."),
         (Formation::Formed, Rollout::Unknown) if drift.makes_nodes() => {
             yes(Reason::Creating, "The operator creates the objects of the cluster.")
@@ -201,9 +233,10 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
         (Formation::Formed, Rollout::Settling(why)) => yes(Reason::Recovering, why),
         (Formation::Formed, Rollout::Done) => match not_ready(inputs) {
             Some(words) => yes(Reason::Recovering, &words),
-            None => match volumes::unlike_spec(inputs) {
-                Some(words) => claim("Progressing", false, Reason::OtherVolumes, words),
-                None => claim("Progressing", false, Reason::AsSpecified, "All nodes match the spec."),
+            None => match (volumes::growing(inputs), volumes::unlike_spec(inputs)) {
+                (Some(words), _) => yes(Reason::GrowingVolumes, &words),
+                (None, Some(words)) => claim("Progressing", false, Reason::OtherVolumes, words),
+                (None, None) => claim("Progressing", false, Reason::AsSpecified, "All nodes match the spec."),
             },
         },
     }
@@ -232,6 +265,7 @@ fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim 
     }
     let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
     let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
+    let late = inputs.observed.pods.values().find(|pod| pod.is_late && !inputs.is_outsider(pod.ordinal));
     match not_ready(inputs) {
         Some(words) if (is_formed || has_set) && lacks_pods(inputs) => {
             let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
@@ -240,8 +274,9 @@ fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim 
             );
             claim("Degraded", true, Reason::NodesNotReady, words)
         }
-        Some(words) if is_formed && inputs.observed.pods.values().any(|pod| pod.is_late) => {
-            claim("Degraded", true, Reason::NodesNotReady, words)
+        Some(words) if is_formed && late.is_some() => {
+            let advice = late.map(|pod| lost::advice(inputs, pod)).unwrap_or_default();
+            claim("Degraded", true, Reason::NodesNotReady, words + &advice)
         }
         _ => match volumes::unlike_spec(inputs) {
             Some(words) => claim("Degraded", true, Reason::OtherVolumes, words),
@@ -256,7 +291,9 @@ fn stuck(inputs: &Inputs<'_>) -> Option<String> {
     let pod = observed.pods.values().find_map(|pod| Some((pod, pod.stuck.as_ref()?)));
     let running = pod.map(|(pod, why)| {
         let claim = volumes::awaited(inputs, pod).map(|claim| format!(". {claim}")).unwrap_or_default();
-        format!("{} cannot run: {}{claim}", pod.name, why.trim_end_matches('.'))
+        let advice = if claim.is_empty() { lost::advice(inputs, pod) } else { String::new() };
+        let stop = if advice.is_empty() { "" } else { "." };
+        format!("{} cannot run: {}{claim}{stop}{advice}", pod.name, why.trim_end_matches('.'))
     });
     running.or_else(|| observed.absent.keys().next().map(|ordinal| inputs.coming(*ordinal)))
 }
@@ -277,7 +314,7 @@ fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
 fn lacks_pods(inputs: &Inputs<'_>) -> bool {
     const PATIENCE_S: i64 = 60;
     let pods = &inputs.observed.pods;
-    let is_missing = (0..inputs.replicas()).any(|ordinal| !pods.contains_key(&ordinal));
+    let is_missing = (0..inputs.replicas()).any(|ordinal| !pods.contains_key(&ordinal) && !inputs.is_outsider(ordinal));
     let conditions = inputs.cluster.status.iter().flat_map(|status| &status.conditions);
     let was_not_ready = conditions.into_iter().any(|condition| {
         let age_s = inputs.now.as_second().saturating_sub(condition.last_transition_time.0.as_second());
@@ -317,6 +354,7 @@ fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
         state,
         ready: pod.is_some_and(|pod| pod.is_ready && !pod.is_deleting),
         incarnation: incarnation.map(|incarnation| format!("{incarnation:016x}")),
+        claim_uid: lost::home(inputs, ordinal),
         version: said.map(|said| said.version.clone()),
         zone: member.map(|member| member.zone.clone()),
         hints_owed: hints.filter(|hint| Some(hint.target) == incarnation).map(|hint| hint.hints).sum(),
@@ -331,7 +369,7 @@ fn conditions(cluster: &KVCluster, claims: Vec<Claim>, now: Timestamp) -> Vec<Co
     let said = claims
         .into_iter()
         .map(|claim| condition(last, generation, claim.kind, word(claim.holds), claim.reason, claim.message, now));
-    said.chain(chaos_active(last, generation)).collect()
+    said.chain(carried(last, generation)).collect()
 }
 
 fn word(holds: Option<bool>) -> &'static str {
@@ -342,10 +380,10 @@ fn word(holds: Option<bool>) -> &'static str {
     }
 }
 
-/// The condition that this pass already wrote about experiments (`controller/chaos.rs`).
-fn chaos_active(said: &[Condition], generation: Option<i64>) -> Option<Condition> {
-    let found = said.iter().find(|condition| condition.type_ == CHAOS_ACTIVE)?;
-    Some(Condition { observed_generation: generation, ..found.clone() })
+/// The conditions about backups and experiments, which other steps of a pass write.
+fn carried(said: &[Condition], generation: Option<i64>) -> Vec<Condition> {
+    let found = [BACKED_UP, CHAOS_ACTIVE].into_iter().filter_map(|kind| said.iter().find(|it| it.type_ == kind));
+    found.map(|found| Condition { observed_generation: generation, ..found.clone() }).collect()
 }
 
 /// The status `before` with the result of a look at the experiment.
@@ -412,10 +450,13 @@ pub fn with_error(
         |condition: &Condition| condition.type_ == "Available" && condition.observed_generation == generation;
     let available = status.conditions.iter().find(|condition| is_current(condition)).cloned();
     let available = available.unwrap_or_else(|| set("Available", "Unknown"));
-    let chaos = chaos_active(&status.conditions, generation);
+    let others = carried(&status.conditions, generation);
     status.conditions = vec![available, set("Progressing", "True"), set("Degraded", "True"), set("Ready", "False")];
-    status.conditions.extend(chaos);
-    if matches!(error.reason(), Reason::ApplyRejected | Reason::Forbidden) {
+    status.conditions.extend(others);
+    if matches!(
+        error.reason(),
+        Reason::ApplyRejected | Reason::Forbidden | Reason::InvalidSpec | Reason::RestoreRefused
+    ) {
         status.phase = Phase::Degraded;
     }
     status

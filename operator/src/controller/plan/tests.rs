@@ -2,25 +2,27 @@
 //! Tables of worlds, and what is planned in each. A world is objects, pods and the answers of
 //! nodes, so no cluster is needed.
 
+mod backup;
 mod bootstrap;
 mod drift;
+mod members;
 mod rollout;
 mod status;
 mod volumes;
 mod zones;
 
-use driftkv_proto::v1::{Layout, Member, PeerStatus, StartedWith, StatusReply};
+use driftkv_proto::v1::{Layout, Member, MoveStatus, PeerStatus, StartedWith, StatusReply};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::chaos::{ChaosPlan, Verdict};
-use super::{Inputs, Plan, plan, with_chaos};
+use super::{Inputs, Plan, plan, shape, with_chaos};
 use crate::controller::kind::Kind;
 use crate::controller::names::Names;
 use crate::controller::observe::{Found, Observed, PodView, Zone};
 use crate::controller::reason::Reason;
-use crate::controller::resources::{Defaults, Wanted, build};
+use crate::controller::resources::{Defaults, Shape, Wanted, build_in};
 use crate::crd::{ChaosPhase, ChaosState, ChaosStatus, ChaosTarget, KVCluster, ZoneSource};
 
 pub const UID: &str = "aa11bea4-0158-4e82-a02d-22e41eb2a434";
@@ -59,6 +61,7 @@ impl World {
                 name,
                 state: "empty".to_owned(),
                 boot: 1,
+                moves: Some(MoveStatus::default()),
                 started_with: Some(StartedWith { peer_address, ..StartedWith::default() }),
                 ..StatusReply::default()
             };
@@ -127,8 +130,12 @@ impl World {
         Names::new(&self.cluster)
     }
 
+    pub fn shape(&self) -> Shape {
+        shape(&self.cluster, &self.names(), &self.observed)
+    }
+
     pub fn wanted(&self) -> Vec<Wanted> {
-        build(&self.cluster, &Defaults::new("driftkv:1")).unwrap()
+        build_in(&self.cluster, &Defaults::new("driftkv:1"), self.shape()).unwrap()
     }
 
     /// Writes every object as it should be, with the fields that a server adds.
@@ -230,5 +237,10 @@ pub fn words(plan: &Plan, kind: &str) -> String {
 
 /// Whether the plan writes nothing but the status.
 pub fn touches_nothing(plan: &Plan) -> bool {
-    plan.apply.is_empty() && plan.sweep.is_empty() && plan.bootstrap.is_none() && plan.replace.is_none()
+    plan.apply.is_empty()
+        && plan.sweep.is_empty()
+        && plan.bootstrap.is_none()
+        && plan.replace.is_none()
+        && plan.enlarge.is_empty()
+        && plan.members.as_ref().is_none_or(|step| step.request.is_none())
 }

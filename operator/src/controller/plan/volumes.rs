@@ -1,18 +1,17 @@
 //! Compares the volumes of the nodes with `spec.storage`.
 //! Kubernetes lets nobody change the claims in a StatefulSet, or the StorageClass of a claim. So
 //! these rules hold:
-//! - A StatefulSet keeps the claims that it was created with.
-//! - While no node has a volume, another `spec.storage` makes the operator create the StatefulSet
-//!   again.
+//! - Another size or class makes the operator create the StatefulSet again. Running pods stay.
+//! - Volumes that are too small are asked to grow.
 //! - Claims that were made from another `spec.storage` and never got a volume are in the way. A
 //!   person must delete them.
-//! - Volumes that do not have what the spec asks for are reported, and used.
+//! - Volumes that cannot become what the spec asks for are used. The status offers to replace them.
 //!
-//! Invariant: the operator never writes or deletes a claim.
+//! Invariant: the operator changes nothing of a claim but its size, and deletes none.
 
-use super::Inputs;
 use super::quantity::{is_less, is_same};
 use super::status::was_formed;
+use super::{Inputs, lost};
 use crate::controller::kind::Kind;
 use crate::controller::observe::{Found, PodView, VolumeView};
 use crate::controller::resources::Wanted;
@@ -25,7 +24,7 @@ const NAMED_MAX: usize = 10;
 
 /// The volumes that the nodes of the spec use. Others may be left from a larger cluster.
 fn used<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = &'a VolumeView> {
-    let replicas = inputs.replicas();
+    let replicas = inputs.cluster.spec.replicas;
     let volumes = inputs.observed.volumes.iter().flat_map(move |volumes| volumes.range(..replicas));
     volumes.map(|(_, volume)| volume)
 }
@@ -40,7 +39,7 @@ pub(super) fn keep_claims(wanted: &Wanted, found: &Found) -> Wanted {
 }
 
 /// Whether `found` is a StatefulSet that asks for other volumes than the spec, and can be created
-/// again because no node has a volume yet.
+/// again. That is so if no node has a volume yet, or if the members are known.
 pub(super) fn is_outdated(inputs: &Inputs<'_>, found: &Found) -> bool {
     let text = |path: &str| found.body.pointer(&format!("{CLAIMS}/0/spec/{path}")).and_then(|value| value.as_str());
     let storage = &inputs.cluster.spec.storage;
@@ -50,7 +49,7 @@ pub(super) fn is_outdated(inputs: &Inputs<'_>, found: &Found) -> bool {
     let is_unused = observed.volumes.is_some()
         && used(inputs).all(|volume| !volume.is_bound)
         && observed.pods.values().all(|pod| pod.machine.is_none());
-    found.kind == Kind::StatefulSet && !is_same && is_unused && observed.layout.is_none() && !was_formed(inputs)
+    found.kind == Kind::StatefulSet && !is_same && (observed.layout.is_some() || (is_unused && !was_formed(inputs)))
 }
 
 /// Says which claims must be deleted before the StatefulSet can be created.
@@ -71,15 +70,52 @@ pub(super) fn left_over(inputs: &Inputs<'_>) -> Option<String> {
     ))
 }
 
-/// Says which volumes do not have what the spec asks for.
-pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
+/// Whether the volume is too small, and that can be mended in place.
+fn can_grow(volume: &VolumeView, storage: &StorageSpec) -> bool {
+    let is_of_class = volume.class.as_ref().zip(storage.class_name.as_ref()).is_none_or(|(has, wanted)| has == wanted);
+    volume.is_bound && is_of_class && volume.refusal.is_none() && is_less(&volume.size, &storage.size)
+}
+
+/// The claims that should ask for more, each with the size.
+pub(super) fn to_enlarge(inputs: &Inputs<'_>) -> Vec<(String, String)> {
     let storage = &inputs.cluster.spec.storage;
-    let others: Vec<String> = used(inputs)
-        .filter(|volume| volume.is_bound)
-        .filter_map(|volume| Some(format!("{} {}", volume.claim, difference(volume, storage)?)))
-        .take(NAMED_MAX)
-        .collect();
-    (!others.is_empty()).then(|| format!("The volumes are not as spec.storage says: {}.", others.join(", ")))
+    let pods = inputs.observed.pods.range(..inputs.cluster.spec.replicas);
+    let volumes = pods.filter_map(|(ordinal, _)| inputs.observed.volumes.as_ref()?.get(ordinal));
+    let small = volumes.filter(|volume| can_grow(volume, storage) && volume.lacks(&storage.size));
+    small.map(|volume| (volume.claim.clone(), storage.size.clone())).collect()
+}
+
+/// Says which volumes the storage driver has yet to enlarge.
+pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
+    let storage = &inputs.cluster.spec.storage;
+    let small = used(inputs).filter(|volume| can_grow(volume, storage)).take(NAMED_MAX);
+    let names: Vec<&str> = small.map(|volume| volume.claim.as_str()).collect();
+    let words = format!("Waiting for the storage driver to enlarge {} to {}.", names.join(", "), storage.size);
+    (!names.is_empty()).then_some(words)
+}
+
+/// Says which volumes cannot become what the spec asks for, and how to replace the next one.
+pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
+    /// The command at the end of the message must not be cut off.
+    const DESCRIBED_MAX: usize = 3;
+    let storage = &inputs.cluster.spec.storage;
+    let (volumes, words): (Vec<&VolumeView>, Vec<String>) = used(inputs)
+        .filter(|volume| volume.is_bound && !can_grow(volume, storage))
+        .filter_map(|volume| Some((volume, format!("{} {}", volume.claim, difference(volume, storage)?))))
+        .take(DESCRIBED_MAX)
+        .unzip();
+    let first = volumes.first()?;
+    let refusal = first.refusal.as_ref().map(|why| format!(" They cannot grow: {why:.250}.")).unwrap_or_default();
+    // Order: only the new StatefulSet makes claims as the spec says.
+    let set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster);
+    let is_prepared = set.is_some_and(|set| !is_outdated(inputs, set));
+    let offer = match inputs.names.ordinal_of_claim(&first.claim) {
+        Some(next) if is_prepared && lost::is_dispensable(inputs, next) => {
+            format!("The nodes can be replaced one after the other. For the next one: {}", lost::give_up(inputs, next))
+        }
+        _ => "A node can be replaced only while two others serve and have all its writes.".to_owned(),
+    };
+    Some(format!("The volumes are not as spec.storage says: {}.{refusal} {offer}", words.join(", ")))
 }
 
 /// How the volume or claim differs from what the spec asks for.

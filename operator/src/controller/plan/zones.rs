@@ -5,7 +5,7 @@
 //! - A zone never gives way to a worse name for it. Otherwise an operator that lost the right to read
 //!   machines would turn zones into names of machines.
 //!
-//! Not here: partitions. They stay where they are, whatever the zones of their owners.
+//! Not here: partitions. The nodes move them, so that their copies are in different zones again.
 
 use driftkv_proto::v1::{EditLayoutRequest, Member, MemberEdit};
 
@@ -40,7 +40,11 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
     let observed = inputs.observed;
     let serving = observed.nodes.iter().filter(|(_, node)| node.state == "serving");
     (!moved.is_empty()).then(|| Rezoning {
-        request: EditLayoutRequest { expected_version: layout.version, edits: moved.iter().map(edit).collect() },
+        request: EditLayoutRequest {
+            expected_version: layout.version,
+            edits: moved.iter().map(edit).collect(),
+            ..EditLayoutRequest::default()
+        },
         ips: serving.filter_map(|(ordinal, _)| observed.pods.get(ordinal)?.ip.clone()).collect(),
         words: moved.iter().map(word).collect::<Vec<_>>().join(", "),
     })

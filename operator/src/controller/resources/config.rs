@@ -10,7 +10,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::names::Names;
 use super::hash;
-use crate::crd::KVCluster;
 use crate::spec::{KVClusterSpec, LimitsSpec};
 
 /// The key in the ConfigMap, which is also the name of the file.
@@ -18,9 +17,13 @@ pub(super) const FILE: &str = "node.yaml";
 
 /// The settings that all nodes share. What differs between nodes is in their environment.
 pub fn config_text(spec: &KVClusterSpec) -> String {
+    text(spec, spec.replicas)
+}
+
+fn text(spec: &KVClusterSpec, founders: u32) -> String {
     let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max, disk_bytes_reserved } = spec.limits;
     let settings = [
-        ("replicas", spec.replicas.to_string()),
+        ("replicas", founders.to_string()),
         ("partitions", spec.partitions.to_string()),
         ("replication-factor", spec.replication_factor.to_string()),
         ("read-quorum", spec.read_quorum.to_string()),
@@ -50,11 +53,14 @@ pub fn config_text(spec: &KVClusterSpec) -> String {
         .collect()
 }
 
-/// The ConfigMap `NAME-config-HASH`.
-pub(super) fn map(cluster: &KVCluster, names: &Names) -> ConfigMap {
-    let text = config_text(&cluster.spec);
-    let digits: String = hash(text.as_bytes()).chars().take(8).collect();
-    let name = format!("{}-config-{digits}", names.cluster);
+/// `NAME-config-HASH`, for a cluster that was bootstrapped with so many nodes.
+pub fn config_name(spec: &KVClusterSpec, names: &Names, founders: u32) -> String {
+    format!("{}-config-{:.8}", names.cluster, hash(text(spec, founders).as_bytes()))
+}
+
+/// The ConfigMap with the settings.
+pub(super) fn map(spec: &KVClusterSpec, names: &Names, founders: u32) -> ConfigMap {
+    let (name, text) = (config_name(spec, names, founders), text(spec, founders));
     ConfigMap {
         metadata: ObjectMeta { name: Some(name), ..ObjectMeta::default() },
         immutable: Some(true),

@@ -117,6 +117,17 @@ pub(super) fn disruption_budget(names: &Names) -> PodDisruptionBudget {
     PodDisruptionBudget { metadata: meta(names.cluster.clone()), spec: Some(spec), ..PodDisruptionBudget::default() }
 }
 
+/// Leaves one limit in a budget with a template, and allows no eviction while a replacement lacks data.
+pub(super) fn settle_budget(budget: &mut Value, is_healing: bool) {
+    let Some(spec) = budget.get_mut("spec").and_then(Value::as_object_mut) else { return };
+    if is_healing {
+        spec.remove("minAvailable");
+        spec.insert("maxUnavailable".to_owned(), json!(0));
+    } else if spec.contains_key("minAvailable") {
+        spec.remove("maxUnavailable");
+    }
+}
+
 /// A ServiceAccount without any rights and without a token.
 pub(super) fn service_account(names: &Names) -> ServiceAccount {
     ServiceAccount {

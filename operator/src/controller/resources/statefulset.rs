@@ -1,5 +1,5 @@
-//! The StatefulSet. Its pods start together, only the operator replaces them, and their volumes are
-//! always kept.
+//! The StatefulSet. Its pods start together, only the operator replaces them, and the volumes of
+//! members are always kept.
 //! Invariants: the pod template depends on the spec alone, so a newer operator does not restart
 //! pods. A test compares it with `golden.yaml`. Nothing runs as root, and nothing needs a shell.
 
@@ -20,9 +20,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 
 use super::super::names::{CLAIM, LABEL_ZONE, Names};
 use super::super::token::ACCEPTED;
-use super::Defaults;
-use super::config::FILE;
+use super::config::{FILE, config_name};
 use super::network::PORTS;
+use super::{Defaults, Shape};
 use crate::crd::KVCluster;
 use crate::spec::{PodsSpec, StorageSpec};
 
@@ -48,7 +48,8 @@ const ALIVE: &str = "";
 const READY: &str = "driftkv.v1.Kv";
 
 /// Builds the StatefulSet of `cluster`.
-pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaults, config: &str) -> StatefulSet {
+pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaults, shape: Shape) -> StatefulSet {
+    let config = config_name(&cluster.spec, names, shape.founders);
     let image = cluster.spec.image.as_ref().unwrap_or(&defaults.image);
     let user = defaults.fixed_user.then_some(USER);
     let selector = LabelSelector { match_labels: Some(names.selector()), ..LabelSelector::default() };
@@ -75,22 +76,23 @@ pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaul
             [LABEL_ZONE, "kubernetes.io/hostname"].map(|key| spread(key, &selector)).into(),
         ),
         containers: vec![container(cluster, names, image)],
-        volumes: Some(vec![config_volume(config), token_volume(names)]),
+        volumes: Some(vec![config_volume(&config), token_volume(names)]),
         ..PodSpec::default()
     };
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta { labels: Some(names.labels()), ..ObjectMeta::default() }),
         spec: Some(pod),
     };
-    let keep = || Some("Retain".to_owned());
+    // Claims go only with the pods that the operator removes, and not if somebody scales the set by hand.
+    let when_scaled = if shape.is_shedding && cluster.spec.storage.delete_when_scaled { "Delete" } else { "Retain" };
     let spec = StatefulSetSpec {
-        replicas: Some(i32::try_from(cluster.spec.replicas).unwrap_or(i32::MAX)),
+        replicas: Some(i32::try_from(shape.pods).unwrap_or(i32::MAX)),
         service_name: Some(names.nodes_service()),
         pod_management_policy: Some("Parallel".to_owned()),
         update_strategy: Some(StatefulSetUpdateStrategy { type_: Some("OnDelete".to_owned()), rolling_update: None }),
         persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
-            when_deleted: keep(),
-            when_scaled: keep(),
+            when_deleted: Some("Retain".to_owned()),
+            when_scaled: Some(when_scaled.to_owned()),
         }),
         revision_history_limit: Some(5),
         selector,
@@ -180,7 +182,7 @@ fn container(cluster: &KVCluster, names: &Names, image: &str) -> Container {
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/usr/local/bin/driftkv-node".to_owned()]),
-        env: Some(environment(names)),
+        env: Some(environment(names).into_iter().chain(restore(cluster, names)).collect()),
         ports: Some(PORTS.map(port).into()),
         resources: cluster.spec.resources.as_ref().map(Into::into),
         volume_mounts: Some(vec![
@@ -232,6 +234,13 @@ fn environment(names: &Names) -> Vec<EnvVar> {
         plain("DRIFTKV_ADVERTISE_PEER", address(PEER_PORT)),
         plain("DRIFTKV_ADVERTISE_ADMIN", address(ADMIN_PORT)),
     ]
+}
+
+/// A node acts once on each value. It is not the UID, so a KVCluster that is applied again goes on with
+/// its data.
+fn restore(cluster: &KVCluster, names: &Names) -> Option<EnvVar> {
+    let value = format!("{}.{}.{}", names.namespace, names.cluster, cluster.spec.restore_from.as_ref()?);
+    Some(EnvVar { name: "DRIFTKV_RESTORE".to_owned(), value: Some(value), value_from: None })
 }
 
 fn probe(port: i32, service: &str, period: i32, timeout: i32, failures: i32) -> Probe {

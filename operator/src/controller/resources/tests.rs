@@ -187,3 +187,44 @@ fn two_clusters_in_one_namespace_share_nothing() {
     assert!(other.iter().all(|wanted| !all.iter().any(|ours| key(ours) == key(wanted))));
     assert_ne!(body(&other, Kind::StatefulSet)["spec"]["selector"], body(&all, Kind::StatefulSet)["spec"]["selector"]);
 }
+
+#[test]
+fn the_pods_of_the_first_release_are_adopted_without_a_restart() {
+    let spec = json!({"replicas": 3, "resources": {"requests": {"cpu": "100m"}}, "storage": {"className": "fast"}});
+    let released: Value = serde_saphyr::from_str(include_str!("released.yaml")).unwrap();
+    assert_eq!(body(&objects(spec), Kind::StatefulSet)["spec"]["template"], released);
+}
+
+#[test]
+fn templates_are_merged_into_what_the_operator_makes() {
+    let example = include_str!("../../../../examples/kubernetes/customised.yaml");
+    let objects = objects(serde_saphyr::from_str::<Value>(example).unwrap()["spec"].clone());
+    assert!(
+        objects.iter().all(|it| it.kind != Kind::ServiceMonitor && it.body["metadata"]["labels"]["team"] == "payments")
+    );
+    let pod = &body(&objects, Kind::StatefulSet)["spec"]["template"]["spec"];
+    let (node, spread) = (&pod["containers"][0], &pod["topologySpreadConstraints"][1]);
+    assert_eq!([&node["env"][0]["name"], &node["env"][7]["name"]], ["DRIFTKV_NAME", "DRIFTKV_LOG_LEVEL"]);
+    assert!(spread["whenUnsatisfiable"] == "DoNotSchedule" && spread["labelSelector"].is_object());
+    assert!(body(&objects, Kind::Service)["spec"]["type"].is_null(), "the headless Service stays as it is");
+    let rules = body(&objects, Kind::NetworkPolicy)["spec"]["ingress"].as_array().unwrap();
+    assert_eq!((rules.len(), rules[0]["from"].is_array()), (4, true));
+    assert!(body(&objects, Kind::PodDisruptionBudget)["spec"]["maxUnavailable"].is_null());
+}
+
+#[test]
+fn a_template_that_changes_what_the_operator_relies_on_is_refused_by_name() {
+    let node = |field: &str, value: Value| json!({"pod": {"spec": {"containers": [{"name": "node", field: value}]}}});
+    for (templates, named) in [
+        (node("image", json!("other")), "pod changes spec.containers[node].image"),
+        (node("env", json!([{"name": "DRIFTKV_DATA", "value": "/tmp"}])), "[node].env"),
+        (node("volumeMounts", json!([{"name": "other", "mountPath": "/var/lib/driftkv"}])), "[node].volumeMounts"),
+        (json!({"pod": {"spec": 5}}), "templates.pod"),
+        (json!({"metadata": {"labels": {"driftkv.io/cluster": "other"}}}), "driftkv.io/cluster in metadata.labels"),
+        (json!({"service": {"metadata": {"name": "other"}}}), "metadata.name"),
+        (json!({"claim": {"spec": {"storageClassName": "other"}}}), "spec.storageClassName"),
+    ] {
+        let error = build(&cluster(json!({"replicas": 3, "templates": templates})), &Defaults::new("i")).unwrap_err();
+        assert!(error.to_string().contains(named), "{error}");
+    }
+}

@@ -114,6 +114,7 @@ fn is_of_type(schema: &Value, value: &Value) -> bool {
         "boolean" => value.is_boolean(),
         "integer" => is_whole && (schema.get("minimum").is_none() || value.as_i64() >= Some(0)),
         "array" => value.as_array().is_some_and(|items| items.iter().all(|item| is_of_type(&schema["items"], item))),
+        "object" if schema["x-kubernetes-preserve-unknown-fields"] == json!(true) => value.is_object(),
         "object" => value.as_object().is_some_and(|fields| {
             let is_there = |name: &Value| fields.get(name.as_str().unwrap()).is_some_and(|value| !value.is_null());
             schema["required"].as_array().into_iter().flatten().all(is_there)

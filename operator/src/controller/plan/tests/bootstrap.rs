@@ -92,8 +92,8 @@ fn a_cluster_that_had_data_is_never_bootstrapped_again() {
 }
 
 #[test]
-fn data_of_another_number_of_nodes_is_not_touched() {
+fn data_with_more_copies_than_the_spec_has_nodes_is_not_touched() {
     let mut world = World::serving();
-    world.observed.layout.as_mut().unwrap().members.pop();
+    world.observed.layout.as_mut().unwrap().replication_factor = 5;
     assert_eq!(said(&world.plan(), "Degraded"), "True/OtherSize");
 }

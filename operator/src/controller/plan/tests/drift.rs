@@ -122,7 +122,8 @@ fn a_kind_that_is_not_installed_is_left_out() {
 #[test]
 fn lists_without_a_key_must_be_the_same_and_what_is_empty_may_be_left_out() {
     assert!(holds(&json!({"a": 1, "b": 2}), &json!({"a": 1, "c": {}, "d": ""})));
-    assert!(!holds(&json!({"a": 1}), &json!({"a": 1, "c": false})));
+    assert!(holds(&json!({"a": 1}), &json!({"a": 1, "readOnly": false})));
+    assert!(!holds(&json!({"a": 1}), &json!({"a": 1, "allowPrivilegeEscalation": false})));
     assert!(!holds(&json!([1, 2]), &json!([1])));
     assert!(!holds(&json!([{"port": 1}, {"port": 2}]), &json!([{"port": 1}])));
     assert!(holds(&json!([{"name": "b"}, {"name": "a", "x": 1}]), &json!([{"name": "a"}])));

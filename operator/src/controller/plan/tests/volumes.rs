@@ -10,13 +10,14 @@ use crate::crd::Phase;
 
 impl World {
     /// Gives every node a claim of this class and size.
-    fn claim(&mut self, class: &str, size: &str, is_bound: bool) {
+    pub(super) fn claim(&mut self, class: &str, size: &str, is_bound: bool) {
         let claim = |ordinal: u32| VolumeView {
             claim: format!("data-demo-{ordinal}"),
             class: Some(class.to_owned()),
             size: size.to_owned(),
             is_bound,
-            news: None,
+            asked: size.to_owned(),
+            ..VolumeView::default()
         };
         self.observed.volumes = Some((0..3).map(|ordinal| (ordinal, claim(ordinal))).collect());
     }
@@ -100,13 +101,12 @@ fn claims_of_more_nodes_than_the_spec_has_do_not_matter() {
 }
 
 #[test]
-fn a_stateful_set_with_volumes_keeps_its_claims_whatever_the_spec_asks_for() {
+fn a_stateful_set_with_volumes_keeps_its_claims_until_the_members_are_known() {
     let template = "/spec/volumeClaimTemplates/0";
-    let spoil: [fn(&mut World); 4] = [
+    let spoil: [fn(&mut World); 3] = [
         |world| world.claim("gp3", "10Gi", true),
         |world| world.observed.volumes = None,
         |world| world.pod(1).machine = Some("machine-1".to_owned()),
-        |world| world.observed.layout = World::serving().observed.layout,
     ];
     for spoil in spoil {
         let mut world = World::unclaimed();
@@ -143,6 +143,9 @@ fn ready_is_not_claimed_for_volumes_that_are_smaller_or_of_another_class() {
         world.cluster.spec.storage.class_name = Some("standard".to_owned());
         world.write_objects();
         world.claim(class, size, true);
+        let volumes = world.observed.volumes.as_mut().unwrap();
+        volumes.values_mut().for_each(|volume| volume.refusal = Some("the class forbids it".to_owned()));
+        assert!(words(&world.plan(), "Ready").ends_with("kubectl -n db delete pod demo-0"));
         let plan = world.plan();
         let told = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
         assert_eq!(told, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
@@ -174,4 +177,17 @@ fn a_pod_whose_claim_was_deleted_is_replaced_so_that_it_gets_a_new_one() {
     assert_eq!(replaced(&world.plan()), Some("demo-1"));
     world.pod(1).machine = Some("machine-1".to_owned());
     assert_eq!(replaced(&world.plan()), None, "it has a machine, so it had its claim");
+}
+
+#[test]
+fn a_larger_size_enlarges_the_claims_and_makes_the_stateful_set_anew_around_its_pods() {
+    let mut world = World::serving();
+    world.claim("standard", "10Gi", true);
+    world.cluster.spec.storage.size = "20Gi".to_owned();
+    let plan = world.plan();
+    assert_eq!((plan.enlarge.len(), plan.sweep[0].kind, plan.sweep[0].keeps_pods), (3, Kind::StatefulSet, true));
+    world.write_objects();
+    world.observed.volumes.as_mut().unwrap().values_mut().for_each(|volume| volume.asked = "20Gi".to_owned());
+    assert!(touches_nothing(&world.plan()));
+    assert_eq!(said(&world.plan(), "Ready"), "False/GrowingVolumes");
 }

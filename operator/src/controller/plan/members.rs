@@ -1,0 +1,181 @@
+//! Brings the members of the layout in line with `spec.replicas`, one request at a time.
+//! Rules, in their order:
+//! 1. A member whose volume is certainly lost is replaced by the empty node in its pod (`lost`).
+//! 2. Members beyond `spec.replicas` leave. The others stay, also if they were told to leave before.
+//! 3. A retired node that is needed again starts anew.
+//! 4. Empty nodes join, but so few at once that the serving members stay a majority.
+//!
+//! Invariants: each step follows from the newest layout alone, and can be repeated. The operator never
+//! accepts a loss of data.
+//! Not here: the number of pods (`shape`). The nodes move the partitions by themselves.
+
+use std::collections::BTreeSet;
+
+use driftkv_proto::v1::{Duty, EditLayoutRequest, Layout, Member, MemberEdit, RestoreRequest, StatusReply};
+
+use super::formation::member;
+use super::{Formation, Inputs, lost};
+use crate::controller::reason::Reason;
+
+/// A change of the members that is under way.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Step {
+    /// The reason for the condition Progressing, and for the event.
+    pub reason: Reason,
+    /// What happens now, or what it waits for.
+    pub words: String,
+    /// What to ask for, with the IP of the node to ask. `None`: the operator only waits.
+    pub request: Option<(String, Request)>,
+}
+
+/// What a node is asked for.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Request {
+    /// Another layout.
+    Edit(EditLayoutRequest),
+    /// An empty data directory in place of this retired incarnation.
+    StartAnew(u64),
+    /// A cluster from the copies of a backup.
+    Restore(RestoreRequest),
+}
+
+impl Step {
+    pub(super) fn wait(reason: Reason, words: impl Into<String>) -> Step {
+        Step { reason, words: words.into(), request: None }
+    }
+}
+
+/// The next step. `None`: the members are as the spec says, or the nodes form no cluster.
+pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
+    let layout = match formation {
+        Formation::Restoring(step) => return Some(step.clone()),
+        Formation::Formed => inputs.observed.layout.as_ref()?,
+        _ => return None,
+    };
+    let step = replace(inputs, layout)
+        .or_else(|| assign_duties(inputs, layout))
+        .or_else(|| start_anew(inputs))
+        .or_else(|| add(inputs, layout))
+        .or_else(|| moves(inputs, layout))
+        .or_else(|| retirement(inputs))?;
+    Some(match hindrance(inputs) {
+        Some(why) => Step::wait(step.reason, format!("{} This waits, because {why}.", step.words)),
+        None => step,
+    })
+}
+
+/// Why the members must not change now.
+fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
+    let nodes = || inputs.observed.nodes.values();
+    if let Some(old) = nodes().find(|node| node.moves.is_none() && node.state == "serving") {
+        return Some(format!("{} runs a release whose members cannot change. Update spec.image first", old.name));
+    }
+    if let Some(held) = nodes().find(|node| inputs.hold_of(node).is_some()) {
+        return Some(format!("{} is under a hold for a backup", held.name));
+    }
+    inputs.experiment().map(|id| format!("experiment {id} is under way"))
+}
+
+/// The members that serve, by ordinal.
+pub(super) fn serving<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &'a StatusReply)> {
+    let nodes = inputs.observed.nodes.iter().map(|(ordinal, node)| (*ordinal, node));
+    nodes.filter(|(ordinal, node)| {
+        node.state == "serving" && inputs.member(*ordinal).is_some_and(|member| member.incarnation == node.incarnation)
+    })
+}
+
+/// Asks the member that reaches the most peers.
+fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request: EditLayoutRequest) -> Step {
+    let reach = |node: &StatusReply| node.peers.iter().filter(|peer| peer.is_reachable).count();
+    let stays = |ordinal: u32| ordinal < inputs.cluster.spec.replicas;
+    let best = serving(inputs).max_by_key(|(ordinal, node)| (reach(node), stays(*ordinal), node.layout_version));
+    let request = Request::Edit(EditLayoutRequest { expected_version: layout.version, ..request });
+    step.request = best.and_then(|(ordinal, _)| inputs.ip(ordinal)).map(|ip| (ip, request));
+    step
+}
+
+fn replace(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
+    let (ordinal, old, node) = lost::strangers(inputs).next()?;
+    let new = Member { capacity: old.capacity, ..member(inputs, ordinal, node) };
+    let words = format!("{} has a new, empty volume, and takes the place of its lost one.", old.name);
+    let request = EditLayoutRequest { lost: vec![old.incarnation], newcomers: vec![new], ..Default::default() };
+    Some(edit(inputs, layout, Step::wait(Reason::ReplacingNode, words), request))
+}
+
+fn assign_duties(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
+    let change = |member: &Member| {
+        let should_leave = inputs.names.ordinal(&member.name)? >= inputs.cluster.spec.replicas;
+        let (duty, verb) = if should_leave { (Duty::Leave, "leaves") } else { (Duty::Own, "stays") };
+        let edit = MemberEdit { incarnation: member.incarnation, duty: Some(duty.into()), ..MemberEdit::default() };
+        (should_leave != layout.leaving.contains(&member.incarnation))
+            .then(|| (edit, format!("{} {verb}", member.name)))
+    };
+    let (edits, words): (Vec<MemberEdit>, Vec<String>) = layout.members.iter().filter_map(change).unzip();
+    let step = Step::wait(Reason::Scaling, format!("{}.", words.join(", ")));
+    (!edits.is_empty()).then(|| edit(inputs, layout, step, EditLayoutRequest { edits, ..Default::default() }))
+}
+
+/// The ordinals that should be members and are not.
+fn outsiders(inputs: &Inputs<'_>) -> Vec<u32> {
+    (0..inputs.cluster.spec.replicas).filter(|ordinal| inputs.member(*ordinal).is_none()).collect()
+}
+
+/// The node of a pod that is there to stay, if it is in this state.
+fn in_state<'a>(inputs: &Inputs<'a>, ordinal: u32, state: &str) -> Option<&'a StatusReply> {
+    inputs.observed.pods.get(&ordinal).filter(|pod| !pod.is_deleting)?;
+    inputs.observed.nodes.get(&ordinal).filter(|node| node.state == state)
+}
+
+fn start_anew(inputs: &Inputs<'_>) -> Option<Step> {
+    outsiders(inputs).into_iter().find_map(|ordinal| {
+        let node = in_state(inputs, ordinal, "retired")?;
+        let words = format!("{} was removed earlier, and starts anew in order to join.", node.name);
+        let request = Some((inputs.ip(ordinal)?, Request::StartAnew(node.incarnation)));
+        Some(Step { reason: Reason::Scaling, words, request })
+    })
+}
+
+fn add(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
+    let (mut newcomers, mut awaited) = (Vec::new(), Vec::new());
+    for ordinal in outsiders(inputs) {
+        match in_state(inputs, ordinal, "empty") {
+            Some(node) => newcomers.push(member(inputs, ordinal, node)),
+            None => awaited.push(ordinal),
+        }
+    }
+    // Nodes that join together cause fewer moves. But one that cannot start holds nobody up.
+    let is_near = |ordinal: &u32| match inputs.observed.pods.get(ordinal) {
+        Some(pod) => pod.stuck.is_none() && !pod.is_late,
+        None => !inputs.observed.absent.contains_key(ordinal),
+    };
+    if newcomers.is_empty() || awaited.iter().any(is_near) {
+        let names: Vec<String> = awaited.iter().map(|ordinal| inputs.names.node(*ordinal)).collect();
+        let words = format!("Waiting for new nodes to start: {}.", names.join(", "));
+        return (!names.is_empty()).then(|| Step::wait(Reason::Scaling, words));
+    }
+    let (serving, all) = (serving(inputs).count(), layout.members.len());
+    newcomers.truncate(if all == 1 { serving } else { (2 * serving).saturating_sub(all + 1) });
+    if newcomers.is_empty() {
+        let words = format!("No node can join while only {serving} of {all} members serve.");
+        return Some(Step::wait(Reason::Scaling, words));
+    }
+    let words: Vec<String> = newcomers.iter().map(|member| format!("{} joins", member.name)).collect();
+    let step = Step::wait(Reason::Scaling, format!("{}.", words.join(", ")));
+    Some(edit(inputs, layout, step, EditLayoutRequest { newcomers, ..Default::default() }))
+}
+
+fn moves(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
+    let told = serving(inputs).filter_map(|(_, node)| node.moves.as_ref());
+    let blockers: BTreeSet<&str> = told.flat_map(|moves| &moves.blocked_by).map(String::as_str).collect();
+    let mut words = format!("{} copies of partitions still have to move.", layout.slots_left);
+    if !blockers.is_empty() {
+        words += &format!(" They wait for nodes that are away: {}.", Vec::from_iter(blockers).join(", "));
+    }
+    (layout.slots_left > 0).then(|| Step::wait(Reason::MovingData, words))
+}
+
+fn retirement(inputs: &Inputs<'_>) -> Option<Step> {
+    let last = inputs.replicas().checked_sub(1).filter(|last| *last >= inputs.cluster.spec.replicas)?;
+    let words = format!("The pod {} stays until its node reports that it holds nothing.", inputs.names.node(last));
+    Some(Step::wait(Reason::Scaling, words))
+}

@@ -1,0 +1,82 @@
+//! Decides what the objects of a cluster need to know besides the spec, above all the number of pods.
+//! Invariants:
+//! - Every member has a pod, whatever `spec.replicas` says.
+//! - A pod that runs goes only after its node has reported that it holds nothing.
+//! - Another number of replicas does not change the pod template, so it restarts no pod.
+
+use driftkv_proto::v1::Layout;
+use serde_json::Value;
+
+use crate::controller::kind::Kind;
+use crate::controller::names::Names;
+use crate::controller::observe::Observed;
+use crate::controller::resources::{Shape, config_name};
+use crate::crd::KVCluster;
+use crate::spec::KVClusterSpec;
+
+/// The most nodes that a spec can ask for.
+const REPLICAS_MAX: u32 = 1024;
+
+/// The shape that `cluster` should have now, on its way to its spec.
+pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
+    let (spec, layout) = (&cluster.spec, observed.layout.as_ref());
+    let was_formed = layout.is_some() || cluster.status.as_ref().is_some_and(|last| last.layout_version > 0);
+    let field = |kind, path| observed.object(kind, &names.cluster)?.body.pointer(path)?.as_u64();
+    let running = observed.pods.keys().next_back().map_or(0, |last| last.saturating_add(1));
+    let present = field(Kind::StatefulSet, "/spec/replicas").and_then(|count| u32::try_from(count).ok());
+    let may_go = |ordinal: u32| match layout {
+        Some(layout) => holds_nothing(observed, layout, ordinal),
+        None => !was_formed && observed.nodes.get(&ordinal).is_none_or(|node| node.cluster_id.is_empty()),
+    };
+    let kept = (spec.replicas..present.unwrap_or(running).min(REPLICAS_MAX)).rfind(|ordinal| !may_go(*ordinal));
+    let members = layout.iter().flat_map(|layout| &layout.members).filter_map(|member| names.ordinal(&member.name));
+    let pods = members.chain(kept).map(|ordinal| ordinal.saturating_add(1)).fold(spec.replicas, u32::max);
+    let was_healing = field(Kind::PodDisruptionBudget, "/spec/maxUnavailable") == Some(0);
+    let set = observed.object(Kind::StatefulSet, &names.cluster);
+    let policy = set.and_then(|set| set.body.pointer("/spec/persistentVolumeClaimRetentionPolicy/whenScaled"));
+    // A claim that another cluster left behind is not ours to delete.
+    let are_ours = |layout: &Layout| {
+        observed.nodes.values().all(|node| node.cluster_id.is_empty() || node.cluster_id == layout.cluster_id)
+    };
+    let sheds_now = present > Some(pods) && layout.is_some_and(are_ours);
+    Shape {
+        pods,
+        founders: was_formed.then(|| founders(spec, names, observed)).flatten().unwrap_or(spec.replicas),
+        is_shedding: running > pods && (sheds_now || policy.is_some_and(|policy| policy == "Delete")),
+        is_healing: layout.map_or(was_healing, |layout| layout.moves.iter().any(|slot| slot.from == 0)),
+    }
+}
+
+/// Whether the cluster can do without this pod, provided that it is no member.
+fn holds_nothing(observed: &Observed, layout: &Layout, ordinal: u32) -> bool {
+    if let Some(node) = observed.nodes.get(&ordinal) {
+        return node.state == "retired" || node.cluster_id != layout.cluster_id;
+    }
+    // A pod that cannot run reports nothing. Members remove a node only when it holds nothing, and it is
+    // needed only until a majority of them knows that.
+    let cannot_report =
+        observed.pods.get(&ordinal).is_none_or(|pod| pod.ip.is_none() || pod.stuck.is_some() || pod.is_deleting);
+    let removed_at = layout.former.iter().map(|former| former.version).max().unwrap_or(1);
+    let knowing = observed.nodes.values().filter(|node| {
+        node.layout_version >= removed_at && layout.members.iter().any(|member| member.incarnation == node.incarnation)
+    });
+    cannot_report && knowing.count() * 2 > layout.members.len()
+}
+
+/// The setting `replicas` that the pods have now.
+fn founders(spec: &KVClusterSpec, names: &Names, observed: &Observed) -> Option<u32> {
+    let set = observed.object(Kind::StatefulSet, &names.cluster);
+    let volumes = set.and_then(|set| set.body.pointer("/spec/template/spec/volumes")?.as_array());
+    let volume = volumes.into_iter().flatten().find(|volume| volume.get("name").is_some_and(|name| name == "config"));
+    let used = volume.and_then(|volume| volume.pointer("/configMap/name")).and_then(Value::as_str);
+    let mut maps = observed.objects.iter().filter(|found| found.kind == Kind::ConfigMap);
+    match maps.find(|map| used.is_none_or(|used| used == map.name)) {
+        Some(map) => {
+            let text = map.body.pointer("/data/node.yaml")?.as_str()?;
+            let count = text.lines().find_map(|line| line.strip_prefix("replicas: ")?.parse().ok());
+            count.filter(|count| *count >= spec.replication_factor)
+        }
+        // Somebody deleted the ConfigMap, but its name has a hash of the number.
+        None => used.and_then(|used| (1..=REPLICAS_MAX).find(|count| config_name(spec, names, *count) == used)),
+    }
+}
