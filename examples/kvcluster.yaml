@@ -8,7 +8,7 @@ kind: KVCluster
 metadata:
   name: demo                # the pods are demo-0, demo-1 and demo-2
 spec:
-  replicas: 3               # the number of nodes, which cannot change yet
+  replicas: 3               # the number of nodes, which `kubectl scale` changes
   replicationFactor: 3      # copies of each key; with three zones, each zone has one
   readQuorum: 2
   writeQuorum: 2

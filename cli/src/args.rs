@@ -9,14 +9,18 @@ use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
 use driftkv_proto::v1::ReadMode;
 
+pub mod backup;
 #[cfg(feature = "lab")]
 pub mod lab;
 pub mod layout;
 pub mod mistakes;
+pub mod transfer;
+mod up;
 
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
-pub use layout::{LayoutCommand, SetArgs};
+pub use layout::LayoutCommand;
+pub use up::UpArgs;
 
 /// The end of `--help`. It lists the code of each `Exit` in `error.rs`.
 pub const EXIT_CODES: &str = "Exit codes:
@@ -47,7 +51,8 @@ pub enum Command {
     ///
     /// Node i listens on four ports of 127.0.0.1, from BASE+10*i on: client, peer, admin and
     /// metrics. A node that dies is restarted on its data. If you start again with the same data
-    /// directory, the cluster resumes.
+    /// directory, the cluster resumes. With another number of replicas, it grows or shrinks while it
+    /// serves.
     Up(UpArgs),
     /// Join running, empty nodes into one cluster
     ///
@@ -90,6 +95,27 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// List the keys of a bucket, in the order of the ring
+    Keys {
+        #[command(flatten)]
+        args: transfer::KeysArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Write all keys with their values as JSON lines
+    Export {
+        #[command(flatten)]
+        args: transfer::ExportArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Check a file that `export` wrote, and add its keys to the cluster
+    Import {
+        #[command(flatten)]
+        args: transfer::ImportArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Show every node, whether the replicas agree, hints owed, faults
     ///
     /// PARTITIONS counts the partitions whose hash tree is built, out of those that the node owns.
@@ -103,9 +129,16 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Show or change what the cluster knows of its members: addresses, zones, capacities
+    /// Show or change the members: add, remove, drain and replace them, set addresses and zones
     #[command(subcommand)]
     Layout(LayoutCommand<Connection>),
+    /// Hold a cluster while you take snapshots of its disks
+    #[command(subcommand)]
+    Backup(backup::BackupCommand),
+    /// Make a cluster of nodes that were started with --restore on such snapshots
+    ///
+    /// Name all of them. For a copy of a data directory of `driftkv up`, use `driftkv up --restore`.
+    Restore(backup::RestoreArgs),
     /// Inject faults into a cluster that allows them
     #[command(subcommand)]
     Chaos(ChaosCommand),
@@ -174,20 +207,6 @@ pub enum Output {
     Json,
     /// The same as YAML, for programs.
     Yaml,
-}
-
-#[derive(Debug, ClapArgs)]
-pub struct UpArgs {
-    /// The manifest, which describes one KVCluster [default: five nodes that obey faults]
-    #[arg(short, long, value_name = "FILE")]
-    pub file: Option<PathBuf>,
-    /// Directory for the nodes' data and logs, created if absent [default: .driftkv]
-    #[arg(long, value_name = "DIR")]
-    pub data: Option<PathBuf>,
-    /// First port of the first node [default: 7400, or the one that the data directory was made
-    /// with]
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
-    pub base_port: Option<u16>,
 }
 
 #[derive(Debug, ClapArgs)]

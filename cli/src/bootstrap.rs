@@ -20,7 +20,7 @@ use crate::up::settle::{self, Candidate, Fixed, Settled};
 
 /// A node that runs somewhere.
 #[derive(Clone, Debug)]
-struct Remote {
+pub struct Remote {
     endpoint: AdminEndpoint,
     zone: String,
     started_with: StartedWith,
@@ -32,7 +32,8 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
     let unknown = endpoints.into_iter().map(Remote::unknown).collect::<Vec<_>>();
     let answers = settle::gather(&unknown, args.timeout, |_| true).await;
     let absent = unknown.iter().zip(&answers).find(|(_, answer)| answer.is_none()).map(|(node, _)| node);
-    let there = unknown.iter().zip(&answers).filter_map(|(node, answer)| Some(node.known(answer.as_ref()?)));
+    let there =
+        unknown.iter().zip(&answers).filter_map(|(node, answer)| Some(Remote::of(&node.endpoint, answer.as_ref()?)));
     let nodes: Vec<Remote> = there.collect::<Result<_, _>>()?;
     let statuses: Vec<StatusReply> = answers.iter().flatten().cloned().collect();
     if let Some(absent) = absent {
@@ -77,6 +78,10 @@ fn check(nodes: &[Remote], statuses: &[StatusReply]) -> Result<StartedWith, Fail
         }
     }
     let first = nodes.first().map(|node| node.started_with.clone()).unwrap_or_default();
+    // Nodes may have joined or left since, and then `--replicas` says nothing.
+    if statuses.iter().any(|status| status.layout_version > 1) {
+        return Ok(first);
+    }
     let facts = |with: &StartedWith| (with.mode, with.replicas, with.partitions, with.replication_factor);
     if nodes.iter().any(|node| facts(&node.started_with) != facts(&first)) {
         let line = |node: &Remote| {
@@ -100,12 +105,13 @@ fn check(nodes: &[Remote], statuses: &[StatusReply]) -> Result<StartedWith, Fail
 
 impl Remote {
     /// A node that has not answered yet. It is named by its address.
-    fn unknown(endpoint: AdminEndpoint) -> Remote {
+    pub fn unknown(endpoint: AdminEndpoint) -> Remote {
         Remote { endpoint, zone: String::new(), started_with: StartedWith::default() }
     }
 
-    fn known(&self, status: &StatusReply) -> Result<Remote, Failure> {
-        let address = self.endpoint.address.clone();
+    /// The node that has given this answer.
+    pub fn of(endpoint: &AdminEndpoint, status: &StatusReply) -> Result<Remote, Failure> {
+        let address = endpoint.address.clone();
         let Some(started_with) = status.started_with.clone() else {
             return Err(Failure::failed(format!(
                 "{address}: version {} does not say how it was started",

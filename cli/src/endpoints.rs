@@ -7,6 +7,7 @@
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
+use driftkv_proto::v1::Member;
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 
 use crate::admin;
@@ -27,6 +28,8 @@ pub struct Endpoints {
     pub admin: Vec<AdminEndpoint>,
     /// What `up` wrote about the cluster, if the endpoints came from there.
     pub file: Option<ClusterFile>,
+    /// The data directory with that file.
+    pub data: Option<PathBuf>,
 }
 
 /// The admin port of one node.
@@ -36,6 +39,12 @@ pub struct AdminEndpoint {
     pub name: String,
     /// `HOST:PORT`.
     pub address: String,
+}
+
+impl From<&Member> for AdminEndpoint {
+    fn from(member: &Member) -> Self {
+        Self { name: member.name.clone(), address: member.admin_address.clone() }
+    }
 }
 
 impl Endpoints {
@@ -67,7 +76,7 @@ impl Endpoints {
             }
         };
         let unnamed = |address: String| AdminEndpoint { name: address.clone(), address };
-        Ok(Self { client, admin: admin.into_iter().map(unnamed).collect(), file: None })
+        Ok(Self { client, admin: admin.into_iter().map(unnamed).collect(), file: None, data: None })
     }
 
     fn from_data(data: &Path) -> Result<Self, Failure> {
@@ -81,7 +90,7 @@ impl Endpoints {
         let client = file.nodes.iter().map(|node| node.client.clone()).collect();
         let admin = file.nodes.iter().map(|node| (node.name.clone(), node.admin.clone()));
         let admin = admin.map(|(name, address)| AdminEndpoint { name, address }).collect();
-        Ok(Self { client, admin, file: Some(file) })
+        Ok(Self { client, admin, file: Some(file), data: Some(data.to_owned()) })
     }
 
     /// The client addresses.

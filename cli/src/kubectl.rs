@@ -13,9 +13,11 @@
 //! - `operator`: whether an operator acts
 //! - a file for each command
 
+use k8s_openapi::api::core::v1::Pod;
+
 use crate::error::Failure;
 use crate::program;
-use crate::{kv, layout, manual, ring};
+use crate::{kv, layout, manual, ring, transfer};
 
 mod args;
 mod bearer;
@@ -55,7 +57,7 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             nodes.explain(ring::run(&args, &nodes.endpoints()).await)
         }
         Command::Layout(command) => {
-            let nodes = reach(&which, true).await?;
+            let nodes = reach_also(&which, true, cluster::is_running).await?;
             nodes.explain(layout::run(&command, &nodes.endpoints()).await)
         }
         Command::Chaos(command) => chaos::run(&which, &command).await,
@@ -72,6 +74,18 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Delete(args) => {
             let nodes = reach(&which, false).await?;
             nodes.explain(kv::delete(&args, &nodes.endpoints()).await)
+        }
+        Command::Keys(args) => {
+            let nodes = reach_also(&which, false, |pod| args.list.node == pod.metadata.name).await?;
+            nodes.explain(transfer::keys(&args, &nodes.endpoints()).await)
+        }
+        Command::Export(args) => {
+            let nodes = reach_also(&which, false, |pod| args.list.node == pod.metadata.name).await?;
+            nodes.explain(transfer::export(&args, &nodes.endpoints()).await)
+        }
+        Command::Import(args) => {
+            let nodes = reach(&which, false).await?;
+            nodes.explain(transfer::import::run(&args, &nodes.endpoints()).await)
         }
         Command::Completion { shell } => completion(shell),
         Command::Man { directory } => manual::pages::<Args>(&directory),
@@ -93,13 +107,22 @@ fn named(which: Which, name: Option<&String>) -> Result<Which, Failure> {
 /// Opens port-forwards to the ready nodes of a cluster. Reads its admin token if the command
 /// `needs_token`.
 async fn reach(which: &Which, needs_token: bool) -> Result<Forwards, Failure> {
+    reach_also(which, needs_token, |_| false).await
+}
+
+/// Like `reach`, and also to the pods that `is_needed` chooses. A node that is empty or alone is not ready.
+async fn reach_also(which: &Which, needs_token: bool, is_needed: impl Fn(&Pod) -> bool) -> Result<Forwards, Failure> {
     let site = Site::open(which).await?;
     let cluster = Cluster::find(&site, which.cluster.as_deref()).await?;
     let pods = cluster.pods(&site).await?;
     if needs_token {
         token::present(&site, &cluster.name).await?;
     }
-    Forwards::open(&site, &cluster::ready(&cluster.name, &pods)?).await
+    let pods = match pods.iter().any(&is_needed) {
+        true => pods.into_iter().filter(|pod| cluster::is_ready(pod) || is_needed(pod)).collect(),
+        false => cluster::ready(&cluster.name, &pods)?,
+    };
+    Forwards::open(&site, &pods).await
 }
 
 fn completion(shell: Shell) -> Result<(), Failure> {

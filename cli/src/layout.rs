@@ -3,17 +3,24 @@
 //! Not here: who owns which partition (`ring`), and how the members agree (`docs/design.md`, Changing the
 //! layout).
 
-use driftkv_proto::v1::{
-    EditLayoutReply, EditLayoutRequest, GetLayoutsRequest, Layout, LeadRequest, Member, MemberEdit, StatusReply,
-};
+mod history;
+pub mod join;
+pub mod order;
+pub mod preview;
+pub mod progress;
+mod replace;
+pub mod view;
+
+use driftkv_proto::v1::{EditLayoutReply, Layout, LeadRequest, Member, SlotMove, StatusReply};
 use serde_json::{Value, json};
 
 use crate::admin;
-use crate::args::{LayoutCommand, Output, SetArgs};
+use crate::args::{LayoutCommand, Output};
 use crate::endpoints::{AdminEndpoint, Endpoints};
 use crate::error::Failure;
 use crate::leader;
 use crate::style::{self, Paint, hex, one_line};
+use view::View;
 
 /// Runs the command.
 pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoints) -> Result<(), Failure> {
@@ -21,14 +28,14 @@ pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoint
         LayoutCommand::Show { output, .. } => {
             let layout = admin::layout(&endpoints.admin).await?;
             match output {
-                Output::Text => style::print(table(Paint::stdout(), &layout)),
+                Output::Text => style::print(table(Paint::stdout(), &layout) + &moves(&layout, endpoints).await),
                 Output::Json | Output::Yaml => style::print_value(*output, &json(&layout)),
             }
         }
         LayoutCommand::History { output, .. } => {
-            let layouts = history(&endpoints.admin).await?;
+            let layouts = history::read(&endpoints.admin).await?;
             match output {
-                Output::Text => style::print(changes(&layouts)),
+                Output::Text => style::print(history::text(&layouts)),
                 Output::Json | Output::Yaml => {
                     style::print_value(*output, &layouts.iter().map(json).collect::<Value>())
                 }
@@ -46,42 +53,25 @@ pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoint
                 false => format!("{} led before, in version {}\n", one_line(&name), done.version),
             })
         }
-        LayoutCommand::Set { args, .. } => {
-            let layout = admin::layout(&endpoints.admin).await?;
-            let edit = edit(args, &layout)?;
-            let expected = args.expected_version.unwrap_or(layout.version);
-            let done = propose(&endpoints.admin, expected, vec![edit]).await?;
-            style::print(match done.is_new {
-                true => format!("the layout has version {} now\n", done.version),
-                false => format!("the layout said so before, in version {}\n", done.version),
-            })
+        LayoutCommand::Set { args, .. } => order::set(args, &View::of(endpoints).await?).await,
+        LayoutCommand::Add { args, .. } => join::add(args, View::of(endpoints).await?).await,
+        LayoutCommand::Remove { args, .. } => order::remove(args, &View::of(endpoints).await?).await,
+        LayoutCommand::Drain { args, .. } => order::drain(args, &View::of(endpoints).await?).await,
+        LayoutCommand::Replace { args, .. } => replace::run(args, endpoints, &View::of(endpoints).await?).await,
+        LayoutCommand::Limit { bytes_per_second, .. } => {
+            order::limit(*bytes_per_second, &View::of(endpoints).await?).await
         }
     }
 }
 
-/// Has the members agree on these edits. Of the nodes that serve, asks the one that reaches most others.
-pub async fn propose(
-    nodes: &[AdminEndpoint],
-    expected_version: u64,
-    edits: Vec<MemberEdit>,
-) -> Result<EditLayoutReply, Failure> {
-    let (mut serving, mut failures) = (Vec::new(), Vec::new());
-    for (node, status) in admin::statuses_soon(nodes, admin::GRACE).await {
-        match status {
-            Ok(status) if status.state == "serving" => serving.push((node, status)),
-            Ok(status) => {
-                failures.push(Failure::unavailable(format!("{}: it is {}", node.name, one_line(&status.state))))
-            }
-            Err(failure) => failures.push(failure),
-        }
+/// A line about what moves and what blocks it. Empty if nothing moves.
+pub async fn moves(layout: &Layout, endpoints: &Endpoints) -> String {
+    if progress::is_settled(layout) {
+        return String::new();
     }
-    let reached = |status: &StatusReply| status.peers.iter().filter(|peer| peer.is_connected).count();
-    let Some((node, status)) = serving.into_iter().rev().max_by_key(|(_, status)| reached(status)) else {
-        return Err(admin::nobody(failures));
-    };
-    let node = AdminEndpoint { name: one_line(&status.name), address: node.address };
-    let request = EditLayoutRequest { expected_version, edits };
-    admin::ask(&node, |mut client| async move { client.edit_layout(request).await }).await
+    let answers = admin::statuses_soon(&endpoints.admin, admin::GRACE).await;
+    let known: Vec<&StatusReply> = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()).collect();
+    format!("\n{}\n", progress::line(layout, &known).unwrap_or_default())
 }
 
 /// Has the members choose the node of that name as their leader.
@@ -96,8 +86,26 @@ pub async fn lead(nodes: &[AdminEndpoint], layout: &Layout, name: &str) -> Resul
     admin::ask(node, |mut client| async move { client.lead(request).await }).await
 }
 
+/// Whether the node with this incarnation is a member.
+pub fn has(layout: &Layout, incarnation: u64) -> bool {
+    layout.members.iter().any(|member| member.incarnation == incarnation)
+}
+
+/// The member of this name.
+pub fn named<'a>(layout: &'a Layout, name: &str) -> Option<&'a Member> {
+    layout.members.iter().find(|member| member.name == name)
+}
+
+/// The names of these members, separated by commas.
+pub fn names(layout: &Layout, incarnations: &[u64]) -> String {
+    let members = layout.members.iter().filter(|member| incarnations.contains(&member.incarnation));
+    let mut names: Vec<&str> = members.map(|member| member.name.as_str()).collect();
+    names.sort_unstable();
+    one_line(&names.join(", "))
+}
+
 fn member<'a>(layout: &'a Layout, name: &str) -> Result<&'a Member, Failure> {
-    layout.members.iter().find(|member| member.name == name).ok_or_else(|| {
+    named(layout, name).ok_or_else(|| {
         let mut names: Vec<&str> = layout.members.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
         let hint = format!("Its members are {}.", one_line(&names.join(", ")));
@@ -105,31 +113,12 @@ fn member<'a>(layout: &'a Layout, name: &str) -> Result<&'a Member, Failure> {
     })
 }
 
-fn edit(args: &SetArgs, layout: &Layout) -> Result<MemberEdit, Failure> {
-    let member = member(layout, &args.node)?;
-    Ok(MemberEdit {
-        incarnation: member.incarnation,
-        zone: args.zone.clone(),
-        capacity: args.capacity,
-        client_address: args.client_address.clone(),
-        peer_address: args.peer_address.clone(),
-        admin_address: args.admin_address.clone(),
-    })
-}
-
-/// All versions that the nodes remember, the oldest one first. A node that was away may lack some.
-async fn history(nodes: &[AdminEndpoint]) -> Result<Vec<Layout>, Failure> {
-    let question = |mut client: admin::AdminClient| async move { client.get_layouts(GetLayoutsRequest {}).await };
-    let (mut layouts, mut failures) = (Vec::new(), Vec::new());
-    for (_, answer) in admin::ask_all(nodes, question).await {
-        match answer {
-            Ok(reply) => layouts.extend(reply.layouts),
-            Err(failure) => failures.push(failure),
-        }
+fn duty(layout: &Layout, incarnation: u64) -> &'static str {
+    match (layout.leaving.contains(&incarnation), layout.draining.contains(&incarnation)) {
+        (true, _) => "leave",
+        (_, true) => "drain",
+        _ => "own",
     }
-    layouts.sort_by_key(|layout| layout.version);
-    layouts.dedup_by_key(|layout| layout.version);
-    if layouts.is_empty() { Err(admin::nobody(failures)) } else { Ok(layouts) }
 }
 
 fn table(paint: Paint, layout: &Layout) -> String {
@@ -138,48 +127,13 @@ fn table(paint: Paint, layout: &Layout) -> String {
     let row = |member: &&Member| {
         let texts = [&member.name, &member.zone, &member.client_address, &member.peer_address, &member.admin_address];
         let [name, zone, client, peer, admin] = texts.map(|text| one_line(text));
-        vec![name, zone, member.capacity.to_string(), client, peer, admin]
+        vec![name, zone, member.capacity.to_string(), client, peer, admin, progress::role(layout, member.incarnation)]
     };
     let rows: Vec<Vec<String>> = members.iter().map(row).collect();
-    let headings = ["NODE", "ZONE", "CAPACITY", "CLIENTS", "PEERS", "OPERATORS"];
+    let headings = ["NODE", "ZONE", "CAPACITY", "CLIENTS", "PEERS", "OPERATORS", "MOVES"];
     let (id, version) = (hex(&layout.cluster_id), layout.version);
     let leader = leader::of_layout(layout);
     format!("cluster {id}, layout {version}\n{leader}\n{}", style::table(paint, &headings, &rows))
-}
-
-/// One line for each change of a member. What changed is unknown where no node remembers the version before.
-fn changes(layouts: &[Layout]) -> String {
-    let mut out = String::new();
-    if let Some(first) = layouts.first() {
-        let members = style::count(first.members.len() as u64, "member");
-        out += &format!("{:>3}  {:20}  {members}\n", first.version, time(first.proposed_at_ms));
-    }
-    for (before, after) in layouts.iter().zip(layouts.iter().skip(1)) {
-        let forgotten = after.version.saturating_sub(before.version + 1);
-        if forgotten > 0 {
-            let versions = style::count(forgotten, "version");
-            out += &format!(
-                "{:>3}  {:20}  {versions} before this one are forgotten\n",
-                after.version,
-                time(after.proposed_at_ms)
-            );
-            continue;
-        }
-        let changed = after.members.iter().filter_map(|now| {
-            let then = before.members.iter().find(|then| then.incarnation == now.incarnation)?;
-            (then != now).then(|| difference(then, now))
-        });
-        let mut changed: Vec<String> = changed.collect();
-        if after.term > before.term {
-            let [old, new] = [before, after].map(leader_of);
-            changed.push(format!("leader: {old} -> {new}"));
-        }
-        changed.sort_unstable();
-        for change in changed {
-            out += &format!("{:>3}  {:20}  {change}\n", after.version, time(after.proposed_at_ms));
-        }
-    }
-    out
 }
 
 fn leader_of(layout: &Layout) -> String {
@@ -187,23 +141,8 @@ fn leader_of(layout: &Layout) -> String {
     leader.map_or_else(|| "(none)".to_owned(), |member| one_line(&member.name))
 }
 
-fn difference(then: &Member, now: &Member) -> String {
-    let capacity = [then.capacity, now.capacity].map(|capacity| capacity.to_string());
-    let fields = [
-        ("zone", &then.zone, &now.zone),
-        ("capacity", &capacity[0], &capacity[1]),
-        ("client address", &then.client_address, &now.client_address),
-        ("peer address", &then.peer_address, &now.peer_address),
-        ("admin address", &then.admin_address, &now.admin_address),
-    ];
-    let named = |text: &str| if text.is_empty() { "(none)".to_owned() } else { one_line(text) };
-    let changed = fields.into_iter().filter(|(_, then, now)| then != now);
-    let changed = changed.map(|(field, then, now)| format!("{field} {} -> {}", named(then), named(now)));
-    format!("{}: {}", one_line(&now.name), changed.collect::<Vec<_>>().join(", "))
-}
-
 /// A time as `2026-01-31T12:00:00Z`. Version 1 has none.
-fn time(ms: u64) -> String {
+pub fn time(ms: u64) -> String {
     match ms {
         0 => String::new(),
         _ => {
@@ -224,6 +163,7 @@ fn json(layout: &Layout) -> Value {
             "clientAddress": member.client_address,
             "peerAddress": member.peer_address,
             "adminAddress": member.admin_address,
+            "duty": duty(layout, member.incarnation),
         })
     };
     json!({
@@ -234,5 +174,15 @@ fn json(layout: &Layout) -> Value {
         "leader": (layout.leader != 0).then(|| leader_of(layout)),
         "term": (layout.leader != 0).then_some(layout.term),
         "members": members.iter().map(member).collect::<Vec<_>>(),
+        "moveBytesPerSecond": layout.move_bytes_per_second,
+        "copiesLeft": layout.slots_left,
+        "moves": moves_json(layout),
     })
+}
+
+/// The copies that move now, for programs. One that was lost comes from nobody.
+pub fn moves_json(layout: &Layout) -> Value {
+    let name = |node| layout.members.iter().find(|member| member.incarnation == node).map(|member| &member.name);
+    let one = |&SlotMove { partition, from, to, is_copied }| json!({ "partition": partition, "from": name(from), "to": name(to), "isCopied": is_copied });
+    layout.moves.iter().map(one).collect()
 }

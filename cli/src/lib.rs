@@ -12,6 +12,7 @@
 
 mod admin;
 mod args;
+mod backup;
 mod bootstrap;
 mod chaos;
 mod cluster_file;
@@ -35,6 +36,7 @@ mod show;
 mod status;
 mod style;
 mod token;
+mod transfer;
 mod up;
 
 use std::process::ExitCode;
@@ -110,9 +112,14 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
         Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
         Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,
+        Command::Keys { args, connection } => transfer::keys(&args, &Endpoints::find(&connection)?).await,
+        Command::Export { args, connection } => transfer::export(&args, &Endpoints::find(&connection)?).await,
+        Command::Import { args, connection } => transfer::import::run(&args, &Endpoints::find(&connection)?).await,
         Command::Status(args) => status::run(&args).await,
         Command::Ring { args, connection } => ring::run(&args, &Endpoints::find(&connection)?).await,
         Command::Layout(command) => layout::run(&command, &Endpoints::find(command.connection())?).await,
+        Command::Backup(command) => backup::run(&command).await,
+        Command::Restore(args) => backup::restore::run(&args).await,
         Command::Chaos(command) => chaos::run(&command).await,
         #[cfg(feature = "lab")]
         Command::Lab(command) => lab::run(&command).await,

@@ -18,6 +18,11 @@ pub fn become_plugin(words: String) {
     let _ = PLUGIN.set(words);
 }
 
+/// Whether this process is the plugin.
+pub fn is_plugin() -> bool {
+    PLUGIN.get().is_some()
+}
+
 /// Makes the commands that this process suggests reach the nodes of `connection`.
 pub fn reach(connection: &Connection) {
     let _ = NODES.set(flags(connection));
@@ -55,8 +60,7 @@ pub fn command(words: &str) -> String {
 /// The flag that takes a causal context. The plugin has another name for it, because --context
 /// belongs to kubectl there.
 pub fn context_flag() -> String {
-    let is_plugin = PLUGIN.get().is_some();
-    if is_plugin { format!("--{}", crate::args::CONTEXT_ID) } else { "--context".to_owned() }
+    if is_plugin() { format!("--{}", crate::args::CONTEXT_ID) } else { "--context".to_owned() }
 }
 
 /// The advice to give when no node answers.

@@ -13,6 +13,7 @@ use crate::args::{Output, RingArgs};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::key::Key;
+use crate::layout::{moves, moves_json, names, progress};
 use crate::leader;
 use crate::style::{self, Paint, hex, one_line};
 
@@ -47,19 +48,24 @@ pub async fn run(args: &RingArgs, endpoints: &Endpoints) -> Result<(), Failure> 
             if let (Some(place), Some(key)) = (&place, &key) {
                 out += &format!("\n{}", describe(paint, &layout, place, &key.full_name()));
             }
-            style::print(out)
+            style::print(out + &moves(&layout, endpoints).await)
         }
     }
 }
 
-/// Where `key` lives under `layout`.
-pub fn place(layout: &Layout, bucket: &str, key: impl AsRef<[u8]>) -> Place {
+/// The position of a key on the ring.
+pub fn position(bucket: &str, key: &[u8]) -> u128 {
     let mut md5 = Md5::new();
-    for part in [bucket.as_bytes(), key.as_ref()] {
+    for part in [bucket.as_bytes(), key] {
         md5.update((part.len() as u32).to_be_bytes());
         md5.update(part);
     }
-    let position = u128::from_be_bytes(md5.finalize().into());
+    u128::from_be_bytes(md5.finalize().into())
+}
+
+/// Where `key` lives under `layout`.
+pub fn place(layout: &Layout, bucket: &str, key: impl AsRef<[u8]>) -> Place {
+    let position = position(bucket, key.as_ref());
     let bits = layout.partitions.max(1).ilog2();
     let partition = if bits == 0 { 0 } else { (position >> (128 - bits)) as u32 };
     let primaries = owners(layout, partition).to_vec();
@@ -85,12 +91,15 @@ fn member(layout: &Layout, index: u32) -> Option<&Member> {
 fn fallbacks(layout: &Layout, partition: u32, primaries: &[u32]) -> Vec<Member> {
     let count = layout.partitions.max(1);
     let walk = (1..=count).flat_map(|step| owners(layout, (partition + step) % count)).copied();
+    let movers = layout.moves.iter().filter(|slot| slot.partition == partition).flat_map(|slot| [slot.from, slot.to]);
+    let busy: Vec<u64> = movers.chain(layout.leaving.iter().copied()).collect();
+    let is_free = |index| member(layout, index).is_some_and(|member| !busy.contains(&member.incarnation));
     let mut met: Vec<u32> = Vec::new();
     for index in walk.chain(0..layout.members.len() as u32) {
         if met.len() == FALLBACKS_MAX.min(layout.members.len()) {
             break;
         }
-        if !primaries.contains(&index) && !met.contains(&index) {
+        if !primaries.contains(&index) && !met.contains(&index) && is_free(index) {
             met.push(index);
         }
     }
@@ -127,9 +136,10 @@ pub fn picture(paint: Paint, layout: &Layout, place: Option<&Place>) -> String {
         let (all, first) = tokens(layout, *index);
         let bar = "█".repeat((all * BAR_COLUMNS).div_ceil(most) as usize);
         let share = format!("{:.1}%", all as f64 * 100.0 / total as f64);
-        vec![one_line(&member.zone), one_line(&member.name), all.to_string(), share, first.to_string(), bar]
+        let role = progress::role(layout, member.incarnation);
+        vec![one_line(&member.zone), one_line(&member.name), all.to_string(), share, first.to_string(), role, bar]
     });
-    let headings = ["ZONE", "NODE", "TOKENS", "SHARE", "FIRST", "TOKENS AS A BAR"];
+    let headings = ["ZONE", "NODE", "TOKENS", "SHARE", "FIRST", "MOVES", "TOKENS AS A BAR"];
     out += &style::table(paint, &headings, &rows.collect::<Vec<_>>());
     out + "\n" + &strips(paint, layout, &members, place)
 }
@@ -174,7 +184,15 @@ pub fn describe(paint: Paint, layout: &Layout, place: &Place, name: &str) -> Str
     let percent = place.position as f64 / u128::MAX as f64 * 100.0;
     let mut out = format!("{}\n", paint.bold(name));
     out += &format!("position   {:032x}, {percent:.1}% around the ring\n", place.position);
-    out += &format!("partition  {} of {}\n\n", place.partition, layout.partitions);
+    out += &format!("partition  {} of {}\n", place.partition, layout.partitions);
+    for slot in layout.moves.iter().filter(|slot| slot.partition == place.partition) {
+        let [from, to] = [slot.from, slot.to].map(|node| names(layout, &[node]));
+        out += &match slot.from {
+            0 => format!("moving     to {to}, which answers no reads until it has copied it\n"),
+            _ => format!("moving     from {from} to {to}; both get the writes\n"),
+        };
+    }
+    out.push('\n');
     let primaries = place.primaries.iter().map(|member| ("primary", member));
     let roles = primaries.chain(place.fallbacks.iter().map(|member| ("fallback", member)));
     let rows = (1..).zip(roles).map(|(number, (role, member)): (u32, _)| {
@@ -205,6 +223,7 @@ pub fn json(layout: &Layout, place: Option<&Place>) -> Value {
     json!({
         "clusterId": hex(&layout.cluster_id), "version": layout.version, "partitions": layout.partitions,
         "replicationFactor": layout.replication_factor, "members": members.collect::<Vec<_>>(), "key": key,
+        "copiesLeft": layout.slots_left, "moves": moves_json(layout),
     })
 }
 

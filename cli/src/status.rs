@@ -12,16 +12,18 @@ use crate::admin::{self, Answer};
 use crate::args::{Output, StatusArgs};
 use crate::endpoints::{AdminEndpoint, Endpoints};
 use crate::error::Failure;
+use crate::layout::{named, progress};
 use crate::leader;
 use crate::style::{self, Paint, bytes, count, hex, one_line};
 
 mod divergence;
+mod members;
 pub mod watch;
 
 use divergence::Divergence;
 
-const HEADINGS: [&str; 10] =
-    ["NODE", "ZONE", "STATE", "BOOT", "KEYS", "PARTITIONS", "PEERS", "HINTS", "BEHIND", "FAULTS"];
+const HEADINGS: [&str; 11] =
+    ["NODE", "ZONE", "STATE", "BOOT", "KEYS", "PARTITIONS", "PEERS", "HINTS", "BEHIND", "MOVES", "FAULTS"];
 
 /// Runs the command.
 pub async fn run(args: &StatusArgs) -> Result<(), Failure> {
@@ -59,7 +61,6 @@ pub struct Seen {
     /// The faults of nodes that answered nothing else. A paused node still reports them.
     pub silent: Silent,
     /// `None` if there is no layout, or if no node reports one.
-    #[cfg_attr(not(feature = "kubectl"), expect(dead_code, reason = "the plugin shows it"))]
     pub layout: Option<Layout>,
     /// Whether the replicas agree. `None` if there is no layout to compare them by.
     pub divergence: Option<Divergence>,
@@ -70,7 +71,13 @@ pub type Silent = BTreeMap<String, FaultStatus>;
 
 impl Seen {
     async fn look(endpoints: &Endpoints) -> Seen {
-        Self::look_at(&admin::all_nodes(endpoints).await).await
+        let nodes = admin::all_nodes(endpoints).await;
+        let seen = Self::look_at(&nodes).await;
+        // `layout add` may have brought members that `driftkv up` does not run.
+        let members = seen.layout.iter().flat_map(|layout| &layout.members).map(AdminEndpoint::from);
+        let is_new = |at: &AdminEndpoint| nodes.iter().all(|node| node.name != at.name && node.address != at.address);
+        let more: Vec<AdminEndpoint> = members.filter(is_new).collect();
+        if more.is_empty() { seen } else { Self::look_at(&[nodes, more].concat()).await }
     }
 
     /// Asks `nodes`, which must be all nodes of the cluster.
@@ -88,7 +95,7 @@ impl Seen {
     }
 
     fn text(&self, paint: Paint) -> String {
-        let table = table(paint, &self.answers, &self.silent);
+        let table = table(paint, &self.answers, &self.silent, self.layout.as_ref());
         heading(paint, &known(&self.answers)) + &table + &self.remarks(paint, "", usize::MAX)
     }
 
@@ -97,6 +104,9 @@ impl Seen {
     /// wraps at `width` columns.
     pub fn remarks(&self, paint: Paint, told: &str, width: usize) -> String {
         let mut out = concerns(paint, &self.answers, width);
+        for line in self.layout.iter().flat_map(|layout| members::remarks(layout, &known(&self.answers))) {
+            out += &format!("{}\n", wrapped(&line, width));
+        }
         out += &self.divergence.as_ref().map(|divergence| divergence.line(paint)).unwrap_or_default();
         for line in experiments(&self.faults(), told) {
             out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
@@ -120,7 +130,9 @@ impl Seen {
     pub fn json(&self) -> Value {
         let divergence = self.divergence.as_ref().map(Divergence::json);
         let node = |answer| answer_json(answer, &self.silent);
-        json!({ "nodes": self.answers.iter().map(node).collect::<Vec<_>>(), "divergence": divergence })
+        let nodes: Vec<Value> = self.answers.iter().map(node).collect();
+        let moves = self.layout.as_ref().map(|layout| members::json(layout, &known(&self.answers)));
+        json!({ "nodes": nodes, "divergence": divergence, "moves": moves })
     }
 }
 
@@ -162,12 +174,15 @@ fn known(answers: &[Answer<StatusReply>]) -> Vec<&StatusReply> {
 
 /// The table, and what deserves a look.
 pub fn text(paint: Paint, answers: &[Answer<StatusReply>]) -> String {
-    heading(paint, &known(answers)) + &table(paint, answers, &Silent::new()) + &concerns(paint, answers, usize::MAX)
+    heading(paint, &known(answers))
+        + &table(paint, answers, &Silent::new(), None)
+        + &concerns(paint, answers, usize::MAX)
 }
 
 /// A line for each failure, each full disk, each node that is away, and each node that hints wait for.
 fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> String {
-    let (mut out, known) = (String::new(), known(answers));
+    let (mut out, mut known) = (String::new(), known(answers));
+    known.retain(|status| !members::is_apart(status));
     for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()) {
         out += &format!("{}\n", paint.red(&wrapped(&failure.message, width)));
     }
@@ -208,7 +223,8 @@ fn hints(known: &[&StatusReply]) -> Vec<String> {
     let mut waiting: BTreeMap<&str, (u64, u64, Vec<String>)> = BTreeMap::new();
     for status in known {
         for hint in status.hints.iter().filter(|hint| hint.hints > 0) {
-            let (hints, size, keepers) = waiting.entry(&hint.name).or_default();
+            let target = if hint.name.is_empty() { "the heirs of a former member" } else { &hint.name };
+            let (hints, size, keepers) = waiting.entry(target).or_default();
             *hints += hint.hints;
             *size += hint.bytes;
             keepers.push(format!("{} at {}", hint.hints, status.name));
@@ -222,8 +238,8 @@ fn hints(known: &[&StatusReply]) -> Vec<String> {
 }
 
 /// The table, with one line per node.
-fn table(paint: Paint, answers: &[Answer<StatusReply>], silent: &Silent) -> String {
-    style::table(paint, &HEADINGS, &answers.iter().map(|answer| row(answer, silent)).collect::<Vec<_>>())
+fn table(paint: Paint, answers: &[Answer<StatusReply>], silent: &Silent, layout: Option<&Layout>) -> String {
+    style::table(paint, &HEADINGS, &answers.iter().map(|answer| row(answer, silent, layout)).collect::<Vec<_>>())
 }
 
 fn heading(paint: Paint, known: &[&StatusReply]) -> String {
@@ -231,20 +247,27 @@ fn heading(paint: Paint, known: &[&StatusReply]) -> String {
         return String::new();
     };
     let others = known.iter().filter(|status| !status.cluster_id.is_empty() && status.cluster_id != first.cluster_id);
-    let mut out = format!("cluster {}, layout {}\n", hex(&first.cluster_id), first.layout_version);
+    let versions =
+        known.iter().filter(|status| status.cluster_id == first.cluster_id).map(|status| status.layout_version);
+    let mut out = format!("cluster {}, layout {}\n", hex(&first.cluster_id), versions.max().unwrap_or_default());
     for other in others {
         out += &format!("{} belongs to another cluster, {}\n", one_line(&other.name), hex(&other.cluster_id));
     }
     out + &leader::lines(paint, known)
 }
 
-fn row((node, answer): &Answer<StatusReply>, silent: &Silent) -> Vec<String> {
+fn row((node, answer): &Answer<StatusReply>, silent: &Silent, layout: Option<&Layout>) -> Vec<String> {
     let Ok(status) = answer else {
         let mut row = vec![one_line(&node.name), String::new(), "no answer".to_owned()];
-        row.resize(HEADINGS.len() - 1, String::new());
+        row.resize(HEADINGS.len() - 2, String::new());
+        let role = layout.and_then(|layout| Some(progress::role(layout, named(layout, &node.name)?.incarnation)));
+        row.push(role.unwrap_or_default());
         row.extend(silent.get(&node.name).map(|told| faults(Some(told))));
         return row;
     };
+    if members::is_apart(status) {
+        return vec![one_line(&status.name), one_line(&status.zone), one_line(&status.state), status.boot.to_string()];
+    }
     let reachable = status.peers.iter().filter(|peer| peer.is_reachable).count();
     let hints: u64 = status.hints.iter().map(|hint| hint.hints).sum();
     vec![
@@ -257,6 +280,7 @@ fn row((node, answer): &Answer<StatusReply>, silent: &Silent) -> Vec<String> {
         format!("{reachable}/{}", status.peers.len()),
         hints.to_string(),
         leader::behind(status),
+        layout.map(|layout| progress::role(layout, status.incarnation)).unwrap_or_default(),
         faults(status.faults.as_ref()),
     ]
 }
@@ -301,13 +325,20 @@ fn node_json(status: &StatusReply) -> Value {
             "bytesReserved": disk.bytes_reserved, "isFull": disk.is_full,
         })
     });
+    let moves = status.moves.as_ref().map(|moves| {
+        json!({
+            "partitionsCopying": moves.partitions_copying, "partitionsDeleting": moves.partitions_deleting,
+            "bytesCopied": moves.bytes_copied, "bytesStored": moves.bytes_stored, "blockedBy": moves.blocked_by,
+        })
+    });
+    let hold = status.hold.map(|hold| json!({ "id": format!("{:016x}", hold.id), "untilMs": hold.until_ms }));
     json!({
         "name": status.name, "zone": status.zone, "version": status.version, "state": status.state,
         "incarnation": format!("{:016x}", status.incarnation), "clusterId": hex(&status.cluster_id),
         "layoutVersion": status.layout_version, "boot": status.boot, "syncedCommit": status.synced_commit,
         "keys": status.keys, "partitionsOwned": status.partitions_owned, "partitionsBuilt": status.partitions_built,
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
-        "bytesSynced": status.bytes_synced, "disk": disk,
+        "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold,
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,
     })

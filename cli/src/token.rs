@@ -40,10 +40,14 @@ pub fn of_bytes(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-/// The key that was printed as `word`. The alphabet of contexts is read too.
+/// The bytes that were printed as `text`. The alphabet of contexts is read too.
+pub fn to_bytes(text: &str) -> Result<Bytes, base64::DecodeError> {
+    URL_SAFE_NO_PAD.decode(text.trim().trim_end_matches('=').replace('+', "-").replace('/', "_")).map(Bytes::from)
+}
+
+/// The key that was printed as `word`.
 pub fn to_key(word: &OsStr) -> Result<Bytes, Failure> {
-    let text = word.to_string_lossy().trim().trim_end_matches('=').replace('+', "-").replace('/', "_");
-    URL_SAFE_NO_PAD.decode(text).map(Bytes::from).map_err(|error| {
+    to_bytes(&word.to_string_lossy()).map_err(|error| {
         Failure::usage(format!("--key-base64: the key {} is not base64: {error}", word.display()))
             .hint("Write it like `keyBase64` in the output of `-o json`.")
     })

@@ -2,28 +2,33 @@
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
 //! and the watch over the nodes.
-//! Not here: what each step does (`plan`, `data_dir`, `group`, `settle`).
+//! Not here: what each step does (`plan`, `data_dir`, `group`, `settle`, `resume`, `resize`).
 
 pub mod data_dir;
 pub mod group;
 pub mod plan;
 pub mod process;
+mod resize;
+mod resume;
 pub mod settle;
 pub mod signals;
 
-use driftkv_operator::manifest::TEXT_BYTES_MAX;
+use std::path::Path;
+use std::pin::pin;
+
+use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX};
 
 use crate::args::UpArgs;
 use crate::cluster_file::ClusterFile;
 use crate::endpoints;
 use crate::error::Failure;
 use crate::input;
-use crate::style::{self, Paint, duration};
+use crate::style::{self, Paint, count, duration};
 use data_dir::DataDir;
 use group::{Event, Group};
 use plan::Plan;
 use process::End;
-use settle::Settled;
+use resume::Resumed;
 use signals::Signals;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
@@ -34,19 +39,31 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
         Some(file) => plan::manifest(&input::text(file, TEXT_BYTES_MAX)?, &file.display().to_string())?,
         None => plan::example()?,
     };
-    let data = DataDir::open(&endpoints::data_dir(args.data.as_deref()))?;
-    let before = ClusterFile::read(data.path())?;
-    let base_port = args.base_port.or(before.as_ref().map(|file| file.base_port)).unwrap_or(BASE_PORT_DEFAULT);
-    let mut plan = Plan::new(&manifest, data.path(), base_port)?;
-    if let Some(before) = &before {
-        plan.check_resumes(before)?;
-        plan.note_zones(before);
+    let path = endpoints::data_dir(args.data.as_deref());
+    if args.dry_run {
+        let words = match make_plan(args, &manifest, &path)? {
+            (plan, Some(before)) => resize::preview(&plan, &before).await,
+            (plan, None) => {
+                format!("{} would be a new cluster of {}\n", plan.name, count(plan.spec.replicas.into(), "node"))
+            }
+        };
+        return style::print_text(&(words + "dry run: nothing was started\n"));
     }
+    if args.restore && ClusterFile::read(&path)?.is_none() {
+        return Err(Failure::usage(format!("{}: there is no cluster to restore", path.display()))
+            .hint("Give --data the copy of a whole data directory. Nothing was started."));
+    }
+    let data = DataDir::open(&path)?;
+    let (mut plan, before) = make_plan(args, &manifest, data.path())?;
     plan.check_ports()?;
     plan.check_idle()?;
     let program = process::find_program()?;
     let mut signals = Signals::new()?;
     plan.make_dirs()?;
+    let restore = data.restore(args.restore)?;
+    if let Some(name) = &restore {
+        plan.nodes.iter_mut().for_each(|node| node.arguments.extend(["--restore".into(), name.into()]));
+    }
     // A cluster can start again on a full disk, if there is nothing new to write.
     let cluster = plan.cluster_file();
     if before.as_ref() != Some(&cluster) {
@@ -55,12 +72,14 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     style::print_text(&plan.headline(before.is_some()))?;
     let mut group = Group::start(&plan, &program);
     let outcome = tokio::select! {
-        settled = settle_or_fail(&plan, &mut group) => settled.map(Some),
+        resumed = resume::resume(&plan, &mut group, restore.map(|_| args.accept_loss)) => {
+            resumed.and_then(|resumed| data.end_restore().map(|()| Some(resumed)))
+        }
         () = signals.next() => Ok(None),
     };
     let outcome = match outcome {
-        Ok(Some(settled)) => {
-            watch(&plan, &mut group, &mut signals, settled).await;
+        Ok(Some(resumed)) => {
+            watch(&plan, &mut group, &mut signals, resumed).await;
             Ok(())
         }
         Ok(None) => Ok(()),
@@ -78,25 +97,46 @@ fn say(text: &str) {
     let _ = style::print(text);
 }
 
-/// Waits until the cluster serves. Fails if a node dies before that.
-async fn settle_or_fail(plan: &Plan, group: &mut Group) -> Result<Settled, Failure> {
-    tokio::select! {
-        settled = settle::settle(&plan.nodes, (&plan.spec).into()) => settled,
-        failure = group.first_death(plan) => Err(failure),
+/// What to run in the directory `data`, and the cluster that it has had before.
+fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, Option<ClusterFile>), Failure> {
+    let before = ClusterFile::read(data)?;
+    let base_port = args.base_port.or(before.as_ref().map(|file| file.base_port)).unwrap_or(BASE_PORT_DEFAULT);
+    let mut plan = Plan::new(manifest, data, base_port)?;
+    if let Some(before) = &before {
+        plan.check_resumes(before)?;
+        plan.keep_surplus(before)?;
+        plan.note_zones(before);
     }
+    Ok((plan, before))
 }
 
 /// Prints what happens until a signal comes.
-async fn watch(plan: &Plan, group: &mut Group, signals: &mut Signals, settled: Settled) {
+async fn watch(plan: &Plan, group: &mut Group, signals: &mut Signals, resumed: Resumed) {
     let paint = Paint::stdout();
     say(&plan.table(paint, group.pids()));
-    say(&style::lines(&format!("{}\n{}", settled.sentence(), plan.next_steps())));
+    say(&style::lines(&format!("{}\n{}", resumed.words, plan.next_steps())));
+    let (mut resize, mut is_resizing) = (pin!(resize::run(plan)), resumed.needs_resize);
     loop {
-        let event = tokio::select! {
+        tokio::select! {
             () = signals.next() => return say("\nstopping all nodes; Ctrl-C again kills them\n"),
-            event = group.next() => event,
-        };
-        say(&(told(paint, plan, &event) + "\n"));
+            event = group.next() => say(&(told(paint, plan, &event) + "\n")),
+            outcome = &mut resize, if is_resizing => {
+                is_resizing = false;
+                end_resize(plan, group);
+                say(&outcome);
+            }
+        }
+    }
+}
+
+/// Stops the nodes that have left. If `cluster.json` cannot be written, the next `up` starts and stops them again.
+fn end_resize(plan: &Plan, group: &Group) {
+    group.truncate(plan.wanted().len());
+    if let Err(failure) = plan.forget_surplus() {
+        say(&format!("{failure}\n"));
+    }
+    for node in plan.surplus() {
+        say(&format!("{} has left and is stopped; its directory may be deleted\n", node.name));
     }
 }
 
@@ -117,7 +157,10 @@ fn told(paint: Paint, plan: &Plan, event: &Event) -> String {
         }
         Event::Ended { name, end, wait: None } => {
             let line = format!("{name} ended ({}); it is not started again", end.how);
-            paint.red(&line) + &paint.dim(&why(name, end))
+            let replace = plan.command(&format!("layout replace {name}"));
+            paint.red(&line)
+                + &paint.dim(&why(name, end))
+                + &style::lines(&format!("\n  if its data is lost: {replace}"))
         }
         Event::NotStarted { name, failure } => paint.red(&format!("{name} cannot be started: {failure}")),
     }

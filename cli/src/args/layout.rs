@@ -1,8 +1,10 @@
 //! The flags of `driftkv layout` and `kubectl driftkv layout`.
 
+use std::time::Duration;
+
 use clap::{Args as ClapArgs, Subcommand};
 
-use super::Output;
+use super::{Output, parse_time};
 
 /// `C`: the flags that name the cluster, if the program has any for each command.
 #[derive(Debug, Subcommand)]
@@ -35,11 +37,55 @@ pub enum LayoutCommand<C: ClapArgs> {
     },
     /// Change what the layout says about a member, while the cluster serves
     ///
-    /// The members agree on the next version. The command returns when a majority has it on disk. No
-    /// partition moves, whatever the zone and the capacity say.
+    /// The members agree on the next version. Another zone or capacity may move partitions, and the
+    /// command waits for that.
     Set {
         #[command(flatten)]
         args: SetArgs,
+        #[command(flatten)]
+        connection: C,
+    },
+    /// Make running, empty nodes members, and move their share of the partitions to them
+    ///
+    /// A retired node starts anew for that. On Kubernetes, use `kubectl scale` instead.
+    Add {
+        #[command(flatten)]
+        args: AddArgs,
+        #[command(flatten)]
+        connection: C,
+    },
+    /// Move all partitions and hints away from members, and then remove them
+    ///
+    /// `layout drain --undo` keeps a member that has not left yet. On Kubernetes, use `kubectl scale`
+    /// instead.
+    Remove {
+        #[command(flatten)]
+        args: RemoveArgs,
+        #[command(flatten)]
+        connection: C,
+    },
+    /// Move all partitions away from members. They stay members, and take requests
+    Drain {
+        #[command(flatten)]
+        args: DrainArgs,
+        #[command(flatten)]
+        connection: C,
+    },
+    /// Put empty nodes in the place of members whose data is missing, damaged or rolled back
+    ///
+    /// The new node has the name of the old one, and copies its partitions from the other owners.
+    /// Start it first. Under `driftkv up` this command does that, and puts the old data aside.
+    Replace {
+        #[command(flatten)]
+        args: ReplaceArgs,
+        #[command(flatten)]
+        connection: C,
+    },
+    /// Set how fast partitions move, also while they do
+    Limit {
+        /// Bytes a second that each node may receive, such as 100MiB. A new cluster has 32MiB
+        #[arg(value_name = "SIZE", value_parser = parse_rate)]
+        bytes_per_second: u64,
         #[command(flatten)]
         connection: C,
     },
@@ -52,7 +98,12 @@ impl<C: ClapArgs> LayoutCommand<C> {
             Self::Show { connection, .. }
             | Self::History { connection, .. }
             | Self::Lead { connection, .. }
-            | Self::Set { connection, .. } => connection,
+            | Self::Set { connection, .. }
+            | Self::Add { connection, .. }
+            | Self::Remove { connection, .. }
+            | Self::Drain { connection, .. }
+            | Self::Replace { connection, .. }
+            | Self::Limit { connection, .. } => connection,
         }
     }
 }
@@ -81,4 +132,73 @@ pub struct SetArgs {
     /// Change only this version. If the layout has another one and differs, the command fails
     #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
     pub expected_version: Option<u64>,
+    #[command(flatten)]
+    pub moves: MoveArgs,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct AddArgs {
+    /// The admin address of each new node as HOST[:PORT], or its name if it is among the endpoints
+    #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
+    pub nodes: Vec<String>,
+    #[command(flatten)]
+    pub moves: MoveArgs,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct RemoveArgs {
+    /// The names of the members
+    #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
+    pub nodes: Vec<String>,
+    /// Their data is gone. Remove them at once, and copy their partitions from the other owners
+    #[arg(long)]
+    pub lost: bool,
+    /// Go on although other copies are missing too, so that acknowledged writes may be lost
+    #[arg(long, requires = "lost")]
+    pub accept_loss: bool,
+    #[command(flatten)]
+    pub moves: MoveArgs,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct DrainArgs {
+    /// The names of the members
+    #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
+    pub nodes: Vec<String>,
+    /// Give them their share again. This also ends a removal that is under way
+    #[arg(long)]
+    pub undo: bool,
+    #[command(flatten)]
+    pub moves: MoveArgs,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct ReplaceArgs {
+    /// The names of the members
+    #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
+    pub nodes: Vec<String>,
+    /// Go on although other copies are missing too, so that acknowledged writes may be lost
+    #[arg(long)]
+    pub accept_loss: bool,
+    #[command(flatten)]
+    pub moves: MoveArgs,
+}
+
+/// The flags of all changes that may move partitions.
+#[derive(Clone, Copy, Debug, ClapArgs)]
+pub struct MoveArgs {
+    /// Show what would move and how long that would take, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Return once the members have agreed. The partitions move all the same, as after Ctrl-C
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Stop waiting after this time, with exit code 4 [default: no limit]
+    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "no_wait")]
+    pub timeout: Option<Duration>,
+}
+
+/// Reads a size, which may end in `/s` as it is printed.
+fn parse_rate(text: &str) -> Result<u64, String> {
+    driftkv_typed::size::bytes(text.trim().trim_end_matches("/s"))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
+use crate::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use crate::args::{
     CONTEXT_FILE_ID, CONTEXT_ID, DeleteArgs, GetArgs, LayoutCommand, Output, PutArgs, RingArgs, parse_time,
 };
@@ -128,7 +129,7 @@ pub enum Command {
     Status(StatusArgs),
     /// Draw which nodes own which partitions. With KEY, show its partition and its preference list
     Ring(RingArgs),
-    /// Show or change what the cluster knows of its members: addresses, zones, capacities
+    /// Show or change the members: drain and replace them, set zones and capacities
     #[command(subcommand)]
     Layout(LayoutCommand<()>),
     /// Inject faults into a cluster for a limited time, and follow them
@@ -168,6 +169,12 @@ pub enum Command {
     #[command(mut_arg(CONTEXT_ID, |arg| arg.long(CONTEXT_ID)))]
     #[command(mut_arg(CONTEXT_FILE_ID, |arg| arg.long(CONTEXT_FILE_ID)))]
     Delete(DeleteArgs),
+    /// List the keys of a bucket, in the order of the ring
+    Keys(KeysArgs),
+    /// Write all keys with their values as JSON lines
+    Export(ExportArgs),
+    /// Check a file that `export` wrote, and add its keys to the cluster
+    Import(ImportArgs),
     /// Print a completion script for `kubectl-driftkv` or `kubectl driftkv`
     ///
     /// For `kubectl driftkv`, kubectl runs a program `kubectl_complete-driftkv` on the PATH. To

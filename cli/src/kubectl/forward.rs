@@ -68,7 +68,7 @@ impl Forwards {
     pub fn endpoints(&self) -> Endpoints {
         let admin = |node: &Node| AdminEndpoint { name: node.name.clone(), address: node.admin.clone() };
         let (client, admin) = self.nodes.iter().map(|node| (node.client.clone(), admin(node))).unzip();
-        Endpoints { client, admin, file: None }
+        Endpoints { client, admin, file: None, data: None }
     }
 
     /// Why connections to pods failed, one line per pod.

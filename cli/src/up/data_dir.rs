@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use crate::error::Failure;
 
 const LOCK: &str = "up.lock";
+/// A file with the name of the restore that is under way.
+const RESTORING: &str = "restoring";
 
 /// An open, locked data directory.
 #[derive(Debug)]
@@ -43,6 +45,25 @@ impl DataDir {
             }
             Err(TryLockError::Error(error)) => Err(Failure::io(&file, &error)),
         }
+    }
+
+    /// The name of the restore that is under way. If there is none and one `is_asked`, it begins. A restore that
+    /// was refused or interrupted keeps its name, because the nodes have noted it.
+    pub fn restore(&self, is_asked: bool) -> Result<Option<String>, Failure> {
+        let file = self.path.join(RESTORING);
+        let io = |error| Failure::io(&file, &error);
+        let mut name = if file.exists() { fs::read_to_string(&file).map_err(io)? } else { String::new() };
+        if name.is_empty() && is_asked {
+            name = format!("up-{:016x}", rand::random::<u64>());
+            fs::write(&file, &name).and_then(|()| File::open(&file)?.sync_all()).map_err(io)?;
+        }
+        Ok(Some(name).filter(|name| !name.is_empty()))
+    }
+
+    /// Notes that no restore is under way any more.
+    pub fn end_restore(&self) -> Result<(), Failure> {
+        let file = self.path.join(RESTORING);
+        if file.exists() { fs::remove_file(&file).map_err(|error| Failure::io(&file, &error)) } else { Ok(()) }
     }
 
     /// Its absolute path.

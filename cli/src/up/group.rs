@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::plan::{NodePlan, Plan};
+use super::plan::{NodePlan, Plan, START_ANEW};
 use super::process::{End, NodeProcess, log_tail};
 use super::signals::Signals;
 use crate::error::Failure;
@@ -21,6 +21,7 @@ const WAIT_MIN: Duration = Duration::from_millis(250);
 const WAIT_MAX: Duration = Duration::from_secs(15);
 /// After a node has lived this long, the waits before its restarts are short again.
 const LIVED_WELL: Duration = Duration::from_secs(15);
+const ORDER_POLL: Duration = Duration::from_secs(1);
 const EVENTS_MAX: usize = 64;
 
 /// What happened to a node.
@@ -62,7 +63,7 @@ enum Wish {
 #[derive(Debug)]
 pub struct Group {
     tasks: JoinSet<Option<String>>,
-    wish: watch::Sender<Wish>,
+    wishes: Vec<watch::Sender<Wish>>,
     events: mpsc::Receiver<Event>,
     names: Vec<String>,
     pids: Vec<Option<u32>>,
@@ -71,14 +72,14 @@ pub struct Group {
 impl Group {
     /// Starts all nodes.
     pub fn start(plan: &Plan, program: &Path) -> Self {
-        let (wish, _) = watch::channel(Wish::Run);
+        let wishes: Vec<_> = plan.nodes.iter().map(|_| watch::Sender::new(Wish::Run)).collect();
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let mut tasks = JoinSet::new();
-        for node in &plan.nodes {
+        for (node, wish) in plan.nodes.iter().zip(&wishes) {
             tasks.spawn(keep(program.to_owned(), node.clone(), wish.subscribe(), sender.clone()));
         }
         let names: Vec<String> = plan.nodes.iter().map(|node| node.name.clone()).collect();
-        Self { tasks, wish, events, pids: vec![None; names.len()], names }
+        Self { tasks, wishes, events, pids: vec![None; names.len()], names }
     }
 
     /// Waits for the next event.
@@ -100,17 +101,29 @@ impl Group {
         &self.pids
     }
 
-    /// Waits until a node dies, and returns why.
-    pub async fn first_death(&mut self, plan: &Plan) -> Failure {
+    /// Waits until a node dies whose name `matters`, and returns which one and why.
+    pub async fn next_death(&mut self, plan: &Plan, matters: impl Fn(&str) -> bool) -> (String, Failure) {
         loop {
             match self.next().await {
-                Event::Started { .. } => {}
-                Event::NotStarted { failure, .. } => return failure,
-                Event::Ended { name, end, .. } => {
+                Event::NotStarted { name, failure } if matters(&name) => return (name, failure),
+                Event::Ended { name, end, .. } if matters(&name) => {
                     let hint = plan.log(&name).map(log_tail).unwrap_or_default();
-                    return Failure::failed(format!("{name} ended while starting ({})", end.how)).hint(hint);
+                    let failure = Failure::failed(format!("{name} ended while starting ({})", end.how)).hint(hint);
+                    return (name, failure);
                 }
+                _ => {}
             }
+        }
+    }
+
+    /// Has all nodes stop but the first `count`.
+    pub fn truncate(&self, count: usize) {
+        self.wish_from(count, Wish::Stop);
+    }
+
+    fn wish_from(&self, first: usize, wish: Wish) {
+        for sender in self.wishes.iter().skip(first) {
+            sender.send_replace(wish);
         }
     }
 
@@ -120,7 +133,7 @@ impl Group {
         // Order: close the channel first. Nobody reads events any more, and a task that waits to
         // send one would wait forever.
         self.events.close();
-        self.wish.send_replace(Wish::Stop);
+        self.truncate(0);
         let mut killed = Vec::new();
         loop {
             tokio::select! {
@@ -128,7 +141,7 @@ impl Group {
                     Some(outcome) => killed.extend(outcome.ok().flatten()),
                     None => return killed,
                 },
-                () = signals.next() => { self.wish.send_replace(Wish::Kill); }
+                () = signals.next() => self.wish_from(0, Wish::Kill),
             }
         }
     }
@@ -143,7 +156,7 @@ async fn keep(
 ) -> Option<String> {
     let mut wait = WAIT_MIN;
     while *wish.borrow() == Wish::Run {
-        let started = Instant::now();
+        let (started, mut is_final) = (Instant::now(), false);
         match NodeProcess::start(&program, &node) {
             Ok(mut process) => {
                 let _ = events.send(Event::Started { name: node.name.clone(), pid: process.pid() }).await;
@@ -152,11 +165,9 @@ async fn keep(
                     () = changed(&mut wish) => return stop(process, &mut wish).await.then_some(node.name),
                 };
                 wait = next_wait(wait, started.elapsed());
-                let (is_final, again) = (end.is_final, (!end.is_final).then_some(wait));
+                is_final = end.is_final;
+                let again = (!is_final).then_some(wait);
                 let _ = events.send(Event::Ended { name: node.name.clone(), end, wait: again }).await;
-                if is_final {
-                    return None;
-                }
             }
             Err(failure) => {
                 wait = next_wait(wait, Duration::ZERO);
@@ -164,11 +175,22 @@ async fn keep(
             }
         }
         tokio::select! {
-            () = sleep(wait) => {}
+            () = sleep(wait), if !is_final => {}
+            () = ordered_anew(&node) => {}
             () = changed(&mut wish) => {}
         }
     }
     None
+}
+
+/// Waits until somebody orders the node to start with an empty directory, as `layout replace` does.
+async fn ordered_anew(node: &NodePlan) {
+    loop {
+        sleep(ORDER_POLL).await;
+        if node.data.join(START_ANEW).exists() {
+            return;
+        }
+    }
 }
 
 /// Waits until the node should no longer run.

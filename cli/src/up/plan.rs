@@ -1,7 +1,7 @@
 //! What `up` will run: a name, a zone, four ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
-//! `check_ports` and `make_dirs` is pure.
+//! the checks, `make_dirs` and `forget_surplus` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 use std::ffi::OsString;
@@ -27,6 +27,8 @@ const PORTS_STRIDE: u32 = 10;
 /// Below the ports that systems lend to outgoing connections.
 const FREE_PORTS: std::ops::Range<u16> = 20_000..32_000;
 const PORT_USES: [&str; 4] = ["client", "peer", "admin", "metrics"];
+/// The file that has a node put the content of its data directory aside at its next start.
+pub const START_ANEW: &str = "start-anew";
 
 /// A cluster of local processes.
 #[derive(Clone, Debug)]
@@ -35,7 +37,7 @@ pub struct Plan {
     pub name: String,
     /// The cluster's spec, from the manifest.
     pub spec: KVClusterSpec,
-    /// The nodes, in order.
+    /// The nodes, in order. Those beyond `spec.replicas` run only until they have left.
     pub nodes: Vec<NodePlan>,
     data: PathBuf,
     base_port: u16,
@@ -70,6 +72,11 @@ pub fn manifest(text: &str, file: &str) -> Result<Manifest, Failure> {
     parse_manifest(text, file).map_err(|error| Failure::usage(error.to_string()).hint("Nothing was started."))
 }
 
+/// Where the node of this name keeps its data, in the data directory of `up`.
+pub fn node_data(data: &Path, name: &str) -> PathBuf {
+    data.join(name).join("data")
+}
+
 impl Plan {
     /// The nodes of `manifest` with their data in `data` and their ports from `base_port` on.
     ///
@@ -99,10 +106,16 @@ impl Plan {
     /// change.
     pub fn check_resumes(&self, before: &ClusterFile) -> Result<(), Failure> {
         let now = self.cluster_file();
-        let names = |file: &ClusterFile| file.nodes.iter().map(|node| node.name.as_str()).collect::<Vec<_>>().join(" ");
+        if self.spec.wire_mode() != Mode::Leaderless && before.mode == now.mode && before.nodes.len() != now.nodes.len()
+        {
+            let (had, asked) = (before.nodes.len(), now.nodes.len());
+            return Err(Failure::usage(format!(
+                "replicas cannot change from {had} to {asked}: with a leader every node has all data, and the number of copies is fixed"
+            ))
+            .hint("`driftkv export` and `import` copy the data to a new cluster. Nothing was started."));
+        }
         let facts = [
             ("name", before.name.clone(), now.name.clone()),
-            ("nodes", names(before), names(&now)),
             ("mode", before.mode.clone(), now.mode.clone()),
             ("partitions", before.partitions.to_string(), now.partitions.to_string()),
             ("replicationFactor", before.replication_factor.to_string(), now.replication_factor.to_string()),
@@ -116,6 +129,30 @@ impl Plan {
         }
         let message = format!("{} holds another cluster:\n  {}", self.data.display(), changed.join("\n  "));
         Err(Failure::usage(message).hint("Use another --data DIR, or change it back. Nothing was started."))
+    }
+
+    /// Adds the nodes of `before` that the manifest no longer has. They must run to hand over their data.
+    pub fn keep_surplus(&mut self, before: &ClusterFile) -> Result<(), Failure> {
+        for (index, known) in (0..).zip(&before.nodes).skip(self.nodes.len()) {
+            let spec = KVClusterSpec { zones: vec![known.zone.clone()], ..self.spec.clone() };
+            self.nodes.push(NodePlan::new(&self.name, &spec, index, &self.data, self.base_port)?);
+        }
+        Ok(())
+    }
+
+    /// The nodes of the manifest.
+    pub fn wanted(&self) -> &[NodePlan] {
+        self.nodes.get(..self.spec.replicas as usize).unwrap_or(&self.nodes)
+    }
+
+    /// The nodes that have to leave.
+    pub fn surplus(&self) -> &[NodePlan] {
+        self.nodes.get(self.spec.replicas as usize..).unwrap_or_default()
+    }
+
+    /// Takes the nodes that have left out of `cluster.json`.
+    pub fn forget_surplus(&self) -> Result<(), Failure> {
+        Plan { nodes: self.wanted().to_vec(), ..self.clone() }.cluster_file().write(&self.data)
     }
 
     /// Notes which nodes have another zone than `before`.
@@ -204,7 +241,7 @@ impl Plan {
     /// The line that is printed before anything starts.
     pub fn headline(&self, is_resumed: bool) -> String {
         let spec = &self.spec;
-        let nodes = count(self.nodes.len() as u64, "node");
+        let nodes = count(self.wanted().len() as u64, "node");
         let [n, r, w] = [spec.replication_factor, spec.read_quorum, spec.write_quorum];
         let quorums = if spec.sloppy { "sloppy" } else { "strict" };
         let order = match spec.wire_mode() {
@@ -229,6 +266,13 @@ impl Plan {
 
     /// Commands to try next.
     pub fn next_steps(&self) -> String {
+        let commands = ["put greeting hello", "get greeting", "ring greeting", "status"];
+        let lines: String = commands.iter().map(|command| format!("  {}\n", self.command(command))).collect();
+        format!("try in another terminal:\n{lines}Ctrl-C stops all nodes\n")
+    }
+
+    /// The command line of a command for this cluster.
+    pub fn command(&self, words: &str) -> String {
         let is_default = fs::canonicalize(DATA_DEFAULT).is_ok_and(|path| path == self.data);
         let here = std::env::current_dir().unwrap_or_default();
         let path = self.data.strip_prefix(here).unwrap_or(&self.data);
@@ -236,9 +280,7 @@ impl Plan {
             true => String::new(),
             false => format!(" --data {}", shell(path.as_os_str().as_encoded_bytes())),
         };
-        let commands = ["put greeting hello", "get greeting", "ring greeting", "status"];
-        let lines: String = commands.iter().map(|command| format!("  driftkv {command}{data}\n")).collect();
-        format!("try in another terminal:\n{lines}Ctrl-C stops all nodes\n")
+        format!("driftkv {words}{data}")
     }
 }
 
@@ -253,10 +295,9 @@ impl NodePlan {
         let name = format!("{cluster}-{index}");
         let zones = spec.zones.len().max(1);
         let zone = spec.zones.get(index as usize % zones).cloned().unwrap_or_default();
-        let directory = data.join(&name);
         let mut node = Self {
-            data: directory.join("data"),
-            log: directory.join("log"),
+            data: node_data(data, &name),
+            log: data.join(&name).join("log"),
             ports: [client, peer, admin, metrics],
             arguments: Vec::new(),
             name,

@@ -62,6 +62,8 @@ impl NodeProcess {
     /// Starts the node, and appends its output to its log.
     pub fn start(program: &Path, node: &NodePlan) -> Result<Self, Failure> {
         let io = |error| Failure::io(&node.log, &error);
+        // Somebody may have deleted the directory since the last start.
+        fs::create_dir_all(&node.data).map_err(|error| Failure::io(&node.data, &error))?;
         let log = OpenOptions::new().create(true).append(true).open(&node.log).map_err(io)?;
         let errors = log.try_clone().map_err(io)?;
         let mut command = Command::new(program);

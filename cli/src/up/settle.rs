@@ -10,17 +10,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_operator::spec::KVClusterSpec;
-use driftkv_proto::v1::{BootstrapRequest, Layout, MeetRequest, Member, MemberEdit, Mode, PeerAddress, StatusReply};
+use driftkv_proto::v1::{
+    BootstrapRequest, EditLayoutRequest, Layout, MeetRequest, Member, MemberEdit, Mode, PeerAddress, StatusReply,
+};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
 use super::process::log_tail;
 use crate::admin;
 use crate::endpoints::AdminEndpoint;
 use crate::error::Failure;
+use crate::layout::view::View;
 use crate::style::{count, hex};
 
-const LIVE_MAX: Duration = Duration::from_secs(30);
-const SERVING_MAX: Duration = Duration::from_secs(30);
+/// How long a node may take to answer after its start.
+pub const LIVE_MAX: Duration = Duration::from_secs(30);
+/// How long it may then take to serve.
+pub const SERVING_MAX: Duration = Duration::from_secs(30);
 const LOOK_MAX: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
@@ -54,12 +59,17 @@ pub enum Settled {
 impl Settled {
     /// What happened, for a person.
     pub fn sentence(&self) -> String {
+        self.sentence_about("nodes")
+    }
+
+    /// The same with another word for those that serve.
+    pub fn sentence_about(&self, who: &str) -> String {
         match self {
-            Self::Bootstrapped(id) => format!("all nodes serve; new cluster {}", hex(id)),
-            Self::Adopted(id, edits) if edits.is_empty() => format!("all nodes serve; cluster {}, as before", hex(id)),
+            Self::Bootstrapped(id) => format!("all {who} serve; new cluster {}", hex(id)),
+            Self::Adopted(id, edits) if edits.is_empty() => format!("all {who} serve; cluster {}, as before", hex(id)),
             Self::Adopted(id, edits) => {
                 let nodes = count(edits.len() as u64, "node");
-                format!("all nodes serve; cluster {}, and the layout has the new places of {nodes}", hex(id))
+                format!("all {who} serve; cluster {}, and the layout has the new places of {nodes}", hex(id))
             }
         }
     }
@@ -119,7 +129,7 @@ pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, 
 }
 
 /// What the layout must learn about nodes that have moved.
-fn edits<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -> Vec<MemberEdit> {
+pub fn edits<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -> Vec<MemberEdit> {
     let edit = |(node, status): (&N, &StatusReply)| {
         let now = node.member(status.incarnation);
         let known = layout.members.iter().find(|member| member.incarnation == status.incarnation)?;
@@ -128,6 +138,7 @@ fn edits<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -
             incarnation: status.incarnation,
             zone: (known.zone != now.zone && node.has_new_zone()).then(|| now.zone.clone()),
             capacity: None,
+            duty: None,
             client_address: changed(&known.client_address, &now.client_address),
             peer_address: changed(&known.peer_address, &now.peer_address),
             admin_address: changed(&known.admin_address, &now.admin_address),
@@ -139,7 +150,7 @@ fn edits<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -
 }
 
 /// Tells all nodes where those are that have moved. Until then nobody can dial them.
-async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(), Failure> {
+pub async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(), Failure> {
     let address = |edit: &MemberEdit| {
         Some(PeerAddress { incarnation: edit.incarnation, peer_address: edit.peer_address.clone()? })
     };
@@ -162,8 +173,8 @@ async fn update<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<(
     let is_linked = |status: &StatusReply| status.peers.iter().all(|peer| peer.is_connected);
     let may_propose = |status: &StatusReply| status.state == "serving" && is_linked(status);
     wait_for(nodes, SERVING_MAX, "is connected to all others", may_propose).await?;
-    let layout = admin::layout(&admin_endpoints(nodes)).await?;
-    crate::layout::propose(&admin_endpoints(nodes), layout.version, edits(nodes, statuses, &layout)).await?;
+    let view = View::look(&admin_endpoints(nodes)).await?;
+    view.propose(EditLayoutRequest { edits: edits(nodes, statuses, &view.layout), ..Default::default() }).await?;
     Ok(())
 }
 
@@ -241,7 +252,7 @@ pub fn poll_ticks() -> tokio::time::Interval {
 }
 
 /// The cluster that the nodes belong to; `None` if all are empty.
-fn common_cluster<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<Option<Bytes>, Failure> {
+pub fn common_cluster<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<Option<Bytes>, Failure> {
     let mut ids: Vec<&Bytes> = statuses.iter().map(|status| &status.cluster_id).filter(|id| !id.is_empty()).collect();
     ids.sort();
     ids.dedup();
@@ -263,7 +274,8 @@ fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &L
     for (node, status) in nodes.iter().zip(statuses) {
         let now = node.member(status.incarnation);
         let Some(expected) = layout.members.iter().find(|member| member.name == now.name) else {
-            return Err(Failure::failed(format!("the layout has no member {}", now.name)));
+            return Err(Failure::failed(format!("the layout has no member {}", now.name))
+                .hint("`driftkv layout add` makes a node a member."));
         };
         if expected.incarnation != status.incarnation {
             let (name, path) = (&now.name, node.place());
@@ -271,8 +283,8 @@ fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &L
                 true => format!("{name}: {path} is empty, but the cluster knows another directory by that name"),
                 false => format!("{name}: {path} is not the directory that the cluster knows by that name"),
             };
-            let hint = "A node's data cannot be replaced by an empty directory: its acknowledged writes would be lost.\n\
-                        Put the directory back, or start a new cluster in other directories.";
+            let hint =
+                format!("Put the directory back. If it is lost, `driftkv layout replace {name}` copies its data.");
             return Err(Failure::failed(message).hint(hint));
         }
         if expected.peer_address != now.peer_address && !node.knows_its_addresses() {

@@ -260,7 +260,7 @@ async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Runnin
     let mut group = Group::start(&plan, program);
     let settled = tokio::select! {
         settled = settle::settle(&plan.nodes, (&plan.spec).into()) => settled.map(|_| ()),
-        failure = group.first_death(&plan) => Err(failure),
+        (_, failure) = group.next_death(&plan, |_| true) => Err(failure),
     };
     let (stop, stopped) = oneshot::channel();
     let task = tokio::spawn(keep(group, ends, stopped));

@@ -65,8 +65,14 @@ fn a_resumed_directory_keeps_what_cannot_change() {
     assert_eq!(plan(7400).unwrap().check_resumes(&before), Ok(()));
     assert_eq!(plan(8400).unwrap().check_resumes(&before), Ok(()), "the nodes may move to other ports");
     let four = manifest(&LOCAL.replace("replicas: 5", "replicas: 4"), "local.yaml").unwrap();
-    let failure = Plan::new(&four, Path::new("/data"), 7400).unwrap().check_resumes(&before).unwrap_err();
-    assert!(failure.message.contains("nodes: the data has demo-0"), "{}", failure.message);
+    let mut fewer = Plan::new(&four, Path::new("/data"), 7400).unwrap();
+    assert_eq!(fewer.check_resumes(&before), Ok(()));
+    fewer.keep_surplus(&before).unwrap();
+    assert_eq!((fewer.wanted().len(), fewer.surplus().len()), (4, 1));
+    assert_eq!(fewer.cluster_file(), before, "a node is remembered until it has left");
+    fewer.spec.partitions *= 2;
+    let failure = fewer.check_resumes(&before).unwrap_err();
+    assert!(failure.message.contains("partitions: the data has"), "{}", failure.message);
 }
 
 #[test]

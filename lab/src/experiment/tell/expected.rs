@@ -140,7 +140,12 @@ pub(super) fn promises(pooled: &[Pooled<'_>]) -> Vec<Expectation> {
         });
         rows.push(Expectation {
             expression: format!("promised: {}", promise.what),
-            cell: format!("{} of {} runs", same.len(), runs.len()),
+            cell: format!(
+                "{}{} of {} runs",
+                if same.len() < runs.len() { "promised in " } else { "" },
+                same.len(),
+                runs.len()
+            ),
             measured: format!("broken {broken} of {of} times"),
             interval: String::new(),
             outcome,

@@ -57,7 +57,7 @@ pub(super) fn answers(
     let has_table = experiment.spec.grid.iter().any(|slice| !slice.table.is_empty());
     let first = match outcome {
         // What should go wrong is expected, too.
-        Verdict::Holds if has_table => "Everything went as expected. The table has the answers.".to_owned(),
+        Verdict::Holds if has_table => "Everything went as expected, also what was meant to go wrong.".to_owned(),
         Verdict::Holds => "Everything that was expected holds.".to_owned(),
         Verdict::Violated => format!("{failed} of {} expectations do not hold.", expectations.len()),
         Verdict::Unknown if unknown == 0 => {
@@ -71,11 +71,18 @@ pub(super) fn answers(
     let mut answers = vec![first];
     match pooled {
         [only] => answers.extend(of_one(only, expectations)),
-        // The table says it better.
-        _ if has_table => {}
+        _ if has_table => answers.extend(side_by_side(experiment, pooled).iter().filter_map(last_row)),
         many => answers.extend(extremes(many)),
     }
     answers
+}
+
+/// The last row of a table as a sentence. The other rows lead up to it.
+fn last_row(SideBySide { table, .. }: &SideBySide) -> Option<String> {
+    let (ask, cells) = table.rows.last()?.split_first()?;
+    let cells: Vec<String> =
+        table.head.iter().skip(1).zip(cells).map(|(label, cell)| format!("{label} {cell}")).collect();
+    Some(format!("{ask}: {}.", cells.join(", ")))
 }
 
 /// A table for each slice that has questions, with a column for each point of its axis.

@@ -129,6 +129,13 @@ impl Kv for Fake {
         Err(Status::unimplemented("the load client speaks sessions"))
     }
 
+    async fn list(
+        &self,
+        _: tonic::Request<driftkv_proto::v1::ListRequest>,
+    ) -> Result<tonic::Response<driftkv_proto::v1::ListReply>, Status> {
+        Err(Status::unimplemented("nobody lists keys here"))
+    }
+
     async fn session(
         &self,
         requests: Request<Streaming<SessionRequest>>,

@@ -1,0 +1,90 @@
+//! `driftkv restore`: makes a cluster of nodes that were started on copies of disks. `up --restore` does the same.
+//! Invariant: only the nodes that were named are asked. The addresses in the copied layout belong to the
+//! original cluster, which may still run.
+
+use driftkv_proto::v1::{Layout, Member, RestoreRequest, RestoredMember, StatusReply};
+
+use crate::admin;
+use crate::args::backup::RestoreArgs;
+use crate::bootstrap::Remote;
+use crate::endpoints::Endpoints;
+use crate::error::Failure;
+use crate::layout::{has, join, named};
+use crate::style::{self, count, hex};
+use crate::up::settle::{self, Candidate, SERVING_MAX};
+
+const START: &str = "Start each node on its copy with --restore NAME, with a name that no earlier restore had.";
+
+/// Runs the command.
+pub async fn run(args: &RestoreArgs) -> Result<(), Failure> {
+    let endpoints = Endpoints::find(&args.connection)?.admin;
+    let unknown: Vec<Remote> = endpoints.iter().cloned().map(Remote::unknown).collect();
+    let statuses = settle::wait_for(&unknown, args.timeout, "answers", |_| true).await?;
+    let nodes = endpoints.iter().zip(&statuses).map(|(at, status)| Remote::of(at, status));
+    let nodes: Vec<Remote> = nodes.collect::<Result<_, _>>()?;
+    style::print_text(&(restore(&nodes, &statuses, args.accept_loss).await? + "\n"))
+}
+
+/// Restores the cluster, or finishes that, and waits until its members serve. Returns what happened, in words.
+pub async fn restore<N: Candidate>(
+    nodes: &[N],
+    statuses: &[StatusReply],
+    accept_loss: bool,
+) -> Result<String, Failure> {
+    settle::common_cluster(nodes, statuses)?;
+    let pairs = || nodes.iter().zip(statuses);
+    let copies = pairs().filter(|(_, status)| !["empty", "retiring", "retired"].contains(&status.state.as_str()));
+    let Some((newest, _)) = copies.max_by_key(|(_, status)| status.layout_version) else {
+        return Err(Failure::usage("no node has a copy of a member's disk").hint(START));
+    };
+    let at = [newest.admin_endpoint()];
+    let mut layout = admin::layout(&at).await?;
+    let waits = statuses.iter().any(|status| has(&layout, status.restored_from));
+    if waits {
+        let request = RestoreRequest { members: members(nodes, statuses, &layout)?, accept_loss };
+        admin::ask(&at[0], |mut client| async move { client.restore(request).await }).await?;
+        layout = admin::layout(&at).await?;
+    }
+    let members = pairs().filter(|(_, status)| has(&layout, status.incarnation));
+    let members: Vec<N> = members.map(|(node, _)| node.clone()).collect();
+    settle::wait_for(&members, SERVING_MAX, "serves", |status| status.state == "serving").await?;
+    let (id, size) = (hex(&layout.cluster_id), count(layout.members.len() as u64, "member"));
+    Ok(match waits {
+        true => format!("restored cluster {id} with {size}"),
+        false => format!("nothing waits for a restore; cluster {id} has {size}"),
+    })
+}
+
+/// The nodes that have a place in `layout`: copies of its members, and empty nodes with the names of others.
+fn members<N: Candidate>(
+    nodes: &[N],
+    statuses: &[StatusReply],
+    layout: &Layout,
+) -> Result<Vec<RestoredMember>, Failure> {
+    let mut members = Vec::new();
+    for (node, status) in nodes.iter().zip(statuses) {
+        let StatusReply { ref name, restored_from, layout_version, .. } = *status;
+        let old = match status.state.as_str() {
+            "restoring" => layout.members.iter().find(|member| member.incarnation == restored_from),
+            "empty" => {
+                join::check(layout, status)?;
+                named(layout, name).filter(|old| statuses.iter().all(|other| other.restored_from != old.incarnation))
+            }
+            "retiring" | "retired" => None,
+            state => return Err(Failure::usage(format!("{name} is {state}, and waits for no restore")).hint(START)),
+        };
+        let Some(old) = old else {
+            style::note(&style::one_line(&format!("{name} is left out, because it was no member at the backup")));
+            continue;
+        };
+        // Other zones and capacities would move partitions. `layout set` can change them afterwards.
+        let member = Some(Member { zone: old.zone.clone(), capacity: old.capacity, ..node.member(status.incarnation) });
+        members.push(RestoredMember {
+            member,
+            restored_from,
+            layout_version,
+            hold: status.hold.unwrap_or_default().id,
+        });
+    }
+    Ok(members)
+}

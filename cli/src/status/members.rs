@@ -1,0 +1,61 @@
+//! What `status` says about members that come and go: moves, holds, and nodes that are no members.
+//! Invariant: a node that joins or has left by plan is never reported as a problem.
+
+use std::collections::BTreeMap;
+
+use driftkv_proto::v1::{Layout, StatusReply};
+use serde_json::{Value, json};
+
+use crate::layout::{has, named, progress, time};
+use crate::program;
+use crate::style::shell;
+
+/// Whether a node has a reason to talk to nobody. What it says about peers and hints then means nothing.
+pub fn is_apart(status: &StatusReply) -> bool {
+    ["retiring", "retired", "restoring"].contains(&status.state.as_str())
+}
+
+/// The lines below the table.
+pub fn remarks(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
+    let mut lines: Vec<String> = known.iter().filter_map(|status| outsider(layout, status)).collect();
+    let members = members(layout, known);
+    lines.extend(progress::line(layout, &members));
+    let mut holds: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
+    for hold in members.iter().filter_map(|status| status.hold) {
+        let (until_ms, holders) = holds.entry(hold.id).or_insert((hold.until_ms, 0));
+        *until_ms = hold.until_ms.min(*until_ms);
+        *holders += 1;
+    }
+    lines.extend(holds.into_iter().map(|(id, (until_ms, holders))| {
+        format!("backup hold {id:016x} lasts until {} at {holders} of {} members", time(until_ms), layout.members.len())
+    }));
+    lines
+}
+
+/// The moves of the cluster, for programs.
+pub fn json(layout: &Layout, known: &[&StatusReply]) -> Value {
+    json!({
+        "copiesLeft": layout.slots_left, "copiesUnderWay": layout.moves.len(), "isSettled": progress::is_settled(layout),
+        "blockedBy": progress::blockers(&members(layout, known)), "bytesPerSecond": layout.move_bytes_per_second,
+    })
+}
+
+fn members<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec<&'a StatusReply> {
+    known.iter().copied().filter(|status| has(layout, status.incarnation)).collect()
+}
+
+fn outsider(layout: &Layout, status: &StatusReply) -> Option<String> {
+    let name = &status.name;
+    Some(match status.state.as_str() {
+        _ if has(layout, status.incarnation) => return None,
+        "restoring" => format!("{name} runs on a copy from a backup, and waits for the restore"),
+        "retiring" => format!("{name} has left, and must run until most members know that"),
+        "retired" => format!("{name} has left, and may be switched off"),
+        "empty" if named(layout, name).is_some() => {
+            let replace = program::command(&format!("layout replace {}", shell(name)));
+            format!("{name} has lost its data; `{replace}` copies it from the others")
+        }
+        "empty" => format!("{name} is no member yet"),
+        _ => return None,
+    })
+}
