@@ -3,6 +3,7 @@
 //!
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
+//! - `moving`: a partition on its way to another node.
 //! - `usage`: processor time, bytes written and memory of a process.
 //! - `echo`: what bare gRPC costs on this machine.
 //! - `disk`: how often this disk can sync.
@@ -12,6 +13,7 @@
 
 pub mod disk;
 pub mod echo;
+pub mod moving;
 pub mod report;
 pub mod rest;
 pub mod runs;

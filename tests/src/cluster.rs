@@ -12,12 +12,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_proto::client::{Client, GetOptions, admin};
-use driftkv_proto::v1::{BootstrapRequest, DigestRequest, Member, Mode, ReadMode, StatusReply, StatusRequest};
+use driftkv_proto::v1::{BootstrapRequest, DigestRequest, Mode, ReadMode, StatusReply, StatusRequest};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use crate::binaries;
 
+mod members;
 mod process;
 mod stored;
 
@@ -87,7 +88,7 @@ pub struct Cluster {
     /// Chosen at random.
     pub cluster_id: Bytes,
     shape: Shape,
-    _home: TempDir,
+    home: TempDir,
 }
 
 impl Cluster {
@@ -104,7 +105,7 @@ impl Cluster {
         let home = TempDir::new().expect("a temporary directory");
         let nodes = (0..shape.nodes).map(|i| NodeProcess::new(home.path(), i, &shape)).collect();
         let cluster_id = Bytes::copy_from_slice(&rand::random::<u128>().to_be_bytes());
-        let mut cluster = Cluster { nodes, cluster_id, shape, _home: home };
+        let mut cluster = Cluster { nodes, cluster_id, shape, home };
         cluster.nodes.iter_mut().for_each(NodeProcess::start);
         cluster
     }
@@ -119,16 +120,7 @@ impl Cluster {
     pub async fn bootstrap_request(&self) -> BootstrapRequest {
         let mut members = Vec::new();
         for node in &self.nodes {
-            let status = eventually("a node answers its status", async || node.status().await).await;
-            members.push(Member {
-                incarnation: status.incarnation,
-                name: node.name.clone(),
-                zone: String::new(),
-                capacity: 1,
-                client_address: node.client.to_string(),
-                peer_address: node.announced.to_string(),
-                admin_address: node.admin.to_string(),
-            });
+            members.push(node.member().await);
         }
         BootstrapRequest {
             cluster_id: self.cluster_id.clone(),

@@ -178,3 +178,23 @@ fn the_notes_keep_databases_apart_from_the_operator() {
     let only = notes(&["--set", "watch.scope=namespaces"]).unwrap();
     assert!(only.contains("kubectl apply -n ops "), "no other namespace is watched: {only}");
 }
+
+#[test]
+fn names_labels_and_pod_settings_of_the_values_reach_the_objects() {
+    let values = "fullnameOverride=kv,commonLabels.team=a,podLabels.mesh=b,serviceAccount.annotations.role=c,\
+        extraArgs[0]=--log-level=debug,extraEnv[0].name=D,podSecurityContext.runAsUser=1000660000,\
+        securityContext.readOnlyRootFilesystem=false,topologySpreadConstraints[0].maxSkew=1,networkPolicy.enabled=true";
+    let Some(objects) = rendered("driftkv", &chart(), &["--set", values]) else { return };
+    let of = |kind: &str| objects.iter().find(|it| it["kind"] == kind && it["metadata"]["name"] == "kv").unwrap();
+    assert_eq!(of("NetworkPolicy")["metadata"]["labels"]["team"], "a");
+    assert_eq!(of("ServiceAccount")["metadata"]["annotations"]["role"], "c");
+    let template = &of("Deployment")["spec"]["template"];
+    let (labels, pod) = (&template["metadata"]["labels"], &template["spec"]);
+    assert_eq!([&labels["team"], &labels["mesh"]], ["a", "b"]);
+    assert!(pod["securityContext"]["runAsUser"] == 1_000_660_000 && pod["securityContext"]["runAsNonRoot"] == true);
+    assert_eq!(pod["topologySpreadConstraints"][0]["maxSkew"], 1);
+    let container = &pod["containers"][0];
+    assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], false);
+    assert_eq!(container["args"][0], "--log-level=debug");
+    assert_eq!(container["env"].as_array().unwrap().last().unwrap()["name"], "D");
+}

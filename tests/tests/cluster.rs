@@ -358,7 +358,8 @@ async fn fifty_changes_of_the_layout_fail_no_request() {
             peer_address: Some(format!("{host}:{}", node.announced.port())),
             ..MemberEdit::default()
         };
-        let request = EditLayoutRequest { expected_version: version, edits: vec![edit] };
+        let request =
+            EditLayoutRequest { expected_version: version, edits: vec![edit], ..EditLayoutRequest::default() };
         let done = operator.edit_layout(request).await.unwrap_or_else(|error| panic!("change {version}: {error}"));
         assert_eq!(done.into_inner().version, version + 1);
     }
@@ -368,7 +369,7 @@ async fn fifty_changes_of_the_layout_fail_no_request() {
     }
     let incarnation = cluster.nodes[0].status().await.unwrap().incarnation;
     let edit = MemberEdit { incarnation, zone: Some("late".to_owned()), ..MemberEdit::default() };
-    let stale = EditLayoutRequest { expected_version: 9, edits: vec![edit] };
+    let stale = EditLayoutRequest { expected_version: 9, edits: vec![edit], ..EditLayoutRequest::default() };
     assert_eq!(operator.edit_layout(stale).await.unwrap_err().code(), tonic::Code::Aborted);
     cluster.replicas_identical().await;
 }

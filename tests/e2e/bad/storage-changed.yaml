@@ -1,8 +1,8 @@
-# refused: storage cannot change, because the operator cannot grow volumes yet
+# refused: volumes cannot shrink
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
 metadata:
   name: demo
 spec:
   replicas: 3
-  storage: {size: 2Gi}
+  storage: {size: 512Mi}

@@ -74,6 +74,13 @@ impl Kv for Echo {
         Err(Status::unimplemented("the echo answers puts"))
     }
 
+    async fn list(
+        &self,
+        _: tonic::Request<driftkv_proto::v1::ListRequest>,
+    ) -> Result<tonic::Response<driftkv_proto::v1::ListReply>, Status> {
+        Err(Status::unimplemented("nobody lists keys here"))
+    }
+
     async fn session(
         &self,
         request: Request<Streaming<SessionRequest>>,

@@ -11,6 +11,8 @@ use super::runs::{Answers, Kind, Run};
 /// Everything that one `make bench` measured.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
+    /// A partition that moves to another node.
+    pub moved: super::moving::Moved,
     /// What the machine can do.
     pub calibration: Machine,
     /// Nodes without any data.

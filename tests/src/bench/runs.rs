@@ -115,8 +115,13 @@ impl Bench {
         let mut plan = self.plan(Kind::Puts, in_flight, Until::Ops(self.keys));
         plan.workload.distribution = Distribution::Sequential;
         plan.workload.own_keys = false;
-        plan.workload.writes = Writes::Blind;
-        self.measure(Kind::Puts, plan, Some(Box::new(move |progress| watch(progress.ended)))).await
+        // A blind put adds a sibling, which a leader refuses.
+        if self.answers == Answers::Quorum {
+            plan.workload.writes = Writes::Blind;
+        }
+        let run = self.measure(Kind::Puts, plan, Some(Box::new(move |progress| watch(progress.ended)))).await;
+        assert!(run.errors * 100 <= self.keys, "{} first puts failed, so the loops would miss their keys", run.errors);
+        run
     }
 
     /// Sends operations of one kind for `time`.

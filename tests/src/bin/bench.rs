@@ -2,6 +2,7 @@
 //! in the same run. It writes its results to `target/bench.json`.
 //! `BENCH_SECONDS` is the length of each loop (10), `BENCH_KEYS` the number of keys in the loops
 //! (100000), and `BENCH_FULL_KEYS` the number of keys in the full cluster (1000000).
+//! `BENCH_MOVE_MIB` is the size of the partition that moves (1024). `ONLY=move` measures nothing else.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use driftkv_tests::bench::disk::syncs_per_second;
 use driftkv_tests::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
+use driftkv_tests::bench::moving::moved;
 use driftkv_tests::bench::report::{HEADER, Machine, Report, full_lines, idle_line, row};
 use driftkv_tests::bench::rest::{full, idle};
 use driftkv_tests::bench::runs::{Answers, Bench, Kind, Run};
@@ -58,6 +60,7 @@ async fn led_loops(keys: u64, time: Duration) -> Vec<Run> {
     let cluster = Cluster::start(Shape::led(3)).await;
     cluster.all_reach_each_other().await;
     let mut bench = Bench::new(cluster, keys, VALUE_BYTES);
+    bench.answered_by(Answers::Leader);
     println!("\nthe same with a leader: puts, then gets of the leader, then gets of the node that was asked");
     println!("{} (every key for the first time)", row(&bench.fill(256, |_| ()).await));
     let mut runs = Vec::new();
@@ -74,7 +77,7 @@ async fn led_loops(keys: u64, time: Duration) -> Vec<Run> {
     runs
 }
 
-async fn measure(seconds: u64, keys: u64, full_keys: u64) -> Result<Report, Failure> {
+async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Result<Report, Failure> {
     let (time, echo_time) = (Duration::from_secs(seconds), Duration::from_secs(seconds.min(5)));
     let dir = tempfile::TempDir::new()?;
     let fdatasyncs = syncs_per_second(dir.path(), echo_time)?;
@@ -93,7 +96,9 @@ async fn measure(seconds: u64, keys: u64, full_keys: u64) -> Result<Report, Fail
     let calibration = Machine::new([before, after], fdatasyncs, CALIBRATED_IN_FLIGHT, VALUE_BYTES);
     let full = full(cluster().await, full_keys, FULL_VALUE_BYTES).await;
     println!("{}\n\n{}", full_lines(&full), calibration.lines());
-    Ok(Report { calibration, idle: at_first, runs, led, idle_with_data, full })
+    let moved = moved(move_mib).await;
+    println!("{moved}\n");
+    Ok(Report { moved, calibration, idle: at_first, runs, led, idle_with_data, full })
 }
 
 fn save(report: &Report) -> Result<PathBuf, Failure> {
@@ -111,8 +116,13 @@ async fn main() -> Result<(), Failure> {
     if arguments.next().as_deref() == Some(ECHO_ARGUMENT) {
         return serve(arguments.next().ok_or("the echo needs an address")?.parse()?).await;
     }
+    let move_mib = number("BENCH_MOVE_MIB", 1_024)?;
+    if env::var("ONLY").is_ok_and(|part| part == "move") {
+        println!("{}", moved(move_mib).await);
+        return Ok(());
+    }
     let (seconds, keys) = (number("BENCH_SECONDS", 10)?, number("BENCH_KEYS", 100_000)?);
-    let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?).await?;
+    let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?, move_mib).await?;
     println!("{}\n{}", report.beside(), report.targets());
     println!("{}", save(&report)?.display());
     Ok(())

@@ -85,6 +85,12 @@ impl NodeProcess {
         self.child = Some(child);
     }
 
+    /// Starts the node with these flags too, now and from now on.
+    pub fn start_with(&mut self, flags: &[&str]) {
+        self.arguments.extend(flags.iter().map(ToString::to_string));
+        self.start();
+    }
+
     /// The command that starts the node. To limit its open files from its first moment on, a shell
     /// sets the limit and then becomes the node.
     fn program(&self) -> Command {

@@ -38,7 +38,7 @@ impl Cluster {
         let cluster_id = Bytes::copy_from_slice(&clusters[0].0.to_be_bytes());
         nodes.iter_mut().for_each(NodeProcess::start);
         let path = home.path().to_owned();
-        (Cluster { nodes, cluster_id, shape, _home: home }, path)
+        (Cluster { nodes, cluster_id, shape, home }, path)
     }
 }
 

@@ -82,6 +82,13 @@ impl Kv for Front {
         self.write(Asked::Delete(request.into_inner())).await
     }
 
+    async fn list(
+        &self,
+        _: tonic::Request<driftkv_proto::v1::ListRequest>,
+    ) -> Result<tonic::Response<driftkv_proto::v1::ListReply>, Status> {
+        Err(Status::unimplemented("nobody lists keys here"))
+    }
+
     async fn session(
         &self,
         requests: Request<Streaming<SessionRequest>>,

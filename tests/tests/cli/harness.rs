@@ -20,6 +20,7 @@ use tempfile::TempDir;
 pub const SOON: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 /// Ports below those that systems lend to connections, and apart from those of the demo.
+/// `TEST_PORTS=FIRST-LAST` names others.
 const PORTS: std::ops::Range<u16> = 10_000..19_900;
 const PORTS_PER_CLUSTER: u16 = 50;
 
@@ -46,6 +47,15 @@ impl Outcome {
     pub fn ended(self, code: i32) -> Self {
         let out = String::from_utf8_lossy(&self.stdout);
         assert_eq!(self.code, code, "stdout: {out}\nstderr: {}", self.stderr);
+        self
+    }
+
+    /// Returns itself. Panics if stdout lacks one of `parts`.
+    #[track_caller]
+    pub fn shows(self, parts: &[&str]) -> Self {
+        for part in parts {
+            assert!(self.text().contains(part), "`{part}` is not in: {}", self.text());
+        }
         self
     }
 
@@ -76,9 +86,9 @@ fn spawn(words: &[&str], directory: &Path) -> Child {
     command(words, directory).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-fn spawn_up(directory: &Path, base_port: u16, stdout: Stdio) -> Child {
+fn spawn_up(directory: &Path, base_port: u16, flags: &[&str], stdout: Stdio) -> Child {
     let words = ["up", "-f", "cluster.yaml", "--base-port", &base_port.to_string()];
-    command(&words, directory).stdin(Stdio::null()).stdout(stdout).stderr(Stdio::inherit()).spawn().unwrap()
+    command(&words, directory).args(flags).stdin(Stdio::null()).stdout(stdout).stderr(Stdio::inherit()).spawn().unwrap()
 }
 
 fn finish(child: Child, words: &[&str]) -> Outcome {
@@ -122,11 +132,15 @@ pub fn command(words: &[&str], directory: &Path) -> Command {
 /// The first port of a block in which nobody listens.
 pub fn free_base_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let blocks = (PORTS.end - PORTS.start) / PORTS_PER_CLUSTER;
+    let ports = std::env::var("TEST_PORTS").map_or(PORTS, |text| {
+        let (first, last) = text.split_once('-').unwrap();
+        first.parse().unwrap()..last.parse().unwrap()
+    });
+    let blocks = (ports.end - ports.start) / PORTS_PER_CLUSTER;
     let first = (std::process::id() % u32::from(blocks)) as u16;
     for _ in 0..blocks {
         let block = (first + NEXT.fetch_add(1, Ordering::Relaxed)) % blocks;
-        let base = PORTS.start + block * PORTS_PER_CLUSTER;
+        let base = ports.start + block * PORTS_PER_CLUSTER;
         if (base..base + PORTS_PER_CLUSTER).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
             return base;
         }
@@ -158,7 +172,21 @@ impl Up {
 
     /// The same in a directory that already has a `cluster.yaml`.
     pub fn start_in(directory: TempDir, base_port: u16) -> Self {
-        let mut child = spawn_up(directory.path(), base_port, Stdio::piped());
+        Self::start_with(directory, base_port, &[])
+    }
+
+    /// Stops the cluster, has `change` work on its directory, and starts it again.
+    pub fn restart(self, change: impl FnOnce(&Path)) -> Self {
+        let base_port = self.base_port;
+        let (code, lines, directory) = self.stop();
+        assert_eq!(code, 0, "{lines:?}");
+        change(directory.path());
+        Self::start_in(directory, base_port)
+    }
+
+    /// Like `start_in`, with more flags.
+    pub fn start_with(directory: TempDir, base_port: u16, flags: &[&str]) -> Self {
+        let mut child = spawn_up(directory.path(), base_port, flags, Stdio::piped());
         let stdout = BufReader::new(child.stdout.take().unwrap());
         let lines = Arc::new(Mutex::new(Vec::new()));
         let sink = Arc::clone(&lines);
@@ -179,7 +207,7 @@ impl Up {
         fs::write(directory.path().join("cluster.yaml"), manifest).unwrap();
         let (base_port, listener) = (free_base_port(), TcpListener::bind("127.0.0.1:0").unwrap());
         let stdout = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let child = spawn_up(directory.path(), base_port, OwnedFd::from(stdout).into());
+        let child = spawn_up(directory.path(), base_port, &[], OwnedFd::from(stdout).into());
         let up = Self { directory, base_port, child, lines: Arc::default() };
         let mut reader = listener.accept().unwrap().0;
         reader.set_read_timeout(Some(SOON)).unwrap();
@@ -207,6 +235,11 @@ impl Up {
     /// Runs the command and interrupts it with [`ctrl_c`] once `is_time` returns true.
     pub fn interrupted(&self, words: &[&str], is_time: impl Fn() -> bool) -> Outcome {
         interrupted(words, self.directory.path(), is_time)
+    }
+
+    /// Waits until each node that serves is linked to so many peers, which changes of members need.
+    pub fn wait_for_peers(&self, count: usize) {
+        wait_for_peers(count, || self.driftkv(&["status", "-o", "json"]));
     }
 
     /// The lines that `up` has printed so far.
@@ -276,6 +309,23 @@ impl Drop for Up {
             let _ = self.child.kill();
         }
     }
+}
+
+/// Waits until each node that serves is linked to `count` peers in the JSON of `status`.
+pub fn wait_for_peers(count: usize, status: impl Fn() -> Outcome) {
+    wait_for("the nodes to reach each other", || {
+        let status = status().json();
+        let is_linked = |peer: &&serde_json::Value| peer["isConnected"] == true && peer["isReachable"] == true;
+        let serving = status["nodes"].as_array().unwrap().iter().filter(|node| node["state"] == "serving");
+        let counts: Vec<_> =
+            serving.map(|node| node["peers"].as_array().unwrap().iter().filter(is_linked).count()).collect();
+        if counts == vec![count; count + 1] { Ok(()) } else { Err(status.to_string()) }
+    });
+}
+
+/// Copies a file or a directory with all in it.
+pub fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
 }
 
 /// Sends one Ctrl-C as npm and timeout deliver it: the program gets it from the terminal, and once

@@ -5,6 +5,7 @@
 //! Reading order: `harness`, then one file for each part of the command.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic)]
 
+mod backup;
 mod check;
 mod compose;
 mod data;
@@ -15,10 +16,14 @@ mod load;
 mod load_faults;
 mod look;
 mod manual;
+mod members;
 mod moved;
+mod node;
 mod offline;
+mod resize;
 mod threads;
 mod tokens;
+mod transfer;
 mod typed;
 mod up;
 mod watch;

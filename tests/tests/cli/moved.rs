@@ -1,40 +1,7 @@
 //! Tests `bootstrap` with nodes that came back at other addresses.
-//! Invariant: every node ends with its value.
-
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-
-use driftkv_tests::binaries::program;
 
 use crate::harness::{Outcome, driftkv, free_base_port};
-
-struct Node {
-    process: Child,
-    client: String,
-}
-
-impl Node {
-    fn start(directory: &Path, name: &str, port: u16) -> Node {
-        let at = |offset: u16| format!("127.0.0.1:{}", port + offset);
-        let data = directory.join(name);
-        let process = Command::new(program("driftkv-node"))
-            .args(["--name", name, "--data", data.to_str().unwrap(), "--partitions", "16"])
-            .args(["--listen-client", &at(0), "--listen-peer", &at(1)])
-            .args(["--listen-admin", &at(2), "--listen-metrics", &at(3)])
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Node { process, client: at(0) }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
+use crate::node::Node;
 
 fn bootstrap(nodes: &[&str], timeout: &str) -> Outcome {
     driftkv(&["bootstrap", "--timeout", timeout, "--endpoint", &nodes.join(",")])
@@ -43,7 +10,7 @@ fn bootstrap(nodes: &[&str], timeout: &str) -> Outcome {
 #[test]
 fn a_node_that_has_moved_is_taken_back_although_another_one_is_away() {
     let (directory, port) = (tempfile::tempdir().unwrap(), free_base_port());
-    let start = |name: &str, offset: u16| Node::start(directory.path(), name, port + offset);
+    let start = |name: &str, offset: u16| Node::start(directory.path(), name, port + offset, &[]);
     let (n0, n1, n2) = (start("n0", 0), start("n1", 10), start("n2", 20));
     let away = n1.client.clone();
     bootstrap(&[&n0.client, &away, &n2.client], "60s").ended(0);

@@ -56,9 +56,9 @@ fn the_same_directory_resumes_with_its_data_and_its_identity() {
         !lines.iter().any(|line| line.contains("was killed")),
         "one Ctrl-C must stop the nodes in order: {lines:?}"
     );
-    fs::write(directory.path().join("more.yaml"), manifest(4, "")).unwrap();
+    fs::write(directory.path().join("more.yaml"), manifest(4, "  replicationFactor: 4\n")).unwrap();
     let changed = run(&["up", "-f", "more.yaml"], directory.path(), b"").ended(2);
-    changed.told(&["nodes: the data has t-0 t-1 t-2, now it would be t-0 t-1 t-2 t-3", "Nothing was started"]);
+    changed.told(&["replicationFactor: the data has 3, now it would be 4", "Nothing was started"]);
 
     let up = Up::start_in(directory, base_port);
     assert!(up.lines()[0].starts_with("resuming t"), "{:?}", up.lines());

@@ -8,6 +8,7 @@
 
 mod half_open;
 mod idle;
+mod one_way;
 mod proxy;
 mod silent;
 mod slow;

@@ -108,8 +108,11 @@ impl Machines {
         }
         let (pods, uid) = (self.pods().await, set.uid());
         let strays: Vec<&Pod> = pods.iter().filter(|pod| owner(*pod) != uid).collect();
-        self.end(strays.iter().copied()).await;
+        // Pods without an owner are about to be adopted.
+        self.end(strays.iter().copied().filter(|pod| owner(*pod).is_some())).await;
         let wanted = set.spec.and_then(|spec| spec.replicas).unwrap_or_default();
+        let is_wanted = |pod: &Pod| (0..wanted).any(|ordinal| pod.name_any() == format!("demo-{ordinal}"));
+        self.end(pods.iter().filter(|pod| !is_wanted(pod) && pod.metadata.deletion_timestamp.is_some())).await;
         strays.is_empty() && pods.len() == usize::try_from(wanted).unwrap_or_default()
     }
 

@@ -1,7 +1,7 @@
 //! Tries the operator on a real API server and controller-manager, without kubelets.
 //! Run it with `make e2e`, or with `cargo test --workspace --features driftkv-tests/e2e --test
-//! control_plane`. The words selftest, kept, storage, refused, succession and trials choose single
-//! parts.
+//! control_plane`. The words selftest, kept, storage, refused, templates, members, succession and trials
+//! choose single parts.
 //!
 //! Reading order:
 //! - `plane` starts the programs of Kubernetes.
@@ -9,6 +9,7 @@
 //! - `selftest` runs the selftest where it must fail.
 //! - `kept` runs an experiment where volumes must be kept.
 //! - `storage` and `refused` run the operator where volumes and pods are not as the spec says.
+//! - `templates` adapts the objects. `members` changes nodes and volumes, with `driver` as the storage.
 //! - `succession` runs operators as processes that take turns, with `link` and `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, and `wire` makes the fault happen.
@@ -20,9 +21,11 @@ use std::process::ExitCode;
 
 mod audit;
 mod chart;
+mod driver;
 mod kept;
 mod link;
 mod machines;
+mod members;
 mod nodes;
 mod plane;
 mod refusals;
@@ -31,6 +34,7 @@ mod selftest;
 mod site;
 mod storage;
 mod succession;
+mod templates;
 mod trials;
 mod verdict;
 mod whole;
@@ -63,7 +67,7 @@ async fn all(programs: std::path::PathBuf, is_chosen: &dyn Fn(&str) -> bool) -> 
         println!("{}", kept::all(&plane));
     }
     let client = plane.client().await;
-    if ["storage", "refused", "trials"].into_iter().any(is_chosen) {
+    if ["storage", "refused", "templates", "members", "trials"].into_iter().any(is_chosen) {
         machines::make(&client).await;
         machines::collector_knows_monitors(&client).await;
     }
@@ -72,6 +76,12 @@ async fn all(programs: std::path::PathBuf, is_chosen: &dyn Fn(&str) -> bool) -> 
     }
     if is_chosen("refused") {
         println!("{}", refused::all(&plane).await);
+    }
+    if is_chosen("templates") {
+        println!("{}", templates::all(&plane).await);
+    }
+    if is_chosen("members") {
+        println!("{}", members::all(&plane).await);
     }
     if is_chosen("succession") {
         println!("{}", succession::all(&plane).await);

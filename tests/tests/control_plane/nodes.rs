@@ -4,6 +4,8 @@
 //! The nodes also judge every write of the operator, and keep each breach of a rule for `verdict`.
 //! Not here: pods and their states on the API server (`machines`).
 
+mod members;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
@@ -11,10 +13,9 @@ use bytes::Bytes;
 use driftkv_operator::controller::nodes::NodeError;
 use driftkv_proto::PEER_PORT;
 use driftkv_proto::v1::{
-    BootstrapReply, BootstrapRequest, EditLayoutReply, EditLayoutRequest, HintStatus, Layout, MemberEdit, PeerStatus,
-    StartedWith, StatusReply,
+    BackupHold, BootstrapReply, BootstrapRequest, HintStatus, Layout, MoveStatus, PeerStatus, StartedWith, StatusReply,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use tonic::codegen::http::{Method, Uri};
 
 /// The data of a node, which outlives its pods.
@@ -24,6 +25,8 @@ pub struct Volume {
     boot: u64,
     layout: Option<Layout>,
     bootstraps: u32,
+    is_retired: bool,
+    hold: Option<BackupHold>,
 }
 
 /// The process in a pod.
@@ -88,7 +91,7 @@ impl Nodes {
 
     /// Whether the readiness probe of the pod would succeed.
     pub fn serves(&self, pod: &str) -> bool {
-        self.state.lock().unwrap().volumes.get(pod).is_some_and(|volume| volume.layout.is_some())
+        self.state.lock().unwrap().volumes.get(pod).is_some_and(|volume| volume.state() == "serving")
     }
 
     /// Records that the readiness probe succeeded.
@@ -102,8 +105,9 @@ impl Nodes {
     /// anything to do.
     pub fn sync(&self) -> bool {
         let mut state = self.state.lock().unwrap();
+        let has_moved = state.move_on();
         let behind = state.machines.values_mut().filter(|machine| machine.is_ready && !machine.is_synced);
-        behind.map(|machine| machine.is_synced = true).count() > 0
+        behind.map(|machine| machine.is_synced = true).count() > 0 || has_moved
     }
 
     /// Starts a new operation, after which all pods should have this image. Forgets earlier
@@ -149,10 +153,13 @@ impl Nodes {
         if method == Method::PATCH && !path.contains("/events/") && !is_ours {
             state.breaches.push(format!("{method} {path}: not as driftkv-operator but {query:?}"));
         }
-        if path.contains("/persistentvolumeclaims") {
-            state.breaches.push(format!("{method} {path}: the operator must not change volume claims"));
+        let size = &body["spec"]["resources"]["requests"]["storage"];
+        let is_growth = body == json!({"spec": {"resources": {"requests": {"storage": size}}}});
+        if path.contains("/persistentvolumeclaims") && !is_growth {
+            state.breaches.push(format!("{method} {path}: the operator may only enlarge volume claims"));
         }
         if path.contains("/statefulsets/") && method == Method::PATCH {
+            state.judge_size(&body);
             let image = body.pointer("/spec/template/spec/containers/0/image").and_then(Value::as_str);
             if image != Some(state.image.as_str()) {
                 let breach = format!("a StatefulSet with image {image:?} was applied, wanted is {}", state.image);
@@ -178,7 +185,9 @@ impl Nodes {
             boot: volume.boot,
             cluster_id: layout.map(|layout| layout.cluster_id.clone()).unwrap_or_default(),
             layout_version: layout.map_or(0, |layout| layout.version),
-            state: if layout.is_some() { "serving" } else { "empty" }.to_owned(),
+            state: volume.state().to_owned(),
+            moves: Some(MoveStatus::default()),
+            hold: volume.hold,
             peers: state.peers(pod, machine),
             hints: state.hints(pod),
             started_with: Some(StartedWith { peer_address, ..StartedWith::default() }),
@@ -210,29 +219,6 @@ impl Nodes {
             None => (volume.layout, volume.bootstraps) = (Some(first), volume.bootstraps + 1),
         }
         Ok(BootstrapReply { version: 1, was_adopted, ..BootstrapReply::default() })
-    }
-
-    /// Changes zones in the layout of all nodes, if the operator knows the newest version.
-    pub fn edit_layout(&self, address: &str, request: &EditLayoutRequest) -> Result<EditLayoutReply, NodeError> {
-        let mut state = self.state.lock().unwrap();
-        let mut layout = state.at(address)?.2.layout.clone().ok_or_else(|| NodeError("no layout".to_owned()))?;
-        if layout.version != request.expected_version {
-            return Err(NodeError(format!("the layout has version {} now", layout.version)));
-        }
-        layout.version += 1;
-        for edit in &request.edits {
-            let member = layout.members.iter_mut().find(|member| member.incarnation == edit.incarnation).unwrap();
-            let zone = edit.zone.clone().unwrap();
-            if *edit != (MemberEdit { incarnation: edit.incarnation, zone: edit.zone.clone(), ..MemberEdit::default() })
-                || zone == member.zone
-            {
-                state.breaches.push(format!("an edit changes more or less than a zone: {edit:?}"));
-            }
-            member.zone = zone;
-        }
-        let version = layout.version;
-        state.volumes.values_mut().for_each(|volume| volume.layout = Some(layout.clone()));
-        Ok(EditLayoutReply { version, is_new: true, ..EditLayoutReply::default() })
     }
 }
 
@@ -303,10 +289,12 @@ fn ordinal(pod: &str) -> u64 {
     pod.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse().ok()).unwrap()
 }
 
+fn owners(partitions: u32, copies: u32, members: usize) -> Vec<u32> {
+    (0..partitions).flat_map(|partition| (0..copies).map(move |copy| (partition + copy) % members as u32)).collect()
+}
+
 fn first_layout(request: &BootstrapRequest) -> Layout {
-    let (members, copies) = (request.members.len() as u32, request.replication_factor);
-    let owners =
-        (0..request.partitions).flat_map(|partition| (0..copies).map(move |copy| (partition + copy) % members));
+    let copies = request.replication_factor;
     Layout {
         version: 1,
         cluster_id: request.cluster_id.clone(),
@@ -314,7 +302,7 @@ fn first_layout(request: &BootstrapRequest) -> Layout {
         replication_factor: copies,
         members: request.members.clone(),
         mode: request.mode,
-        owners: owners.collect(),
+        owners: owners(request.partitions, copies, request.members.len()),
         ..Layout::default()
     }
 }

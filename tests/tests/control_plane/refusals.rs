@@ -26,10 +26,26 @@ pub fn all(plane: &Plane) -> String {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(files.len() >= FILES_MIN, "{} bad manifests, expected {FILES_MIN}", files.len());
     one_node(plane);
-    let scaled = plane.kubectl().args(["scale", "kvcluster/demo", "--replicas=5"]).output().expect("kubectl");
-    let said = String::from_utf8_lossy(&scaled.stderr).into_owned();
-    assert!(!scaled.status.success() && said.contains("replicas cannot change"), "{said}");
+    scaling(plane);
     format!("{} bad manifests refused with the words they name, 2 examples taken", files.len())
+}
+
+/// `kubectl scale` obeys the same rules as a manifest.
+fn scaling(plane: &Plane) {
+    let led =
+        "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {name: led}\nspec: {replicas: 3, mode: Leader}\n";
+    assert!(apply(plane, &plane.write("led.yaml", led), &[]).0);
+    for (name, replicas, refusal) in [
+        ("demo", "5", ""),
+        ("demo", "2", "replicationFactor must be at most replicas"),
+        ("demo", "3", ""),
+        ("led", "5", "replicas cannot change if mode is Leader"),
+    ] {
+        let scaled =
+            plane.kubectl().args(["scale", "kvcluster", name, "--replicas", replicas]).output().expect("kubectl");
+        let said = String::from_utf8_lossy(&scaled.stderr);
+        assert!(scaled.status.success() == refusal.is_empty() && said.contains(refusal), "{name}, {replicas}: {said}");
+    }
 }
 
 /// A cluster of one node needs other quorums than the default. The refusal shows a spec that works.

@@ -56,6 +56,8 @@ pub struct Site {
     pub answers: Answers,
     /// The UID of the first KVCluster here, which is also the id of the cluster's data.
     pub first_uid: Option<String>,
+    /// Whether volumes grow here, and snapshots are taken.
+    pub has_driver: bool,
 }
 
 impl Site {
@@ -67,7 +69,7 @@ impl Site {
         let nodes = Arc::new(Nodes::new(namespace));
         let machines = Machines::new(client.clone(), namespace, Arc::clone(&nodes));
         let (namespace, client, answers) = (namespace.to_owned(), client.clone(), Answers::default());
-        Site { namespace, client, nodes, machines, answers, first_uid: None }
+        Site { namespace, client, nodes, machines, answers, first_uid: None, has_driver: false }
     }
 
     pub fn api(&self) -> Api<KVCluster> {
@@ -95,8 +97,12 @@ impl Site {
     /// Changes the image as a user.
     pub async fn update(&self, image: &str) {
         self.nodes.expect(image);
-        let patch = Patch::Merge(json!({"spec": {"image": image}}));
-        self.api().patch("demo", &PatchParams::default(), &patch).await.expect("another image");
+        self.change(json!({"spec": {"image": image}})).await;
+    }
+
+    /// Merges `patch` into the KVCluster as a user.
+    pub async fn change(&self, patch: Value) {
+        self.api().patch("demo", &PatchParams::default(), &Patch::Merge(patch)).await.expect("a change");
     }
 
     /// Deletes the KVCluster as a user.
@@ -171,7 +177,8 @@ impl Site {
             if !Arc::ptr_eq(&process, &operator.wire) {
                 continue;
             }
-            let is_quiet = journey.was_good && writes.is_empty();
+            let has_driven = self.has_driver && crate::driver::step(self).await;
+            let is_quiet = journey.was_good && writes.is_empty() && !has_driven;
             if !self.machines.step().await && is_quiet && self.is_ready().await {
                 journey.calls.extend(operator.wire.calls());
                 return;

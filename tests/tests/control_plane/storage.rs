@@ -70,7 +70,8 @@ pub async fn settle(site: &Site) {
     assert!(journey.wrong.is_empty(), "{}: {}", site.namespace, journey.wrong.join("; "));
 }
 
-fn of<K>(site: &Site) -> Api<K>
+/// The objects of one kind in the namespace of `site`.
+pub fn of<K>(site: &Site) -> Api<K>
 where
     K: kube::Resource<Scope = k8s_openapi::NamespaceResourceScope>,
     K::DynamicType: Default,
@@ -115,7 +116,8 @@ async fn keeps_an_earlier_set(client: &Client) {
     assert_eq!(uids(&site).await, pods, "no pod was restarted");
 }
 
-async fn uids(site: &Site) -> Vec<Option<String>> {
+/// The UIDs of the pods, in the order of their names.
+pub async fn uids(site: &Site) -> Vec<Option<String>> {
     let mut pods = of::<Pod>(site).list(&ListParams::default()).await.expect("the pods").items;
     pods.sort_by_key(ResourceExt::name_any);
     pods.iter().map(ResourceExt::uid).collect()
@@ -166,9 +168,9 @@ async fn corrects_a_class(plane: &Plane, client: &Client) -> Site {
     assert_eq!(classes, ["standard"; 3]);
     assert_eq!(labelled(&site).await, (0, 3));
 
-    let patch = Patch::Merge(json!({"spec": spec("fast", "1Gi")}));
+    let patch = Patch::Merge(json!({"spec": spec("standard", "512Mi")}));
     let refused = site.api().patch("demo", &PatchParams::default(), &patch).await.expect_err("volumes hold data now");
-    assert!(refused.to_string().contains("storage cannot change"), "{refused}");
+    assert!(refused.to_string().contains("volumes cannot shrink"), "{refused}");
     site
 }
 
@@ -185,6 +187,7 @@ async fn tells_of_small_volumes(mut site: Site) {
     let status = until(&site, &operator, "it is said", |status| degraded(status, "OtherVolumes").is_some()).await;
     let words = degraded(&status, "OtherVolumes").unwrap();
     assert!(words.contains("data-demo-1 has 1Gi instead of 5Gi"), "{words}");
+    assert!(words.contains("They cannot grow: ") && words.ends_with("delete pod demo-0"), "{words}");
     assert_eq!(status.volume_size.as_deref(), Some("1Gi"));
     assert!(!site.is_ready().await);
     for ordinal in 0..3 {

@@ -15,7 +15,8 @@ use serde_json::Value;
 use crate::site::Site;
 
 /// Fields that differ in every cluster. Each new pod gets another machine, and `wrong` looks at the zones.
-const FIELDS: [&str; 21] = [
+const FIELDS: [&str; 22] = [
+    "claimUid",
     "uid",
     "resourceVersion",
     "creationTimestamp",

@@ -14,7 +14,8 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use driftkv_operator::controller::nodes::{FaultsError, NodeAdmin, NodeError, Speaker};
 use driftkv_proto::v1::{
-    BootstrapReply, BootstrapRequest, EditLayoutReply, EditLayoutRequest, FaultStatus, Layout, LeadRequest, StatusReply,
+    BootstrapReply, BootstrapRequest, EditLayoutReply, EditLayoutRequest, FaultStatus, HoldRequest, Layout,
+    LeadRequest, RestoreRequest, StatusReply,
 };
 use kube::Client;
 use kube::client::Body;
@@ -71,7 +72,7 @@ impl Call {
     }
 
     /// Whether a pass succeeds even if this call fails. This is so for events, and for nodes that
-    /// are asked for their status or for new zones.
+    /// are asked for anything but a bootstrap.
     pub fn is_dispensable(&self) -> bool {
         let is_question = self.verb == "ADMIN" && !self.path.starts_with("bootstrap");
         is_question || self.path.contains("/events")
@@ -282,6 +283,18 @@ impl NodeAdmin for Admin {
 
     async fn lead(&self, address: &str, _: LeadRequest) -> Result<EditLayoutReply, NodeError> {
         Err(NodeError(format!("{address}: this cluster has no leader")))
+    }
+
+    async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {
+        self.0.ask("start_anew", address, || self.0.nodes.start_anew(address, incarnation)).await
+    }
+
+    async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError> {
+        self.0.ask("hold", address, || self.0.nodes.hold(address, request)).await
+    }
+
+    async fn restore(&self, address: &str, _: RestoreRequest) -> Result<(), NodeError> {
+        Err(NodeError(format!("{address}: this node runs on no copy")))
     }
 
     // No KVCluster here has an experiment, so every call about faults is a mistake.

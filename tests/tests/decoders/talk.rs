@@ -7,9 +7,9 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminRequest, Effect, Get, Input, Intent, Put, ReadMode, Request};
-use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, RequestId};
-use driftkv_core::layout::{Layout, Member};
-use driftkv_core::message::{Envelope, Message, Refusal};
+use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, RequestId};
+use driftkv_core::layout::{Layout, Member, Progress};
+use driftkv_core::message::{Envelope, Message, Move, Refusal};
 use driftkv_core::node::{Node, Settings};
 use driftkv_core::store::MemStore;
 use driftkv_core::time::Time;
@@ -153,6 +153,23 @@ fn unsaid() -> impl Iterator<Item = Message> {
     [
         Message::LayoutAsk,
         Message::LayoutGive(layout().encode()),
+        Message::Move(Move::CopyAsk {
+            op: 1,
+            partition: PartitionId(1),
+            cursor: Bytes::from_static(b"\0a key"),
+            bytes_max: 99,
+        }),
+        Message::Move(Move::CopyAsk {
+            op: 1,
+            partition: PartitionId(7),
+            cursor: Bytes::from_static(b"\x01put/"),
+            bytes_max: 99,
+        }),
+        Message::Move(Move::Tell {
+            version: 1,
+            progress: Progress { copied: [PartitionId(2)].into(), is_empty: true },
+        }),
+        Message::Move(Move::MemoryGive { seen: vec![Default::default()], is_whole: true }),
         Message::ReplicateRefused { op: 4, reason: Refusal::HintsFull },
         Message::FetchRefused { op: 5, reason: Refusal::NotOwner },
         Message::TreeBranches { partition, round, branches: (0..64).collect() },
@@ -190,5 +207,5 @@ fn every_kind_of_message_is_among_the_samples() {
     let kinds: std::collections::HashSet<_> = said().iter().map(std::mem::discriminant).collect();
     let name = |message: &Message| format!("{message:?}").split([' ', '(', '{']).next().unwrap().to_owned();
     let names: std::collections::BTreeSet<String> = said().iter().map(name).collect();
-    assert_eq!(kinds.len(), 19, "{names:?}");
+    assert_eq!(kinds.len(), 20, "{names:?}");
 }

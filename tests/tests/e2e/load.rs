@@ -35,9 +35,18 @@ pub struct Outcome {
 impl Outcome {
     /// The median latency of `op` in milliseconds, counted from when each operation was due.
     pub fn p50_ms(&self, op: &str) -> f64 {
+        self.latency_ms(op, "p50")
+    }
+
+    /// Like [`Outcome::p50_ms`], for the 99th percentile.
+    pub fn p99_ms(&self, op: &str) -> f64 {
+        self.latency_ms(op, "p99")
+    }
+
+    fn latency_ms(&self, op: &str, quantile: &str) -> f64 {
         let rows = self.results["latencies"].as_array().cloned().unwrap_or_default();
         let row = rows.iter().find(|row| row["op"] == op && row["kind"] == "response").cloned().unwrap_or_default();
-        row["p50"]["us"].as_f64().unwrap_or_else(|| panic!("no p50 of {op}: {rows:?}")) / 1_000.0
+        row[quantile]["us"].as_f64().unwrap_or_else(|| panic!("no {quantile} of {op}: {rows:?}")) / 1_000.0
     }
 
     /// The longest time of an `op`, counted from when it was due.

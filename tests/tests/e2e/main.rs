@@ -21,6 +21,7 @@ mod probe;
 mod report;
 mod scenarios;
 mod site;
+mod standstill;
 
 use report::Report;
 

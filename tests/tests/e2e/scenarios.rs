@@ -3,6 +3,7 @@
 
 use crate::site::Operator;
 
+mod backup;
 mod changes;
 mod chaos;
 mod chart;
@@ -10,6 +11,7 @@ mod consents;
 mod failures;
 mod lab;
 mod life;
+mod members;
 mod plugin;
 
 /// A scenario. It panics if it fails.
@@ -24,6 +26,9 @@ pub const ALL: &[(&str, Scenario)] = &[
     ("a killed pod", failures::killed_pod),
     ("all pods killed at once", failures::all_killed),
     ("a drained machine", failures::drained),
+    ("members: scaling up and down under load", members::scaling),
+    ("members: lost volumes are replaced", members::lost_volumes),
+    ("a backup under load, restored", backup::restored),
     ("rolling update and new settings under load", changes::rolling_update),
     ("rolling update of a cluster with a leader", changes::rolling_update_with_leader),
     ("resources changed while a node is in a crash loop", changes::crash_loop),

@@ -88,7 +88,7 @@ impl Operator {
     ///
     /// If so, the operator had no chance to give its lease back. Otherwise Kubernetes ends the pod.
     pub fn kill(&self, name: &str) -> bool {
-        let is_killed = killed(&format!("DRIFTKV_OPERATOR_IDENTITY={name}"));
+        let is_killed = signalled("-9", &format!("DRIFTKV_OPERATOR_IDENTITY={name}"));
         // Delete the pod at once, before its process is started again under the same name.
         kubectl(&["delete", "pod", name, "-n", HOME, "--force", "--grace-period=0"]);
         is_killed
@@ -132,9 +132,9 @@ pub fn try_install(release: &str, namespace: &str, chart: &str, flags: &[&str]) 
     kube::run("helm", &[&words[..], &["--wait", "--timeout", "2m"], flags].concat(), "")
 }
 
-/// Kills all processes on this machine that have `variable` in their environment. Returns whether
+/// Signals all processes on this machine that have `variable` in their environment. Returns whether
 /// there was one.
-fn killed(variable: &str) -> bool {
+pub fn signalled(signal: &str, variable: &str) -> bool {
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let has = |process: &std::fs::DirEntry| {
         let environment = std::fs::read(process.path().join("environ")).unwrap_or_default();
@@ -142,7 +142,7 @@ fn killed(variable: &str) -> bool {
     };
     let ours: Vec<String> =
         processes.filter(has).filter_map(|process| process.file_name().into_string().ok()).collect();
-    ours.iter().all(|pid| kube::run("kill", &["-9", pid], "").is_ok) && !ours.is_empty()
+    ours.iter().all(|pid| kube::run("kill", &[signal, pid], "").is_ok) && !ours.is_empty()
 }
 
 /// Deletes the namespaces that scenarios left open.
@@ -272,6 +272,12 @@ impl Site {
     pub fn claims(&self) -> usize {
         let label = format!("driftkv.io/cluster={}", self.cluster);
         list(&["pvc", "-n", &self.namespace, "-l", &label]).len()
+    }
+
+    /// The PersistentVolume of a node.
+    pub fn volume(&self, ordinal: u32) -> Value {
+        let claim = get(&["pvc", &format!("data-{}-{ordinal}", self.cluster), "-n", &self.namespace]).expect("a claim");
+        get(&["pv", claim["spec"]["volumeName"].as_str().expect("a bound claim")]).expect("a volume")
     }
 
     /// The name and the UID of each pod.

@@ -9,6 +9,7 @@ use crate::kube::{eventually, get, kubectl};
 use crate::load::Load;
 use crate::report;
 use crate::site::{Operator, PATIENCE, Site, image, name, next_image};
+use crate::standstill::Standstill;
 use crate::wanted;
 
 /// How long it should take to replace three nodes, one after the other.
@@ -61,7 +62,7 @@ pub fn rolling_update(_: &Operator) {
     site.end();
 }
 
-/// How long writes should pause at most while the leader changes. A busy machine can need longer.
+/// How long writes may pause while the leader changes and the pods are replaced.
 const HANDOVER: Duration = Duration::from_secs(1);
 const LED_LOAD_S: u64 = 100;
 
@@ -79,6 +80,7 @@ pub fn rolling_update_with_leader(_: &Operator) {
     assert_eq!(first, "demo-0", "the first node leads at first");
     // A node in the middle must be left out, and so must the last one.
     plugin(&site, &["layout", "lead", "demo-2"]);
+    let standstill = Standstill::watch();
     let load = Load::start_with(&site, "load", LED_LOAD_S, "--read-mode linearizable");
     let before = site.uids();
     site.apply(&next_image(), "mode: Leader");
@@ -90,10 +92,12 @@ pub fn rolling_update_with_leader(_: &Operator) {
     wanted("another image on three nodes, one of which leads", rolled(&site, &before), ROLLOUT);
     assert_ne!(leader(&site), "demo-2", "it has handed over");
     let outcome = load.finish(LED_LOAD_S);
-    // A restart and a change of the leader together can outlast the two seconds for which this load tries.
-    let all = outcome.ok + outcome.failed;
-    assert!(outcome.failed * 20 < all, "{} of {all} requests failed", outcome.failed);
-    report::note("the slowest write, while the leader changed", outcome.slowest("put"), HANDOVER);
+    let (slowest, stood) = (outcome.slowest("put"), standstill.longest());
+    report::note("the slowest write, while the leader changed", slowest, HANDOVER);
+    report::say(format!("the machine itself held up a synced write for {:.1} s", stood.as_secs_f64()));
+    assert!(slowest < HANDOVER + stood, "writes paused for {slowest:?}, and the machine only for {stood:?}");
+    // The load tries a request for two seconds.
+    assert!(outcome.failed == 0 || stood > HANDOVER, "{} requests failed", outcome.failed);
     site.end();
 }
 

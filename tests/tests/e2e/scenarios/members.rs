@@ -1,0 +1,111 @@
+//! Adds, removes and replaces nodes under load.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::kube::{condition, eventually, kubectl};
+use crate::load::Load;
+use crate::report::say;
+use crate::site::{Operator, PATIENCE, Site};
+use crate::wanted;
+
+/// How long a change of members should take, with the little data of a test.
+const CHANGE: Duration = Duration::from_secs(45);
+const BEFORE_S: u64 = 10;
+const SCALING_S: u64 = 100;
+const HEALING_S: u64 = 30;
+
+fn scale(site: &Site, replicas: u32) {
+    kubectl(&["scale", "kvcluster", &site.cluster, "-n", &site.namespace, &format!("--replicas={replicas}")]);
+}
+
+/// Scales, and waits until so many nodes share all copies. Returns how long that took.
+fn scaled(site: &Site, replicas: u32) -> Duration {
+    scale(site, replicas);
+    let (_, took) = eventually(&format!("{replicas} nodes share the partitions"), PATIENCE, || {
+        site.ready(PATIENCE);
+        let nodes = site.seen()["status"]["nodes"].as_array().cloned().unwrap_or_default();
+        let shares: Vec<u64> = nodes.iter().filter_map(|node| node["partitions"].as_u64()).collect();
+        let is_done = [shares.len(), site.pods().len()] == [replicas as usize; 2] && !shares.contains(&0);
+        if is_done { Ok(()) } else { Err(format!("{shares:?}")) }
+    });
+    took
+}
+
+pub fn scaling(_: &Operator) {
+    let site = Site::with_cluster("scale");
+    let founders = site.uids();
+    let before = Load::start_with(&site, "before", BEFORE_S, "--bucket before").finish(BEFORE_S);
+    let load = Load::start(&site, "load", SCALING_S);
+    wanted("from 3 nodes to 5", scaled(&site, 5), CHANGE);
+    let version = site.seen()["status"]["layoutVersion"].as_u64().unwrap();
+    scale(&site, 3);
+    let (progress, _) = eventually("partitions move back", PATIENCE, || match site.seen() {
+        seen if seen["status"]["layoutVersion"].as_u64() > Some(version + 2) => Ok(condition(&seen, "Progressing")),
+        seen => Err(seen["status"].to_string()),
+    });
+    say(format!("5 nodes are asked for again while Progressing is {:?}", progress.unwrap_or_default()));
+    wanted("back to 5 on the way to 3", scaled(&site, 5), CHANGE);
+    assert!(load.is_running(), "the load ended before the change of mind did");
+    wanted("from 5 nodes to 3", scaled(&site, 3), CHANGE);
+    assert_eq!(site.claims(), 5, "the claims of removed nodes stay");
+    wanted("to 5 again, on the claims that were kept", scaled(&site, 5), CHANGE);
+    say(if load.is_running() { "the load outlasted all changes" } else { "the load ended first" }.to_owned());
+    let during = load.finish(SCALING_S);
+    for op in ["get", "put"] {
+        say(format!("p99 of {op}: {:.1} ms before, {:.1} ms during", before.p99_ms(op), during.p99_ms(op)));
+    }
+    during.must_not_fail("scaling cost requests");
+    Load::check_again(&site, "before");
+    assert_eq!(site.uids()[..3], founders, "scaling restarts no pod");
+    site.end();
+}
+
+/// Runs `commands`, and waits until another incarnation has all data of the node.
+fn replaced(site: &Site, ordinal: usize, commands: &str) -> Duration {
+    let (old, began) = (site.ring().1[ordinal].clone(), Instant::now());
+    for command in commands.split(" && ") {
+        kubectl(&command.split(' ').skip(1).collect::<Vec<_>>());
+    }
+    eventually("the node has another incarnation", PATIENCE, || match &site.ring().1[ordinal] {
+        new if *new != old && !new.is_null() => Ok(()),
+        _ => Err(site.seen()["status"].to_string()),
+    });
+    site.ready(PATIENCE);
+    began.elapsed()
+}
+
+/// Two of three volumes are lost in turn, so most reads in the end rest on copies.
+pub fn lost_volumes(_: &Operator) {
+    let site = Site::with_cluster("lost");
+    let (load, namespace) = (Load::start(&site, "load", HEALING_S), &site.namespace);
+    let commands = format!(
+        "kubectl -n {namespace} delete pvc data-demo-1 --wait=false && kubectl -n {namespace} delete pod demo-1"
+    );
+    wanted("claim and volume deleted, the node replaced", replaced(&site, 1, &commands), CHANGE);
+    let volume = site.volume(2);
+    if volume["spec"]["nodeAffinity"].is_null() {
+        let commands = lose_machine(&site, &volume);
+        wanted("a machine gone with its volume, the node replaced", replaced(&site, 2, &commands), CHANGE);
+    } else {
+        say("left out: a machine that is gone, because these volumes cannot be tied to another one".to_owned());
+    }
+    load.finish(HEALING_S).must_not_fail("two nodes serve W=2");
+    Load::check_again(&site, "load");
+    site.end();
+}
+
+/// Makes the volume of demo-2 a local one of a machine that is gone. Returns what the status advises.
+fn lose_machine(site: &Site, volume: &Value) -> String {
+    let term = json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["gone"]}]});
+    let patch = json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}});
+    kubectl(&["patch", "pv", &crate::site::name(volume), "-p", &patch.to_string()]);
+    kubectl(&["delete", "pod", "demo-2", "-n", &site.namespace, "--grace-period=1"]);
+    let (commands, _) = eventually("the status says what to do", PATIENCE, || {
+        let path = r#"jsonpath={.status.conditions[?(@.type=="Degraded")].message}"#;
+        let words = kubectl(&["get", "kvcluster", &site.cluster, "-n", &site.namespace, "-o", path]);
+        words.split_once("this has demo-2 replaced: ").map(|(_, commands)| commands.to_owned()).ok_or(words.clone())
+    });
+    commands
+}
