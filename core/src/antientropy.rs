@@ -142,13 +142,14 @@ impl AntiEntropy {
         &self.completed
     }
 
-    /// Goes on building trees, and begins rounds if it is time.
+    /// Goes on building trees, and begins rounds if it is time. `found` sees each record that is read for a tree.
     pub(crate) fn tick(
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
         peers: &Peers,
         ring: &Ring,
+        found: &mut dyn FnMut(&[u8], &Bytes),
     ) -> Result<(), StoreError> {
         let now = outbox.now;
         self.exchanges.retain(|_, exchange| exchange.since.plus(self.patience_ms) > now);
@@ -163,7 +164,7 @@ impl AntiEntropy {
         while budget > 0
             && let Some(partition) = self.trees.next_pending()
         {
-            let (read, is_mismatch) = self.trees.build_step(store, partition, ring.partitions())?;
+            let (read, is_mismatch) = self.trees.build_step(store, partition, ring.partitions(), found)?;
             budget = budget.saturating_sub(read);
             if is_mismatch {
                 outbox.observe(Event::TreeMismatch(partition));

@@ -144,7 +144,7 @@ mod tests {
 
     fn put(n: u64, value: Option<&'static str>) -> AppliedPut {
         let actor = Actor { incarnation: Incarnation(n), epoch: Epoch { boot: 1, number: 2 } };
-        let payload = Payload { request: RequestId(n.into()), value: value.map(Bytes::from) };
+        let payload = Payload { request: RequestId(n.into()), value: value.map(Bytes::from), expires_ms: None };
         AppliedPut::new(Dot { actor, counter: 3 }, &payload)
     }
 

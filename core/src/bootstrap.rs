@@ -68,7 +68,9 @@ impl Node {
         };
         let has_same_members = self.layout.as_ref().is_some_and(|old| nodes(old) == nodes(&layout));
         if !has_same_members || rows != self.outbox.rows {
-            self.ring = Some(Ring::new(&layout));
+            let ring = self.ring.insert(Ring::new(&layout));
+            let first = ring.owned_by(me).iter().filter(|partition| ring.primaries(**partition).first() == Some(&me));
+            self.reaping.backlog.first = first.copied().collect();
         }
         self.peers.set_members(&layout, me);
         // SWIM goes on through a change. It knows members by their incarnations, not by addresses.
@@ -175,6 +177,7 @@ impl Node {
             partitions_owned: owned,
             partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
             moves: self.move_status(),
+            reaping: self.reap_status(),
             hold: self.hold,
             restoring: self.restoring(),
             partitions_dirty: self.antientropy.count_dirty(),

@@ -12,7 +12,7 @@
 //! too.
 //!
 //! Nothing is dropped by size or age, because a state that forgot a floor would take covered values
-//! back. Nothing here reads a clock.
+//! back. A writer goes only when all members agree (`reap`). Merges and hashes never depend on a clock.
 //! Not here: who may mint which dot (`minting`), merging into the store (`replica`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +23,8 @@ use twox_hash::XxHash3_64;
 use crate::codec::{Malformed, Reader};
 use crate::id::{ClusterId, Incarnation, Key, RequestId};
 use crate::planted::{Bug, planted};
+
+mod expiry;
 
 const STATE_VERSION: u8 = 1;
 const CONTEXT_VERSION: u8 = 1;
@@ -63,6 +65,8 @@ pub struct Payload {
     pub request: RequestId,
     /// The value; `None` is a tombstone.
     pub value: Option<Bytes>,
+    /// When the value expires, in milliseconds since 1970; `None` if it never does, and for tombstones.
+    pub expires_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -158,19 +162,6 @@ impl State {
         self.dots().map(|(dot, payload)| (dot, payload.clone())).collect()
     }
 
-    /// The live siblings. Dots with the same request id and the same value are one sibling, because
-    /// a retry may have written the value twice.
-    pub fn live(&self) -> Vec<Payload> {
-        let distinct: BTreeSet<&Payload> = self.dots().map(|(_, p)| p).filter(|p| p.value.is_some()).collect();
-        distinct.into_iter().cloned().collect()
-    }
-
-    /// How many distinct live siblings there are.
-    pub fn live_count(&self) -> usize {
-        let distinct: BTreeSet<&Payload> = self.dots().map(|(_, p)| p).filter(|p| p.value.is_some()).collect();
-        distinct.len()
-    }
-
     /// How many dots carry more than one payload. This is 0 unless a dot was minted twice.
     pub fn corrupt_dots(&self) -> usize {
         self.actors.values().flat_map(|e| e.dots.values()).filter(|p| p.len() > 1).count()
@@ -205,7 +196,7 @@ impl State {
 
     /// An estimate of the length of the encoding, in bytes, that is never too low.
     pub(crate) fn size(&self) -> usize {
-        let values: usize = self.dots().map(|(_, p)| 32 + p.value.as_ref().map_or(0, Bytes::len)).sum();
+        let values: usize = self.dots().map(|(_, p)| 40 + p.value.as_ref().map_or(0, Bytes::len)).sum();
         8 + self.actors.len() * 36 + values
     }
 
@@ -336,7 +327,8 @@ fn put_payload(out: &mut BytesMut, payload: &Payload) {
     match &payload.value {
         None => out.put_u8(0),
         Some(value) => {
-            out.put_u8(1);
+            out.put_u8(if payload.expires_ms.is_some() { 2 } else { 1 });
+            payload.expires_ms.into_iter().for_each(|at| out.put_u64(at));
             out.put_u32(value.len() as u32);
             out.put_slice(value);
         }
@@ -345,12 +337,13 @@ fn put_payload(out: &mut BytesMut, payload: &Payload) {
 
 fn read_payload(r: &mut Reader) -> Result<Payload, Malformed> {
     let request = RequestId(r.u128()?);
-    let value = match r.u8()? {
-        0 => None,
-        1 => Some(r.bytes()?),
+    let (expires_ms, value) = match r.u8()? {
+        0 => (None, None),
+        1 => (None, Some(r.bytes()?)),
+        2 => (Some(r.u64()?), Some(r.bytes()?)),
         _ => return Err(Malformed("unknown payload kind")),
     };
-    Ok(Payload { request, value })
+    Ok(Payload { request, value, expires_ms })
 }
 
 #[cfg(test)]

@@ -23,8 +23,9 @@ pub(crate) mod change;
 #[cfg(test)]
 mod model;
 
-/// What this program can do with layouts, as its handshakes say. From 2 on, a node can change its
-/// layout, and read one that was changed.
+/// What this program can do, as its handshakes say. From 3 on, a node reaps, and reads values that expire.
+pub const LEVEL: u32 = 3;
+/// From this level on, a node can change its layout, and read one that was changed.
 pub const LAYOUT_LEVEL: u32 = 2;
 
 const RECORD_VERSION: u8 = 1;

@@ -17,6 +17,8 @@ pub const PARTITIONS_MAX: u32 = 65_536;
 pub const KEY_BYTES_CEILING: u32 = 30 << 10;
 /// The largest `value_bytes_max`.
 pub const VALUE_BYTES_CEILING: u32 = 16 << 20;
+/// The longest time to live: a hundred years.
+pub const TTL_MS_MAX: u64 = 36_500 * 86_400_000;
 /// The largest `hint_bytes_max`: 1 PiB.
 pub const HINT_BYTES_CEILING: u64 = 1 << 50;
 /// The most bytes of a volume that a node may be told to keep free: 1 PiB.

@@ -9,7 +9,8 @@
 //!
 //! Invariant: every operation has a deadline, and its client has an answer by then.
 
-use crate::causality::Context;
+use crate::causality::{Context, Payload};
+use crate::config::TTL_MS_MAX;
 use crate::effect::{Failure, Intent, Origin, Put, Reply, Request};
 use crate::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId};
 use crate::layout::Slot;
@@ -27,7 +28,7 @@ mod get;
 mod put;
 mod waiting;
 pub(crate) use forward::ForwardOp;
-pub use forward::{decode_forwarded_outcome, decode_forwarded_put};
+pub use forward::encoding::{decode_forwarded_outcome, decode_forwarded_put};
 pub(crate) use get::FetchOp;
 pub(crate) use put::PutOp;
 pub(crate) use waiting::{Timers, Waiting};
@@ -131,9 +132,10 @@ impl Node {
             reply
         });
         match origin {
+            Origin::Own => {}
             Origin::Client(token) => self.outbox.reply(hold, token, outcome),
             Origin::Forwarded { from, op } => {
-                let outcome = forward::encode_outcome(&outcome);
+                let outcome = forward::encoding::encode_outcome(&outcome);
                 self.outbox.send(hold, from, Message::ForwardReply { op, outcome });
             }
         }
@@ -171,6 +173,7 @@ impl Node {
         if bytes > bytes_max {
             return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
         }
+        put.ttl_ms = self.ttl_of(put)?;
         put.r = self.quorum_of("r", put.r, self.settings.cluster.read_quorum)?;
         put.w = self.quorum_of("w", put.w, self.settings.cluster.write_quorum)?;
         if self.leader().is_some() {
@@ -185,6 +188,35 @@ impl Node {
         let context = context.map_err(|e| Failure::BadContext(e.0.to_owned()))?;
         self.check_context(&context).map_err(|why| Failure::BadContext(why.to_owned()))?;
         Ok(context)
+    }
+
+    /// The time to live of a put, with the cluster's default in place of none.
+    fn ttl_of(&self, put: &Put) -> Result<Option<u64>, Failure> {
+        let ttl_ms = put.ttl_ms.unwrap_or(self.settings.default_ttl_ms);
+        if ttl_ms == 0 || put.value.is_none() {
+            return Ok(Some(0));
+        }
+        if ttl_ms > TTL_MS_MAX {
+            return Err(Failure::InvalidArgument(format!(
+                "ttl_ms: it is {ttl_ms}; allowed is at most {TTL_MS_MAX}, a hundred years"
+            )));
+        }
+        let mut members = self.layout.iter().flat_map(|layout| &layout.members);
+        match members.find(|member| self.runs_old_release(member.incarnation)) {
+            None => Ok(Some(ttl_ms)),
+            // A default that comes with an upgrade must not stop all puts until the last node has it.
+            Some(_) if put.ttl_ms.is_none() => Ok(Some(0)),
+            Some(old) => Err(Failure::InvalidArgument(format!(
+                "ttl_ms: {} runs a release whose values cannot expire; upgrade all nodes first",
+                old.name
+            ))),
+        }
+    }
+
+    /// What a checked put writes if it is minted now.
+    pub(crate) fn payload_of(&self, put: &Put) -> Payload {
+        let expires_ms = put.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| self.wall_ms().saturating_add(ttl_ms));
+        Payload { request: put.request, value: put.value.clone(), expires_ms }
     }
 
     /// Refuses a context that covers writes which were never made. Anybody can compute the checksum

@@ -14,6 +14,7 @@ use crate::layout::{Layout, Leader, Order, Restored};
 pub use crate::listing::{List, Listed};
 use crate::message::{Class, Envelope};
 pub use crate::moves::MoveStatus;
+pub use crate::reap::{Blocker, ReapStatus};
 use crate::time::Time;
 pub use event::Event;
 
@@ -26,7 +27,7 @@ pub enum Input {
     /// A message from a peer, which arrived at `at`.
     Peer { from: Incarnation, at: Time, envelope: Envelope },
     /// A stream to this peer is open. Its handshake named the peer's boot and last synced commit, and
-    /// what its program can do with layouts (`LAYOUT_LEVEL`).
+    /// what its program can do (`chain::LEVEL`).
     LinkUp { peer: Incarnation, boot: u32, synced: CommitNo, level: u32 },
     /// The stream to this peer is gone.
     LinkDown { peer: Incarnation },
@@ -111,6 +112,8 @@ pub struct Put {
     pub key: Key,
     /// The value; `None` writes a tombstone.
     pub value: Option<Bytes>,
+    /// How long the value lives, in milliseconds. `None` is the cluster's default, and 0 is for ever.
+    pub ttl_ms: Option<u64>,
     /// The context token of an earlier answer; empty if the client has none.
     pub context: Bytes,
     /// What happens to the values that are there already.
@@ -377,6 +380,7 @@ pub struct Status {
     /// Partitions that differ from a co-owner's, or are likely to. They are compared next.
     pub partitions_dirty: u32,
     pub moves: MoveStatus,
+    pub reaping: ReapStatus,
     pub hold: Option<BackupHold>,
     /// The member whose disk this is a copy of, while the node waits for the restore.
     pub restoring: Option<Incarnation>,
@@ -430,6 +434,8 @@ pub enum AdminReply {
 pub enum Origin {
     /// The client whose request has this token.
     Client(u64),
+    /// Nobody, because the node has asked itself.
+    Own,
     /// A node that does not own the key and forwarded the put.
     Forwarded {
         /// The node that forwarded it.

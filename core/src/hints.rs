@@ -245,6 +245,11 @@ impl Hints {
         Ok(handed_over)
     }
 
+    /// Whether this node holds a hint of `key`, for whomever.
+    pub(crate) fn has(&self, store: &dyn Store, key: &Key) -> Result<bool, StoreError> {
+        Ok(self.own.iter().any(|handoff| handoff.key == *key) || !self.read(store, key)?.is_empty())
+    }
+
     /// Takes out the handoffs that go to this node itself.
     pub(crate) fn take_own(&mut self) -> Vec<Replicate> {
         std::mem::take(&mut self.own)

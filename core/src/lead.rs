@@ -26,6 +26,7 @@ use crate::planted::{Bug, planted};
 use crate::store::{Store, StoreError};
 use crate::time::Time;
 
+mod expiry;
 mod follow;
 mod hear;
 mod lineage;
@@ -34,10 +35,11 @@ mod task;
 mod trail;
 mod unvoted;
 mod version;
+pub(crate) use expiry::live;
 use hear::Hearing;
 pub(crate) use request::{Task, What};
 use task::Op;
-pub(crate) use task::live;
+
 use trail::Trails;
 
 /// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
@@ -87,6 +89,16 @@ impl Lead {
         self.ops.contains_key(&op) || self.trails.has(op)
     }
 
+    /// The keys of all requests that are under way, or wait.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.busy.keys().chain(self.parked.iter().map(|task| &task.key))
+    }
+
+    /// The key was reaped. The next put reads it first, because another member may still have its record.
+    pub(crate) fn forget(&mut self, key: &Key) {
+        self.own.remove(key);
+    }
+
     fn know(&mut self, key: Key) {
         if self.own.len() >= OWN_KEYS_MAX {
             self.own.clear();
@@ -96,7 +108,7 @@ impl Lead {
 }
 
 /// The newest event of a state, with what it wrote.
-fn winner(state: &State) -> Option<(Dot, &Payload)> {
+pub(crate) fn winner(state: &State) -> Option<(Dot, &Payload)> {
     let rank = |dot: &Dot| (term_of(dot.actor.epoch), dot.actor.epoch, dot.counter);
     state.dots().max_by_key(|(dot, _)| rank(dot))
 }
@@ -108,7 +120,7 @@ impl Node {
         Some(self.lead.unvoted.unwrap_or(leader))
     }
 
-    /// The wall clock, in milliseconds since 1970. No promise rests on it.
+    /// The wall clock, in milliseconds since 1970. Values expire by it, and no other promise rests on it.
     pub(crate) fn wall_ms(&self) -> u64 {
         self.settings.wall_at_zero_ms.saturating_add(self.now().0)
     }

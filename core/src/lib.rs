@@ -20,6 +20,7 @@
 //! - `layout`, `ring`, `rows`, `bootstrap`, `chain`: who owns what, how a node learns it, and how the
 //!   members change it
 //! - `moves`: how partitions pass to other nodes, and members come and go
+//! - `reap`: how deleted keys and expired values leave the disks
 //! - `backup`, `listing`: how data is saved, by copies of disks or key by key
 //! - `lead`: the leader, in clusters that have one
 mod admin;
@@ -49,6 +50,7 @@ mod pace;
 mod peers;
 pub mod planted;
 mod quorum;
+mod reap;
 mod recent;
 pub mod record;
 mod replica;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::causality::State;
+use crate::causality::{Payload, State};
 use crate::effect::{AdminReply, Effect, Event, Failure};
 use crate::id::{Incarnation, Key, PartitionId};
 use crate::message::{Message, Move};
@@ -36,7 +36,7 @@ pub struct List {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// The keys that have values, in the order of the ring.
-    pub keys: Vec<(Key, Vec<Bytes>)>,
+    pub keys: Vec<(Key, Vec<Payload>)>,
     /// Where the next step begins; `None` at the end of the ring.
     pub next: Option<Bytes>,
 }
@@ -46,7 +46,7 @@ pub struct Listed {
 pub(crate) struct ListOp {
     token: u64,
     list: List,
-    partition: PartitionId,
+    pub(crate) partition: PartitionId,
     deadline: Time,
     answered: Vec<Incarnation>,
     states: BTreeMap<Bytes, State>,
@@ -109,6 +109,13 @@ impl Node {
         Ok(())
     }
 
+    /// The question of this step that `to` has not answered.
+    pub(crate) fn open_list(&self, op: u64, to: Incarnation) -> Option<Message> {
+        let ListOp { partition, list, .. } = self.lists.get(&op).filter(|step| !step.answered.contains(&to))?;
+        let (cursor, bytes_max) = (cursor_at(&list.from), self.settings.part_bytes);
+        Some(Message::Move(Move::CopyAsk { op, partition: *partition, cursor, bytes_max }))
+    }
+
     pub(crate) fn on_list_part(&mut self, from: Incarnation, id: u64, states: Vec<Pair>, cursor: &Bytes) {
         let Some(op) = self.lists.get_mut(&id).filter(|op| !op.answered.contains(&from)) else { return };
         for (key, state) in states {
@@ -128,8 +135,8 @@ impl Node {
     fn listed(&self, op: &ListOp) -> Listed {
         let whole = op.states.iter().take_while(|(key, _)| op.end.as_ref().is_none_or(|end| *key < end));
         let live = |(key, state): (&Bytes, &State)| {
-            let live = if self.leader().is_some() { crate::lead::live(state) } else { state.live() };
-            let values: Vec<Bytes> = live.into_iter().filter_map(|payload| payload.value).collect();
+            let wall_ms = self.wall_ms();
+            let values = if self.leader().is_some() { crate::lead::live(state, wall_ms) } else { state.live(wall_ms) };
             Some((Key::from_storage_key(key)?, values)).filter(|(_, values)| !values.is_empty())
         };
         let (_, next_partition) = partition_range(op.partition, self.settings.cluster.partitions);

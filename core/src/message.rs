@@ -23,6 +23,10 @@
 //!               J joins a partition, and S is the steward, who proposes the next steps
 //! memory        new -> all   MemoryAsk         all -> new   MemoryGive
 //!               a new member learns what the others remember for the fence
+//! reap          P -> M       Offer
+//!               M -> all     Ask               all -> M     Free
+//!               M -> P       Drop
+//!               M is the first member; OldMark refuses a state that was sent before the last Ask
 //! anti-entropy  a -> b       TreeRoot          b -> a       TreeSame | TreeBranches
 //!               a -> b       TreeLeaves        b -> a       TreeKeys
 //!               a -> b       Replicate(AntiEntropy) and TreeWant
@@ -33,6 +37,7 @@
 //! Not here: the form on the wire, which is protobuf (`proto/proto/driftkv/v1/peer.proto`).
 
 mod moves;
+mod reap;
 
 use bytes::Bytes;
 
@@ -40,6 +45,7 @@ use crate::chain::{Ballot, Vote};
 use crate::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use crate::time::Time;
 pub use moves::{Move, Seen};
+pub use reap::{Candidate, Mark, Reap};
 
 /// Identifies a request that is traced across nodes (W3C Trace Context). Core neither reads nor
 /// sets it; the driver does.
@@ -65,6 +71,8 @@ pub struct Envelope {
     /// For a request about a partition: the version that last changed the partition's owners in the
     /// sender's layout. Other messages may have any version here.
     pub row: u64,
+    /// For a message that [is stamped](Message::is_stamped): the mark that the sender had when it made it.
+    pub stamp: Mark,
     /// The message itself.
     pub message: Message,
 }
@@ -233,6 +241,7 @@ pub enum Message {
     /// The sender leads no more, and asks the receiver to.
     LeadTake,
     Move(Move),
+    Reap(Reap),
     Forward {
         op: u64,
         put: Bytes,
@@ -311,6 +320,16 @@ impl Message {
                 | Message::FetchRefused { .. }
                 | Message::LeadTell(_)
         )
+    }
+
+    /// Whether this carries a state or a put, and so could bring back what was reaped.
+    pub fn is_stamped(&self) -> bool {
+        match self {
+            Message::Replicate(_) | Message::Forward { .. } => true,
+            Message::FetchReply(reply) => reply.state.as_ref().is_some_and(|state| !state.is_empty()),
+            Message::Move(Move::CopyGive { states, .. }) => !states.is_empty(),
+            _ => false,
+        }
     }
 
     /// The stream that carries this message.

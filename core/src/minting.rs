@@ -103,6 +103,9 @@ impl Minting {
             is_present && is_known && is_clean
         });
         record.state.cover(cover);
+        // Behind a value that stays, one that has expired could neither be covered nor reaped.
+        let stays = |epoch: &Epoch| record.state.writers().any(|writer| writer == (self.actor(*epoch), u64::MAX));
+        let valid = valid.filter(|epoch| payload.expires_ms.is_none() || !stays(epoch));
         let epoch = valid.unwrap_or_else(|| self.fresh_epoch(&record.state, is_present));
         self.add(record, epoch, payload);
         record.own_epoch = Some(epoch);
@@ -177,7 +180,7 @@ mod tests {
     use crate::store::MemStore;
 
     fn payload(n: u128) -> Payload {
-        Payload { request: RequestId(n), value: None }
+        Payload { request: RequestId(n), value: None, expires_ms: None }
     }
 
     fn minted(m: &mut Minting, record: &mut Record, present: bool) -> Epoch {

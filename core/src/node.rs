@@ -41,6 +41,7 @@ use crate::outbox::{Hold, Outbox};
 use crate::pace::Pace;
 use crate::peers::Peers;
 use crate::planted::{Bug, planted};
+use crate::reap::Reaping;
 use crate::recent::Recent;
 use crate::ring::Ring;
 use crate::room::Room;
@@ -67,6 +68,7 @@ pub struct Node {
     pub(crate) chain: Chain,
     pub(crate) lead: Lead,
     pub(crate) moves: Moves,
+    pub(crate) reaping: Reaping,
     pub(crate) hold: Option<BackupHold>,
     pub(crate) lists: BTreeMap<u64, ListOp>,
     pub(crate) peers: Peers,
@@ -107,6 +109,7 @@ impl Node {
             peers: Peers::open(store)?,
             antientropy: AntiEntropy::new(&settings),
             outbox: Outbox::new(minting.boot, commit_at_boot, now),
+            reaping: Reaping::new(&settings, now),
             minting,
             settings,
             commit_at_boot,
@@ -132,6 +135,7 @@ impl Node {
             local_acks: VecDeque::new(),
             held: Vec::new(),
         };
+        node.load_mark(store)?;
         node.load_layout(store)?;
         if node.restoring().is_some() {
             node.forget_halt(store);
@@ -155,6 +159,7 @@ impl Node {
         inputs: impl IntoIterator<Item = Input>,
     ) -> Result<(Vec<Effect>, CommitNo), StoreError> {
         self.outbox.now = self.now().max(now);
+        self.reaping.backlog.look_at_clocks(self.now(), self.wall_ms());
         for input in inputs {
             self.step(store, input)?;
             for early in self.take_early() {
@@ -182,6 +187,9 @@ impl Node {
         let due = self.held.extract_if(.., |(at, _)| *at <= synced).map(|(_, effect)| effect);
         let is_halted = self.fence.halted.is_some();
         let mut leaving: Vec<Effect> = due.filter(|effect| !is_halted || may_leave_halted(effect)).collect();
+        if planted(Bug::StampedWhenSent) {
+            self.stamp_anew(&mut leaving);
+        }
         self.count_local_acks();
         leaving.extend(self.release(synced));
         leaving
@@ -192,10 +200,16 @@ impl Node {
         let operation = self.timers.next();
         let housekeeping = self.antientropy.next_wake(self.now()).min(self.now().plus(self.settings.probe_interval_ms));
         let swim = self.peers.membership.as_ref().and_then(Membership::next_timer);
-        [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake()]
+        [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake(), self.reap_wake()]
             .into_iter()
             .flatten()
             .fold(housekeeping, Time::min)
+    }
+
+    /// Follows the wall clock, which may be set while the driver's time goes on evenly. See
+    /// [`Settings::wall_at_zero_ms`].
+    pub fn set_wall_at_zero(&mut self, wall_ms: u64) {
+        self.settings.wall_at_zero_ms = wall_ms;
     }
 
     /// The count of this boot. The first boot of a data directory is 1.
@@ -306,6 +320,7 @@ impl Node {
             return Ok(());
         }
         self.tick_hold(store);
+        self.tick_stamps(store);
         while let Some(op) = self.timers.pop(self.now()) {
             self.on_timer(store, op)?;
         }
@@ -323,9 +338,16 @@ impl Node {
             if self.hold.is_none() {
                 self.hints.tick(store, &mut self.outbox, (&self.peers, ring))?;
             }
-            self.antientropy.tick(store, &mut self.outbox, &self.peers, ring)?;
+            let mut found = |place: &[u8], record: &_| self.reaping.backlog.find(place, record);
+            self.antientropy.tick(store, &mut self.outbox, &self.peers, ring, &mut found)?;
             self.take_own_handoffs(store)?;
             self.tick_moves(store)?;
+            self.tick_reaping(store)?;
+        } else if planted(Bug::LostNodeHandsOver)
+            && self.is_former()
+            && let Some(ring) = &self.ring
+        {
+            self.hints.tick(store, &mut self.outbox, (&self.peers, ring))?;
         }
         Ok(())
     }
@@ -387,7 +409,7 @@ impl Node {
 
     /// Reports that the messages of `op` serve `origin`, if tracing is on.
     pub(crate) fn runs(&mut self, origin: Origin, op: u64) {
-        if self.settings.is_traced {
+        if self.settings.is_traced && origin != Origin::Own {
             self.outbox.push(Hold::Now, Effect::Runs { origin, op });
         }
     }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::effect::{Effect, Event, Failure, Reply};
 use crate::id::{CommitNo, Incarnation};
-use crate::message::{Envelope, Message};
+use crate::message::{Envelope, Mark, Message};
 use crate::planted::{Bug, planted};
 use crate::rows::Rows;
 use crate::time::Time;
@@ -35,6 +35,9 @@ pub(crate) struct Outbox {
     pub(crate) layout_version: u64,
     /// Says by which row of the layout a request goes.
     pub(crate) rows: Rows,
+    /// The newest mark of reaping that this node has taken, and the commit that holds it.
+    pub(crate) mark: Mark,
+    pub(crate) mark_commit: CommitNo,
     /// How often each event has happened in this boot.
     pub(crate) counters: BTreeMap<&'static str, u64>,
     boot: u32,
@@ -50,6 +53,8 @@ impl Outbox {
             synced,
             layout_version: 0,
             rows: Rows::default(),
+            mark: Mark::default(),
+            mark_commit: synced,
             counters: BTreeMap::new(),
             boot,
             last_op: u64::from(boot) << 40,
@@ -76,7 +81,11 @@ impl Outbox {
     }
 
     pub(crate) fn send(&mut self, hold: Hold, to: Incarnation, message: Message) {
+        let is_stamped = message.is_stamped();
+        // A mark that a crash could take back must not leave.
+        let hold = if is_stamped && self.synced < self.mark_commit { Hold::Batch } else { hold };
         let envelope = Envelope {
+            stamp: if is_stamped { self.mark } else { Mark::default() },
             layout_version: self.layout_version,
             boot: self.boot,
             synced: CommitNo(self.synced.0 + u64::from(planted(Bug::AnnouncesUnsynced))),

@@ -136,11 +136,51 @@ pub enum Bug {
     RetiredTooEarly,
     /// A new member vouches for a disk that it has never seen.
     NoviceVouches,
+    /// Only the readers of a key are asked before it is reaped. This and the rest break rules of Reaping.
+    OnlyReadersAsked,
+    /// A member grants a key of which it holds a hint.
+    GrantsWithHints,
+    /// A member grants a key on which an operation is under way.
+    GrantsWithOperations,
+    /// A member grants a value that has not expired by its own clock.
+    GrantsBeforeExpiry,
+    /// No stamp is refused.
+    OldStampsTaken,
+    /// Fallbacks take old stamps.
+    OnlyReadersRefuse,
+    /// A record keeps the epoch of a writer that was reaped.
+    OwnEpochOutlivesReap,
+    /// A restart forgets the mark.
+    MarkForgotten,
+    /// A member judges again when a question is repeated.
+    JudgedTwice,
+    /// One reader grants without comparing its state.
+    ReaderNotCompared,
+    /// A node that was declared lost hands over its hints.
+    LostNodeHandsOver,
+    /// A node that joins a partition again still has its old records.
+    LeftoversKept,
+    /// Keys are reaped while a slot of their partition moves.
+    ReapedWhileMoving,
+    /// A member grants for another version of the layout than its own.
+    OtherVersionGrants,
+    /// A member grants for a mark that it has taken from a refusal.
+    GrantsAfterLearnedMark,
+    /// A member answers before its mark is synced.
+    FreeBeforeSync,
+    /// A message is stamped when it leaves, not when it is made.
+    StampedWhenSent,
+    /// A reader drops an expired value without a round.
+    ExpiredDroppedAlone,
+    /// A leader hides an expired value by its clock alone.
+    ExpiryWithoutTombstone,
+    /// Under a leader, a tombstone is reaped without the unfinished writes that it has beaten.
+    BeatenValueOutlivesReap,
 }
 
 impl Bug {
     /// All of them, in order.
-    pub const ALL: [Bug; 63] = [
+    pub const ALL: [Bug; 83] = [
         Bug::EffectBeforeSync,
         Bug::LoneValue,
         Bug::NoFreshEpochOnAbsentKey,
@@ -204,6 +244,26 @@ impl Bug {
         Bug::FormerMemberHeard,
         Bug::RetiredTooEarly,
         Bug::NoviceVouches,
+        Bug::OnlyReadersAsked,
+        Bug::GrantsWithHints,
+        Bug::GrantsWithOperations,
+        Bug::GrantsBeforeExpiry,
+        Bug::OldStampsTaken,
+        Bug::OnlyReadersRefuse,
+        Bug::OwnEpochOutlivesReap,
+        Bug::MarkForgotten,
+        Bug::JudgedTwice,
+        Bug::ReaderNotCompared,
+        Bug::LostNodeHandsOver,
+        Bug::LeftoversKept,
+        Bug::ReapedWhileMoving,
+        Bug::OtherVersionGrants,
+        Bug::GrantsAfterLearnedMark,
+        Bug::FreeBeforeSync,
+        Bug::StampedWhenSent,
+        Bug::ExpiredDroppedAlone,
+        Bug::ExpiryWithoutTombstone,
+        Bug::BeatenValueOutlivesReap,
     ];
 }
 

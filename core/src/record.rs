@@ -118,6 +118,11 @@ impl Record {
         Stored::read(place, bytes)?.record()
     }
 
+    /// Reads the state of a record without its checks, to decide whether a closer look is worth it.
+    pub(crate) fn glance(bytes: &Bytes) -> Option<State> {
+        State::decode(bytes.slice(HEADER.min(bytes.len())..)).ok()
+    }
+
     /// Reads the state hash in a record's header, without decoding the state.
     pub fn hash_of(bytes: &Bytes) -> u64 {
         bytes.get(9..17).and_then(|b| b.try_into().ok()).map_or(0, u64::from_be_bytes)
@@ -146,7 +151,7 @@ mod tests {
         let epoch = Epoch { boot: 3, number: 4 };
         let mut state = State::default();
         let dot = Dot { actor: Actor { incarnation: Incarnation(1), epoch }, counter: 1 };
-        state.add(dot, Payload { request: RequestId(9), value: Some(Bytes::from_static(b"value")) });
+        state.add(dot, Payload { request: RequestId(9), value: Some(Bytes::from_static(b"value")), expires_ms: None });
         Record { own_epoch: Some(epoch), state }
     }
 

@@ -7,8 +7,8 @@
 //! - Until this node has passed the rollback fence, it answers no reads and takes no handoffs. It
 //!   keeps all other states that it is sent.
 //!
-//! Invariant: a stored state only grows. Its entry in the hash tree changes in the same batch, and
-//! so do the notes of the puts that it covers (`applied`).
+//! Invariant: a stored state only grows, until it is reaped. Its entry in the hash tree changes in the same
+//! batch, and so do the notes of the puts that it covers (`applied`).
 
 use bytes::Bytes;
 
@@ -37,7 +37,7 @@ pub(crate) struct Local {
 
 impl Node {
     /// The record of `key` as it is stored, if there is one.
-    fn stored(&self, store: &dyn Store, key: &Key) -> Result<Option<Stored>, StoreError> {
+    pub(crate) fn stored(&self, store: &dyn Store, key: &Key) -> Result<Option<Stored>, StoreError> {
         let place = key.storage_key();
         store.get(Space::Data, &place)?.map(|bytes| Stored::read(&place, bytes)).transpose()
     }
@@ -48,7 +48,8 @@ impl Node {
         Ok(Local { hash: stored.hash, record: stored.record()?, is_present: true })
     }
 
-    fn save(&mut self, store: &mut dyn Store, key: &Key, old_hash: u64, record: &Record) -> Encoded {
+    /// Stores a record in place of one with the hash `old_hash`. A record that knows nothing is deleted.
+    pub(crate) fn save(&mut self, store: &mut dyn Store, key: &Key, old_hash: u64, record: &Record) -> Encoded {
         let storage_key = key.storage_key();
         let encoded = record.encode(&storage_key);
         if let Some(ring) = &self.ring {
@@ -58,8 +59,13 @@ impl Node {
                 self.outbox.observe(Event::DotCorrupt(partition));
             }
         }
-        self.room.wrote(encoded.record.len());
-        store.put(Space::Data, storage_key, encoded.record.clone());
+        self.reaping.backlog.note(&storage_key, &record.state, encoded.hash);
+        if record.state.is_empty() {
+            store.delete(Space::Data, storage_key);
+        } else {
+            self.room.wrote(encoded.record.len());
+            store.put(Space::Data, storage_key, encoded.record.clone());
+        }
         encoded
     }
 
@@ -318,7 +324,8 @@ impl Node {
                 return Ok(Peeked::default());
             }
             let local = self.load(store, key)?;
-            let values = local.record.state.live().into_iter().filter_map(|payload| payload.value).collect();
+            let values =
+                local.record.state.live(self.wall_ms()).into_iter().filter_map(|payload| payload.value).collect();
             Ok(Peeked { is_owned: true, is_known: local.is_present, values })
         };
         keys.iter().map(one).collect()

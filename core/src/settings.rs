@@ -36,8 +36,17 @@ pub struct Settings {
     pub retry_memory_puts: u32,
     /// The most writers that a context may name although none of R replicas knows them.
     pub unknown_writers_max: usize,
-    /// The wall clock when the driver's time is 0, in milliseconds since 1970. People see it, and a
-    /// hold ends by it.
+    /// How long a value lives whose put does not say; 0 is for ever.
+    pub default_ttl_ms: u64,
+    /// How long a key must be unchanged before it is reaped. Until then, retries of its puts are recognised.
+    pub reap_after_ms: u64,
+    /// The least time between two offers of keys to reap.
+    pub reap_interval_ms: u64,
+    /// A key that lives is reaped once it has so many dead writers.
+    pub dead_writers_max: usize,
+    /// How many keys to reap a node keeps in memory. It finds the others on its disk later.
+    pub reap_keys_max: usize,
+    /// The wall clock when the driver's time is 0, in milliseconds since 1970. Values expire and holds end by it.
     pub wall_at_zero_ms: u64,
     /// Whether the node reports which operation serves which request
     /// ([`crate::effect::Effect::Runs`]).
@@ -66,6 +75,11 @@ impl Settings {
             retry_memory_ms: 3_600_000,
             retry_memory_puts: 1 << 20,
             unknown_writers_max: 4_096,
+            default_ttl_ms: 0,
+            reap_after_ms: 120_000,
+            reap_interval_ms: 100,
+            dead_writers_max: 32,
+            reap_keys_max: 1 << 19,
             wall_at_zero_ms: 0,
             is_traced: false,
         }

@@ -55,6 +55,8 @@ pub struct Client {
     reply_bytes_max: u32,
     /// How old the answer to an eventual get may be; 0 is no limit.
     max_age_ms: u32,
+    /// How long the values of puts live; `None` is the cluster's default.
+    ttl_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -82,7 +84,14 @@ impl Client {
         if nodes.is_empty() {
             return Err(KvError::invalid_argument("no endpoint was given"));
         }
-        Ok(Self { nodes, preferred: Arc::default(), traceparent: None, reply_bytes_max: 0, max_age_ms: 0 })
+        Ok(Self {
+            nodes,
+            preferred: Arc::default(),
+            traceparent: None,
+            reply_bytes_max: 0,
+            max_age_ms: 0,
+            ttl_ms: None,
+        })
     }
 
     /// The same client, but its requests say that they are part of this span (W3C `traceparent`).
@@ -104,6 +113,12 @@ impl Client {
     pub fn no_older_than(&self, age: Duration) -> Self {
         // 0 is no limit on the wire, so the strictest one is a millisecond.
         Self { max_age_ms: u32::try_from(age.as_millis()).unwrap_or(u32::MAX).max(1), ..self.clone() }
+    }
+
+    /// The same client, but the values that it puts expire after `ttl`. With zero they never do, whatever the
+    /// default of the cluster is.
+    pub fn with_ttl(&self, ttl: Duration) -> Self {
+        Self { ttl_ms: Some(options::ttl_ms(ttl)), ..self.clone() }
     }
 
     fn request<T>(&self, message: T) -> Request<T> {
@@ -142,6 +157,7 @@ impl Client {
         options::check_size(&options.put_request(bucket, key.clone(), value.clone(), 0))?;
         let call = |mut kv: KvClient<Channel>, attempt: Attempt| {
             let mut request = options.put_request(bucket, key.clone(), value.clone(), attempt.timeout_ms);
+            request.ttl_ms = self.ttl_ms;
             request.is_retry = attempt.is_retry;
             let request = self.request(request);
             async move { kv.put(request).await }

@@ -228,6 +228,9 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
     v1::StatusReply {
         leadership,
         moves: Some(moves),
+        reaping: Some(crate::reap::status(&status.reaping, |node| {
+            if node == about.incarnation { about.name.clone() } else { name(node) }
+        })),
         hold: status.hold.map(hold),
         restored_from: status.restoring.map_or(0, |old| old.0),
         incarnation: about.incarnation.0,

@@ -53,6 +53,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             let sibling = |p: driftkv_core::causality::Payload| v1::Sibling {
                 value: p.value.unwrap_or_default(),
                 request_id: request_id_bytes(p.request),
+                expires_at_ms: p.expires_ms.unwrap_or(0),
             };
             let siblings = siblings.into_iter().map(sibling).collect();
             let achieved = Some(achieved_to_wire(achieved, quorum));

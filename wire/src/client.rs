@@ -57,6 +57,7 @@ pub fn put(put: v1::PutRequest) -> Result<Put, Invalid> {
     Ok(Put {
         key: key(put.bucket, put.key),
         value: Some(put.value),
+        ttl_ms: put.ttl_ms,
         context: put.context,
         intent: intent(put.intent)?,
         request: identity(&put.request_id, put.is_retry)?,
@@ -81,6 +82,7 @@ pub fn delete(delete: v1::DeleteRequest) -> Result<Put, Invalid> {
     Ok(Put {
         key: key(delete.bucket, delete.key),
         value: None,
+        ttl_ms: None,
         context: delete.context,
         intent,
         request: identity(&delete.request_id, delete.is_retry)?,

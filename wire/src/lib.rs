@@ -11,6 +11,7 @@ pub mod client;
 pub mod page;
 
 mod moves;
+mod reap;
 #[cfg(test)]
 mod tests;
 pub mod traceparent;
@@ -38,6 +39,7 @@ pub fn to_wire(envelope: Envelope) -> v1::Envelope {
         traceparent: envelope.trace.map(|trace| traceparent::format(&trace)).unwrap_or_default(),
         // Releases that cannot change the layout know only version 1, and do not send this.
         row: if envelope.row == 1 { 0 } else { envelope.row },
+        stamp: reap::mark_to_wire(envelope.stamp),
         message: Some(message_to_wire(envelope.message)),
     }
 }
@@ -53,6 +55,7 @@ pub fn from_wire(envelope: v1::Envelope) -> Result<Envelope, Malformed> {
         synced: CommitNo(envelope.synced_commit),
         trace: traceparent::parse(&envelope.traceparent).recorded().map(Box::new),
         row: envelope.row.max(1),
+        stamp: reap::mark_from_wire(envelope.stamp),
         message: message_from_wire(message)?,
     })
 }
@@ -108,6 +111,7 @@ fn message_to_wire(message: Message) -> Wire {
             same: same.into_iter().map(|partition| partition.0).collect(),
         }),
         Message::LeadTake => Wire::LeadTake(v1::LeadTake {}),
+        Message::Reap(message) => Wire::Reap(reap::to_wire(message)),
         Message::Move(message) => Wire::Move(moves::to_wire(message)),
         Message::Forward { op, put, remaining_ms } => Wire::Forward(v1::Forward { op, put, remaining_ms }),
         Message::ForwardReply { op, outcome } => Wire::ForwardReply(v1::ForwardReply { op, outcome }),
@@ -189,6 +193,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
             same: m.same.into_iter().map(PartitionId).collect(),
         }),
         Wire::LeadTake(_) => Message::LeadTake,
+        Wire::Reap(m) => Message::Reap(reap::from_wire(m)?),
         Wire::Move(m) => Message::Move(moves::from_wire(m)?),
         Wire::Forward(m) => Message::Forward { op: m.op, put: m.put, remaining_ms: m.remaining_ms },
         Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome },

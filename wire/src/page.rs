@@ -68,6 +68,10 @@ impl Page {
                 continue;
             }
             values.retain(|_| self.with_values);
+            let expires = values.iter().any(|payload| payload.expires_ms.is_some());
+            let expires_at_ms =
+                values.iter().filter(|_| expires).map(|payload| payload.expires_ms.unwrap_or(0)).collect();
+            let values: Vec<Bytes> = values.into_iter().filter_map(|payload| payload.value).collect();
             self.bytes += key.bucket().len() + key.key().len() + values.iter().map(Bytes::len).sum::<usize>();
             if self.keys.len() == self.limit || (self.bytes > BYTES_MAX && !self.keys.is_empty()) {
                 next = Some(key.storage_key());
@@ -76,7 +80,7 @@ impl Page {
             // Copies keep a few wanted bytes from holding on to the buffers of whole steps.
             let (bucket, key) = (String::from_utf8_lossy(key.bucket()).into_owned(), Bytes::copy_from_slice(key.key()));
             let values = values.iter().map(|value| Bytes::copy_from_slice(value)).collect();
-            self.keys.push(v1::ListedKey { bucket, key, values });
+            self.keys.push(v1::ListedKey { bucket, key, values, expires_at_ms });
         }
         self.next = self.next.take().zip(next).map(|(step, from)| List { from, ..step });
     }

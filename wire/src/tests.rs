@@ -8,6 +8,7 @@ mod clients;
 use bytes::Bytes;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, Message, Purpose, Refusal, Replicate, Trace};
+use driftkv_core::message::{Candidate, Mark, Reap};
 use driftkv_proto::v1;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use prost::Message as _;
@@ -116,11 +117,30 @@ fn tree() -> impl Strategy<Value = Message> {
     ]
 }
 
+fn mark() -> impl Strategy<Value = Mark> {
+    (0..3u64, 0..3u64).prop_map(|(version, op)| Mark { version, op })
+}
+
+fn reap() -> impl Strategy<Value = Message> {
+    let one = |(name, hash, expires_ms)| Candidate { key: Key::new("b", name), hash, expires_ms };
+    let keys = || vec((bytes(), any::<u64>(), any::<u64>()).prop_map(one), 0..4);
+    prop_oneof![
+        keys().prop_map(Reap::Offer),
+        keys().prop_map(Reap::Drop),
+        (mark(), keys()).prop_map(|(mark, keys)| Reap::Ask { mark, keys }),
+        (mark(), vec(any::<bool>(), 0..4)).prop_map(|(mark, granted)| Reap::Free { mark, granted }),
+        (mark(), 0..3u64).prop_map(|(mark, op)| Reap::OldMark { op, mark }),
+    ]
+    .prop_map(Message::Reap)
+}
+
 fn envelope() -> impl Strategy<Value = Envelope> {
-    let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree()];
+    let message =
+        prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap()];
     let trace = proptest::option::of((1..u128::MAX, 1..u64::MAX).prop_map(|(id, span)| Box::new(Trace { id, span })));
-    let envelope = (any::<u64>(), any::<u32>(), any::<u64>(), trace, 1..u64::MAX, message);
-    envelope.prop_map(|(layout_version, boot, synced, trace, row, message)| Envelope {
+    let envelope = (any::<u64>(), any::<u32>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
+    envelope.prop_map(|(layout_version, boot, synced, trace, row, stamp, message)| Envelope {
+        stamp,
         layout_version,
         boot,
         synced: CommitNo(synced),
@@ -174,7 +194,7 @@ fn boot_counts_beyond_32_bits_are_refused_wherever_they_stand() {
 
 #[test]
 fn unknown_numbers_and_wrong_lengths_are_refused() {
-    for reason in [0, 6, u32::MAX] {
+    for reason in [0, 7, u32::MAX] {
         refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason }));
         refused(Wire::FetchRefused(v1::FetchRefused { op: 1, reason }));
     }

@@ -70,9 +70,9 @@ fn large_records_are_read_in_small_chunks_and_a_few_a_turn() {
     }
     let mut trees = Trees::default();
     trees.set_partitions(&[ONLY]);
-    let (cost, _) = trees.build_step(&store, ONLY, 1).unwrap();
+    let (cost, _) = trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap();
     assert!(cost >= BUILD_RECORDS, "one chunk is a turn's work: {cost}");
-    let (cost, _) = trees.build_step(&store, ONLY, 1).unwrap();
+    let (cost, _) = trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap();
     assert!(cost <= SCAN_BYTES / RECORD_BYTES, "{cost}");
     let all = BTreeSet::from([partition_range(ONLY, 1)]);
     let theirs = hashes(&store, partition_range(ONLY, 1), 100).unwrap().into_iter().collect();
@@ -142,14 +142,14 @@ fn writes_while_a_tree_is_built_are_in_it_once() {
     (0..100).for_each(|n| put(&mut store, &key(n, 0), 1));
     let mut trees = Trees::default();
     trees.set_partitions(&[ONLY]);
-    assert_eq!(trees.build_step(&store, ONLY, 1).unwrap(), (SCAN_CHUNK, false));
+    assert_eq!(trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap(), (SCAN_CHUNK, false));
     for (leaf, n, old) in [(2, 0, 1), (2, 5, 0), (31, 0, 1), (31, 1, 0), (32, 0, 1), (90, 7, 0)] {
         trees.on_write(ONLY, &key(leaf, n), old, 77);
         put(&mut store, &key(leaf, n), 77);
     }
     assert_eq!((trees.built(), trees.keys()), (0, 0));
     while trees.next_pending().is_some() {
-        trees.build_step(&store, ONLY, 1).unwrap();
+        trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap();
     }
     assert_eq!((trees.built(), trees.keys()), (1, 103));
     trees.on_write(ONLY, &key(50, 0), 1, 2);
@@ -163,10 +163,10 @@ fn a_shadow_finds_a_tree_that_is_not_that_of_the_records() {
     put(&mut store, &key(1, 1), 1);
     let mut trees = Trees::default();
     trees.set_partitions(&[ONLY]);
-    assert_eq!(trees.build_step(&store, ONLY, 1).unwrap(), (1, false));
+    assert_eq!(trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap(), (1, false));
     let mut verify = |store: &MemStore, at: u64| {
         trees.verify_next(Time(at), 100);
-        trees.next_pending().map(|partition| trees.build_step(store, partition, 1).unwrap().1)
+        trees.next_pending().map(|partition| trees.build_step(store, partition, 1, &mut |_, _| {}).unwrap().1)
     };
     assert_eq!(verify(&store, 1), None);
     assert_eq!(verify(&store, 101), Some(false));
@@ -211,7 +211,7 @@ impl Owner {
         for n in keys {
             let mut state = State::default();
             let dot = Dot { actor: Actor { incarnation: me, epoch: Epoch { boot: 1, number: 1 } }, counter: 1 };
-            state.add(dot, Payload { request: RequestId(n.into()), value: None });
+            state.add(dot, Payload { request: RequestId(n.into()), value: None, expires_ms: None });
             owner.merge(&Key::new("b", n.to_be_bytes().to_vec()), &state);
         }
         owner
@@ -261,7 +261,7 @@ fn two_owners_that_tick_and_answer_end_up_with_the_same_records() {
     for turn in 1..20 {
         for owner in [&mut a, &mut b] {
             owner.outbox.now = Time(turn * 1000);
-            owner.protocol.tick(&owner.store, &mut owner.outbox, &owner.peers, &ring).unwrap();
+            owner.protocol.tick(&owner.store, &mut owner.outbox, &owner.peers, &ring, &mut |_, _| {}).unwrap();
         }
         loop {
             let (to_b, to_a) = (a.sent(), b.sent());

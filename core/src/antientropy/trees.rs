@@ -60,8 +60,13 @@ impl Trees {
         for partition in owned {
             self.slots.entry(partition).or_default();
         }
-        self.pending = self.slots.iter().filter(|(_, slot)| slot.ready.is_none()).map(|(p, _)| *p).collect();
-        self.slots.values_mut().filter(|slot| slot.ready.is_some()).for_each(|slot| slot.build = None);
+        self.pending.retain(|partition| self.slots.contains_key(partition));
+        self.pending.extend(self.slots.iter().filter(|(_, slot)| slot.ready.is_none()).map(|(p, _)| *p));
+    }
+
+    /// Has all records of a partition read again, for a shadow.
+    pub(crate) fn read_again(&mut self, partition: PartitionId) {
+        self.pending.insert(partition);
     }
 
     /// Notes that the state hash of a stored key changes from `old` to `new`; 0 stands for absent.
@@ -107,7 +112,7 @@ impl Trees {
     }
 
     /// The next partition whose tree is to be built.
-    pub(super) fn next_pending(&self) -> Option<PartitionId> {
+    pub(crate) fn next_pending(&self) -> Option<PartitionId> {
         self.pending.first().copied()
     }
 
@@ -126,6 +131,7 @@ impl Trees {
         store: &dyn Store,
         partition: PartitionId,
         q: u32,
+        found: &mut dyn FnMut(&[u8], &Bytes),
     ) -> Result<(usize, bool), StoreError> {
         let (start, end) = partition_range(partition, q);
         let Some(slot) = self.slots.get_mut(&partition) else {
@@ -143,6 +149,7 @@ impl Trees {
         build.chunk = chunk_after(&pairs);
         for (key, value) in &pairs {
             build.tree.replace(key, 0, Record::hash_of(value));
+            found(key, value);
             build.cursor = after(key);
         }
         if !is_over {

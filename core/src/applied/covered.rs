@@ -203,6 +203,20 @@ impl Covered {
         Ok(None)
     }
 
+    /// Deletes the notes of a key whose record is reaped. Without `state` they would count for nothing. If they
+    /// are very many, the rest goes with its generation.
+    pub(crate) fn forget(&self, store: &mut dyn Store, key: &Key, state: &State) -> Result<(), StoreError> {
+        for generation in generations(self.mark).into_iter().take(1 + usize::from(self.has_older)) {
+            let newest = newest_place(generation, key);
+            for (place, note) in store.scan(Space::Meta, &prefix(generation, key), Some(&after(&newest)), PUTS_MAX)? {
+                if place == newest || state.knows(read_note((place.clone(), note)).map_err(damaged)?.dot) {
+                    store.delete(Space::Meta, place);
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Ends the running generation if it is old enough, and deletes some notes that are too old.
     pub(crate) fn tick(&mut self, store: &mut dyn Store, now: Time) -> Result<(), StoreError> {
         let passed_ms = self.looked_at.until(now).min(STEP_MS_MAX);

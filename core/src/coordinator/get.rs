@@ -12,6 +12,7 @@
 //! Invariant: one node counts once.
 //! Not here: which replicas must hold the fold, before or after the answer (`repair`).
 
+mod messages;
 mod repair;
 mod restart;
 
@@ -23,7 +24,7 @@ use crate::applied::{self, Evidence};
 use crate::causality::State;
 use crate::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
 use crate::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
-use crate::message::{Fetch, FetchReply, Message, Refusal};
+use crate::message::{FetchReply, Refusal};
 use crate::node::Node;
 use crate::outbox::Hold;
 use crate::planted::{Bug, planted};
@@ -65,7 +66,7 @@ enum Phase {
 pub(crate) struct FetchOp {
     reader: Reader,
     phase: Phase,
-    key: Key,
+    pub(crate) key: Key,
     partition: PartitionId,
     request: Option<RequestId>,
     quorum: Quorum,
@@ -264,16 +265,8 @@ impl Node {
     }
 
     fn ask(&mut self, op: &mut FetchOp, id: u64, to: Incarnation, stands_for: Option<Incarnation>) {
-        let fetch = Fetch {
-            op: id,
-            key: op.key.clone(),
-            known_hash: op.known_hash,
-            request: op.request,
-            remaining_ms: self.remaining(op.deadline),
-            as_fallback: stands_for.is_some(),
-        };
         op.waiting.ask(to, self.now(), stands_for);
-        self.outbox.send(Hold::Now, to, Message::Fetch(fetch));
+        self.outbox.send(Hold::Now, to, self.question_of(op, id, stands_for));
     }
 
     /// Asks the next live fallback in place of `owner`, which does not answer. Does nothing if
@@ -459,7 +452,7 @@ impl Node {
         self.respond(
             Origin::Client(token),
             hold,
-            Ok(Reply::Get { siblings: fold.live(), context, achieved, by: None }),
+            Ok(Reply::Get { siblings: fold.live(self.wall_ms()), context, achieved, by: None }),
         );
     }
 

@@ -23,7 +23,7 @@ mod copies;
 
 use super::{Role, Route};
 use crate::applied::{self, AppliedPut, Earlier, Evidence};
-use crate::causality::{Actor, Context, Payload, State};
+use crate::causality::{Actor, Context, State};
 use crate::effect::{Event, Failure, Intent, Origin, Put};
 use crate::node::Node;
 use crate::outbox::Hold;
@@ -202,7 +202,8 @@ impl Node {
             return Ok(());
         }
         let key = start.put.key.clone();
-        let (live, live_seen) = (local.record.state.live_count() as u32, seen.live_count() as u32);
+        let wall_ms = self.wall_ms();
+        let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
         match start.put.intent {
             Intent::WithContext => {}
             Intent::AddSibling => start.context = Context::default(),
@@ -213,6 +214,8 @@ impl Node {
             }
             Intent::CreateOnly | Intent::OverwriteAll => start.context = seen.context(),
         }
+        // Values that nobody sees any more must not fill the cap.
+        start.context.join(&local.record.state.expired(wall_ms));
         // The cap counts tombstones and repeated writes too, because they are stored and sent as
         // well. A put that covers at least one of them does not let the state grow.
         let siblings_max = self.settings.cluster.limits.siblings_max;
@@ -221,7 +224,7 @@ impl Node {
             self.respond(start.origin, Hold::Batch, Err(Failure::TooManySiblings { siblings, siblings_max }));
             return Ok(());
         }
-        let payload = Payload { request: start.put.request, value: start.put.value.clone() };
+        let payload = self.payload_of(&start.put);
         if start.role == Role::Primary {
             let local = self.merge_data(store, &key, local, seen)?;
             let (state, encoded) = self.mint_data(store, &key, local, &start.context, payload);

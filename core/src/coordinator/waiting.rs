@@ -33,6 +33,11 @@ impl Waiting {
         self.0.contains_key(&node)
     }
 
+    /// How `node` was asked, if it has not answered.
+    pub(crate) fn asked(&self, node: Incarnation) -> Option<Asked> {
+        self.0.get(&node).copied()
+    }
+
     /// Whether `node` was asked as an owner, and not in place of one.
     pub(crate) fn waits_for_owner(&self, node: Incarnation) -> bool {
         self.0.get(&node).is_some_and(|asked| asked.stands_for.is_none())
@@ -102,6 +107,21 @@ impl Timers {
         if let Some(old) = self.of.remove(&op) {
             self.due.remove(&(old, op));
         }
+    }
+
+    pub(crate) fn has(&self, op: u64) -> bool {
+        self.of.contains_key(&op)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.of.len()
+    }
+
+    /// Removes and returns the timer that is due last, if there are more than `most`.
+    pub(crate) fn shed(&mut self, most: usize) -> Option<(Time, u64)> {
+        let (at, op) = self.due.last().copied().filter(|_| self.len() > most)?;
+        self.remove(op);
+        Some((at, op))
     }
 
     pub(crate) fn next(&self) -> Option<Time> {

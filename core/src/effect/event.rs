@@ -28,6 +28,8 @@ pub enum Event {
     MalformedMessage(Incarnation),
     FreshEpoch,
     RetryRecognised,
+    /// A message of this peer was refused because it is older than a round of reaping.
+    OldMark(Incarnation),
 }
 
 impl Event {
@@ -52,6 +54,7 @@ impl Event {
             Event::TreeMismatch(_) => "tree_mismatches",
             Event::Forwarded(_) => "puts_forwarded",
             Event::MalformedMessage(_) => "messages_malformed",
+            Event::OldMark(_) => "old_marks_refused",
             Event::FreshEpoch => "fresh_epochs",
             Event::RetryRecognised => "retries_recognised",
         }

@@ -9,8 +9,8 @@
 //! Invariant: a parked request is answered by its deadline. If too few nodes can be reached to have a
 //! leader, it is refused sooner.
 
+use super::live;
 use super::request::{Task, What};
-use super::task::live;
 use super::version::{self, Expected};
 use crate::effect::{Achieved, Answerer, Failure, Get, Origin, Put, ReadMode, Reply};
 use crate::id::Incarnation;
@@ -46,11 +46,11 @@ impl Node {
             self.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
-        let state = self.load(store, &get.key)?.record.state;
-        let context = self.token_of(&get.key, &state);
+        let siblings = live(&self.load(store, &get.key)?.record.state, self.wall_ms());
+        let context = self.token_of(&get.key, &siblings);
         let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false };
         let by = self.signature(age_ms);
-        self.respond(origin, Hold::Batch, Ok(Reply::Get { siblings: live(&state), context, achieved, by }));
+        self.respond(origin, Hold::Batch, Ok(Reply::Get { siblings, context, achieved, by }));
         Ok(())
     }
 

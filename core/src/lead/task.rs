@@ -8,19 +8,21 @@
 //! Invariant: each phase has an operation number of its own, so that late answers to one never count for
 //! the other.
 
+mod ask;
+
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
 use super::request::{Task, What};
-use super::version::{self, refusal};
-use super::{Node, winner};
+use super::version::{self, Expected, refusal};
+use super::{Node, live, winner};
 use crate::applied::{self, AppliedPut, Earlier, Evidence};
 use crate::causality::{Payload, State};
 use crate::config::Mode;
 use crate::effect::{Achieved, Event, Failure, Origin, Put, Reply};
 use crate::id::{Incarnation, Key};
-use crate::message::{Fetch, FetchReply, Message, Purpose, Replicate};
+use crate::message::FetchReply;
 use crate::minting::term_of;
 use crate::outbox::Hold;
 use crate::planted::{Bug, planted};
@@ -29,8 +31,6 @@ use crate::replica::Local;
 use crate::store::{Store, StoreError};
 use crate::time::Time;
 
-/// How long to wait before a member that refused is asked again.
-const AGAIN_MS: u64 = 50;
 /// How many requests may wait for one key.
 const WAITING_MAX: usize = 1_024;
 
@@ -44,6 +44,10 @@ enum Answer {
     Refused(Failure),
     /// Nothing yet: its put replaces the winner next.
     GoOn,
+    /// Nothing yet: the winner has expired, and this tombstone replaces it next.
+    Bury(Payload),
+    /// Nothing yet: the request begins anew.
+    Again,
 }
 
 #[derive(Debug)]
@@ -103,6 +107,7 @@ impl Node {
         if let What::Put(put, expected) = &task.what
             && (self.lead.own.contains(&task.key) || planted(Bug::LeaderTrustsItsDisk))
             && !put.is_retry
+            && (*expected == Expected::Anything || self.tombstone_for(&local.record.state).is_none())
             && !self.minting.recent.contains(put.request)
             && refusal(put, *expected, &local.record.state).is_none()
         {
@@ -131,28 +136,6 @@ impl Node {
         self.lead.ops.insert(id, Op { task, phase, again });
         self.opened_in_batch(id);
         self.ask_members(id);
-    }
-
-    /// Asks all members that have not answered yet.
-    fn ask_members(&mut self, id: u64) {
-        let Some(op) = self.lead.ops.get(&id) else { return };
-        let (key, remaining_ms) = (op.task.key.clone(), self.remaining(op.task.deadline));
-        let (message, answered): (Message, Vec<Incarnation>) = match &op.phase {
-            Phase::Reading { known_hash, shown, .. } => {
-                let request = op.task.what.request();
-                let fetch = Fetch { op: id, key, known_hash: *known_hash, request, remaining_ms, as_fallback: false };
-                (Message::Fetch(fetch), shown.iter().map(|(node, _)| *node).collect())
-            }
-            Phase::Writing { encoded, applied, holders, .. } => {
-                let (state, applied) = (encoded.clone(), applied.clone());
-                let purpose = Purpose::Put;
-                let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms, purpose, applied };
-                (Message::Replicate(replicate), holders.iter().copied().collect())
-            }
-        };
-        for to in self.other_members().into_iter().filter(|to| !answered.contains(to)) {
-            self.outbox.send(Hold::Now, to, message.clone());
-        }
     }
 
     /// How many members must have a write on disk.
@@ -234,17 +217,6 @@ impl Node {
         Ok(())
     }
 
-    /// A member refuses, perhaps because it has not heard of this term yet.
-    pub(crate) fn on_lead_refused(&mut self, id: u64) {
-        let at = self.now().plus(AGAIN_MS);
-        if let Some(op) = self.lead.ops.get_mut(&id)
-            && op.again > at
-        {
-            op.again = at;
-            self.timers.set(id, at.min(op.task.deadline));
-        }
-    }
-
     pub(crate) fn on_lead_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         if !self.lead.ops.contains_key(&id) {
             return self.on_trail_timer(store, id);
@@ -266,18 +238,6 @@ impl Node {
             self.timers.set(id, op.again.min(op.task.deadline));
         }
         Ok(())
-    }
-
-    /// Notes which members have not answered an operation in time.
-    fn miss_silent(&mut self, id: u64) {
-        let since = Time(self.now().0.saturating_sub(self.settings.replica_timeout_ms));
-        let Some(op) = self.lead.ops.get(&id) else { return };
-        let has_answered = |node: &Incarnation| match &op.phase {
-            Phase::Reading { shown, .. } => shown.iter().any(|(known, _)| known == node),
-            Phase::Writing { holders, .. } => holders.contains(node),
-        };
-        let silent: Vec<Incarnation> = self.other_members().into_iter().filter(|node| !has_answered(node)).collect();
-        silent.into_iter().for_each(|node| self.peers.miss(&mut self.outbox, node, since));
     }
 
     fn decide_if_read(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
@@ -304,6 +264,11 @@ impl Node {
         // Repair may have brought a newer write while the members were read, and with it the note of this put.
         if let Some(request) = task.what.request().filter(|_| local.hash != known_hash) {
             evidence.puts.extend(self.applied_here(store, &task.key, &local.record.state, request)?);
+        }
+        if let Some(tombstone) =
+            self.tombstone_for(&local.record.state).filter(|_| !planted(Bug::ExpiryWithoutTombstone))
+        {
+            return self.show(store, task, local, holders, &covered, Answer::Bury(tombstone));
         }
         let answer = match &task.what {
             What::Get => Answer::Shown,
@@ -359,16 +324,22 @@ impl Node {
         Ok(())
     }
 
-    /// Replaces the winner, which a majority must hold in this term.
     fn write_new(&mut self, store: &mut dyn Store, task: Task, local: Local) -> Result<(), StoreError> {
-        let What::Put(put, _) = &task.what else { return Ok(()) };
-        let payload = Payload { request: put.request, value: put.value.clone() };
+        if let What::Put(put, _) = &task.what {
+            let payload = self.payload_of(put);
+            self.replace_winner(store, task, local, payload, Answer::Written { was_applied: false });
+        }
+        Ok(())
+    }
+
+    /// Replaces the winner, which a majority must hold in this term.
+    fn replace_winner(&mut self, store: &mut dyn Store, task: Task, local: Local, payload: Payload, answer: Answer) {
         // What this write covers had an effect, and a retry of it must be recognised.
         let covered = Vec::from_iter(winner(&local.record.state).map(|(dot, payload)| AppliedPut::new(dot, payload)));
         self.covered.keep_newest(store, &task.key, &covered);
         let (state, encoded) = self.mint_in_term(store, &task.key, local, payload);
-        self.write(task, state, encoded, applied::encode(&covered), Answer::Written { was_applied: false }, true);
-        Ok(())
+        let is_new = matches!(answer, Answer::Written { .. });
+        self.write(task, state, encoded, applied::encode(&covered), answer, is_new);
     }
 
     /// Writes `payload` as the newest event of this term, over everything that is known.
@@ -419,19 +390,28 @@ impl Node {
         holders: usize,
         answer: Answer,
     ) -> Result<(), StoreError> {
+        // A value that had not expired at the decision has no tombstone, so it is still shown.
+        let siblings = live(state, if planted(Bug::ExpiryWithoutTombstone) { self.wall_ms() } else { 0 });
         // The token of a put names that put, also if its value was replaced before a retry. The client has
         // not seen the newer one.
         let context = match &task.what {
-            What::Get => self.token_of(&task.key, state),
+            What::Get => self.token_of(&task.key, &siblings),
             What::Put(put, _) => {
                 version::to_token(put.value.as_ref().map(|_| put.request), self.cluster_id(), &task.key)
             }
         };
         let achieved = Achieved { primaries: holders as u32, fallbacks: 0, is_strict: true };
         let outcome = match answer {
-            Answer::Shown => Ok(Reply::Get { siblings: live(state), context, achieved, by: None }),
+            Answer::Shown => Ok(Reply::Get { siblings, context, achieved, by: None }),
             Answer::Written { was_applied } => Ok(Reply::Put { context, siblings: 1, achieved, was_applied, by: None }),
             Answer::Refused(failure) => Err(failure),
+            Answer::Bury(tombstone) => {
+                let local = self.load(store, &task.key)?;
+                self.replace_winner(store, task, local, tombstone, Answer::Again);
+                return Ok(());
+            }
+            Answer::Again if task.origin == Origin::Own => return self.next_task(store, &task.key),
+            Answer::Again => return self.begin_task(store, task),
             Answer::GoOn => {
                 let local = self.load(store, &task.key)?;
                 return self.write_new(store, task, local);
@@ -492,9 +472,4 @@ impl Node {
         self.lead.own.clear();
         left
     }
-}
-
-/// What a read shows of a state: the winner, if it has a value.
-pub(crate) fn live(state: &State) -> Vec<Payload> {
-    winner(state).map(|(_, payload)| payload.clone()).filter(|payload| payload.value.is_some()).into_iter().collect()
 }

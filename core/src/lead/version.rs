@@ -8,7 +8,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::winner;
-use crate::causality::{State, binding};
+use crate::causality::{Payload, State, binding};
 use crate::codec::{Malformed, Reader};
 use crate::effect::{Failure, Intent, Put};
 use crate::id::{ClusterId, Key, RequestId};
@@ -66,9 +66,9 @@ pub(super) fn refusal(put: &Put, expected: Expected, state: &State) -> Option<Fa
 }
 
 impl Node {
-    /// The context for a client that has read this state.
-    pub(super) fn token_of(&self, key: &Key, state: &State) -> Bytes {
-        to_token(value_of(state), self.cluster_id(), key)
+    /// The context for a client that was shown this value, or none.
+    pub(super) fn token_of(&self, key: &Key, shown: &[Payload]) -> Bytes {
+        to_token(shown.first().map(|payload| payload.request), self.cluster_id(), key)
     }
 }
 

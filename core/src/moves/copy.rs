@@ -140,6 +140,11 @@ impl Node {
         }
     }
 
+    /// Gives up the question `op`, so that the next tick repeats it.
+    pub(crate) fn give_up_part(&mut self, op: u64) {
+        self.moves.copies.asked.retain(|_, (asked, _)| *asked != op);
+    }
+
     fn move_rate(&self) -> u64 {
         self.layout.as_ref().map_or(u64::MAX, |layout| layout.move_rate)
     }

@@ -70,7 +70,7 @@ impl Node {
                     slot.joiner().is_some_and(|joiner| joiner.node == me && joiner.named_since > before.version)
                 }
             };
-            if was_dropped && own_slot(before).is_some() {
+            if was_dropped && own_slot(before).is_some() && !planted(Bug::LeftoversKept) {
                 store.put(Space::Meta, place(SWEEP, partition), Bytes::from_static(&[1]));
                 self.moves.sweeps.cursors.insert(partition, Bytes::new());
             }
@@ -91,7 +91,10 @@ impl Node {
         let Some((partition, cursor)) = sweeps.cursors.pop_first() else { return Ok(()) };
         sweeps.due = now.plus(STEP_MS);
         let (records, next) = read_part(store, partition, ring.partitions(), cursor, self.settings.part_bytes)?;
-        records.into_iter().for_each(|(key, _)| store.delete(Space::Data, key));
+        for (place, _) in records {
+            self.reaping.backlog.remove(&place);
+            store.delete(Space::Data, place);
+        }
         match next {
             Some(next) => drop(sweeps.cursors.insert(partition, next)),
             None => store.delete(Space::Meta, place(SWEEP, partition)),

@@ -31,6 +31,9 @@ impl Node {
             self.peers.hear_answer(from, self.now());
         }
         self.compare_layouts(from, envelope.layout_version);
+        if self.refuses_stamp(from, &envelope) {
+            return Ok(());
+        }
         let is_same_row = (envelope.row == self.outbox.rows.of(&envelope.message) && envelope.layout_version > 0)
             || planted(Bug::OldLeaderObeyed)
             || planted(Bug::RowsNotCompared);
@@ -61,6 +64,7 @@ impl Node {
             {
                 self.on_move(store, from, message)?
             }
+            Message::Reap(message) => self.on_reap(store, from, message)?,
             // These say something about one term only.
             Message::LeadTell(tell) if is_same_row => self.on_lead_tell(from, tell),
             // Order: this check comes before the requests, which assume that both sides go by the same

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 
 use super::*;
+use crate::chain::LEVEL;
 use crate::config::ClusterConfig;
 use crate::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
 use crate::id::{ClusterId, Key, RequestId};
@@ -66,7 +67,10 @@ impl Net {
         }
         for i in 0..count {
             for j in (0..count).filter(|j| *j != i) {
-                net.input(i, Input::LinkUp { peer: Incarnation(j as u64 + 1), boot: 1, synced: CommitNo(0), level: 2 });
+                net.input(
+                    i,
+                    Input::LinkUp { peer: Incarnation(j as u64 + 1), boot: 1, synced: CommitNo(0), level: LEVEL },
+                );
             }
         }
         net
@@ -131,9 +135,9 @@ impl Net {
         let me = Incarnation(i as u64 + 1);
         for j in (0..self.nodes.len()).filter(|j| *j != i) {
             self.input(j, Input::LinkDown { peer: me });
-            self.input(j, Input::LinkUp { peer: me, boot: self.nodes[i].boot(), synced: CommitNo(0), level: 2 });
+            self.input(j, Input::LinkUp { peer: me, boot: self.nodes[i].boot(), synced: CommitNo(0), level: LEVEL });
             let peer = Incarnation(j as u64 + 1);
-            self.input(i, Input::LinkUp { peer, boot: self.nodes[j].boot(), synced: CommitNo(0), level: 2 });
+            self.input(i, Input::LinkUp { peer, boot: self.nodes[j].boot(), synced: CommitNo(0), level: LEVEL });
         }
     }
 
@@ -169,7 +173,10 @@ impl Net {
     fn heal(&mut self, i: usize) {
         self.cut.remove(&i);
         for j in (0..self.nodes.len()).filter(|j| *j != i) {
-            self.input(j, Input::LinkUp { peer: Incarnation(i as u64 + 1), boot: 1, synced: CommitNo(0), level: 2 });
+            self.input(
+                j,
+                Input::LinkUp { peer: Incarnation(i as u64 + 1), boot: 1, synced: CommitNo(0), level: LEVEL },
+            );
         }
     }
 
@@ -206,6 +213,7 @@ fn put_of(value: &'static str, request: u128) -> Put {
         value: Some(Bytes::from_static(value.as_bytes())),
         context: Bytes::new(),
         intent: Intent::WithContext,
+        ttl_ms: None,
         request: RequestId(request),
         is_retry: false,
         r: 0,
@@ -313,7 +321,7 @@ fn a_write_outlives_two_lost_primaries_and_its_hints_go_home() {
     net.pass(5_000);
     for owner in owners {
         let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().record;
-        assert_eq!(record.state.live_count(), 1, "owner {owner}");
+        assert_eq!(record.state.live_count(0), 1, "owner {owner}");
     }
     assert!(net.nodes.iter().all(|n| n.hints.iter().all(|(_, count, _)| count == 0)));
 }
@@ -349,7 +357,15 @@ fn a_forward_that_the_network_doubled_mints_once_even_while_it_reads() {
     net.put(fallbacks[0], 1, Put { intent: Intent::OverwriteAll, ..put_of("v", 1) });
     net.cut.clear();
     let (_, to, message) = net.sent.iter().find(|(_, _, m)| matches!(m, Message::Forward { .. })).unwrap().clone();
-    let envelope = Envelope { layout_version: 1, boot: 1, synced: CommitNo(0), trace: None, row: 1, message };
+    let envelope = Envelope {
+        layout_version: 1,
+        boot: 1,
+        synced: CommitNo(0),
+        trace: None,
+        stamp: Default::default(),
+        row: 1,
+        message,
+    };
     let from = Incarnation(fallbacks[0] as u64 + 1);
     let forward = Input::Peer { from, at: net.now, envelope };
     net.input_all(to.0 as usize - 1, [forward.clone(), forward]);
@@ -414,6 +430,7 @@ mod layouts;
 mod led;
 mod liveness;
 mod members;
+mod reaping;
 mod retries;
 mod room;
 mod safety;

@@ -56,6 +56,7 @@ impl PutOptions {
             bucket: bucket.to_owned(),
             key,
             value,
+            ttl_ms: None,
             context: self.context.clone(),
             intent: self.intent.into(),
             request_id: self.request_id.clone().unwrap_or_default(),
@@ -85,6 +86,11 @@ impl PutOptions {
     fn wire(&self, timeout_ms: u32) -> Option<v1::Options> {
         Some(v1::Options { r: self.r, w: self.w, timeout_ms })
     }
+}
+
+/// A time to live on the wire. It is rounded up, because 0 means for ever.
+pub(super) fn ttl_ms(ttl: Duration) -> u64 {
+    u64::try_from(ttl.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 /// Refuses a message that no node would take. In a session, one such message would end the stream

@@ -20,7 +20,7 @@ use tonic::{Code, Streaming};
 
 use super::options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, check_size, node_timeout_ms};
 use crate::error::{KvError, from_status};
-use crate::v1::{ErrorCode, GetReply, GetRequest, PutReply, SessionReply, SessionRequest};
+use crate::v1::{ErrorCode, GetReply, GetRequest, PutReply, PutRequest, SessionReply, SessionRequest};
 use crate::v1::{session_reply::Reply, session_request::Request};
 
 /// One stream to one node. Clones share it, and the stream ends when the last one is dropped.
@@ -30,6 +30,7 @@ pub struct Session {
     traceparent: Option<Arc<str>>,
     /// The largest reply to take; 0 is no limit.
     reply_bytes_max: u32,
+    ttl_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -64,7 +65,7 @@ impl Session {
         let reader = tokio::spawn(read_replies(replies, Arc::clone(&waiting)));
         let (permits, next_id) = (Semaphore::new(in_flight), AtomicU64::new(1));
         let stream = Arc::new(Stream { requests, waiting, permits, next_id, reader });
-        Ok(Self { stream, traceparent: None, reply_bytes_max: 0 })
+        Ok(Self { stream, traceparent: None, reply_bytes_max: 0, ttl_ms: None })
     }
 
     /// The same session, but its requests say that they are part of this span (W3C `traceparent`).
@@ -76,6 +77,11 @@ impl Session {
     /// [`Client::limited`](super::Client::limited).
     pub fn limited(&self, reply_bytes_max: u32) -> Self {
         Self { reply_bytes_max, ..self.clone() }
+    }
+
+    /// The same session, but the values that it puts expire. See [`Client::with_ttl`](super::Client::with_ttl).
+    pub fn with_ttl(&self, ttl: Duration) -> Self {
+        Self { ttl_ms: Some(super::options::ttl_ms(ttl)), ..self.clone() }
     }
 
     /// Whether the stream has ended. From then on every call fails.
@@ -107,7 +113,9 @@ impl Session {
         options: PutOptions,
     ) -> Result<PutReply, KvError> {
         let (key, value, options) = (key.into(), value.into(), options.identified());
-        let request = |timeout_ms| Request::Put(options.put_request(bucket, key, value, timeout_ms));
+        let request = |timeout_ms| {
+            Request::Put(PutRequest { ttl_ms: self.ttl_ms, ..options.put_request(bucket, key, value, timeout_ms) })
+        };
         self.write(request, &options).await
     }
 

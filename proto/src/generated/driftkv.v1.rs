@@ -42,6 +42,9 @@ pub struct ListedKey {
     /// the live siblings, if they were asked for
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// for each of them, as in Sibling; empty if none expires
+    #[prost(uint64, repeated, tag = "4")]
+    pub expires_at_ms: ::prost::alloc::vec::Vec<u64>,
 }
 /// Zero and absent mean the cluster's default.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -81,13 +84,16 @@ pub struct Sibling {
     /// 16 bytes; names the put that wrote the value
     #[prost(bytes = "bytes", tag = "2")]
     pub request_id: ::prost::bytes::Bytes,
+    /// in milliseconds since 1970; 0: never
+    #[prost(uint64, tag = "3")]
+    pub expires_at_ms: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetReply {
     /// empty: no live value
     #[prost(message, repeated, tag = "1")]
     pub siblings: ::prost::alloc::vec::Vec<Sibling>,
-    /// Opaque. Hand it back with the next put. Empty: the key was never written.
+    /// Opaque. Hand it back with the next put. Empty: nothing is known of the key.
     #[prost(bytes = "bytes", tag = "2")]
     pub context: ::prost::bytes::Bytes,
     #[prost(message, optional, tag = "3")]
@@ -149,7 +155,8 @@ pub struct PutRequest {
     /// value is not written twice. With another value it is refused: REQUEST_ID_REUSED.
     /// Replicas know the id as long as they hold the value, and for an hour after it was replaced or
     /// deleted. A node that replaces more than a million values in that hour may know only the last
-    /// million. After that time a retry writes the value again.
+    /// million. A key without a live value is forgotten sooner, after `reapAfter` of the cluster, which
+    /// is two minutes by default. After that time a retry writes the value again.
     #[prost(bytes = "bytes", tag = "6")]
     pub request_id: ::prost::bytes::Bytes,
     /// The same request id was sent before and its outcome is not known. Every retry must say so. If
@@ -158,6 +165,10 @@ pub struct PutRequest {
     pub is_retry: bool,
     #[prost(message, optional, tag = "8")]
     pub options: ::core::option::Option<Options>,
+    /// How long the value lives, from the moment of the write. Reads do not show it afterwards.
+    /// Missing: the cluster's default. 0: for ever.
+    #[prost(uint64, optional, tag = "9")]
+    pub ttl_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteRequest {
@@ -1046,7 +1057,7 @@ pub struct Handshake {
     /// from the listening node: why it ends the stream
     #[prost(string, tag = "8")]
     pub refusal: ::prost::alloc::string::String,
-    /// 2: the node can change its layout; 0: it runs a release that cannot
+    /// from 2 on the node can change its layout, from 3 on it reaps
     #[prost(uint32, tag = "9")]
     pub level: u32,
 }
@@ -1088,9 +1099,12 @@ pub struct Envelope {
     /// 0: version 1, or there is no partition.
     #[prost(uint64, tag = "5")]
     pub row: u64,
+    /// In a message with a state or a put: the newest mark that the sender had when it made the message.
+    #[prost(message, optional, tag = "6")]
+    pub stamp: ::core::option::Option<ReapMark>,
     #[prost(
         oneof = "envelope::Message",
-        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38"
+        tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39"
     )]
     pub message: ::core::option::Option<envelope::Message>,
 }
@@ -1156,6 +1170,8 @@ pub mod envelope {
         LeadTake(super::LeadTake),
         #[prost(message, tag = "38")]
         Move(super::Move),
+        #[prost(message, tag = "39")]
+        Reap(super::Reap),
     }
 }
 /// The marks of the sender's last boots, at most 16, the running one last.
@@ -1544,6 +1560,60 @@ pub struct TreeWant {
     pub round: u64,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub storage_key: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// Removes what was deleted or has expired, once no member holds an older state.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Reap {
+    /// missing in offer and drop
+    #[prost(message, optional, tag = "6")]
+    pub mark: ::core::option::Option<ReapMark>,
+    #[prost(oneof = "reap::Kind", tags = "1, 2, 3, 4, 5")]
+    pub kind: ::core::option::Option<reap::Kind>,
+}
+/// Nested message and enum types in `Reap`.
+pub mod reap {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "1")]
+        Offer(super::ReapKeys),
+        #[prost(message, tag = "2")]
+        Ask(super::ReapKeys),
+        #[prost(message, tag = "3")]
+        Free(super::ReapFree),
+        #[prost(message, tag = "4")]
+        Drop(super::ReapKeys),
+        /// refuses a message with a lower stamp than `mark`; its operation, or 0
+        #[prost(uint64, tag = "5")]
+        OldMark(u64),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapMark {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(uint64, tag = "2")]
+    pub op: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReapKeys {
+    #[prost(message, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<ReapKey>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapKey {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(fixed64, tag = "3")]
+    pub state_hash: u64,
+    #[prost(uint64, tag = "4")]
+    pub expires_ms: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapFree {
+    #[prost(bool, repeated, tag = "1")]
+    pub granted: ::prost::alloc::vec::Vec<bool>,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
@@ -2261,6 +2331,39 @@ pub struct StatusReply {
     /// while it is "restoring": the member whose disk this is a copy of
     #[prost(fixed64, tag = "27")]
     pub restored_from: u64,
+    /// missing: the node runs a release that keeps deleted keys for ever
+    #[prost(message, optional, tag = "28")]
+    pub reaping: ::core::option::Option<ReapStatus>,
+}
+/// What waits to be removed from the disk of this node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReapStatus {
+    /// those that are deleted, have expired, or have many dead writers
+    #[prost(uint64, tag = "1")]
+    pub keys_waiting: u64,
+    /// there may be more than the node counts in memory
+    #[prost(bool, tag = "2")]
+    pub has_more: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub blocked_by: ::prost::alloc::vec::Vec<ReapBlocker>,
+    /// since the process started
+    #[prost(uint64, tag = "4")]
+    pub keys_removed: u64,
+    /// from keys that live, since the process started
+    #[prost(uint64, tag = "5")]
+    pub writers_dropped: u64,
+}
+/// A member without whose consent nothing is removed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapBlocker {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// "down", "silent", "old release" or "backup hold"
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// for how long this process has seen that
+    #[prost(uint64, tag = "3")]
+    pub for_ms: u64,
 }
 /// How far partitions are from their goal, as one node sees it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -95,12 +95,12 @@ fn a_session_takes_all_three_kinds() {
 #[test]
 fn replies_keep_siblings_contexts_and_counts() {
     let achieved = Achieved { primaries: 1, fallbacks: 2, is_strict: false };
-    let payload = Payload { request: RequestId(7), value: Some("v".into()) };
+    let payload = Payload { request: RequestId(7), value: Some("v".into()), expires_ms: None };
     let get = Reply::Get { siblings: vec![payload], context: "c".into(), achieved, by: None };
     let read = Get { r: 1, ..client::get(v1::GetRequest { key: "k".into(), ..Default::default() }).unwrap() };
     let quorum = answer::Quorum::of(&Request::Get(read), &ClusterConfig::default());
     let achieved_wire = Some(v1::Achieved { primaries: 1, fallbacks: 2, strict: false, replicas: 3, needed: 1 });
-    let sibling = v1::Sibling { value: "v".into(), request_id: request_id_bytes(RequestId(7)) };
+    let sibling = v1::Sibling { value: "v".into(), request_id: request_id_bytes(RequestId(7)), expires_at_ms: 0 };
     assert_eq!(
         answer::reply(get, None, quorum),
         v1::session_reply::Reply::Get(v1::GetReply {

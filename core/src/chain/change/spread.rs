@@ -37,6 +37,7 @@ impl Node {
         }
         if self.restoring().is_some() {
             self.set_hold(store, None);
+            self.forget_mark(store);
         }
         let before = self.use_layout(layout);
         self.follow_layout(store, before.as_ref())?;

@@ -70,18 +70,11 @@ impl Node {
             self.finish_monotonic(id);
             return;
         }
-        let replicate = Replicate {
-            op: id,
-            key: op.key.clone(),
-            state: op.fold.encode(),
-            hint_for: None,
-            remaining_ms: u32::try_from(now.until(op.deadline)).unwrap_or(u32::MAX).max(1),
-            purpose: Purpose::Repair,
-            applied: Bytes::new(),
-        };
         op.waiting.ask(node, now, None);
         self.outbox.observe(Event::ReadRepair(node));
-        self.outbox.send(Hold::Batch, node, Message::Replicate(replicate));
+        if let Some(repair) = self.open_fetch(id, node) {
+            self.outbox.send(Hold::Batch, node, repair);
+        }
     }
 
     pub(crate) fn on_repair_ack(&mut self, from: Incarnation, id: u64, hash: u64) {

@@ -24,7 +24,7 @@ use crate::time::Time;
 #[derive(Debug)]
 pub(crate) struct PutOp {
     origin: Origin,
-    key: Key,
+    pub(crate) key: Key,
     partition: PartitionId,
     state: Bytes,
     hash: u64,
@@ -70,7 +70,8 @@ impl Node {
         // Nobody knows what the earlier attempt of a retry had read.
         let replaces_what_it_finds = matches!(put.intent, Intent::CreateOnly | Intent::OverwriteAll);
         let partition = self.partition_of(&put.key);
-        let is_alone = state.live().iter().all(|p| p.request == put.request);
+        let live = state.live(self.wall_ms());
+        let is_alone = live.iter().all(|p| p.request == put.request);
         let context = if is_alone { state.context().to_token(self.cluster_id(), &put.key) } else { Bytes::new() };
         let op = PutOp {
             origin,
@@ -85,7 +86,7 @@ impl Node {
             deadline,
             has_found_all: !self.is_sloppy() || !replaces_what_it_finds || (is_read_strict && !was_applied),
             context,
-            siblings: state.live_count() as u32,
+            siblings: live.len() as u32,
             was_applied,
             applied: applied.unwrap_or_default(),
             gate: None,
@@ -173,7 +174,18 @@ impl Node {
     }
 
     fn ask_replica(&mut self, op: &mut PutOp, id: u64, to: Incarnation, hint_for: Option<Incarnation>, hold: Hold) {
-        let replicate = Replicate {
+        op.waiting.ask(to, self.now(), hint_for);
+        self.outbox.send(hold, to, self.copy_of(op, id, hint_for));
+    }
+
+    /// The request of this put that `to` has not answered, made anew.
+    pub(crate) fn open_copy(&self, id: u64, to: Incarnation) -> Option<Message> {
+        let op = self.puts.get(&id)?;
+        Some(self.copy_of(op, id, op.waiting.asked(to)?.stands_for))
+    }
+
+    fn copy_of(&self, op: &PutOp, id: u64, hint_for: Option<Incarnation>) -> Message {
+        Message::Replicate(Replicate {
             op: id,
             key: op.key.clone(),
             state: op.state.clone(),
@@ -181,9 +193,7 @@ impl Node {
             remaining_ms: self.remaining(op.deadline),
             purpose: Purpose::Put,
             applied: op.applied.clone(),
-        };
-        op.waiting.ask(to, self.now(), hint_for);
-        self.outbox.send(hold, to, Message::Replicate(replicate));
+        })
     }
 
     /// Asks the next live fallback to hold the state for `target`. If there is none, or no time is

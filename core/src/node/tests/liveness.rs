@@ -62,7 +62,7 @@ fn a_primary_that_hangs_beyond_a_short_deadline_is_suspected_and_gets_a_hint() {
     net.cut.clear();
     net.pass(3_000);
     let record = net.nodes[owners[2]].load(&net.stores[owners[2]], &key()).unwrap().record;
-    assert_eq!(record.state.live_count(), 1);
+    assert_eq!(record.state.live_count(0), 1);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn one_lost_message_makes_no_suspect_of_a_primary_that_answers_others() {
     }
     net.pass(3_000);
     let record = net.nodes[owners[2]].load(&net.stores[owners[2]], &key()).unwrap().record;
-    assert_eq!(record.state.live_count(), 2, "the lost write came by a hint");
+    assert_eq!(record.state.live_count(0), 2, "the lost write came by a hint");
 }
 
 #[test]

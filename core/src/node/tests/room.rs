@@ -59,7 +59,7 @@ fn others_stand_in_for_an_owner_without_room_until_it_has_some() {
     fill(&mut net, &[full], 1);
     net.put(owners[0], 1, Put { w: 3, ..put_of("a", 1) });
     assert!(matches!(net.replies[&1], Ok(Reply::Put { .. })), "{:?}", net.replies[&1]);
-    let live = |net: &Net| net.nodes[full].load(&net.stores[full], &super::key()).unwrap().record.state.live_count();
+    let live = |net: &Net| net.nodes[full].load(&net.stores[full], &super::key()).unwrap().record.state.live_count(0);
     net.pass(5_000);
     assert_eq!(net.get(full, 2, false).0, [value("a")]);
     net.pass(1_000);

@@ -1,0 +1,67 @@
+//! What lives of a state at a time of the wall clock. A *dead writer* is an actor of which no value lives: it
+//! has only a floor, tombstones and expired values.
+//!
+//! Invariant: an expired value is never dropped alone. Its record may be all that covers an older value.
+
+use super::{Actor, Context, Payload, State};
+
+impl Payload {
+    /// Whether this is a value that has expired at `wall_ms`.
+    pub fn is_expired(&self, wall_ms: u64) -> bool {
+        self.expires_ms.is_some_and(|at| at <= wall_ms)
+    }
+
+    /// Whether reads show it at `wall_ms`.
+    pub fn lives(&self, wall_ms: u64) -> bool {
+        self.lives_until() > wall_ms
+    }
+
+    /// From when on reads do not show it.
+    pub(crate) fn lives_until(&self) -> u64 {
+        if self.value.is_some() { self.expires_ms.unwrap_or(u64::MAX) } else { 0 }
+    }
+}
+
+impl State {
+    /// The siblings that live at `wall_ms`. Dots with the same request id and the same value are one sibling,
+    /// because a retry may have written the value twice. The later expiry counts then.
+    pub fn live(&self, wall_ms: u64) -> Vec<Payload> {
+        self.siblings(wall_ms).into_iter().cloned().collect()
+    }
+
+    /// How many they are.
+    pub fn live_count(&self, wall_ms: u64) -> usize {
+        self.siblings(wall_ms).len()
+    }
+
+    fn siblings(&self, wall_ms: u64) -> Vec<&Payload> {
+        let mut live: Vec<&Payload> = self.dots().map(|(_, p)| p).filter(|p| p.lives(wall_ms)).collect();
+        live.sort_unstable_by_key(|&p| (p.request, &p.value, u64::MAX - p.lives_until()));
+        live.dedup_by(|a, b| (a.request, &a.value) == (b.request, &b.value));
+        live
+    }
+
+    /// The context that covers what has expired at `wall_ms`. A floor cannot pass a value that lives, so it
+    /// leaves out what the same actor wrote after one.
+    pub(crate) fn expired(&self, wall_ms: u64) -> Context {
+        let tops = self.actors.iter().filter_map(|(actor, entry)| {
+            let dead = entry.dots.iter().take_while(|(_, payloads)| !payloads.iter().any(|p| p.lives(wall_ms)));
+            let (top, _) = dead.filter(|(_, payloads)| payloads.iter().any(|p| p.is_expired(wall_ms))).last()?;
+            Some((*actor, *top))
+        });
+        Context(tops.collect())
+    }
+
+    /// Each writer, with the time from which on it is dead. That is 0 if it has no value, and `u64::MAX` if
+    /// one of them never expires.
+    pub(crate) fn writers(&self) -> impl Iterator<Item = (Actor, u64)> {
+        self.actors
+            .iter()
+            .map(|(actor, entry)| (*actor, entry.dots.values().flatten().map(Payload::lives_until).max().unwrap_or(0)))
+    }
+
+    /// Forgets a writer. What it has covered comes back if anybody still holds it.
+    pub(crate) fn forget(&mut self, writer: Actor) {
+        self.actors.remove(&writer);
+    }
+}

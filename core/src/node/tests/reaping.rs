@@ -1,0 +1,134 @@
+//! Deleted keys and expired values, with the usual two minutes of waiting.
+
+use super::*;
+use crate::effect::Blocker;
+use crate::message::Mark;
+use crate::store::Space;
+
+fn seconds(net: &mut Net, count: u64) {
+    for _ in 0..count * 4 {
+        net.now = net.now.plus(240);
+        net.pass(10);
+    }
+}
+
+fn records(net: &Net) -> usize {
+    net.stores.iter().map(|store| store.scan(Space::Data, b"", None, usize::MAX).unwrap().len()).sum()
+}
+
+fn deleted() -> Net {
+    let mut net = five();
+    net.put(0, 1, put_of("old", 1));
+    net.put(0, 2, Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 2) });
+    net
+}
+
+#[test]
+fn a_deleted_key_stays_for_retries_whatever_the_clock_does_and_then_nothing_is_left() {
+    let mut net = deleted();
+    net.now = net.now.plus(3_600_000);
+    seconds(&mut net, 110);
+    net.put(1, 3, Put { is_retry: true, ..put_of("old", 1) });
+    assert!(matches!(net.replies[&3], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&3]);
+    seconds(&mut net, 20);
+    assert_eq!(records(&net), 0);
+    assert!(net.stores.iter().all(|store| store.scan(Space::Meta, b"put/", Some(b"put0"), 1).unwrap().is_empty()));
+    net.sent.clear();
+    seconds(&mut net, 150);
+    assert!(!net.sent.iter().any(|(.., message)| matches!(message, Message::Reap(_))), "at rest nothing is asked");
+}
+
+#[test]
+fn a_copy_from_before_the_delete_is_refused_also_after_a_restart() {
+    let mut net = deleted();
+    let (from, to, message) = net.sent.iter().find(|(.., sent)| matches!(sent, Message::Replicate(_))).unwrap().clone();
+    seconds(&mut net, 130);
+    let to = to.0 as usize - 1;
+    net.restart(to, net.stores[to].clone());
+    let envelope = Envelope {
+        layout_version: 1,
+        boot: 1,
+        synced: CommitNo(0),
+        trace: None,
+        stamp: Mark::default(),
+        row: 1,
+        message,
+    };
+    net.input(to, Input::Peer { from: Incarnation(from as u64 + 1), at: net.now, envelope });
+    assert_eq!(records(&net), 0);
+}
+
+#[test]
+fn the_requests_of_a_node_that_has_missed_a_mark_succeed_soon() {
+    let mut net = deleted();
+    seconds(&mut net, 130);
+    for node in 0..5 {
+        let token = 10 + node as u64;
+        net.nodes[node].forget_mark(&mut net.stores[node]);
+        net.put(node, token, Put { w: 3, ..put_of("new", token.into()) });
+        assert!(!net.replies.contains_key(&token), "its stamp is refused");
+        net.pass(60);
+        assert!(net.replies[&token].as_ref().is_ok_and(|reply| reply.achieved().primaries == 3));
+    }
+    let (owners, others) = net.owners();
+    net.nodes[owners[0]].forget_mark(&mut net.stores[owners[0]]);
+    let request = Request::Get(Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 });
+    net.input(others[0], Input::Client { token: 20, at: net.now, request });
+    assert!(!net.replies.contains_key(&20), "the stamp of an answer is refused");
+    net.pass(80);
+    assert!(matches!(&net.replies[&20], Ok(Reply::Get { siblings, .. }) if siblings.len() == 5));
+}
+
+#[test]
+fn a_hold_of_one_member_keeps_deleted_keys_until_it_ends() {
+    let mut net = deleted();
+    net.input(4, Input::Admin { token: 1, request: AdminRequest::Hold { id: 1, for_ms: 150_000 } });
+    seconds(&mut net, 149);
+    assert!(records(&net) == 3 && matches!(net.nodes[4].reap_status().blocked_by[..], [(_, Blocker::Hold, _)]));
+    seconds(&mut net, 25);
+    assert_eq!(records(&net), 0);
+}
+
+#[test]
+fn a_member_with_an_old_release_meets_no_mark_and_no_value_that_expires() {
+    let mut net = deleted();
+    for node in 0..4 {
+        net.nodes[node].settings.default_ttl_ms = 1_000;
+        net.input(node, Input::LinkUp { peer: Incarnation(5), boot: 1, synced: CommitNo(0), level: 0 });
+    }
+    seconds(&mut net, 130);
+    assert!(net.nodes.iter().all(|node| node.outbox.mark == Mark::default()));
+    net.put(0, 3, Put { ttl_ms: Some(1_000), ..put_of("v", 3) });
+    assert!(matches!(&net.replies[&3], Err(Failure::InvalidArgument(why)) if why.contains("n4 runs")));
+    net.put(0, 4, put_of("stays", 4));
+    seconds(&mut net, 2);
+    assert_eq!(net.get(0, 5, false).0, [value("stays")]);
+}
+
+#[test]
+fn expired_siblings_do_not_fill_the_cap_even_behind_a_value_that_stays() {
+    let mut net = five();
+    net.put(0, 1, put_of("stays", 1));
+    for token in 2..250 {
+        net.put(0, token, Put { ttl_ms: Some(10), intent: Intent::AddSibling, ..put_of("short", token.into()) });
+        assert!(matches!(net.replies[&token], Ok(Reply::Put { siblings: 2, .. })), "{:?}", net.replies[&token]);
+        net.pass(10);
+    }
+    assert_eq!(net.get(1, 300, false).0, [value("stays")]);
+}
+
+#[test]
+fn a_key_that_lives_drops_its_dead_writers_and_old_contexts_still_work() {
+    let mut net = five();
+    let owner = net.owners().0[0];
+    for token in 1..40 {
+        net.restart(owner, net.stores[owner].clone());
+        net.put(owner, token, Put { intent: Intent::OverwriteAll, ..put_of("v", token.into()) });
+    }
+    let (_, long) = net.get(0, 50, false);
+    seconds(&mut net, 130);
+    let (values, short) = net.get(0, 51, false);
+    assert_eq!((values, long.len(), short.len()), (vec![value("v")], 13 + 39 * 28, 13 + 28));
+    net.put(1, 52, Put { context: long, ..put_of("next", 52) });
+    assert_eq!(net.get(0, 53, false).0, [value("next")]);
+}
