@@ -43,7 +43,7 @@ test: ## all tests, or with T=storm those of one suite and what they print; buil
 	cargo build --quiet --locked --workspace --bins $(if $(T),--test '$(T)',--tests)
 	cargo test --workspace --locked $(if $(T),--test '$(T)' -- --nocapture)
 
-sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change
+sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 
 planted: ## plants bugs one by one and shows what catches each; first, a model does so with ballots

@@ -15,6 +15,7 @@ use driftkv_core::id::{Key, PartitionId, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::record::Record;
 use driftkv_core::store::Space;
+use driftkv_core::time::Time;
 
 use crate::world::disk::Write;
 use crate::world::{MACHINES_MAX, PARTITIONS, incarnation, index};
@@ -48,6 +49,8 @@ pub struct Mint {
     /// The state right after the write. An event that this state knows but does not show was
     /// covered by then.
     pub after: State,
+    /// The fastest clock of all nodes at that time.
+    pub clock: Time,
 }
 
 /// The events that a disk or the memory of a node knows. For each key and actor, this is the
@@ -68,6 +71,10 @@ pub struct Facts {
     versions: Vec<(u64, u64)>,
     /// What the synced disk of each node holds now, by the place of the record.
     held: Vec<BTreeMap<(Space, Bytes), (Key, State)>>,
+    /// The writers that were reaped, with all that was known of them.
+    pub reaped: BTreeMap<Key, State>,
+    /// What the clock of each node last showed.
+    pub clocks: Vec<Time>,
     /// The quorums and limits.
     pub config: ClusterConfig,
     /// The puts of all clients, by request id.
@@ -100,6 +107,8 @@ impl Facts {
         Facts {
             layouts: BTreeMap::from([(layout.version, layout.clone())]),
             lost: None,
+            reaped: BTreeMap::new(),
+            clocks: vec![Time(0); count],
             rolled_back: None,
             versions: vec![(0, 0); count],
             held: vec![BTreeMap::new(); count],
@@ -185,7 +194,12 @@ impl Facts {
             self.mints.entry((key.clone(), dot)).or_insert_with(|| {
                 self.dots_of.entry(payload.request).or_default().insert(dot);
                 let boot = self.boots[index(dot.actor.incarnation)];
-                Mint { payload: payload.clone(), boot, after: state.clone() }
+                Mint {
+                    payload: payload.clone(),
+                    boot,
+                    after: state.clone(),
+                    clock: self.clocks.iter().copied().max().unwrap_or_default(),
+                }
             });
         }
     }
@@ -265,6 +279,12 @@ impl Facts {
     /// that the replicas showed, and the state right after it had the dot covered.
     pub fn may_cover(&self, key: &Key, request: RequestId, dot: Dot, other: RequestId) -> bool {
         let Some(sent) = self.sent.get(&request).filter(|s| s.put.key == *key) else { return false };
+        // Any put may cover what has expired, by the clock of its coordinator or of the read before it.
+        let has_expired =
+            |by: &Mint| hides(&by.after, dot) && self.mints[&(key.clone(), dot)].payload.is_expired(by.clock.0);
+        if self.mints_of(key, request).any(|(_, by)| has_expired(by)) {
+            return true;
+        }
         match sent.put.intent {
             Intent::WithContext => covers(&sent.context, dot) && sent.seen.contains(&other),
             Intent::OverwriteAll => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),

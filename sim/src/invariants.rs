@@ -25,9 +25,11 @@ mod honest_quorums;
 mod layouts_are_agreed;
 mod members_keep_the_rules;
 mod monotonic_reads;
+mod nothing_is_revived;
 mod nothing_unsynced_shows;
 mod one_dot_one_value;
 mod one_request_one_write;
+mod reaping_keeps_the_rules;
 mod retries_are_recognised;
 mod states_only_grow;
 mod unseen_siblings_stay;
@@ -90,11 +92,15 @@ pub enum Invariant {
     CopiesAreKept,
     /// Members that join, leave or are lost do only what they may (`members_keep_the_rules.rs`).
     MembersKeepTheRules,
+    /// No member stores or shows again what reaped writers had covered (`nothing_is_revived.rs`).
+    NothingIsRevived,
+    /// Members grant and stamp only what they may (`reaping_keeps_the_rules.rs`).
+    ReapingKeepsTheRules,
 }
 
 impl Invariant {
     /// All invariants, in order.
-    pub const ALL: [Invariant; 24] = [
+    pub const ALL: [Invariant; 26] = [
         Invariant::AcknowledgedWritesStay,
         Invariant::DeletedValuesStayAway,
         Invariant::UnseenSiblingsStay,
@@ -119,6 +125,8 @@ impl Invariant {
         Invariant::AgesAreTrue,
         Invariant::CopiesAreKept,
         Invariant::MembersKeepTheRules,
+        Invariant::NothingIsRevived,
+        Invariant::ReapingKeepsTheRules,
     ];
 }
 
@@ -148,6 +156,11 @@ pub struct Judge {
     is_led: bool,
     /// Whether owners have begun to change. `CopiesAreKept` then takes the place of `HonestQuorums`.
     pub has_moves: bool,
+    /// Whether keys are reaped at once. Retries may then run again, and values go without a delete.
+    pub is_reaping: bool,
+    /// What was reaped.
+    pub reaps: nothing_is_revived::Reaps,
+    grants: reaping_keeps_the_rules::Grants,
     forwards: forwarded_once::Forwards,
     layouts: layouts_are_agreed::Layouts,
     questions: copies_go_by_their_row::Questions,
@@ -163,6 +176,9 @@ impl Judge {
         Judge {
             is_led: layout.leader.is_some(),
             has_moves: false,
+            is_reaping: false,
+            reaps: Default::default(),
+            grants: Default::default(),
             facts: Facts::new(layout, config),
             breaches: Vec::new(),
             only,
@@ -178,7 +194,11 @@ impl Judge {
 
     /// Records a violation.
     pub fn breach(&mut self, invariant: Invariant, what: String) {
-        let applies = !(self.has_moves && invariant == Invariant::HonestQuorums);
+        let applies = match invariant {
+            Invariant::HonestQuorums => !self.has_moves,
+            Invariant::RetriesAreRecognised | Invariant::PromisesAreKept => !self.is_reaping,
+            _ => true,
+        };
         if applies && self.only.is_none_or(|only| only == invariant) {
             self.breaches.push(Breach { invariant, what });
         }
@@ -196,6 +216,7 @@ impl Judge {
         self.facts.ask(node, token, request);
         self.forwards.asked(node, request);
         self.reads.asked(token, request);
+        self.reaps.asked(token, self.facts.clocks[node]);
         self.retries.asked(token, request, &self.facts);
     }
 
@@ -219,6 +240,8 @@ impl Judge {
         self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::sends(from, to, envelope, &self.facts));
         let broken = self.questions.sends(from, to, envelope, &self.facts);
         self.all(Invariant::MembersKeepTheRules, broken);
+        let broken = self.grants.sends(from, envelope, &self.facts);
+        self.all(Invariant::ReapingKeepsTheRules, broken);
         let broken = self.layouts.sends(from, envelope);
         self.all(Invariant::VotesAreOnDisk, broken);
         if self.is_led {
@@ -257,8 +280,14 @@ impl Judge {
                 self.count_copies();
             }
             self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::wrote(node, write, &self.facts));
-            let broken = states_only_grow::check(node, write);
-            self.all(Invariant::StatesOnlyGrow, broken);
+            if self.is_reaping
+                && let Some((key, old, dropped)) = self.reaps.wrote(node, write, &mut self.facts)
+            {
+                self.all(Invariant::ReapingKeepsTheRules, self.grants.reaped(node, &key, &old, &dropped, &self.facts));
+            } else {
+                self.all(Invariant::StatesOnlyGrow, states_only_grow::check(node, write));
+                self.all(Invariant::NothingIsRevived, nothing_is_revived::check(node, write, &self.facts));
+            }
             if self.is_led {
                 continue;
             }
@@ -278,10 +307,11 @@ impl Judge {
     /// These writes of a node now survive every crash.
     pub fn synced(&mut self, node: usize, writes: &[Write]) {
         self.facts.note_synced(node, writes);
-        if writes.iter().any(|write| write.space == Space::Data && write.new.is_none()) {
+        if self.has_moves && writes.iter().any(|write| write.space == Space::Data && write.new.is_none()) {
             self.count_copies();
         }
         self.layouts.synced(node, writes);
+        self.grants.synced(node, writes);
         let broken = self.layouts.doubles();
         self.all(Invariant::OneLayoutAVersion, broken);
     }
@@ -318,6 +348,7 @@ impl Judge {
         self.all(Invariant::NothingUnsyncedShows, broken);
         let broken = self.quorums.replies(node, token, outcome, &self.facts, &self.forwards);
         self.all(Invariant::HonestQuorums, broken);
+        self.all(Invariant::NothingIsRevived, self.reaps.replies(node, token, outcome, &self.facts));
         let broken = self.reads.replies(token, outcome, &self.facts);
         self.all(Invariant::MonotonicReads, broken);
         let broken = one_request_one_write::shown(token, outcome, &self.facts);

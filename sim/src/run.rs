@@ -39,11 +39,13 @@ pub enum Mode {
     Leader,
     /// With members that come, go and lose their disks.
     Members,
+    /// With deleted keys and expired values that are reaped, mostly while members change.
+    Reaping,
 }
 
 impl Mode {
     /// All of them.
-    pub const ALL: [Mode; 3] = [Mode::Leaderless, Mode::Leader, Mode::Members];
+    pub const ALL: [Mode; 4] = [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping];
 
     /// The value of `MODE` that chooses it.
     pub fn name(self) -> &'static str {
@@ -51,6 +53,7 @@ impl Mode {
             Mode::Leaderless => "leaderless",
             Mode::Leader => "leader",
             Mode::Members => "members",
+            Mode::Reaping => "reaping",
         }
     }
 }
@@ -82,6 +85,8 @@ pub struct Counts {
     pub layouts: usize,
     /// Members that left by plan, that were lost, and of these the ones whose disk was rolled back.
     pub gone: [usize; 3],
+    /// Records that were reaped, and records that lost dead writers and stayed.
+    pub reaped: [usize; 2],
 }
 
 impl Counts {
@@ -92,6 +97,7 @@ impl Counts {
         self.gets += other.gets;
         self.returned_by_retry += other.returned_by_retry;
         self.layouts += other.layouts;
+        self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
         self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
     }
 }
@@ -130,6 +136,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         Mode::Leaderless => Shape::of(seed),
         Mode::Leader => Shape::led(seed),
         Mode::Members => Shape::moving(seed),
+        Mode::Reaping => Shape::reaping(seed),
     };
     if shape.is_led {
         return run_led(seed, shape, watch);
@@ -164,6 +171,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         returned_by_retry: world.judge.facts.returned_by_retry,
         layouts: world.judge.layouts_changed(),
         gone: gone(&world),
+        reaped: world.judge.reaps.counts,
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
 }
@@ -199,6 +207,7 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
         acknowledged: clients.answered,
         layouts: world.judge.layouts_changed(),
         gone: gone(&world),
+        reaped: world.judge.reaps.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }

@@ -38,6 +38,8 @@ pub const PARTITIONS: u32 = 8;
 
 /// The most machines of a run, including those that are gone.
 pub const MACHINES_MAX: usize = 10;
+/// With so many dead writers, a key that lives is reaped.
+pub const DEAD_WRITERS_MAX: usize = 2;
 /// The token of the bootstraps, which must succeed.
 const BOOTSTRAP: u64 = 0;
 
@@ -55,6 +57,8 @@ pub struct Tuning {
     pub unknown_writers_max: usize,
     /// How many nodes start with a release that cannot change the layout. They are upgraded in restarts.
     pub old_nodes: usize,
+    /// Whether keys are reaped within a run. Clients then delete more, and put values that expire.
+    pub reaps: bool,
 }
 
 /// An event that will happen at a certain time.
@@ -118,7 +122,8 @@ pub fn layout(config: ClusterConfig) -> Layout {
 
 impl World {
     /// Creates a cluster, starts its nodes and sends each the bootstrap.
-    pub fn new(seed: u64, config: ClusterConfig, tuning: Tuning, judge: Judge, trace: Trace) -> World {
+    pub fn new(seed: u64, config: ClusterConfig, tuning: Tuning, mut judge: Judge, trace: Trace) -> World {
+        judge.is_reaping = tuning.reaps;
         let layout = judge.facts.layout.clone();
         let mut world = World {
             now: Time(1),
@@ -178,6 +183,12 @@ impl World {
         // A part has one record, so that copies of a few keys take several steps.
         (settings.move_interval_ms, settings.joiner_patience_ms, settings.part_bytes) = (40, 400, 1);
         settings.unknown_writers_max = self.tuning.unknown_writers_max;
+        settings.reap_after_ms = u64::MAX / 4;
+        if self.tuning.reaps {
+            (settings.reap_after_ms, settings.reap_interval_ms, settings.dead_writers_max) = (10, 20, DEAD_WRITERS_MAX);
+            // Some nodes have to find most keys on their disks.
+            settings.reap_keys_max = if self.seed.is_multiple_of(7) { 4 } else { 1_000 };
+        }
         settings
     }
 

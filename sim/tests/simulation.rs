@@ -37,6 +37,14 @@ fn three_hundred_seeds_with_members_that_come_and_go_break_nothing() {
 }
 
 #[test]
+fn three_hundred_seeds_that_reap_revive_nothing() {
+    let mut all = Counts::default();
+    let broken: Vec<String> =
+        (0..300).filter_map(|seed| check(seed, Mode::Reaping).map(|counts| all.add(counts)).err()).collect();
+    assert!(broken.is_empty() && all.reaped.iter().all(|count| *count > 300), "{all:?}; {}", broken.join("\n"));
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
     for seed in 0..5 {

@@ -90,22 +90,55 @@ const MOVING: [(Bug, Invariant); 23] = [
     (Bug::JoinerAnswersReads, Invariant::PromisesAreKept),
 ];
 
-/// All bugs, or those whose names contain the word in `ONLY`.
+/// The same for the bugs of reaping.
+const REAPING: [(Bug, Invariant); 20] = [
+    (Bug::OnlyReadersAsked, Invariant::NothingIsRevived),
+    (Bug::GrantsWithHints, Invariant::NothingIsRevived),
+    (Bug::GrantsWithOperations, Invariant::NothingIsRevived),
+    (Bug::OldStampsTaken, Invariant::NothingIsRevived),
+    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived),
+    (Bug::OwnEpochOutlivesReap, Invariant::OneDotOneValue),
+    (Bug::ReaderNotCompared, Invariant::NothingIsRevived),
+    (Bug::ExpiredDroppedAlone, Invariant::NothingIsRevived),
+    (Bug::LeftoversKept, Invariant::NothingIsRevived),
+    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules),
+    (Bug::GrantsBeforeExpiry, Invariant::ReapingKeepsTheRules),
+    (Bug::MarkForgotten, Invariant::ReapingKeepsTheRules),
+    (Bug::JudgedTwice, Invariant::ReapingKeepsTheRules),
+    (Bug::ReapedWhileMoving, Invariant::ReapingKeepsTheRules),
+    (Bug::OtherVersionGrants, Invariant::ReapingKeepsTheRules),
+    (Bug::GrantsAfterLearnedMark, Invariant::ReapingKeepsTheRules),
+    (Bug::FreeBeforeSync, Invariant::ReapingKeepsTheRules),
+    (Bug::StampedWhenSent, Invariant::ReapingKeepsTheRules),
+    (Bug::ExpiryWithoutTombstone, Invariant::Linearizable),
+    (Bug::BeatenValueOutlivesReap, Invariant::Linearizable),
+];
+
+fn all() -> impl Iterator<Item = (Bug, Invariant)> {
+    REAPING.into_iter().chain(MOVING).chain(PLANTED)
+}
+
+/// All bugs, or those whose names or invariants contain the word in `ONLY`.
 fn chosen() -> Vec<(Bug, Invariant)> {
     let word = std::env::var("ONLY").unwrap_or_default();
-    MOVING.into_iter().chain(PLANTED).filter(|(bug, _)| format!("{bug:?}").contains(&word)).collect()
+    all().filter(|pair| format!("{pair:?}").contains(&word)).collect()
 }
 
 /// Plants `bug` and looks for a seed that violates `invariant`. The error says why there is none.
 fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
     plant(Some(bug));
     let mode = match invariant {
+        _ if REAPING.contains(&(bug, invariant)) => Mode::Reaping,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
         Invariant::Linearizable | Invariant::AgesAreTrue => Mode::Leader,
         _ => Mode::Leaderless,
     };
     let watch = Watch { is_traced: false, only: Some(invariant), mode };
-    let found = (0..SEEDS).find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
+    // One in eight of the clusters that reap has a leader.
+    let needs_leader = mode == Mode::Reaping && invariant == Invariant::Linearizable;
+    let found = (0..SEEDS)
+        .map(|n| if needs_leader { n * 8 + 7 } else { n })
+        .find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
     check(seed, mode).map(|_| (seed, what)).map_err(|why| format!("seed {seed} fails without the bug: {why}"))
@@ -129,10 +162,8 @@ fn hunt_all(next: &AtomicUsize) -> usize {
 }
 
 fn main() -> ExitCode {
-    let unproven: Vec<Invariant> =
-        Invariant::ALL.into_iter().filter(|i| !PLANTED.iter().chain(&MOVING).any(|(_, by)| by == i)).collect();
-    let unplanted: Vec<Bug> =
-        Bug::ALL.into_iter().filter(|b| !PLANTED.iter().chain(&MOVING).any(|(bug, _)| bug == b)).collect();
+    let unproven: Vec<Invariant> = Invariant::ALL.into_iter().filter(|i| !all().any(|(_, by)| by == *i)).collect();
+    let unplanted: Vec<Bug> = Bug::ALL.into_iter().filter(|b| !all().any(|(bug, _)| bug == *b)).collect();
     if !unproven.is_empty() || !unplanted.is_empty() {
         eprintln!("no bug is planted for {unproven:?}, and no invariant is named for {unplanted:?}");
     }

@@ -1,6 +1,6 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
-//! one seed with its trace. `MODE=leader` runs clusters with a leader, and `MODE=members` those whose
-//! members change.
+//! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
+//! members change, and `MODE=reaping` those that reap within a run.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,9 +50,17 @@ fn mode() -> Mode {
 }
 
 fn show(counts: Counts) -> String {
-    let Counts { puts, acknowledged, gets, returned_by_retry, layouts, gone: [left, lost, rolled_back] } = counts;
+    let Counts {
+        puts,
+        acknowledged,
+        gets,
+        returned_by_retry,
+        layouts,
+        gone: [left, lost, rolled_back],
+        reaped: [removed, thinned],
+    } = counts;
     format!(
-        "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback"
+        "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned"
     )
 }
 

@@ -13,6 +13,9 @@ use crate::world::{PARTITIONS, index};
 pub fn check(request: RequestId, facts: &Facts) -> Option<String> {
     let (sent, dots) = (facts.sent.get(&request)?, facts.dots_of.get(&request)?);
     let key = &sent.put.key;
+    if facts.reaped.get(key).is_some_and(|reaped| dots.iter().any(|dot| reaped.knows(*dot))) {
+        return None;
+    }
     let was_lost =
         facts.lost.is_some_and(|lost| dots.iter().any(|dot| facts.has_on_disk(lost, key, dot.actor, dot.counter)));
     let has = |node: Incarnation| match facts.lost == Some(index(node)) {

@@ -32,7 +32,10 @@ impl Forwards {
             return Some(format!("n{from} forwards something that is not a put"));
         };
         let request = put.request;
-        self.puts.insert((from, *op), put);
+        // A forward whose stamp was refused is sent again under its number.
+        if self.puts.insert((from, *op), put).is_some() {
+            return None;
+        }
         let count = self.sent.entry((from, request)).or_default();
         *count += 1;
         let asked = self.asked.get(&(from, request)).copied().unwrap_or(0);

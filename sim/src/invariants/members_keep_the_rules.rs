@@ -68,7 +68,9 @@ pub fn sends(from: usize, to: usize, envelope: &Envelope, facts: &Facts) -> Opti
         {
             "reports a partition of which it holds hints"
         }
-        Message::Fetch(_) | Message::Forward { .. } if has_left(from) => "has left, and sends a request",
+        Message::Fetch(_) | Message::Forward { .. } | Message::Replicate(_) if has_left(from) => {
+            "has left, and sends a request"
+        }
         Message::FenceAnswer { is_behind: false, .. }
             if facts.rolled_back.is_some_and(|(node, first_newcomer)| node == to && from >= first_newcomer) =>
         {

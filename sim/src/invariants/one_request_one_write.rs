@@ -48,7 +48,8 @@ pub fn minted(key: &Key, state: &State, facts: &Facts) -> Vec<String> {
                 payload.request.0 >> 64
             )
         };
-        facts.is_primary(node, key).then(what)
+        let is_forgotten = facts.reaped.get(key).is_some_and(|reaped| reaped.knows(*other));
+        (facts.is_primary(node, key) && !is_forgotten).then(what)
     });
     twice.collect()
 }

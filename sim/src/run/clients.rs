@@ -156,10 +156,14 @@ impl Clients {
             {
                 self.retry(world, c, put);
             }
-            if now < Time(BEGIN_MS) || self.clients[c].doing.is_some() || !chance(world, 6) {
+            if now < Time(BEGIN_MS)
+                || self.clients[c].doing.is_some()
+                || !chance(world, if self.shape.tuning.reaps { 2 } else { 6 })
+            {
                 continue;
             }
-            if chance(world, 8) && self.repeat(world, c) {
+            // A put that is repeated after its key was reaped runs again.
+            if chance(world, 8) && !self.shape.tuning.reaps && self.repeat(world, c) {
                 continue;
             }
             let key = self.key(world);
@@ -196,14 +200,16 @@ impl Clients {
             0 => Intent::OverwriteAll,
             1 => Intent::CreateOnly,
             2..5 => Intent::AddSibling,
+            5..13 if self.shape.tuning.reaps => Intent::OverwriteAll,
             _ => Intent::WithContext,
         };
         let read = self.clients[c].read.get(&key).cloned().unwrap_or_default();
         let (token, seen) = if intent == Intent::WithContext { read } else { Read::default() };
         let context = Context::from_token(&token, CLUSTER, &key).expect("a token that was given for this key");
-        let value = (!chance(world, 20)).then(|| self.value(world));
+        let value = (!chance(world, if self.shape.tuning.reaps { 45 } else { 20 })).then(|| self.value(world));
+        let ttl_ms = (self.shape.tuning.reaps && chance(world, 40)).then(|| world.rng.random_range(1..400));
         let (r, w) = (self.quorum(world), self.quorum(world));
-        let put = Put { key, value, context: token, intent, request, is_retry: false, r, w, timeout_ms: 0 };
+        let put = Put { key, value, ttl_ms, context: token, intent, request, is_retry: false, r, w, timeout_ms: 0 };
         let (attempts, refusals, primaries) = (1, 0, 0);
         let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
         world.judge.facts.sent.insert(request, sent);

@@ -9,7 +9,7 @@ use driftkv_core::causality::State;
 use super::key;
 use crate::invariants::Invariant;
 use crate::trace;
-use crate::world::World;
+use crate::world::{DEAD_WRITERS_MAX, World};
 
 const CONVERGE_MS: u64 = 60_000;
 const LOOK_INTERVAL_MS: u64 = 100;
@@ -41,13 +41,20 @@ pub fn settle(world: &mut World, keys: u32, mut hear: impl FnMut(&mut World)) {
     }
 }
 
-/// The merged state of a key from all of its owners.
+/// The merged state of a key from all of its owners, with what was reaped of it.
 fn fold(world: &World, n: u32) -> State {
-    let mut all = State::default();
+    let mut all = world.judge.facts.reaped.get(&key(n)).cloned().unwrap_or_default();
     for (_, state) in world.stored(&key(n)) {
         all.merge(&state);
     }
     all
+}
+
+/// Whether nothing of a state lives for ever, or too many of its writers have no value.
+fn is_ripe(state: &State) -> bool {
+    let values = || state.dots().filter(|(_, payload)| payload.value.is_some());
+    let dead = state.context().0.len() - values().map(|(dot, _)| dot.actor).collect::<BTreeSet<_>>().len();
+    dead >= DEAD_WRITERS_MAX || (!state.is_empty() && values().all(|(_, payload)| payload.expires_ms.is_some()))
 }
 
 /// The first thing that has not converged yet, or `None` if everything has.
@@ -60,6 +67,12 @@ fn unconverged(world: &World, keys: u32) -> Option<(Invariant, String)> {
         if stored.windows(2).any(|pair| pair[0].1 != pair[1].1) {
             let states: Vec<String> = stored.iter().map(|(node, s)| format!("n{node}: {}", trace::state(s))).collect();
             return Some((Invariant::ReplicasConverge, format!("{:?} differs: {}", key(n).key(), states.join("; "))));
+        }
+        if let Some((_, state)) = stored.first().filter(|(_, state)| world.judge.is_reaping && is_ripe(state)) {
+            return Some((
+                Invariant::ReplicasConverge,
+                format!("{:?} is never reaped: {}", key(n).key(), trace::state(state)),
+            ));
         }
     }
     let versions: BTreeSet<Option<u64>> = world.members().into_iter().map(|node| world.layout_version(node)).collect();

@@ -17,12 +17,22 @@ pub struct Faults {
     calm_ms: u64,
     /// Whether all faults end now and then. A partition moves only while all its nodes are there.
     has_lulls: bool,
+    /// Whether nodes stay away for long, and the lulls last for a few rounds of reaping.
+    reaps: bool,
+    /// Whether a node is away in this way, and returns next.
+    has_absentee: bool,
 }
 
 impl Faults {
     /// No fault is active yet.
     pub fn new(shape: Shape) -> Faults {
-        Faults { next: Time(FIRST_MS), calm_ms: shape.calm_ms, has_lulls: shape.changes_members }
+        Faults {
+            next: Time(FIRST_MS),
+            calm_ms: shape.calm_ms,
+            has_lulls: shape.changes_members,
+            reaps: shape.tuning.reaps,
+            has_absentee: false,
+        }
     }
 
     /// If it is time, injects a random fault or ends one.
@@ -31,6 +41,9 @@ impl Faults {
             return;
         }
         self.next = world.now.plus(world.rng.random_range(20..self.calm_ms));
+        if self.reaps && self.leave_or_return(world) {
+            return;
+        }
         if self.has_lulls && world.rng.random_range(0..6) == 0 {
             return self.recover(world);
         }
@@ -74,6 +87,27 @@ impl Faults {
             22 | 23 => world.delay_layouts(a),
             _ => {}
         }
+    }
+
+    /// Now and then takes a node away for a hundred times `reap_after_ms`, if possible one with hints, while all
+    /// others are well. Or begins a lull. Returns whether it did either.
+    fn leave_or_return(&mut self, world: &mut World) -> bool {
+        let roll = world.rng.random_range(0..16);
+        let returns = std::mem::take(&mut self.has_absentee);
+        if roll > 3 && !returns {
+            return false;
+        }
+        let node = world.hints().first().map_or_else(|| world.any_node(), |(holder, ..)| *holder);
+        self.recover(world);
+        self.has_absentee = roll == 0 && !returns;
+        self.next = world.now.plus(if self.has_absentee { 1_000 } else { 300 });
+        match world.rng.random_range(0..3) {
+            _ if !self.has_absentee => {}
+            0 => world.crash(node),
+            1 => world.pause(node),
+            _ => split(world, |other| other == node),
+        }
+        true
     }
 
     /// Ends all faults.

@@ -244,9 +244,10 @@ mod tests {
     fn returned(is_retried: bool) -> Vec<String> {
         let mut history = History::new(&ClusterConfig::default());
         let (key, achieved) = (Key::new("b", "k"), Achieved { primaries: 2, fallbacks: 0, is_strict: true });
-        let payload = |request| Payload { request: RequestId(request), value: Some(Bytes::new()) };
+        let payload = |request| Payload { request: RequestId(request), value: Some(Bytes::new()), expires_ms: None };
         let put = |request, intent| {
             Request::Put(Put {
+                ttl_ms: None,
                 key: key.clone(),
                 value: Some(Bytes::new()),
                 context: Bytes::new(),

@@ -28,9 +28,9 @@ type Value = Option<RequestId>;
 enum Did {
     /// A strict read that saw this.
     Read(Value),
-    Write(RequestId),
+    Write(Value),
     /// Writes the second if the first is there.
-    Swap(Value, RequestId),
+    Swap(Value, Value),
     /// A swap that was refused, although this may have been there.
     Differs(Value),
 }
@@ -67,6 +67,8 @@ pub struct Led {
     pub answered: usize,
     clients: Vec<Client>,
     keys: u32,
+    /// Whether values are deleted and expire. Clients then do not retry, because keys are forgotten at once.
+    reaps: bool,
     next: u64,
     history: BTreeMap<Key, Vec<Operation>>,
     aged: BTreeMap<Key, Vec<Aged>>,
@@ -77,7 +79,7 @@ impl Led {
     pub fn new(shape: Shape) -> Led {
         let clients = (0..shape.clients).map(|_| Client::default()).collect();
         let (history, aged) = (BTreeMap::new(), BTreeMap::new());
-        Led { answered: 0, clients, keys: shape.keys, next: 0, history, aged }
+        Led { answered: 0, clients, keys: shape.keys, reaps: shape.tuning.reaps, next: 0, history, aged }
     }
 
     /// Takes the answers. A client retries some puts of unknown outcome, through any node.
@@ -93,7 +95,7 @@ impl Led {
                     let value = siblings.first().map(|payload| payload.request);
                     self.end(&get.key, place, world.now, Did::Read(value));
                     // An age is a length of time, which a clock that stands still cannot measure.
-                    let is_aged = get.mode == ReadMode::Eventual && !world.has_stopped_clock();
+                    let is_aged = get.mode == ReadMode::Eventual && !world.has_stopped_clock() && !self.reaps;
                     if let Some(age_ms) = by.and_then(|by| by.age_ms).filter(|_| is_aged) {
                         let complete_at = Time(self.clients[c].asked_at.0.saturating_sub(age_ms));
                         self.aged.entry(get.key.clone()).or_default().push(Aged { value, complete_at });
@@ -103,7 +105,7 @@ impl Led {
                 (Request::Put(put), Ok(Reply::Put { context, .. })) => {
                     let did = place.map(|place| self.history[&put.key][place].did);
                     did.into_iter().for_each(|did| self.end(&put.key, place, world.now, did));
-                    self.clients[c].read.insert(put.key, (context, Some(put.request)));
+                    self.clients[c].read.insert(put.key, (context, put.value.map(|_| put.request)));
                 }
                 (Request::Put(put), Err(Failure::Conflict | Failure::AlreadyExists { .. })) if !put.is_retry => {
                     if let Some(Did::Swap(from, _)) = place.map(|place| self.history[&put.key][place].did) {
@@ -111,7 +113,7 @@ impl Led {
                     }
                 }
                 (Request::Put(put), Err(failure))
-                    if may_retry && is_unknown(&failure) && world.rng.random_range(0..100) < 60 =>
+                    if may_retry && !self.reaps && is_unknown(&failure) && world.rng.random_range(0..100) < 60 =>
                 {
                     self.send(world, c, Request::Put(Put { is_retry: true, ..put }), place);
                 }
@@ -144,7 +146,7 @@ impl Led {
             if world.now < Time(BEGIN_MS) || (self.clients[c].doing.is_some() && patience > 0) {
                 continue;
             }
-            if world.rng.random_range(0..100) >= 6 {
+            if world.rng.random_range(0..100) >= if self.reaps { 2 } else { 6 } {
                 continue;
             }
             let key = key(world.rng.random_range(0..self.keys));
@@ -172,16 +174,23 @@ impl Led {
 
     fn put(&mut self, world: &mut World, c: usize, key: Key, place: usize) {
         let request = RequestId(u128::from(self.next + 1) << 64 | u128::from(world.rng.random::<u64>()));
+        let written = (!self.reaps || world.rng.random_range(0..3) > 0).then_some(request);
         let known = self.clients[c].read.get(&key).cloned();
         let (intent, context, did) = match (world.rng.random_range(0..10), known) {
-            (0, _) => (Intent::CreateOnly, Bytes::new(), Did::Swap(None, request)),
-            (1, _) => (Intent::OverwriteAll, Bytes::new(), Did::Write(request)),
-            (2.., Some((context, value))) => (Intent::WithContext, context, Did::Swap(value, request)),
-            _ => (Intent::WithContext, Bytes::new(), Did::Write(request)),
+            (0, _) => (Intent::CreateOnly, Bytes::new(), Did::Swap(None, written)),
+            (1, _) => (Intent::OverwriteAll, Bytes::new(), Did::Write(written)),
+            (2.., Some((context, value))) => (Intent::WithContext, context, Did::Swap(value, written)),
+            _ => (Intent::WithContext, Bytes::new(), Did::Write(written)),
         };
         self.begin(&key, world.now, did);
-        let value = Some(Bytes::from(format!("v{}", self.next + 1)));
-        let put = Put { key, value, context, intent, request, is_retry: false, r: 0, w: 0, timeout_ms: 0 };
+        let value = written.map(|_| Bytes::from(format!("v{}", self.next + 1)));
+        let ttl_ms = (self.reaps && value.is_some() && world.rng.random_range(0..2) == 0)
+            .then(|| world.rng.random_range(1..600));
+        if ttl_ms.is_some() {
+            // The value may go at any time, because clocks jump. But it goes only once.
+            self.begin(&key, world.now, Did::Swap(written, None));
+        }
+        let put = Put { key, value, ttl_ms, context, intent, request, is_retry: false, r: 0, w: 0, timeout_ms: 0 };
         self.send(world, c, Request::Put(put), Some(place));
     }
 
@@ -206,7 +215,7 @@ impl Led {
 /// A write that was acknowledged before the time that a read names, and that the read has missed.
 fn missed(history: &[Operation], aged: Aged) -> Option<Operation> {
     let written = |operation: &Operation| match operation.did {
-        Did::Write(request) | Did::Swap(_, request) => Some(request),
+        Did::Write(value) | Did::Swap(_, value) => value,
         Did::Read(_) | Did::Differs(_) => None,
     };
     // A write of unknown outcome may have come at any later time.
@@ -232,10 +241,12 @@ fn has_order(history: &[Operation], done: u64, value: Value, seen: &mut HashSet<
         let next = match operation.did {
             Did::Read(seen) if operation.end.is_some() => (seen == value).then_some(value),
             Did::Read(_) => None,
-            Did::Write(request) => Some(Some(request)),
-            Did::Swap(from, request) => (from == value).then_some(Some(request)),
+            Did::Write(to) => Some(to),
+            Did::Swap(from, to) => (from == value).then_some(to),
             Did::Differs(from) => (from != value).then_some(value),
         };
+        // An operation of unknown outcome that would change nothing can be left out.
+        let next = next.filter(|next| operation.end.is_some() || *next != value);
         next.is_some_and(|next| has_order(history, done | 1 << i, next, seen))
     })
 }

@@ -66,6 +66,18 @@ impl Shape {
         shape
     }
 
+    /// The shape that belongs to this seed in clusters that reap within a run. In a third of them the members
+    /// stay, because nothing is reaped while they change.
+    pub fn reaping(seed: u64) -> Shape {
+        let mut shape = Shape::moving(seed);
+        (shape.tuning.reaps, shape.changes_members) = (true, seed % 3 != 1);
+        shape.hunts_leaders = seed % 16 == 7;
+        // A round needs three syncs in a row, and keys that nobody touches meanwhile.
+        shape.tuning.sync_ms = shape.tuning.sync_ms.min(40);
+        shape.keys = if shape.is_led { 4 } else { shape.keys.clamp(4, 12) };
+        shape
+    }
+
     /// The shape that belongs to this seed.
     pub fn of(seed: u64) -> Shape {
         let mut rng = SmallRng::seed_from_u64(seed ^ 0x5ea1);
@@ -99,6 +111,7 @@ impl Shape {
                 sync_ms: if rng.random_range(0..3) == 0 { 150 } else { 25 },
                 tree_interval_ms: if rng.random_range(0..3) == 0 { 300 } else { 20 },
                 unknown_writers_max,
+                reaps: false,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
             is_led: false,

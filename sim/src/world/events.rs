@@ -18,8 +18,9 @@ impl World {
     /// Sends a request from a client to `node`. Nothing happens if the node is down.
     pub fn ask(&mut self, node: usize, token: u64, request: Request) {
         self.trace.note(self.now, || format!("client {token} asks n{node}: {}", trace::request(&request)));
-        self.judge.asked(node, token, &request);
         let at = self.machines[node].clock.read(self.now);
+        self.judge.facts.clocks[node] = at;
+        self.judge.asked(node, token, &request);
         self.input(node, Input::Client { token, at, request });
     }
 
@@ -88,6 +89,7 @@ impl World {
         let Some(running) = &mut machine.node else { return };
         self.judge.steps(node, &inputs);
         let (before, now) = (machine.disk.last_commit(), machine.clock.read(self.now));
+        self.judge.facts.clocks[node] = now;
         let (effects, commit) = running.run_batch(&mut machine.disk, now, inputs).expect("the store works");
         let boot = machine.boot;
         self.effects(node, effects);
@@ -153,7 +155,10 @@ impl World {
         if !matches!(envelope.message, Message::Swim(_)) {
             self.trace.note(self.now, || format!("n{from} -> n{to} {}", trace::message(&envelope.message)));
         }
-        let delays = self.network.delays(&mut self.rng, to, &envelope.message);
+        let mut delays = self.network.delays(&mut self.rng, to, &envelope.message);
+        if self.tuning.reaps {
+            network::haunt(&mut self.rng, &envelope.message, &mut delays);
+        }
         if delays.is_empty() {
             return;
         }

@@ -2,7 +2,7 @@
 //! clocks.
 //! Not here: which fault happens when (`run/faults.rs`).
 
-use driftkv_core::chain::LAYOUT_LEVEL;
+use driftkv_core::chain::{LAYOUT_LEVEL, LEVEL};
 use driftkv_core::effect::Input;
 use rand::RngExt;
 
@@ -131,7 +131,7 @@ impl World {
                 let (peer, links) = (incarnation(to), &mut self.machines[from].links);
                 if is_linked && links.insert(to) {
                     let (boot, synced) = (self.machines[to].boot, self.machines[to].disk.last_synced());
-                    let level = if self.machines[to].is_old { LAYOUT_LEVEL - 1 } else { LAYOUT_LEVEL };
+                    let level = if self.machines[to].is_old { LAYOUT_LEVEL - 1 } else { LEVEL };
                     self.input(from, Input::LinkUp { peer, boot, synced, level });
                 } else if !is_linked && links.remove(&to) {
                     self.input(from, Input::LinkDown { peer });

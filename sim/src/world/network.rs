@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use driftkv_core::message::{Envelope, Message};
+use driftkv_core::message::{Envelope, Message, Reap};
 use driftkv_proto::v1;
 use driftkv_wire::{from_wire, to_wire};
 use prost::Message as _;
@@ -68,6 +68,18 @@ impl Network {
             _ => 1,
         };
         (0..copies).map(|_| if is_late { rng.random_range(100..LATE_MS) } else { delay(rng) }).collect()
+    }
+}
+
+/// Adds what reaping must withstand: states that arrive once more when their key may be long gone, and
+/// questions that are late or come twice.
+pub fn haunt(rng: &mut SmallRng, message: &Message, delays: &mut Vec<u64>) {
+    let is_question = matches!(message, Message::Reap(Reap::Ask { .. } | Reap::Drop(_)));
+    match rng.random_range(0..20) {
+        0 if message.is_stamped() => delays.push(rng.random_range(100..LATE_MS)),
+        0 if is_question => delays.iter_mut().for_each(|delay| *delay += 100),
+        1 if is_question => delays.push(rng.random_range(10..300)),
+        _ => {}
     }
 }
 
