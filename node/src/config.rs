@@ -80,6 +80,10 @@ pub struct Config {
     pub request_timeout_ms_max: u32,
     /// How long a replica may be silent before it is suspected and a fallback is asked instead.
     pub replica_timeout_ms: u64,
+    /// How long a value lives if its put does not say; 0 is for ever.
+    pub default_ttl_ms: u64,
+    /// How long a key without a live value is kept.
+    pub reap_after_ms: u64,
     /// How many client requests may be in flight at a time.
     pub in_flight_max: u32,
     /// How much memory the database may use.
@@ -160,8 +164,10 @@ impl Config {
             timeout_ms_max: self.request_timeout_ms_max,
             replica_timeout_ms: self.replica_timeout_ms,
             in_flight_max: self.in_flight_max,
+            default_ttl_ms: self.default_ttl_ms,
+            reap_after_ms: self.reap_after_ms,
             is_traced: self.traces.collector.is_some(),
-            wall_at_zero_ms: unix_ms(),
+
             seed: rand::random(),
             ..Settings::new(incarnation, self.cluster)
         }

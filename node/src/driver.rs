@@ -186,6 +186,12 @@ impl Clock {
         Time(true_ms.saturating_add_signed(self.skew_ms)).max(self.floor)
     }
 
+    /// The wall clock when core's time was 0, by what it shows now. It changes when somebody sets the clock, or
+    /// when the machine has slept.
+    pub fn wall_at_zero_ms(&self) -> u64 {
+        crate::config::unix_ms().saturating_sub(u64::try_from(self.start.elapsed().as_millis()).unwrap_or(0))
+    }
+
     /// The moment at which core's time reaches `time`.
     pub fn instant(&self, time: Time) -> Instant {
         let true_ms = time.0.saturating_add_signed(self.skew_ms.saturating_neg());

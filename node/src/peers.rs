@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::{Layout, Member};
-use driftkv_core::message::{Class, Envelope, Message, Move};
+use driftkv_core::message::{Class, Envelope, Message, Move, Reap};
 use driftkv_proto::v1::PeerFrame;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -242,6 +242,9 @@ pub(crate) fn size(envelope: &Envelope) -> usize {
             states.iter().chain(notes).map(|(key, value)| key.len() + value.len()).sum()
         }
         Message::ForwardReply { outcome, .. } => outcome.len(),
+        Message::Reap(Reap::Offer(keys) | Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
+            keys.iter().map(|candidate| candidate.key.bucket().len() + candidate.key.key().len() + 24).sum()
+        }
         Message::LayoutGive(layout) | Message::Accept { layout, .. } => layout.len(),
         Message::Promise { accepted, .. } => accepted.as_ref().map_or(0, |(_, layout)| layout.len()),
         Message::TreeKeys { keys, .. } => keys.iter().map(|(key, _)| key.len() + 16).sum(),

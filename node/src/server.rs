@@ -157,7 +157,7 @@ fn open(config: &Config, clock: &Clock) -> Result<Opened, ServeError> {
     let restored_from = dir.restore(config.restore.as_deref())?;
     let (mut store, syncer) = disk::open(&dir, config.memory)?;
     let (settings, now) = (config.settings(dir.incarnation()), clock.time(Instant::now()));
-    let wall_at_zero_ms = settings.wall_at_zero_ms.saturating_sub(now.0);
+    let wall_at_zero_ms = clock.wall_at_zero_ms();
     let node = Node::open(Settings { restored_from, wall_at_zero_ms, ..settings }, &mut store, now)?;
     Ok((node, store, syncer, dir))
 }

@@ -7,6 +7,7 @@
 //!   the worst case
 //! - `merges`: how much space the next merge of tables needs; `patience`: lets a merge wait for it;
 //!   `tidy`: merges while the disk is full
+//! - `reclaim`: frees the space of what was deleted
 //! - `trickle`: sends new tables to the disk while they are written
 pub mod anew;
 pub mod dir;
@@ -14,6 +15,7 @@ pub mod disk;
 pub mod journal;
 mod merges;
 mod patience;
+mod reclaim;
 mod shares;
 mod spare;
 mod tidy;

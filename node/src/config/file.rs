@@ -72,6 +72,8 @@ settings! {
     hint_bytes_max: Size<u64>,
     request_timeout: Span,
     request_timeout_max: Span,
+    default_ttl: Span,
+    reap_after: Span,
     replica_timeout: Span,
     in_flight_max: u32,
     memtable_bytes: Size<u64>,

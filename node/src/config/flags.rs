@@ -185,6 +185,13 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_REQUEST_TIMEOUT_MAX", help_heading = WORK,
           value_name = "DURATION", default_value_t = Span(60_000))]
     pub request_timeout_max: Span,
+    /// How long a value lives if its put does not say. By default it never expires
+    #[arg(long, env = "DRIFTKV_DEFAULT_TTL", help_heading = CLUSTER, value_name = "DURATION")]
+    pub default_ttl: Option<Span>,
+    /// How long a deleted or expired key is kept, so that retries of its puts are recognised. By default it
+    /// is twice --request-timeout-max
+    #[arg(long, env = "DRIFTKV_REAP_AFTER", help_heading = CLUSTER, value_name = "DURATION")]
+    pub reap_after: Option<Span>,
     /// Time after which a silent replica is suspected and a fallback is asked instead
     #[arg(long, env = "DRIFTKV_REPLICA_TIMEOUT", help_heading = WORK, value_name = "DURATION",
           default_value_t = Span(500))]

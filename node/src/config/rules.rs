@@ -61,6 +61,8 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),
         replica_timeout_ms: milliseconds(flags.replica_timeout).into(),
+        default_ttl_ms: flags.default_ttl.map_or(0, |ttl| ttl.0),
+        reap_after_ms: flags.reap_after.map_or(2 * flags.request_timeout_max.0, |span| span.0),
         in_flight_max: flags.in_flight_max,
         memory: Memory { memtable_bytes: flags.memtable_bytes, cache_bytes: flags.cache_bytes },
         allow_faults: flags.allow_faults,
@@ -146,6 +148,9 @@ impl Problems {
         self.span("--request-timeout", request);
         self.span("--request-timeout-max", request_max);
         self.span("--replica-timeout", flags.replica_timeout);
+        if let Some(span) = flags.reap_after.filter(|span| span.0 < 1_000) {
+            self.add(format!("--reap-after is {span}; allowed is 1s or more"));
+        }
         self.at_most("--request-timeout", request, "--request-timeout-max", request_max);
         self.at_most("--replica-timeout", flags.replica_timeout, "--request-timeout", request);
     }

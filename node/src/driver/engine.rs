@@ -210,6 +210,10 @@ impl Engine {
         let is_tick = now >= self.tick_due.min(self.node.next_wake());
         if is_tick {
             inputs.push(Input::Tick);
+            self.node.set_wall_at_zero(self.clock.wall_at_zero_ms());
+            if let Err(error) = self.store.reclaim(at, self.node.room().is_full()) {
+                die(&error);
+            }
         }
         match self.node.run_batch(&mut self.store, now, inputs) {
             Ok((effects, commit)) => {

@@ -69,6 +69,7 @@ impl Snapshot {
         if let Some(status) = &self.status {
             tell(&mut registry, status);
             tell_moves(&mut registry, status);
+            tell_reaping(&mut registry, status);
         }
         registry
     }
@@ -138,6 +139,25 @@ fn tell_moves(registry: &mut Registry, status: &Status) {
         "backup_hold",
         "1 while a backup keeps this node from deleting",
         gauge(status.hold.is_some().into()),
+    );
+}
+
+fn tell_reaping(registry: &mut Registry, Status { reaping, peers, .. }: &Status) {
+    registry.register(
+        "reap_waiting_keys",
+        "Deleted or expired keys that wait to be removed from this node",
+        gauge(reaping.keys_waiting),
+    );
+    let blocks = peers.iter().filter(|peer| !peer.name.is_empty()).map(|peer| {
+        let blocks = reaping.blocked_by.iter().any(|(member, ..)| *member == peer.incarnation);
+        (peer.name.clone(), u64::from(blocks && reaping.keys_waiting > 0))
+    });
+    registry.register("reap_blocked", "1 while these keys wait for a member", family("target", blocks));
+    registry.register("reaped_keys", "Keys that this node has removed", ConstCounter::new(reaping.keys_removed));
+    registry.register(
+        "reaped_writers",
+        "Dead writers that it has dropped from keys that live",
+        ConstCounter::new(reaping.writers_dropped),
     );
 }
 

@@ -32,6 +32,7 @@ fn status() -> Status {
         boot: 3,
     };
     Status {
+        reaping: Default::default(),
         leader: Some(Leader { incarnation: PEER, term: 1, since_ms: 0, is_unsafe: false }),
         leads: false,
         moves: Default::default(),

@@ -118,6 +118,7 @@ mod tests {
         let (purpose, applied) = (Purpose::Put, Bytes::new());
         let replicate = Replicate { op, key, state, hint_for, remaining_ms: 9, purpose, applied };
         Envelope {
+            stamp: Default::default(),
             layout_version: 1,
             boot: 2,
             synced: CommitNo(3),

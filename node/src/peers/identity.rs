@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
-use driftkv_core::chain::LAYOUT_LEVEL;
+use driftkv_core::chain::LEVEL;
 use driftkv_core::id::{ClusterId, CommitNo, Incarnation};
 use driftkv_core::layout::{Layout, Member};
 use driftkv_proto::PROTOCOL_VERSION;
@@ -130,7 +130,7 @@ impl Identity {
             layout_version: known.map_or(0, |known| known.version),
             to: to.0,
             refusal,
-            level: LAYOUT_LEVEL,
+            level: LEVEL,
         }
     }
 

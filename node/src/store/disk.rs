@@ -5,6 +5,8 @@
 //! last one. Reads never wait for a sync. Damaged files cause an error and never a panic, although
 //! fjall itself may panic on them. `journal` checks the journals first.
 
+mod upkeep;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,15 +18,16 @@ use driftkv_core::id::CommitNo;
 use driftkv_core::store::{Pair, Space, Store, StoreError};
 use fjall::compaction::Leveled;
 use fjall::compaction::filter::Factory;
-use fjall::{AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
 use super::LOST;
 use super::dir::{self, DataDir};
 use super::patience::Patience;
+use super::reclaim::Reclaiming;
 use super::shares::Shares;
-use super::tidy::{Tables, Tidying};
+use super::tidy::Tidying;
 use super::trickle::Trickle;
-use super::{journal, merges, unfinished};
+use super::{journal, unfinished};
 
 /// A key that reads never see. Its value is the range of commits in the newest fjall batch of a
 /// space. Each batch writes it to the space `Meta` and to every other space that it changes. So we
@@ -88,6 +91,9 @@ pub struct DiskStore {
     /// below, which wait for merges to end.
     life: Arc<()>,
     tidying: Tidying,
+    reclaiming: Reclaiming,
+    /// Held while a scan chooses its tables. See `Tables::watermark`.
+    choosing: Arc<Mutex<()>>,
     engine: Engine,
     /// The size of a merged table.
     table_bytes: u64,
@@ -258,7 +264,17 @@ fn open_engine(path: &Path, memory: Memory) -> Result<(DiskStore, Syncer), Store
     let overlay = Arc::new(Mutex::new(Overlay::default()));
     let (table_bytes, batch) = (shares.table, Writes::new());
     let (tidying, shared) = (Tidying::default(), (engine.clone(), overlay.clone()));
-    let store = DiskStore { life, tidying, engine: shared.0, table_bytes, overlay: shared.1, batch, last };
+    let store = DiskStore {
+        life,
+        tidying,
+        reclaiming: Reclaiming::new(path),
+        choosing: Arc::default(),
+        engine: shared.0,
+        table_bytes,
+        overlay: shared.1,
+        batch,
+        last,
+    };
     let trickle = Trickle::default();
     Ok((store, Syncer { trickle, engine, overlay, durable: last, last: Written::default(), unmarked: None }))
 }
@@ -281,6 +297,7 @@ impl Store for DiskStore {
     }
 
     fn delete(&mut self, space: Space, key: Bytes) {
+        self.reclaiming.has_deleted |= space == Space::Data;
         self.batch.insert((space, key), None);
     }
 
@@ -300,12 +317,14 @@ impl Store for DiskStore {
         if to.is_some_and(|to| to <= from) {
             return Ok(Vec::new());
         }
+        let choosing = self.choosing.lock();
         // Order: read fjall after the overlay. A commit that reaches fjall in the meantime is then
         // seen twice, but never missed.
         let mut disk = self.engine.space(space).range::<&[u8], _>((Bound::Included(from), end)).map(|guard| {
             let (key, value) = guard.into_inner().map_err(|e| failed("scanning", e))?;
             Ok((Bytes::from(key), Bytes::from(value)))
         });
+        drop(choosing);
         guarded("scanning", || merge(&mut disk, newer, limit))
     }
 
@@ -333,29 +352,6 @@ impl DiskStore {
     /// The size of the keys and values that are committed and not yet durable.
     pub fn unsynced_bytes(&self) -> usize {
         lock(&self.overlay).bytes
-    }
-
-    /// How much space the next merges of tables need before the old tables can be deleted.
-    pub fn merge_bytes(&self) -> u64 {
-        let Engine { meta, data, hints, .. } = &self.engine;
-        let bytes = [meta, data, hints].map(|space| {
-            let tables = space.tree.current_version();
-            merges::next(&tables.iter_levels().map(|level| level.size()).collect::<Vec<u64>>(), self.table_bytes)
-        });
-        bytes.into_iter().fold(0, u64::saturating_add)
-    }
-
-    /// Deletes merged tables, and merges the others on a thread of its own, unless that is still under
-    /// way.
-    pub fn tidy(&mut self) {
-        let Engine { db, meta, data, hints } = self.engine.clone();
-        let (table_bytes, store) = (self.table_bytes, Arc::downgrade(&self.life));
-        let tables = Tables { db, spaces: [meta, data, hints], table_bytes, store };
-        // Order: delete first, because a merge may wait for this space.
-        tables.delete_merged();
-        if self.tidying.is_due() {
-            self.tidying.start(tables);
-        }
     }
 }
 

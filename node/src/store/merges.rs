@@ -7,7 +7,9 @@
 /// has room for as many.
 pub(super) const TABLES_UNMERGED: u64 = 4;
 /// How many times larger than the level above it a level may be.
-const GROWTH: u64 = 10;
+pub(super) const GROWTH: u64 = 10;
+/// A merge below the first level takes at most 50 times the size of a table from the next one. This is a little less.
+pub(super) const TABLES_MERGED: u64 = 48;
 
 /// The bytes that the next merge writes. `levels`: the size of each level, the new tables first.
 /// `table`: the size of a table.

@@ -8,7 +8,7 @@ use std::path::Path;
 use super::volume;
 
 /// The engine keeps a journal until it has 64 MB, however small the volume.
-const JOURNAL_BYTES: u64 = 64 << 20;
+pub(super) const JOURNAL_BYTES: u64 = 64 << 20;
 /// The engine's own limit for all journals.
 const JOURNALS_BYTES_MAX: u64 = 512 << 20;
 /// The engine's own size of a table.

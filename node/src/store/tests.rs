@@ -15,6 +15,7 @@ use super::disk::{self, DiskStore, Memory, Syncer, Written};
 use super::journal;
 
 mod damage;
+mod reclaim;
 
 const MEMORY: Memory = Memory { memtable_bytes: 8 << 20, cache_bytes: 8 << 20 };
 

@@ -2,15 +2,19 @@
 //! when it writes new tables. While puts are refused it hardly ever does, so the space would never
 //! become free.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use fjall::compaction::Leveled;
 use fjall::{AbstractTree, Database, Keyspace, LsmError};
 
-use super::merges::TABLES_UNMERGED;
+use super::merges::{self, GROWTH, TABLES_MERGED, TABLES_UNMERGED};
+use super::shares::JOURNAL_BYTES;
+use super::volume;
 
+/// With less room than this, no merge is begun.
+pub(super) const ROOM_MIN: u64 = 2 << 20;
 /// The least time from one start of the work to the next.
 const INTERVAL: Duration = Duration::from_millis(200);
 
@@ -22,6 +26,8 @@ pub(super) struct Tables {
     pub(super) table_bytes: u64,
     /// The work ends early once the owner of this is gone.
     pub(super) store: Weak<()>,
+    /// Held by a scan while it chooses its tables.
+    pub(super) choosing: Arc<Mutex<()>>,
 }
 
 /// The work on a thread of its own, if there is any, and when it was last started.
@@ -39,8 +45,7 @@ impl Tidying {
     }
 
     /// Starts to tidy up. If the system cannot start a thread, nothing happens.
-    pub(super) fn start(&mut self, tables: Tables) {
-        let work = move || tables.spaces.iter().for_each(|space| tables.tidy(space));
+    pub(super) fn start(&mut self, work: impl FnOnce() + Send + 'static) {
         self.started = Some(Instant::now());
         self.work = thread::Builder::new().name("driftkv-tidy".to_owned()).spawn(work).ok();
     }
@@ -56,17 +61,36 @@ impl Drop for Tidying {
 }
 
 impl Tables {
+    /// What is older than this sequence number may go. A scan takes its number first and its tables after that,
+    /// so none may be between the two.
+    pub(super) fn watermark(&self) -> u64 {
+        let _no_scan = self.choosing.lock();
+        self.db.visible_seqno()
+    }
+
+    /// What one merge may write. A volume that cannot hold two journals has no tables, and must get none.
+    pub(super) fn room(&self) -> u64 {
+        let [meta, ..] = &self.spaces;
+        volume::size(meta.path()).map_or(0, |(total, free)| if total < 2 * JOURNAL_BYTES { 0 } else { free / 2 })
+    }
+
     /// Deletes the tables that were merged. Every read asks for the newest ones, so nobody misses them.
     pub(super) fn delete_merged(&self) {
+        let watermark = self.watermark();
         for space in &self.spaces {
-            let deleted = space.tree.get_version_history_lock().maintenance(space.path(), self.db.visible_seqno());
+            let deleted = space.tree.get_version_history_lock().maintenance(space.path(), watermark);
             if let Err(error) = deleted {
                 tracing::warn!(%error, "merged tables cannot be deleted");
             }
         }
     }
 
-    fn tidy(&self, space: &Keyspace) {
+    /// Merges the tables as the engine would.
+    pub(super) fn tidy(&self) {
+        self.spaces.iter().for_each(|space| self.merge_all(space));
+    }
+
+    fn merge_all(&self, space: &Keyspace) {
         let mut last = None;
         while self.store.strong_count() > 0 {
             // A merge makes another version of the list of tables.
@@ -83,12 +107,21 @@ impl Tables {
     }
 
     fn merge_once(&self, space: &Keyspace) -> Result<(), LsmError> {
-        // The engine waits until there are a few new tables. Here, one is enough. The levels have the
-        // same sizes as usual.
+        // A merge that does not fit would wait for ever, and keep the space that it has taken.
+        let levels: Vec<u64> = space.tree.current_version().iter_levels().map(|level| level.size()).collect();
+        let room = self.room();
+        if room < ROOM_MIN || merges::next(&levels, self.table_bytes) > room / 2 * 3 {
+            return Ok(());
+        }
+        // The engine waits until there are a few new tables. Here, one is enough. The size of a table also limits
+        // that of a merge. The lower levels have the same sizes as usual.
+        let table_bytes = self.table_bytes.min(room / TABLES_MERGED);
+        let second = (self.table_bytes * TABLES_UNMERGED * GROWTH) as f32 / table_bytes as f32;
         let strategy = Leveled::default()
             .with_l0_threshold(1)
-            .with_table_target_size(self.table_bytes.saturating_mul(TABLES_UNMERGED));
-        space.tree.compact(Arc::new(strategy), self.db.visible_seqno())
+            .with_table_target_size(table_bytes)
+            .with_level_ratio_policy(vec![second, GROWTH as f32]);
+        space.tree.compact(Arc::new(strategy), self.watermark())
     }
 }
 
@@ -115,7 +148,8 @@ mod tests {
         let mut tidying = Tidying::default();
         assert!(tidying.is_due());
         let (spaces, store) = (spaces.clone(), Arc::downgrade(&store));
-        tidying.start(Tables { db: db.clone(), spaces, table_bytes: 1 << 20, store });
+        let tables = Tables { choosing: Default::default(), db: db.clone(), spaces, table_bytes: 1 << 20, store };
+        tidying.start(move || tables.tidy());
         drop(tidying);
         assert_eq!(space.table_count(), 1);
         assert_eq!(std::fs::read_dir(space.path().join("tables")).unwrap().count(), 1);

@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn a_read_may_miss_only_what_its_age_allows() {
         let (a, b) = (RequestId(1), RequestId(2));
-        let history = [operation(1, 2, Did::Write(a)), operation(3, 5, Did::Write(b))];
+        let history = [operation(1, 2, Did::Write(Some(a))), operation(3, 5, Did::Write(Some(b)))];
         let misses = |value, complete_at| missed(&history, Aged { value, complete_at: Time(complete_at) }).is_some();
         assert!(misses(Some(a), 6) && misses(None, 3));
         assert!(!misses(Some(a), 5) && !misses(Some(b), 9) && !misses(None, 2));
@@ -275,7 +275,7 @@ mod tests {
     #[test]
     fn the_judge_tells_orders_from_none() {
         let (a, b) = (RequestId(1), RequestId(2));
-        let written = [operation(1, 2, Did::Write(a)), operation(3, 0, Did::Swap(Some(a), b))];
+        let written = [operation(1, 2, Did::Write(Some(a))), operation(3, 0, Did::Swap(Some(a), Some(b)))];
         let judge = |more: &[Operation]| has_order(&[&written[..], more].concat(), 0, None, &mut HashSet::new());
         assert!(judge(&[operation(4, 5, Did::Read(Some(a))), operation(6, 7, Did::Read(Some(b)))]));
         assert!(!judge(&[operation(4, 5, Did::Read(Some(b))), operation(6, 7, Did::Read(Some(a)))]));

@@ -79,6 +79,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
     let reply = status(
         &about,
         Status {
+            reaping: Default::default(),
             leader: None,
             leads: false,
             moves: Default::default(),

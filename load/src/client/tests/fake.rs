@@ -82,7 +82,7 @@ impl Fake {
         let values = kept.get(key).map(Vec::as_slice).unwrap_or_default();
         let back = if self.requests().is_multiple_of(5) { 2 } else { 1 };
         let value = values.iter().rev().nth(back.min(values.len()).saturating_sub(1));
-        value.map(|value| v1::Sibling { value: value.clone(), request_id: Bytes::new() }).into_iter().collect()
+        value.map(|value| v1::Sibling { value: value.clone(), ..Default::default() }).into_iter().collect()
     }
 
     async fn talk(self, mut requests: Streaming<SessionRequest>, replies: mpsc::Sender<Result<SessionReply, Status>>) {

@@ -56,7 +56,7 @@ async fn asked_put(inbox: &mut Inbox) -> (Put, ReplyTo) {
 }
 
 fn got(values: &[Bytes]) -> Outcome {
-    let sibling = |value: &Bytes| Payload { request: RequestId(5), value: Some(value.clone()) };
+    let sibling = |value: &Bytes| Payload { request: RequestId(5), value: Some(value.clone()), expires_ms: None };
     let siblings = values.iter().map(sibling).collect();
     Ok(Reply::Get { siblings, context: "ctx".into(), achieved: ACHIEVED, by: None })
 }
