@@ -28,6 +28,9 @@ spec:
   # Kubernetes the zones of its machines count instead.
   # zones: [a, b, c]
 
+  # defaultTtl: 7d          # values expire after this time, unless their put says otherwise
+  # reapAfter: 2m           # deleted and expired keys are removed after this time
+
   # Not the default. It lets `driftkv chaos` inject faults. Leave it off where data matters.
   allowFaults: true
 

@@ -330,6 +330,18 @@ pub struct PutArgs {
     /// What to do with values that are already there
     #[arg(long, value_enum, default_value_t)]
     pub intent: PutIntent,
+    /// How long the value lives, such as 30s, 1h or 7d, or `never` [default: `defaultTtl` of the cluster]
+    #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
+    pub ttl: Option<Duration>,
+}
+
+/// Zero is refused, because people disagree on whether it means at once or never.
+fn parse_ttl(text: &str) -> Result<Duration, String> {
+    match driftkv_typed::duration::ms(text) {
+        _ if text.trim().eq_ignore_ascii_case("never") => Ok(Duration::ZERO),
+        Ok(0) => Err("a value lives for at least 1ms; write `never` for one that does not expire".to_owned()),
+        read => read.map(Duration::from_millis),
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -129,8 +129,9 @@ impl Failure {
         };
         match refused {
             _ if error.grpc == Code::Unimplemented => {
-                Self::new(Exit::Failed, format!("{who} runs an older release, which does not know this command"))
-                    .hint("Upgrade it, and repeat this.")
+                Self::new(Exit::Failed, format!("{who} runs an older release, which does not know this command")).hint(
+                    "Upgrade it, and repeat this. If it is up to date, the address is not that of its admin port.",
+                )
             }
             true => Self::new(exit, format!("{who} refuses: {}", status.message())),
             false => Self::new(exit, format!("{who}: {error}")),

@@ -62,6 +62,7 @@ pub async fn put(args: &PutArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let key = Key::of(&args.key)?;
     let options = options(&args.key, &args.write, intent)?;
     let (client, value) = (client(&args.key, endpoints)?, read_value(args)?);
+    let client = args.ttl.map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
     let reply = client.put(&key.bucket, key.bytes.clone(), value, options.clone()).await;
     let reply = reply.map_err(|error| write_failure(&error, &options))?;
     show::put(&key, args.key.output, &reply, "written", std::io::stdout().is_terminal())

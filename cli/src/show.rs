@@ -41,7 +41,9 @@ pub fn not_found(key: &Key, reply: &v1::GetReply) -> String {
     }
     match reply.context.is_empty() {
         true => format!("not found: the replicas that answered know nothing of {key}"),
-        false => format!("not found: {key} was deleted\n  context {}", token::of_context(&reply.context)),
+        false => {
+            format!("not found: {key} was deleted or has expired\n  context {}", token::of_context(&reply.context))
+        }
     }
 }
 
@@ -52,15 +54,24 @@ fn get_text(paint: Paint, key: &Key, siblings: &[v1::Sibling], reply: &v1::GetRe
     };
     if let [only] = siblings {
         let context = token::of_context(&reply.context);
-        let remarks = paint.dim(&format!("context {context}\n{achieved}"));
+        let remarks = paint.dim(&format!("{}context {context}\n{achieved}", expiry(only, 0)));
         return format!("{}\n{remarks}\n", style::value(&only.value, 0));
     }
     let title = format!("{} siblings: concurrent writes that had not seen each other", siblings.len());
     let mut out = format!("{}\n", paint.yellow(&title));
     for (number, sibling) in (1..).zip(siblings) {
         out += &format!("{number:>4}  {}\n", style::value(&sibling.value, 6));
+        out += &expiry(sibling, 6);
     }
     out + &format!("{}\n{}\n", resolve_hint(key, reply), paint.dim(&achieved))
+}
+
+/// The line that says when a value expires, if it does.
+fn expiry(sibling: &v1::Sibling, indent: usize) -> String {
+    match sibling.expires_at_ms {
+        0 => String::new(),
+        at_ms => format!("{:indent$}expires {}\n", "", crate::layout::time(at_ms)),
+    }
 }
 
 /// How to replace all siblings by one value.
@@ -153,10 +164,19 @@ fn with_key<const N: usize>(key: &Key, fields: [(&str, Value); N]) -> Value {
 
 fn sibling_json(sibling: &v1::Sibling) -> Value {
     let request_id = token::of_request_id(&sibling.request_id);
-    match std::str::from_utf8(&sibling.value) {
+    let fields = match std::str::from_utf8(&sibling.value) {
         Ok(text) => json!({ "value": text, "requestId": request_id }),
         Err(_) => json!({ "valueBase64": token::of_bytes(&sibling.value), "requestId": request_id }),
+    };
+    with_expiry(fields, sibling.expires_at_ms)
+}
+
+/// Adds to the fields of a value when it expires, unless that is 0.
+pub fn with_expiry(mut fields: Value, expires_at_ms: u64) -> Value {
+    if let Some(fields) = fields.as_object_mut().filter(|_| expires_at_ms > 0) {
+        fields.insert("expiresAtMs".to_owned(), expires_at_ms.into());
     }
+    fields
 }
 
 fn put_json(key: &Key, reply: &v1::PutReply) -> Value {
@@ -191,7 +211,7 @@ mod tests {
     }
 
     fn reply(values: &[&'static [u8]]) -> GetReply {
-        let sibling = |value: &&'static [u8]| Sibling { value: Bytes::from_static(value), request_id: Bytes::new() };
+        let sibling = |value: &&'static [u8]| Sibling { value: Bytes::from_static(value), ..Sibling::default() };
         GetReply {
             siblings: values.iter().map(sibling).collect(),
             context: Bytes::from_static(b"\x01\x02\x03"),
@@ -223,7 +243,7 @@ mod tests {
 
     #[test]
     fn never_written_and_deleted_are_told_apart() {
-        assert!(not_found(&key(), &reply(&[])).contains("was deleted\n  context AQID"));
+        assert!(not_found(&key(), &reply(&[])).contains("was deleted or has expired\n  context AQID"));
         assert!(not_found(&key(), &GetReply::default()).contains("know nothing of"));
     }
 

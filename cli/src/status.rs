@@ -18,6 +18,7 @@ use crate::style::{self, Paint, bytes, count, hex, one_line};
 
 mod divergence;
 mod members;
+mod reaping;
 pub mod watch;
 
 use divergence::Divergence;
@@ -105,6 +106,9 @@ impl Seen {
     pub fn remarks(&self, paint: Paint, told: &str, width: usize) -> String {
         let mut out = concerns(paint, &self.answers, width);
         for line in self.layout.iter().flat_map(|layout| members::remarks(layout, &known(&self.answers))) {
+            out += &format!("{}\n", wrapped(&line, width));
+        }
+        for line in reaping::remarks(&known(&self.answers)) {
             out += &format!("{}\n", wrapped(&line, width));
         }
         out += &self.divergence.as_ref().map(|divergence| divergence.line(paint)).unwrap_or_default();
@@ -339,6 +343,7 @@ fn node_json(status: &StatusReply) -> Value {
         "keys": status.keys, "partitionsOwned": status.partitions_owned, "partitionsBuilt": status.partitions_built,
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold,
+        "reaping": status.reaping.as_ref().map(reaping::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,
     })

@@ -113,6 +113,13 @@ groups:
     annotations:
       summary: "Partitions cannot move while {{ $labels.namespace }}/{{ $labels.target }} is away"
       runbook_url: docs/troubleshooting.md#moves-are-blocked
+  - alert: DriftkvReapingBlocked
+    expr: max by (namespace, target) (driftkv_reap_blocked) > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: "Deleted keys stay on all disks until {{ $labels.namespace }}/{{ $labels.target }} agrees to remove them"
+      runbook_url: docs/troubleshooting.md#memberblocks
   - alert: DriftkvBackupHoldLasts
     expr: max by (namespace, pod) (driftkv_backup_hold) > 0
     for: 1h

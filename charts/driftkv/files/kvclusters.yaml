@@ -58,6 +58,19 @@ spec:
                   Whether experiments may inject faults into this cluster.
                   The default is false. Leave it off where data matters.
                 type: boolean
+              defaultTtl:
+                description: |-
+                  How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
+                  By default values never expire. A change applies to later puts only.
+                maxLength: 24
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: defaultTtl must be a duration above zero, such as 90s, 1h30m or 7d
+                  rule: >-
+                    self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$') &&
+                    self.matches('[1-9]')
               image:
                 description: |-
                   The container image of the nodes, such as registry.example/driftkv:0.1.0.
@@ -300,6 +313,19 @@ spec:
                 maximum: 7
                 minimum: 1
                 type: integer
+              reapAfter:
+                description: |-
+                  How long a deleted or expired key is kept before it is removed. The default is 2m.
+                  It must be longer than clients retry a put, because a later retry writes its value again.
+                maxLength: 24
+                minLength: 1
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: reapAfter must be a duration above zero, such as 90s, 1h30m or 7d
+                  rule: >-
+                    self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$') &&
+                    self.matches('[1-9]')
               replicas:
                 description: |-
                   The number of nodes, from 1 to 1024.

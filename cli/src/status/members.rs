@@ -17,7 +17,9 @@ pub fn is_apart(status: &StatusReply) -> bool {
 
 /// The lines below the table.
 pub fn remarks(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
-    let mut lines: Vec<String> = known.iter().filter_map(|status| outsider(layout, status)).collect();
+    let lost = known.iter().filter(|status| has_lost_its_data(layout, status)).count();
+    let can_vote = lost * 2 < layout.members.len();
+    let mut lines: Vec<String> = known.iter().filter_map(|status| outsider(layout, status, can_vote)).collect();
     let members = members(layout, known);
     lines.extend(progress::line(layout, &members));
     let mut holds: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
@@ -44,14 +46,21 @@ fn members<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec<&'a StatusRepl
     known.iter().copied().filter(|status| has(layout, status.incarnation)).collect()
 }
 
-fn outsider(layout: &Layout, status: &StatusReply) -> Option<String> {
+fn has_lost_its_data(layout: &Layout, status: &StatusReply) -> bool {
+    status.state == "empty" && !has(layout, status.incarnation) && named(layout, &status.name).is_some()
+}
+
+fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<String> {
     let name = &status.name;
     Some(match status.state.as_str() {
         _ if has(layout, status.incarnation) => return None,
         "restoring" => format!("{name} runs on a copy from a backup, and waits for the restore"),
         "retiring" => format!("{name} has left, and must run until most members know that"),
         "retired" => format!("{name} has left, and may be switched off"),
-        "empty" if named(layout, name).is_some() => {
+        _ if has_lost_its_data(layout, status) && !can_vote => {
+            format!("{name} has lost its data, and no majority is left to replace it; see `driftkv restore --help`")
+        }
+        _ if has_lost_its_data(layout, status) => {
             let replace = program::command(&format!("layout replace {}", shell(name)));
             format!("{name} has lost its data; `{replace}` copies it from the others")
         }

@@ -3,7 +3,7 @@
 //! values that it lacks, so an import can be repeated. Without `--overwrite`, no value is replaced.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use driftkv_proto::client::{Client, GetOptions, PutOptions};
@@ -34,6 +34,8 @@ enum Outcome {
     Merged,
     /// It has another value, and a cluster with a leader has no siblings.
     Refused,
+    /// All its values have expired since the export.
+    Expired,
 }
 
 #[derive(Default)]
@@ -42,6 +44,7 @@ struct Tally {
     unchanged: u64,
     merged: u64,
     refused: u64,
+    expired: u64,
     first_refused_line: Option<usize>,
 }
 
@@ -58,8 +61,11 @@ pub async fn run(args: &ImportArgs, endpoints: &Endpoints) -> Result<(), Failure
     let tally = write_all(&mut source, &client, args.overwrite).await;
     let tally =
         tally.map_err(|failure| also(failure, "Other keys may be written. It is safe to repeat the import."))?;
-    let Tally { written, unchanged, merged, refused, first_refused_line } = tally;
+    let Tally { written, unchanged, merged, refused, expired, first_refused_line } = tally;
     style::print(format!("{}: {} written, {unchanged} there before\n", count(keys, "key"), written + merged))?;
+    if expired > 0 {
+        style::note(&format!("{} had expired since the export", count(expired, "key")));
+    }
     if merged > 0 {
         style::note(&format!(
             "{} had other values, which stay as siblings; --overwrite replaces them",
@@ -116,6 +122,7 @@ async fn write_all(source: &mut Source, client: &Client, overwrites: bool) -> Re
             Outcome::Written => tally.written += 1,
             Outcome::Unchanged => tally.unchanged += 1,
             Outcome::Merged => tally.merged += 1,
+            Outcome::Expired => tally.expired += 1,
             Outcome::Refused => {
                 tally.refused += 1;
                 tally.first_refused_line = Some(tally.first_refused_line.map_or(line, |first| first.min(line)));
@@ -124,11 +131,17 @@ async fn write_all(source: &mut Source, client: &Client, overwrites: bool) -> Re
     }
 }
 
-async fn write(client: &Client, Record { key, values }: Record, overwrites: bool) -> Result<Outcome, KvError> {
+async fn write(client: &Client, Record { key, mut values }: Record, overwrites: bool) -> Result<Outcome, KvError> {
+    values.retain(|(_, at_ms)| time_left(*at_ms).is_some());
+    if values.is_empty() {
+        return Ok(Outcome::Expired);
+    }
     let found = read(client, &key).await?;
     let mut others: Vec<&Bytes> = found.siblings.iter().map(|sibling| &sibling.value).collect();
     let mut missing = values.clone();
-    missing.retain(|value| others.iter().position(|other| *other == value).map(|at| others.swap_remove(at)).is_none());
+    missing.retain(|(value, _)| {
+        others.iter().position(|other| *other == value).map(|at| others.swap_remove(at)).is_none()
+    });
     let replaces = found.siblings.is_empty() || (overwrites && !others.is_empty());
     let (values, mut context, outcome) = match replaces {
         true => (values, found.context.clone(), Outcome::Written),
@@ -136,13 +149,24 @@ async fn write(client: &Client, Record { key, values }: Record, overwrites: bool
         false if found.by.is_some() => return Ok(Outcome::Refused),
         false => (missing, Bytes::new(), if others.is_empty() { Outcome::Written } else { Outcome::Merged }),
     };
-    for value in values {
+    for (value, at_ms) in values {
+        let client = client.with_ttl(time_left(at_ms).unwrap_or(Duration::from_millis(1)));
         // Only the first put has a context, so the others become its siblings.
         let context = std::mem::take(&mut context);
         let options = PutOptions { context, intent: Intent::WithContext, timeout: TIMEOUT, ..PutOptions::default() };
         client.put(&key.bucket, key.bytes.clone(), value, options).await?;
     }
     Ok(outcome)
+}
+
+/// The time to live of a value with this expiry; `None` if it is over. A value without one gets none, whatever
+/// the default of the cluster is.
+fn time_left(expires_at_ms: u64) -> Option<Duration> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    match expires_at_ms {
+        0 => Some(Duration::ZERO),
+        _ => Duration::from_millis(expires_at_ms).checked_sub(now).filter(|left| !left.is_zero()),
+    }
 }
 
 async fn read(client: &Client, key: &Key) -> Result<GetReply, KvError> {

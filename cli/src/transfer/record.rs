@@ -9,15 +9,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::key::Key;
-use crate::{style, token};
+use crate::{show, style, token};
 
 /// A key with its values.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Record {
     /// The key and its bucket.
     pub key: Key,
-    /// Its siblings, at least one.
-    pub values: Vec<Bytes>,
+    /// Its siblings, at least one, each with its expiry in milliseconds since 1970, or 0.
+    pub values: Vec<(Bytes, u64)>,
 }
 
 #[derive(Deserialize)]
@@ -34,10 +34,14 @@ struct Line {
 struct Sibling {
     value: Option<String>,
     value_base64: Option<String>,
+    #[serde(default)]
+    expires_at_ms: u64,
 }
 
 impl From<ListedKey> for Record {
-    fn from(ListedKey { bucket, key, mut values }: ListedKey) -> Record {
+    fn from(ListedKey { bucket, key, values, expires_at_ms }: ListedKey) -> Record {
+        let mut values: Vec<_> =
+            values.into_iter().zip(expires_at_ms.into_iter().chain(std::iter::repeat(0))).collect();
         // Equal data gives equal files, whichever nodes wrote it.
         values.sort();
         Record { key: Key { bucket, bytes: key }, values }
@@ -52,7 +56,10 @@ impl Record {
             _ => json!({ "valueBase64": token::of_bytes(value) }),
         };
         let mut fields = self.key.json();
-        fields.insert("siblings".to_owned(), self.values.iter().map(sibling).collect());
+        fields.insert(
+            "siblings".to_owned(),
+            self.values.iter().map(|(value, at_ms)| show::with_expiry(sibling(value), *at_ms)).collect(),
+        );
         style::json(&format!("{}\n", Value::from(fields))).into_owned()
     }
 
@@ -72,7 +79,9 @@ impl Record {
         }
         let bucket = line.bucket.filter(|name| !name.is_empty()).unwrap_or_else(|| BUCKET_DEFAULT.to_owned());
         let key = Key { bucket, bytes: either("key", line.key, line.key_base64)? };
-        let values = line.siblings.into_iter().map(|sibling| either("value", sibling.value, sibling.value_base64));
+        let values = line.siblings.into_iter().map(|sibling| {
+            either("value", sibling.value, sibling.value_base64).map(|value| (value, sibling.expires_at_ms))
+        });
         Ok(Record { key, values: values.collect::<Result<_, _>>()? })
     }
 }
@@ -93,7 +102,10 @@ mod tests {
     fn any_bytes_are_read_back_from_one_line() {
         for bytes in [&b""[..], b"a\r\nb", b"\0", b"\xff\xfe", "\u{feff}\u{202e}\u{9b}\u{e0001}ö".as_bytes()] {
             let bytes = Bytes::from_static(bytes);
-            let record = Record { key: Key { bucket: "b\n".to_owned(), bytes: bytes.clone() }, values: vec![bytes; 2] };
+            let record = Record {
+                key: Key { bucket: "b\n".to_owned(), bytes: bytes.clone() },
+                values: vec![(bytes.clone(), 0), (bytes, 7)],
+            };
             assert_eq!(record.line().lines().count(), 1);
             assert_eq!(Record::parse(&record.line()), Ok(record));
         }

@@ -402,6 +402,9 @@ fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
     if let Some(bytes) = spec.limits.disk_bytes_reserved {
         flag("--disk-bytes-reserved", &bytes.to_string());
     }
+    for (name, duration) in [("--default-ttl", &spec.default_ttl), ("--reap-after", &spec.reap_after)] {
+        duration.iter().for_each(|duration| flag(name, duration));
+    }
     flag("--sloppy", &spec.sloppy.to_string());
     if spec.allow_faults {
         arguments.push("--allow-faults".into());

@@ -17,6 +17,7 @@ mod handover;
 mod lost;
 mod members;
 mod quantity;
+mod reaping;
 mod rollout;
 mod shape;
 mod status;

@@ -72,6 +72,10 @@ reasons! {
     NodeStuck,
     /// The disk of a node is almost full, so it refuses puts. The message names its volume.
     DiskFull,
+    /// Deleted or expired keys wait for their turn to be removed.
+    KeysWaiting,
+    /// Deleted or expired keys cannot be removed. The message names the member that they wait for.
+    MemberBlocks,
     /// The nodes hold data of different clusters. Nothing was changed.
     MixedClusters,
     /// The volume of a node is empty, or not the one that the layout knows. Nothing was changed.

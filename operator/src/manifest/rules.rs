@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
 use super::amount::billionths;
-use super::words::{is_class, is_domain, is_endpoint, is_image, is_key, is_label, is_share, is_size, is_value};
+use super::words::{
+    is_class, is_domain, is_duration, is_endpoint, is_image, is_key, is_label, is_share, is_size, is_value,
+};
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::spec::{Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, Toleration, TracingSpec};
 
@@ -29,6 +31,9 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
         "spec.unsafeLeadership is true; it needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
             .to_owned()
     });
+    for (field, text) in [("spec.defaultTtl", &spec.default_ttl), ("spec.reapAfter", &spec.reap_after)] {
+        problems.text(field, text.as_deref(), 24, is_duration, "a duration above zero, such as 90s, 1h30m or 7d");
+    }
     problems.storage(spec);
     problems.reserved(spec.limits.disk_bytes_reserved);
     problems.zones(&spec.zones);

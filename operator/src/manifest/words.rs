@@ -75,3 +75,12 @@ pub(super) fn is_share(text: &str) -> bool {
     };
     text.strip_suffix('%').is_some_and(is_number)
 }
+
+/// Whole days, hours, minutes and seconds, in this order, and not all 0. Their digits are limited, so that a node
+/// can read the sum.
+pub(super) fn is_duration(text: &str) -> bool {
+    let mut units = [('d', 4), ('h', 4), ('m', 5), ('s', 7)].into_iter();
+    let is_part =
+        |part: &str| units.any(|(unit, digits)| part.ends_with(unit) && (2..=digits + 1).contains(&part.len()));
+    text.split_inclusive(|c: char| !c.is_ascii_digit()).all(is_part) && text.contains(|c| ('1'..='9').contains(&c))
+}

@@ -122,8 +122,8 @@ impl Look {
         let mut lines = table.lines();
         let mut out = lines.next().map(|heading| format!("{heading}\n")).unwrap_or_default();
         for (line, condition) in lines.zip(&conditions) {
-            let is_well =
-                (condition.status == "True") == matches!(condition.type_.as_str(), "Ready" | "Available" | "BackedUp");
+            let is_well = (condition.status == "True")
+                == matches!(condition.type_.as_str(), "Ready" | "Available" | "BackedUp" | "Reaping");
             out += &format!("{}\n", if is_well { line.to_owned() } else { paint.yellow(line) });
             if !condition.message.is_empty() && (!is_well || condition.type_ == "Ready") {
                 out += &style::wrap(&format!("  {}", one_line(&condition.message)), width, 2);

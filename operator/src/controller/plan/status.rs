@@ -1,4 +1,4 @@
-//! Writes the status: the phase, four conditions, and each node as it was seen.
+//! Writes the status: the phase, the conditions, and each node as it was seen.
 //! Invariants:
 //! - Every condition is about the generation that this pass read.
 //! - The transition time of a condition changes only with its status.
@@ -15,7 +15,7 @@ use super::chaos::{ChaosPlan, Verdict};
 use super::drift::Drift;
 use super::formation::hex;
 use super::rollout::revision;
-use super::{Formation, Inputs, Rollout, Step, lost, volumes};
+use super::{Formation, Inputs, Rollout, Step, lost, reaping, volumes};
 use crate::controller::error::Error;
 use crate::controller::kind::Kind;
 use crate::controller::names::pause;
@@ -140,7 +140,9 @@ fn claims(
     } else {
         claim("Ready", available.holds, available.reason, available.message.clone())
     };
-    vec![available, progressing, degraded, ready]
+    let reaping =
+        reaping::verdict(inputs).map(|(reason, words)| claim("Reaping", reason == Reason::KeysWaiting, reason, words));
+    [available, progressing, degraded, ready].into_iter().chain(reaping).collect()
 }
 
 /// Whether the nodes formed one cluster when they were last seen.

@@ -48,6 +48,8 @@ fn text(spec: &KVClusterSpec, founders: u32) -> String {
         .into_iter()
         .chain(disk)
         .chain(mode)
+        .chain(spec.default_ttl.clone().map(|ttl| ("default-ttl", ttl)))
+        .chain(spec.reap_after.clone().map(|time| ("reap-after", time)))
         .chain(tracing)
         .map(|(key, value)| format!("{key}: {value}\n"))
         .collect()

@@ -1,4 +1,4 @@
-use driftkv_proto::v1::{DiskStatus, HintStatus};
+use driftkv_proto::v1::{DiskStatus, HintStatus, ReapBlocker, ReapStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
@@ -244,4 +244,21 @@ fn what_was_said_of_an_experiment_outlives_every_pass() {
     assert!(failed.chaos.is_some(), "ids that were begun are not forgotten");
     let active = failed.conditions.iter().find(|condition| condition.type_ == "ChaosActive").unwrap();
     assert_eq!((active.reason.as_str(), active.observed_generation), ("ChaosInjected", Some(2)));
+}
+
+#[test]
+fn keys_that_wait_are_counted_roughly_and_a_member_that_blocks_them_for_long_is_named() {
+    let plan = |keys_waiting, for_ms| {
+        let mut world = World::serving();
+        let blocked_by = vec![ReapBlocker { name: "demo-2".to_owned(), reason: "down".to_owned(), for_ms }];
+        world.node(0).reaping = Some(ReapStatus { keys_waiting, blocked_by, ..ReapStatus::default() });
+        world.plan()
+    };
+    assert!(plan(0, 99_000).status.conditions.iter().all(|condition| condition.type_ != "Reaping"));
+    assert_eq!(said(&plan(120, 5_000), "Reaping"), "True/KeysWaiting");
+    let blocked = plan(120, 99_000);
+    assert_eq!(said(&blocked, "Reaping"), "False/MemberBlocks");
+    let told = words(&blocked, "Reaping");
+    assert!(["100 to 999 copies", "demo-2 is down", "data-demo-2"].iter().all(|part| told.contains(part)), "{told}");
+    assert_eq!(plan(950, 200_000).status, blocked.status);
 }

@@ -1,0 +1,52 @@
+//! What `status` says about deleted and expired keys: how many wait to be removed, and for whom.
+
+use std::collections::BTreeMap;
+
+use driftkv_proto::v1::{ReapBlocker, ReapStatus, StatusReply};
+use serde_json::{Value, json};
+
+use crate::program;
+use crate::style::{duration, shell};
+
+/// The lines below the table; none if nothing waits.
+pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
+    let told = || known.iter().filter(|status| status.state == "serving").filter_map(|status| status.reaping.as_ref());
+    let more = if told().any(|node| node.has_more) { "at least " } else { "" };
+    let waiting = match told().map(|node| node.keys_waiting).sum::<u64>() {
+        0 => return Vec::new(),
+        1 => format!("{more}1 copy of a deleted or expired key waits to be removed"),
+        copies => format!("{more}{copies} copies of deleted or expired keys wait to be removed"),
+    };
+    let mut blockers: Vec<&ReapBlocker> = told().flat_map(|node| &node.blocked_by).collect();
+    blockers.sort_by_key(|blocker| blocker.for_ms);
+    let longest: BTreeMap<&str, &ReapBlocker> =
+        blockers.into_iter().map(|blocker| (blocker.name.as_str(), blocker)).collect();
+    let mut lines: Vec<String> = [waiting].into_iter().chain(longest.into_values().map(advice)).collect();
+    lines.dedup();
+    lines
+}
+
+fn advice(ReapBlocker { name, reason, for_ms }: &ReapBlocker) -> String {
+    match reason.as_str() {
+        "old release" => format!("  {name} blocks that until it is upgraded"),
+        "backup hold" => "  the backup hold blocks that until it ends".to_owned(),
+        _ => {
+            let (time, replace) = (duration(*for_ms), program::command(&format!("layout replace {}", shell(name))));
+            format!(
+                "  {name} blocks that, {reason} for {time}: bring it back, or if its data is lost, start it empty and run `{replace}`"
+            )
+        }
+    }
+}
+
+/// The part of one node, for programs.
+pub fn json(status: &ReapStatus) -> Value {
+    let blocker = |it: &ReapBlocker| json!({ "name": it.name, "reason": it.reason, "forMs": it.for_ms });
+    json!({
+        "keysWaiting": status.keys_waiting,
+        "hasMore": status.has_more,
+        "blockedBy": status.blocked_by.iter().map(blocker).collect::<Vec<_>>(),
+        "keysRemoved": status.keys_removed,
+        "writersDropped": status.writers_dropped,
+    })
+}

@@ -1,0 +1,41 @@
+//! What the condition Reaping says. It exists only while deleted or expired keys wait to be removed.
+//! Invariant: its words change only with the order of magnitude of their number, because each change writes the
+//! status.
+
+use std::collections::BTreeMap;
+
+use super::Inputs;
+use crate::controller::reason::Reason;
+
+/// A member that blocks for less than this is probably just restarting.
+const PATIENCE_MS: u64 = 30_000;
+
+pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
+    let serving = || inputs.observed.nodes.values().filter(|node| node.state == "serving");
+    let told = || serving().filter_map(|node| node.reaping.as_ref());
+    let least = 10u64.pow(told().map(|node| node.keys_waiting).sum::<u64>().checked_ilog10()?);
+    let most = if told().any(|node| node.has_more) {
+        "or more".to_owned()
+    } else {
+        format!("to {}", least.saturating_mul(10) - 1)
+    };
+    let waiting = format!("{least} {most} copies of deleted or expired keys wait to be removed.");
+    let blockers = told().flat_map(|node| &node.blocked_by).filter(|blocker| blocker.for_ms >= PATIENCE_MS);
+    let blockers: BTreeMap<&str, &str> =
+        blockers.map(|blocker| (blocker.name.as_str(), blocker.reason.as_str())).collect();
+    let reason = if blockers.is_empty() { Reason::KeysWaiting } else { Reason::MemberBlocks };
+    Some((reason, blockers.into_iter().fold(waiting, |words, (name, why)| words + " " + &advice(inputs, name, why))))
+}
+
+fn advice(inputs: &Inputs<'_>, name: &str, why: &str) -> String {
+    match why {
+        "old release" => format!("{name} must be upgraded first."),
+        "backup hold" => format!("{name} holds its data for a backup."),
+        _ => {
+            let claim = inputs.names.ordinal(name).map(|ordinal| inputs.names.claim(ordinal)).unwrap_or_default();
+            format!(
+                "{name} is {why}, and must agree. Bring it back. If its data is lost for good, delete its claim {claim} and its pod, and it is replaced."
+            )
+        }
+    }
+}
