@@ -4,6 +4,7 @@
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
 //! - `moving`: a partition on its way to another node.
+//! - `reaping`: what is left of many deleted keys, and what their removal costs.
 //! - `usage`: processor time, bytes written and memory of a process.
 //! - `echo`: what bare gRPC costs on this machine.
 //! - `disk`: how often this disk can sync.
@@ -14,6 +15,7 @@
 pub mod disk;
 pub mod echo;
 pub mod moving;
+pub mod reaping;
 pub mod report;
 pub mod rest;
 pub mod runs;

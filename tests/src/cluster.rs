@@ -238,13 +238,18 @@ macro_rules! in_both_modes {
 
 /// Calls `look` until it returns something. If that takes longer than `SOON`, the test fails with
 /// `what`.
-pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + SOON;
+pub async fn eventually<T>(what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
+    within(SOON, what, look).await
+}
+
+/// The same as [`eventually`], for what takes longer.
+pub async fn within<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + limit;
     loop {
         if let Some(found) = look().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited {} s in vain until {what}", SOON.as_secs());
+        assert!(Instant::now() < deadline, "waited {} s in vain until {what}", limit.as_secs());
         sleep(LOOK_AGAIN).await;
     }
 }

@@ -10,13 +10,13 @@ use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::{DiskStatus, ErrorCode, Intent, Options, PutRequest};
-use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually};
+use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually, within};
 use driftkv_tests::page::Page;
 use driftkv_tests::small_disk;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -49,6 +49,10 @@ fn count(of: &AtomicU64) -> u64 {
 async fn put(kv: &mut KvClient<Channel>, key: String) -> Result<(), KvError> {
     let mut value = vec![0_u8; VALUE_BYTES];
     rand::fill(&mut value[..]);
+    put_value(kv, key, value).await
+}
+
+async fn put_value(kv: &mut KvClient<Channel>, key: String, value: Vec<u8>) -> Result<(), KvError> {
     let options = Some(Options { timeout_ms: 2_000, ..Options::default() });
     let (key, value, intent) = (key.into(), value.into(), Intent::AddSibling.into());
     let request = PutRequest { key, value, intent, options, ..PutRequest::default() };
@@ -219,4 +223,52 @@ async fn take_all(other: &Path) {
     cluster.nodes[0].start();
     cluster.all_serve().await;
     assert_eq!(client.get("b", "small", GetOptions::default()).await.unwrap().siblings.len(), 1);
+}
+
+#[test]
+fn deleting_some_keys_of_a_full_disk_frees_their_space_and_puts_resume() {
+    let name = "deleting_some_keys_of_a_full_disk_frees_their_space_and_puts_resume";
+    if small_disk::enter(name, "400m").is_some() {
+        Runtime::new().unwrap().block_on(fill_and_delete());
+    }
+}
+
+/// What stays is several times the free space, so the tables cannot be merged at once.
+async fn fill_and_delete() {
+    let mut cluster =
+        Cluster::start(Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1")).await;
+    let (mut kv, client, mut keys, mut taken_at) = (kv(&cluster, 0).await, cluster.client(0), 0, Instant::now());
+    // Each value is compressed by itself, so one will do.
+    let value: Vec<u8> = (0..VALUE_BYTES).map(|_| rand::random()).collect();
+    within(5 * FULL_FOR, "the node frees nothing more by itself", async || {
+        while put_value(&mut kv, format!("k{keys}"), value.clone()).await.is_ok() {
+            (keys, taken_at) = (keys + 1, Instant::now());
+        }
+        (taken_at.elapsed() > FULL_FOR / 6 && disk(&cluster, 0).await?.is_full).then_some(())
+    })
+    .await;
+    let full = disk(&cluster, 0).await.unwrap().bytes_free;
+    for number in (0..keys).step_by(3) {
+        let all = PutOptions { intent: Intent::OverwriteAll, ..PutOptions::default() };
+        client.delete("", format!("k{number}"), all).await.unwrap();
+    }
+    let (began, deleted) = (Instant::now(), keys / 3 * VALUE_BYTES as u64);
+    let is_freed = |disk: &DiskStatus| !disk.is_full && disk.bytes_free > full + deleted / 2;
+    let free = within(3 * FULL_FOR, "most of the space is free", async || disk(&cluster, 0).await.filter(is_freed))
+        .await
+        .bytes_free;
+    println!(
+        "{} MiB deleted of {keys} keys; {} MiB more are free after {:.0?}",
+        deleted >> 20,
+        (free - full) >> 20,
+        began.elapsed()
+    );
+    eventually("puts are taken again", async || put(&mut kv, "again".to_owned()).await.ok()).await;
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start();
+    cluster.all_serve().await;
+    for number in 0..keys {
+        let read = client.get("", format!("k{number}"), GetOptions::default()).await.unwrap();
+        assert_eq!(read.siblings.is_empty(), number % 3 == 0, "k{number}");
+    }
 }

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use driftkv_proto::client::{GetOptions, PutOptions, admin};
 use driftkv_proto::v1::{PeekRequest, PeekedKey};
+use driftkv_tests::bench::reaping::keys_stored;
 use driftkv_tests::cluster::{Cluster, Shape, eventually};
 use serde::Deserialize;
 
@@ -101,6 +102,30 @@ async fn nothing_that_release_0_1_0_stored_is_missing_and_its_contexts_cover_wha
         let options = PutOptions { context: bytes(context), ..PutOptions::default() };
         let put = client.put(&known.bucket, known.key(), "later", options).await.unwrap();
         assert_eq!(put.siblings, siblings, "{} in {:?}", known.key, known.bucket);
+    }
+}
+
+#[tokio::test]
+async fn the_keys_that_release_0_1_0_deleted_are_removed_and_all_others_stay() {
+    let (cluster, home) =
+        Cluster::resume("data-0.1.0.tar.gz", Shape { partitions: 256, ..Shape::of(5) }.with("--reap-after", "1s"));
+    let (deleted, live): (Vec<Known>, Vec<Known>) =
+        Known::all(&home).into_iter().partition(|known| known.values.is_empty());
+    assert!(!deleted.is_empty());
+    cluster.all_serve().await;
+    cluster.hints_drained().await;
+    eventually("only keys with values are stored", async || {
+        (keys_stored(&cluster).await? == 3 * live.len() as u64).then_some(())
+    })
+    .await;
+    let client = cluster.client(0);
+    for known in live.iter().chain(&deleted) {
+        let read = client.get(&known.bucket, known.key(), GetOptions::default()).await.unwrap();
+        assert_eq!(sorted(read.siblings.into_iter().map(|sibling| sibling.value)), known.values(), "{}", known.key);
+    }
+    for known in deleted {
+        let options = PutOptions { context: bytes(&known.context), ..PutOptions::default() };
+        assert_eq!(client.put(&known.bucket, known.key(), "later", options).await.unwrap().siblings, 1);
     }
 }
 

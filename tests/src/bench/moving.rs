@@ -48,7 +48,10 @@ fn record(key: &Key) -> Pair {
     let (place, mut value, mut state) = (key.storage_key(), vec![0; VALUE_BYTES], State::default());
     rand::fill(value.as_mut_slice());
     let actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: 1, number: 1 } };
-    state.add(Dot { actor, counter: 1 }, Payload { request: RequestId(key.position()), value: Some(value.into()) });
+    state.add(
+        Dot { actor, counter: 1 },
+        Payload { request: RequestId(key.position()), value: Some(value.into()), expires_ms: None },
+    );
     (place.clone(), Record { own_epoch: None, state }.encode(&place).record)
 }
 

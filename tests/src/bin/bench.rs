@@ -3,6 +3,7 @@
 //! `BENCH_SECONDS` is the length of each loop (10), `BENCH_KEYS` the number of keys in the loops
 //! (100000), and `BENCH_FULL_KEYS` the number of keys in the full cluster (1000000).
 //! `BENCH_MOVE_MIB` is the size of the partition that moves (1024). `ONLY=move` measures nothing else.
+//! `ONLY=reap` deletes `BENCH_KEYS` keys instead, and waits for some minutes until they are gone.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use std::time::Duration;
 use driftkv_tests::bench::disk::syncs_per_second;
 use driftkv_tests::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
 use driftkv_tests::bench::moving::moved;
+use driftkv_tests::bench::reaping::reaped;
 use driftkv_tests::bench::report::{HEADER, Machine, Report, full_lines, idle_line, row};
 use driftkv_tests::bench::rest::{full, idle};
 use driftkv_tests::bench::runs::{Answers, Bench, Kind, Run};
@@ -122,6 +124,10 @@ async fn main() -> Result<(), Failure> {
         return Ok(());
     }
     let (seconds, keys) = (number("BENCH_SECONDS", 10)?, number("BENCH_KEYS", 100_000)?);
+    if env::var("ONLY").is_ok_and(|part| part == "reap") {
+        println!("{}", reaped(&cluster().await, keys, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
     let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?, move_mib).await?;
     println!("{}\n{}", report.beside(), report.targets());
     println!("{}", save(&report)?.display());

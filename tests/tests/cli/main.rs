@@ -10,6 +10,7 @@ mod check;
 mod compose;
 mod data;
 mod experiments;
+mod expiry;
 mod harness;
 mod job;
 mod load;

@@ -22,7 +22,7 @@ fn state(actors: u64) -> State {
         let actor = Actor { incarnation: Incarnation(n + 1), epoch: Epoch { boot: 3, number: n } };
         for counter in 2..5 {
             let value = (counter != 3).then(|| Bytes::from(vec![n as u8; 40]));
-            state.add(Dot { actor, counter }, Payload { request: RequestId(u128::from(n)), value });
+            state.add(Dot { actor, counter }, Payload { request: RequestId(u128::from(n)), value, expires_ms: None });
         }
     }
     let covered = Context(state.context().0.into_iter().take(1).map(|(actor, top)| (actor, top - 1)).collect());

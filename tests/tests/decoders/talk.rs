@@ -9,7 +9,7 @@ use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminRequest, Effect, Get, Input, Intent, Put, ReadMode, Request};
 use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, RequestId};
 use driftkv_core::layout::{Layout, Member, Progress};
-use driftkv_core::message::{Envelope, Message, Move, Refusal};
+use driftkv_core::message::{Candidate, Envelope, Mark, Message, Move, Reap, Refusal};
 use driftkv_core::node::{Node, Settings};
 use driftkv_core::store::MemStore;
 use driftkv_core::time::Time;
@@ -112,6 +112,7 @@ impl Talk {
                 timeout_ms: 0,
             }),
             _ => Request::Put(Put {
+                ttl_ms: None,
                 key,
                 value: (!number.is_multiple_of(7)).then(|| Bytes::from(format!("value {number}"))),
                 context: Bytes::new(),
@@ -138,8 +139,15 @@ impl Talk {
             }
             (0..40).for_each(|_| self.tick(60));
         }
-        let envelope =
-            |message| Envelope { layout_version: 1, boot: 1, synced: CommitNo(9), message, trace: None, row: 1 };
+        let envelope = |message| Envelope {
+            layout_version: 1,
+            boot: 1,
+            synced: CommitNo(9),
+            message,
+            trace: None,
+            stamp: Default::default(),
+            row: 1,
+        };
         self.sent.extend(unsaid().map(envelope));
     }
 }
@@ -150,8 +158,15 @@ fn unsaid() -> impl Iterator<Item = Message> {
     let (partition, round) = (Key::new("b", "k0").partition(8), 3);
     let keys = || (0..6).map(|n| Key::new("b", format!("k{n}")).storage_key());
     let leaves = |count: u32| (0..count).map(|leaf| (leaf, u64::from(leaf) * 7)).collect();
+    let (mark, ripe) =
+        (Mark { version: 1, op: 7 }, vec![Candidate { key: Key::new("b", "k"), hash: 1, expires_ms: 2 }]);
     [
         Message::LayoutAsk,
+        Message::Reap(Reap::Offer(ripe.clone())),
+        Message::Reap(Reap::Ask { mark, keys: ripe.clone() }),
+        Message::Reap(Reap::Free { mark, granted: vec![true] }),
+        Message::Reap(Reap::Drop(ripe)),
+        Message::Reap(Reap::OldMark { op: 1, mark }),
         Message::LayoutGive(layout().encode()),
         Message::Move(Move::CopyAsk {
             op: 1,
@@ -207,5 +222,5 @@ fn every_kind_of_message_is_among_the_samples() {
     let kinds: std::collections::HashSet<_> = said().iter().map(std::mem::discriminant).collect();
     let name = |message: &Message| format!("{message:?}").split([' ', '(', '{']).next().unwrap().to_owned();
     let names: std::collections::BTreeSet<String> = said().iter().map(name).collect();
-    assert_eq!(kinds.len(), 20, "{names:?}");
+    assert_eq!(kinds.len(), 21, "{names:?}");
 }

@@ -13,6 +13,7 @@ mod lab;
 mod life;
 mod members;
 mod plugin;
+mod reaping;
 
 /// A scenario. It panics if it fails.
 pub type Scenario = fn(&Operator);
@@ -29,6 +30,7 @@ pub const ALL: &[(&str, Scenario)] = &[
     ("members: scaling up and down under load", members::scaling),
     ("members: lost volumes are replaced", members::lost_volumes),
     ("a backup under load, restored", backup::restored),
+    ("expired keys wait for a node that is down", reaping::blocked_and_removed),
     ("rolling update and new settings under load", changes::rolling_update),
     ("rolling update of a cluster with a leader", changes::rolling_update_with_leader),
     ("resources changed while a node is in a crash loop", changes::crash_loop),

@@ -135,10 +135,10 @@ pub fn crash_loop(_: &Operator) {
     site.end();
 }
 
-const BROKEN: &str = "driftkv:does-not-exist";
+pub const BROKEN: &str = "driftkv:does-not-exist";
 
 /// Waits until exactly `expected` pods cannot get their image.
-fn without_image(site: &Site, expected: usize) {
+pub fn without_image(site: &Site, expected: usize) {
     let is_stuck = |pod: &&Value| {
         let reason = pod["status"]["containerStatuses"][0]["state"]["waiting"]["reason"].as_str().unwrap_or_default();
         matches!(reason, "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull")

@@ -1,0 +1,9 @@
+# refused: spec.defaultTtl
+# refused: must be a duration above zero
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata:
+  name: bad
+spec:
+  replicas: 3
+  defaultTtl: "3600"
