@@ -135,7 +135,7 @@ impl Pages {
 async fn client_address(node: &str, endpoints: &Endpoints) -> Result<String, Failure> {
     let clients = endpoints.clients()?;
     let mut index = endpoints.admin.iter().position(|at| at.name == node);
-    if index.is_none() {
+    if index.is_none() && endpoints.admin.iter().any(|at| at.name == at.address) {
         let answers = admin::statuses(&endpoints.admin).await;
         if admin::awake(&answers).is_empty() {
             return Err(admin::nobody(answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()));

@@ -158,12 +158,12 @@ pub struct KVClusterSpec {
     /// How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
     /// By default values never expire. A change applies to later puts only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 24)), x_kube(validation = duration_rule("defaultTtl")))]
+    #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 24)), x_kube(validation = duration_rule("defaultTtl", DURATION)), x_kube(validation = duration_rule("defaultTtl", "[1-9]")))]
     pub default_ttl: Option<String>,
     /// How long a deleted or expired key is kept before it is removed. The default is 2m.
     /// It must be longer than clients retry a put, because a later retry writes its value again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 24)), x_kube(validation = duration_rule("reapAfter")))]
+    #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 24)), x_kube(validation = duration_rule("reapAfter", DURATION)), x_kube(validation = duration_rule("reapAfter", "[1-9]")))]
     pub reap_after: Option<String>,
     /// The volume of each node.
     /// It can grow, and it stays when the KVCluster is deleted.
@@ -412,13 +412,16 @@ fn fewer_nodes_than_copies() -> String {
         let majority = n / 2 + 1;
         let works =
             format!("{{replicas: {n}, replicationFactor: {n}, readQuorum: {majority}, writeQuorum: {majority}}}");
-        format!("self.replicas == {n} ? '{why}. This works: {works}' : {others}")
+        format!("self.replicas == {n} ? '{why}. A new cluster can have: {works}' : {others}")
     })
 }
 
 #[cfg(feature = "crd")]
-fn duration_rule(field: &str) -> kube::core::Rule {
-    let rule = "self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$') && self.matches('[1-9]')";
+const DURATION: &str = "^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$";
+
+#[cfg(feature = "crd")]
+fn duration_rule(field: &str, pattern: &str) -> kube::core::Rule {
+    let rule = format!("self.matches('{pattern}')");
     kube::core::Rule::new(rule)
         .message(format!("{field} must be a duration above zero, such as 90s, 1h30m or 7d").as_str())
 }

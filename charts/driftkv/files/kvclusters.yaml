@@ -68,9 +68,9 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: defaultTtl must be a duration above zero, such as 90s, 1h30m or 7d
-                  rule: >-
-                    self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$') &&
-                    self.matches('[1-9]')
+                  rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
+                - message: defaultTtl must be a duration above zero, such as 90s, 1h30m or 7d
+                  rule: self.matches('[1-9]')
               image:
                 description: |-
                   The container image of the nodes, such as registry.example/driftkv:0.1.0.
@@ -323,9 +323,9 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: reapAfter must be a duration above zero, such as 90s, 1h30m or 7d
-                  rule: >-
-                    self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$') &&
-                    self.matches('[1-9]')
+                  rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
+                - message: reapAfter must be a duration above zero, such as 90s, 1h30m or 7d
+                  rule: self.matches('[1-9]')
               replicas:
                 description: |-
                   The number of nodes, from 1 to 1024.
@@ -583,7 +583,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - fieldPath: .replicationFactor
-              messageExpression: "self.replicas == 1 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. This works: {replicas: 1, replicationFactor: 1, readQuorum: 1, writeQuorum: 1}' : self.replicas == 2 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. This works: {replicas: 2, replicationFactor: 2, readQuorum: 2, writeQuorum: 2}' : self.replicas == 3 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. This works: {replicas: 3, replicationFactor: 3, readQuorum: 2, writeQuorum: 2}' : self.replicas == 4 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. This works: {replicas: 4, replicationFactor: 4, readQuorum: 3, writeQuorum: 3}' : self.replicas == 5 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. This works: {replicas: 5, replicationFactor: 5, readQuorum: 3, writeQuorum: 3}' : self.replicas == 6 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. This works: {replicas: 6, replicationFactor: 6, readQuorum: 4, writeQuorum: 4}' : 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own'"
+              messageExpression: "self.replicas == 1 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. A new cluster can have: {replicas: 1, replicationFactor: 1, readQuorum: 1, writeQuorum: 1}' : self.replicas == 2 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. A new cluster can have: {replicas: 2, replicationFactor: 2, readQuorum: 2, writeQuorum: 2}' : self.replicas == 3 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. A new cluster can have: {replicas: 3, replicationFactor: 3, readQuorum: 2, writeQuorum: 2}' : self.replicas == 4 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. A new cluster can have: {replicas: 4, replicationFactor: 4, readQuorum: 3, writeQuorum: 3}' : self.replicas == 5 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. A new cluster can have: {replicas: 5, replicationFactor: 5, readQuorum: 3, writeQuorum: 3}' : self.replicas == 6 ? 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own. A new cluster can have: {replicas: 6, replicationFactor: 6, readQuorum: 4, writeQuorum: 4}' : 'replicationFactor must be at most replicas, because each copy of a key needs a node of its own'"
               rule: self.replicationFactor <= self.replicas
             - fieldPath: .replicationFactor
               message: >-

@@ -55,7 +55,7 @@ fn one_node(plane: &Plane) {
         apply(plane, &plane.write("one.yaml", &format!("{header}{spec}\n")), &["--dry-run=server"])
     };
     let (is_ok, said) = offer("{replicas: 1}");
-    let works = said.split_once("This works: ").and_then(|(_, rest)| rest.split_inclusive('}').next());
+    let works = said.split_once("A new cluster can have: ").and_then(|(_, rest)| rest.split_inclusive('}').next());
     assert!(!is_ok && works.is_some(), "{said}");
     let (is_ok, said) = offer(works.unwrap_or_default());
     assert!(is_ok, "{works:?}: {said}");

@@ -47,7 +47,8 @@ pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
     if empty.len() * 2 >= layout.members.len() {
         return Some(format!(
             "The volumes of {all} are empty, and the other members are no majority that could replace them. Put the \
-             old volumes back, restore a backup, or save what is left with driftkv export."
+             old volumes back, restore a backup, or save what is left with kubectl driftkv export --node POD, for each pod \
+             that has its data."
         ));
     }
     let is_empty =

@@ -111,7 +111,16 @@ fn assign_duties(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
             .then(|| (edit, format!("{} {verb}", member.name)))
     };
     let (edits, words): (Vec<MemberEdit>, Vec<String>) = layout.members.iter().filter_map(change).unzip();
-    let step = Step::wait(Reason::Scaling, format!("{}.", words.join(", ")));
+    let mut step = Step::wait(Reason::Scaling, format!("{}.", words.join(", ")));
+    let stays = |member: &&Member| inputs.names.ordinal(&member.name) < Some(inputs.cluster.spec.replicas);
+    let (drained, owners): (Vec<&Member>, Vec<&Member>) =
+        layout.members.iter().filter(stays).partition(|member| layout.draining.contains(&member.incarnation));
+    if let Some(Member { name, .. }) = drained.first().filter(|_| owners.len() < layout.replication_factor as usize) {
+        let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
+        step.words += &format!(
+            " Too few owners would remain, because {name} is drained (kubectl driftkv -n {namespace} --cluster {cluster} layout drain {name} --undo)."
+        );
+    }
     (!edits.is_empty()).then(|| edit(inputs, layout, step, EditLayoutRequest { edits, ..Default::default() }))
 }
 

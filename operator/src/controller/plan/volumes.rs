@@ -88,6 +88,14 @@ pub(super) fn to_enlarge(inputs: &Inputs<'_>) -> Vec<(String, String)> {
 /// Says which volumes the storage driver has yet to enlarge.
 pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
     let storage = &inputs.cluster.spec.storage;
+    let asks_more =
+        |volume: &&VolumeView| is_less(&volume.size, &volume.asked) && is_less(&storage.size, &volume.asked);
+    if let Some(VolumeView { claim, asked, .. }) = used(inputs).find(asks_more) {
+        return Some(format!(
+            "{claim} is being enlarged to {asked}, which is more than storage.size. The operator lowers no claim. To take it back, where Kubernetes allows that: kubectl -n {} edit pvc {claim}",
+            inputs.names.namespace
+        ));
+    }
     let small = used(inputs).filter(|volume| can_grow(volume, storage)).take(NAMED_MAX);
     let names: Vec<&str> = small.map(|volume| volume.claim.as_str()).collect();
     let words = format!("Waiting for the storage driver to enlarge {} to {}.", names.join(", "), storage.size);
@@ -111,7 +119,13 @@ pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
     let is_prepared = set.is_some_and(|set| !is_outdated(inputs, set));
     let offer = match inputs.names.ordinal_of_claim(&first.claim) {
         Some(next) if is_prepared && lost::is_dispensable(inputs, next) => {
-            format!("The nodes can be replaced one after the other. For the next one: {}", lost::give_up(inputs, next))
+            // Nobody should give up a volume for a class that was mistyped.
+            let new = storage.class_name.as_ref().filter(|class| first.class.as_ref() != Some(class));
+            let check = new.map(|class| format!("kubectl get storageclass {class} && ")).unwrap_or_default();
+            format!(
+                "The nodes can be replaced one after the other. For the next one: {check}{}",
+                lost::give_up(inputs, next)
+            )
         }
         _ => "A node can be replaced only while two others serve and have all its writes.".to_owned(),
     };

@@ -22,7 +22,8 @@ const FIXED: [&str; 6] = [
     "/spec/volumeName",
 ];
 /// What a template may only add to.
-const KEPT: [&str; 5] = [
+const KEPT: [&str; 6] = [
+    "/spec/containers/0/resources",
     "/spec/ports",
     "/spec/volumes",
     "/spec/containers/0/env",
@@ -52,6 +53,12 @@ pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: 
         Kind::ServiceAccount => put("", "serviceAccount", &templates.service_account),
         Kind::Service if is_for_clients => put("", "service", &templates.service),
         Kind::Service | Kind::ConfigMap => Ok(()),
+        Kind::NetworkPolicy if opens_all_ports(&templates.network_policy) => Err(Error::Declined {
+            reason: Reason::InvalidSpec,
+            why: "spec.templates.networkPolicy has a rule without ports, which would also open the peer and admin \
+                  ports. Nothing was changed. For clients, add ports: [{port: 7400}]."
+                .to_owned(),
+        }),
         Kind::NetworkPolicy => put("", "networkPolicy", &templates.network_policy),
         Kind::PodDisruptionBudget => put("", "podDisruptionBudget", &templates.pod_disruption_budget),
         Kind::ServiceMonitor => put("", "serviceMonitor", &templates.service_monitor),
@@ -61,6 +68,11 @@ pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: 
             put("/spec/volumeClaimTemplates/0", "claim", &templates.claim)
         }
     }
+}
+
+fn opens_all_ports(policy: &Template) -> bool {
+    let rules = policy.get("spec").and_then(|spec| spec.get("ingress")?.as_array());
+    rules.into_iter().flatten().any(|rule| rule.pointer("/ports/0/port").is_none())
 }
 
 /// Errors: the field that the template must not change.

@@ -220,11 +220,14 @@ fn a_template_that_changes_what_the_operator_relies_on_is_refused_by_name() {
         (node("env", json!([{"name": "DRIFTKV_DATA", "value": "/tmp"}])), "[node].env"),
         (node("volumeMounts", json!([{"name": "other", "mountPath": "/var/lib/driftkv"}])), "[node].volumeMounts"),
         (json!({"pod": {"spec": 5}}), "templates.pod"),
+        (node("resources", json!({"limits": {"memory": "300Mi"}})), "[node].resources"),
+        (json!({"networkPolicy": {"spec": {"ingress": [{"from": []}]}}}), "a rule without ports"),
         (json!({"metadata": {"labels": {"driftkv.io/cluster": "other"}}}), "driftkv.io/cluster in metadata.labels"),
         (json!({"service": {"metadata": {"name": "other"}}}), "metadata.name"),
         (json!({"claim": {"spec": {"storageClassName": "other"}}}), "spec.storageClassName"),
     ] {
-        let error = build(&cluster(json!({"replicas": 3, "templates": templates})), &Defaults::new("i")).unwrap_err();
+        let spec = json!({"replicas": 3, "resources": {"limits": {"memory": "2Gi"}}, "templates": templates});
+        let error = build(&cluster(spec), &Defaults::new("i")).unwrap_err();
         assert!(error.to_string().contains(named), "{error}");
     }
 }

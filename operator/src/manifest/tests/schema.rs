@@ -156,7 +156,13 @@ fn every_field_takes_the_types_that_the_crd_takes() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-const WORDS: [&str; 34] = [
+const WORDS: [&str; 40] = [
+    "1h30m",
+    "30m1h",
+    "0s",
+    "9999d",
+    "10000d",
+    "500ms",
     "",
     "a",
     "A",

@@ -151,6 +151,7 @@ fn ready_is_not_claimed_for_volumes_that_are_smaller_or_of_another_class() {
         assert_eq!(told, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
         assert!(words(&plan, "Ready").contains(difference), "{}", words(&plan, "Ready"));
         assert_eq!(plan.status.volume_size.as_deref(), Some(size));
+        assert_eq!(words(&plan, "Ready").contains("kubectl get storageclass standard && "), class == "slow");
         assert!(touches_nothing(&plan));
     }
     for size in ["10Gi", "10240Mi", "11Gi"] {
@@ -190,4 +191,12 @@ fn a_larger_size_enlarges_the_claims_and_makes_the_stateful_set_anew_around_its_
     world.observed.volumes.as_mut().unwrap().values_mut().for_each(|volume| volume.asked = "20Gi".to_owned());
     assert!(touches_nothing(&world.plan()));
     assert_eq!(said(&world.plan(), "Ready"), "False/GrowingVolumes");
+}
+
+#[test]
+fn a_claim_that_still_asks_for_a_size_that_was_taken_back_is_named() {
+    let mut world = World::serving();
+    world.claim("any", "10Gi", true);
+    world.observed.volumes.as_mut().unwrap().get_mut(&1).unwrap().asked = "300Gi".to_owned();
+    assert!(words(&world.plan(), "Ready").contains("data-demo-1 is being enlarged to 300Gi"));
 }
