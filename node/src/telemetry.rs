@@ -38,13 +38,20 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 ///
 /// Errors: the filter cannot be read, and nothing is logged.
 pub fn init(format: LogFormat, level: &str) -> Result<(), String> {
-    let filter = filter(level)?;
+    // A word such as `warning` is a filter too: it chooses a module of that name, and so silences the node.
+    let is_mistaken = level.bytes().all(|byte| byte.is_ascii_alphabetic())
+        && level.parse::<LevelFilter>().is_err()
+        && level != "driftkv";
+    let filter = if is_mistaken { filter(&format!("info,{level}")) } else { filter(level) }?;
     let colours = has_colours(&std::io::stderr());
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(colours);
     let started = match format {
         LogFormat::Text => lines.with_target(false).try_init(),
         LogFormat::Json => lines.json().flatten_event(true).try_init(),
     };
+    if is_mistaken {
+        tracing::warn!(given = level, "--log-level is none of off, error, warn, info, debug and trace; info applies");
+    }
     started.map_err(|error| format!("logging cannot start: {error}"))
 }
 

@@ -56,7 +56,7 @@ impl DiskStore {
         Ok(())
     }
 
-    pub(in crate::store) fn tables(&self) -> Tables {
+    fn tables(&self) -> Tables {
         let Engine { db, meta, data, hints } = self.engine.clone();
         let (table_bytes, store, choosing) = (self.table_bytes, Arc::downgrade(&self.life), Arc::clone(&self.choosing));
         Tables { db, spaces: [meta, data, hints], table_bytes, store, choosing }

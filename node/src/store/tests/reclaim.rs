@@ -1,52 +1,62 @@
 //! Frees the space of deleted records with far less room than the live ones take.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
-use driftkv_core::store::{Space, Store};
+use fjall::compaction::Leveled;
+use fjall::{Database, KeyspaceCreateOptions};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
-use super::{bytes, open};
+use super::bytes;
 use crate::store::reclaim::{Reclaiming, Step};
 use crate::store::tidy::Tables;
 
-const ROOM: u64 = 4 << 20;
+const TABLE_BYTES: u64 = 256 << 10;
+const VALUE_BYTES: usize = 8 << 10;
+const ROOM: u64 = 12 * TABLE_BYTES;
+
+fn open(path: &TempDir, life: &Arc<()>) -> Tables {
+    let db = Database::builder(path.path()).worker_threads(3).open().unwrap();
+    let options = || {
+        KeyspaceCreateOptions::default()
+            .compaction_strategy(Arc::new(Leveled::default().with_table_target_size(TABLE_BYTES)))
+    };
+    let spaces = ["a", "b", "c"].map(|name| db.keyspace(name, options).unwrap());
+    Tables { db, spaces, table_bytes: TABLE_BYTES, store: Arc::downgrade(life), choosing: Arc::default() }
+}
 
 #[test]
 fn tables_shrink_in_small_merges_again_and_again_and_every_record_is_as_it_was_written() {
-    let (path, mut rng, mut model) = (TempDir::new().unwrap(), SmallRng::seed_from_u64(1), BTreeMap::new());
-    for new in [2_400, 0, 600] {
-        let (_dir, mut store, mut syncer) = open(&path);
-        let tables = Tables { table_bytes: 128 << 10, ..store.tables() };
+    let (path, life, mut rng, mut model) =
+        (TempDir::new().unwrap(), Arc::new(()), SmallRng::seed_from_u64(1), BTreeMap::new());
+    let noise: Bytes = (0..2 * VALUE_BYTES).map(|_| rng.random::<u8>()).collect();
+    for new in [2_000, 0, 600] {
+        let tables = open(&path, &life);
+        let data = &tables.spaces[1];
         for number in 1..=new {
-            let (key, mut value) = (bytes(rng.random()), vec![0u8; 8 << 10]);
-            rng.fill(&mut value[..]);
-            store.put(Space::Data, key.clone(), value.clone().into());
-            model.insert(key, Bytes::from(value));
-            if number % 200 == 0 {
-                store.commit().and_then(|_| syncer.sync()).unwrap();
+            let (key, value) = (bytes(rng.random()), noise.slice(number..number + VALUE_BYTES));
+            data.insert(key.clone(), value.clone()).unwrap();
+            model.insert(key, value);
+            if number % 32 == 0 {
                 tables.flush().unwrap();
-                tables.tidy();
             }
         }
-        model.extract_if(.., |_, _| rng.random_range(0..3) == 0).for_each(|(key, _)| store.delete(Space::Data, key));
-        store.commit().and_then(|_| syncer.sync()).unwrap();
+        model.extract_if(.., |_, _| rng.random_range(0..3) == 0).for_each(|(key, _)| data.remove(key).unwrap());
         tables.flush().unwrap();
 
-        let (data, live) = (&tables.spaces[1], model.len() as u64 * (8 << 10));
-        let before = data.disk_space();
-        tables.rewrite(data, 10, &|| ROOM).unwrap();
-        let after = data.disk_space();
-        assert!(
-            live > ROOM && before > live / 10 * 14 && after < live / 10 * 12,
-            "{live} bytes took {before}, and take {after}"
-        );
-        assert!(store.scan(Space::Data, b"", None, usize::MAX).unwrap().into_iter().eq(model.clone()));
-        assert!(model.iter().all(|(key, value)| store.get(Space::Data, key).unwrap().as_ref() == Some(value)));
+        // The engine's own merges may be in the way, so a node tries again too.
+        let (live, deadline) = ((model.len() * VALUE_BYTES) as u64, Instant::now() + Duration::from_secs(120));
+        while data.disk_space() > live / 100 * 115 {
+            assert!(live > 2 * ROOM && Instant::now() < deadline, "{live} bytes take {}", data.disk_space());
+            tables.rewrite(data, 5, &|| ROOM).unwrap();
+        }
+        assert!(data.iter().map(|entry| Bytes::from(entry.key().unwrap())).eq(model.keys().cloned()));
+        assert!(model.iter().all(|(key, value)| data.get(key).unwrap().as_deref() == Some(&value[..])));
     }
 }
 
