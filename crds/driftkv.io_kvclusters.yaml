@@ -67,9 +67,9 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: defaultTtl must be a duration above zero, such as 90s, 1h30m or 7d
+                - message: defaultTtl must be a duration of at least 1s, such as 90s, 1h30m or 7d
                   rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
-                - message: defaultTtl must be a duration above zero, such as 90s, 1h30m or 7d
+                - message: defaultTtl must be a duration of at least 1s, such as 90s, 1h30m or 7d
                   rule: self.matches('[1-9]')
               image:
                 description: |-
@@ -322,9 +322,9 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: reapAfter must be a duration above zero, such as 90s, 1h30m or 7d
+                - message: reapAfter must be a duration of at least 1s, such as 90s, 1h30m or 7d
                   rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
-                - message: reapAfter must be a duration above zero, such as 90s, 1h30m or 7d
+                - message: reapAfter must be a duration of at least 1s, such as 90s, 1h30m or 7d
                   rule: self.matches('[1-9]')
               replicas:
                 description: |-

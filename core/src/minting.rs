@@ -103,9 +103,6 @@ impl Minting {
             is_present && is_known && is_clean
         });
         record.state.cover(cover);
-        // Behind a value that stays, one that has expired could neither be covered nor reaped.
-        let stays = |epoch: &Epoch| record.state.writers().any(|writer| writer == (self.actor(*epoch), u64::MAX));
-        let valid = valid.filter(|epoch| payload.expires_ms.is_none() || !stays(epoch));
         let epoch = valid.unwrap_or_else(|| self.fresh_epoch(&record.state, is_present));
         self.add(record, epoch, payload);
         record.own_epoch = Some(epoch);

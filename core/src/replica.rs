@@ -120,6 +120,14 @@ impl Node {
             let all = record.state.context();
             record.state.cover(&all);
         }
+        if let Some(expires_ms) = payload.expires_ms {
+            // Behind a value that lives far longer, this one could neither be covered nor reaped when it has expired.
+            let far_ms = expires_ms.saturating_add(expires_ms.saturating_sub(self.wall_ms()));
+            let mut lasting = before.iter().filter(|(dot, other)| other.lives(far_ms) && !cover.covers(*dot));
+            record
+                .own_epoch
+                .take_if(|epoch| lasting.any(|(dot, _)| dot.actor == Actor { incarnation: self.me(), epoch: *epoch }));
+        }
         if self.minting.mint(&mut record, is_present, cover, payload) {
             self.outbox.observe(Event::FreshEpoch);
         }

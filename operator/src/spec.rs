@@ -423,7 +423,7 @@ const DURATION: &str = "^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)
 fn duration_rule(field: &str, pattern: &str) -> kube::core::Rule {
     let rule = format!("self.matches('{pattern}')");
     kube::core::Rule::new(rule)
-        .message(format!("{field} must be a duration above zero, such as 90s, 1h30m or 7d").as_str())
+        .message(format!("{field} must be a duration of at least 1s, such as 90s, 1h30m or 7d").as_str())
 }
 
 mod defaults {

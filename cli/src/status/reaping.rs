@@ -21,19 +21,23 @@ pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
     blockers.sort_by_key(|blocker| blocker.for_ms);
     let longest: BTreeMap<&str, &ReapBlocker> =
         blockers.into_iter().map(|blocker| (blocker.name.as_str(), blocker)).collect();
-    let mut lines: Vec<String> = [waiting].into_iter().chain(longest.into_values().map(advice)).collect();
+    let mut lines: Vec<String> =
+        [waiting].into_iter().chain(longest.into_values().map(|blocker| advice(blocker, known))).collect();
     lines.dedup();
     lines
 }
 
-fn advice(ReapBlocker { name, reason, for_ms }: &ReapBlocker) -> String {
+fn advice(ReapBlocker { name, reason, for_ms }: &ReapBlocker, known: &[&StatusReply]) -> String {
     match reason.as_str() {
+        _ if known.iter().any(|status| status.name == *name && status.state == "empty") => {
+            format!("  {name} blocks that until it is replaced")
+        }
         "old release" => format!("  {name} blocks that until it is upgraded"),
         "backup hold" => "  the backup hold blocks that until it ends".to_owned(),
         _ => {
             let (time, replace) = (duration(*for_ms), program::command(&format!("layout replace {}", shell(name))));
             format!(
-                "  {name} blocks that, {reason} for {time}: bring it back, or if its data is lost, start it empty and run `{replace}`"
+                "  {name} blocks that, {reason} for {time}: bring it back, or if its data is lost, restart it empty and run `{replace}`"
             )
         }
     }

@@ -73,7 +73,8 @@ impl Drop for Link {
 async fn keep(link: Arc<Shared>, current: watch::Sender<Option<Session>>) {
     let mut back_off = BACK_OFF_FIRST;
     loop {
-        match Session::connect(&link.endpoint, link.in_flight).await {
+        // A value that expired by the default of the cluster would be judged as lost.
+        match Session::connect(&link.endpoint, link.in_flight).await.map(|session| session.with_ttl(Duration::ZERO)) {
             Ok(session) => {
                 back_off = BACK_OFF_FIRST;
                 current.send_replace(Some(session.clone()));

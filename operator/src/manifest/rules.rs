@@ -32,7 +32,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
             .to_owned()
     });
     for (field, text) in [("spec.defaultTtl", &spec.default_ttl), ("spec.reapAfter", &spec.reap_after)] {
-        problems.text(field, text.as_deref(), 24, is_duration, "a duration above zero, such as 90s, 1h30m or 7d");
+        problems.text(field, text.as_deref(), 24, is_duration, "a duration of at least 1s, such as 90s, 1h30m or 7d");
     }
     problems.storage(spec);
     problems.reserved(spec.limits.disk_bytes_reserved);

@@ -1,5 +1,5 @@
 # refused: spec.defaultTtl
-# refused: must be a duration above zero
+# refused: must be a duration of at least 1s
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
 metadata:

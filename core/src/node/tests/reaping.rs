@@ -106,9 +106,9 @@ fn a_member_with_an_old_release_meets_no_mark_and_no_value_that_expires() {
 }
 
 #[test]
-fn expired_siblings_do_not_fill_the_cap_even_behind_a_value_that_stays() {
+fn expired_siblings_do_not_fill_the_cap_even_behind_a_value_that_lives_longer() {
     let mut net = five();
-    net.put(0, 1, put_of("stays", 1));
+    net.put(0, 1, Put { ttl_ms: Some(3_600_000), ..put_of("stays", 1) });
     for token in 2..250 {
         net.put(0, token, Put { ttl_ms: Some(10), intent: Intent::AddSibling, ..put_of("short", token.into()) });
         assert!(matches!(net.replies[&token], Ok(Reply::Put { siblings: 2, .. })), "{:?}", net.replies[&token]);

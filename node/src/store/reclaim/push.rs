@@ -18,7 +18,7 @@ use fjall::{AbstractTree, Keyspace};
 use lsm_tree::InternalValue;
 use lsm_tree::compaction::{CompactionStrategy, Leveled, PullDown};
 
-use crate::store::merges::TABLES_MERGED;
+use crate::store::merges::{TABLES_MERGED, TABLES_UNMERGED};
 use crate::store::tidy::{ROOM_MIN, Tables};
 
 const LAST_LEVEL: u8 = 6;
@@ -54,7 +54,9 @@ impl Tables {
             {
             }
         }
-        (1..LAST_LEVEL - 1).try_for_each(|level| self.pull_down(space, level, room().min(4 * self.table_bytes)))
+        // This makes one large table, which must not take the place of a level that is still well filled.
+        let is_rest = |level: &u8| size(space, level + 1) < TABLES_UNMERGED * self.table_bytes;
+        (1..LAST_LEVEL - 1).filter(is_rest).try_for_each(|level| self.pull_down(space, level, room()))
     }
 
     /// Merges a whole level with the next one, if both together have less than `room`.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
 use fjall::compaction::Leveled;
-use fjall::{Database, KeyspaceCreateOptions};
+use fjall::{AbstractTree, Database, KeyspaceCreateOptions};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
@@ -58,6 +58,26 @@ fn tables_shrink_in_small_merges_again_and_again_and_every_record_is_as_it_was_w
         assert!(data.iter().map(|entry| Bytes::from(entry.key().unwrap())).eq(model.keys().cloned()));
         assert!(model.iter().all(|(key, value)| data.get(key).unwrap().as_deref() == Some(&value[..])));
     }
+}
+
+#[test]
+fn writes_go_on_after_a_rewrite_has_ended_halfway_and_left_empty_levels() {
+    let (path, life, mut rng) = (TempDir::new().unwrap(), Arc::new(()), SmallRng::seed_from_u64(2));
+    let tables = open(&path, &life);
+    let data = &tables.spaces[1];
+    let value: Bytes = (0..TABLE_BYTES).map(|_| rng.random::<u8>()).collect();
+    for number in 0..24 {
+        for _ in 0..2 {
+            data.insert(bytes(rng.random()), value.clone()).unwrap();
+        }
+        tables.flush().unwrap();
+        if number < 4 {
+            data.tree.compact(Arc::new(lsm_tree::compaction::PullDown(0, 1)), 0).unwrap();
+        }
+        tables.tidy();
+    }
+    assert!(data.tree.level_table_count(2) > Some(0));
+    assert_eq!(data.len().unwrap(), 48);
 }
 
 #[test]
