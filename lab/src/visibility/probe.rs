@@ -155,7 +155,7 @@ impl Prober {
         let (r, w, timeout) = (self.spec.r, self.spec.w, Some(self.spec.timeout));
         let options = PutOptions { context, intent, r, w, timeout, ..PutOptions::default() };
         let (link, session) = self.session(node).await?;
-        let reply = session.put(&self.spec.bucket, key.clone(), value.clone(), options).await;
+        let reply = session.with_ttl(Duration::ZERO).put(&self.spec.bucket, key.clone(), value.clone(), options).await;
         link.look_after(&session);
         reply
     }
