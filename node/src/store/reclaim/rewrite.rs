@@ -27,7 +27,9 @@ impl Tables {
     pub(in crate::store) fn reclaim(&self, is_full: bool) {
         let percent = if is_full { GARBAGE_PERCENT.1 } else { GARBAGE_PERCENT.0 };
         let rewrite = |space| self.rewrite(space, percent, &|| self.room());
-        if let Err(error) = self.flush().and_then(|()| self.spaces.iter().try_for_each(rewrite)) {
+        // Garbage that only overwrites have made is left to the engine while there is space.
+        let mut chosen = self.spaces.iter().filter(|space| is_full || space.tree.tombstone_count() > 0);
+        if let Err(error) = self.flush().and_then(|()| chosen.try_for_each(rewrite)) {
             tracing::warn!(%error, "the space of deleted records cannot be freed");
         }
     }
