@@ -173,7 +173,7 @@ impl Node {
         if bytes > bytes_max {
             return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
         }
-        put.ttl_ms = self.ttl_of(put)?;
+        put.ttl_ms = Some(self.ttl_of(put)?);
         put.r = self.quorum_of("r", put.r, self.settings.cluster.read_quorum)?;
         put.w = self.quorum_of("w", put.w, self.settings.cluster.write_quorum)?;
         if self.leader().is_some() {
@@ -191,10 +191,10 @@ impl Node {
     }
 
     /// The time to live of a put, with the cluster's default in place of none.
-    fn ttl_of(&self, put: &Put) -> Result<Option<u64>, Failure> {
+    fn ttl_of(&self, put: &Put) -> Result<u64, Failure> {
         let ttl_ms = put.ttl_ms.unwrap_or(self.settings.default_ttl_ms);
         if ttl_ms == 0 || put.value.is_none() {
-            return Ok(Some(0));
+            return Ok(0);
         }
         if ttl_ms > TTL_MS_MAX {
             return Err(Failure::InvalidArgument(format!(
@@ -203,9 +203,9 @@ impl Node {
         }
         let mut members = self.layout.iter().flat_map(|layout| &layout.members);
         match members.find(|member| self.runs_old_release(member.incarnation)) {
-            None => Ok(Some(ttl_ms)),
+            None => Ok(ttl_ms),
             // A default that comes with an upgrade must not stop all puts until the last node has it.
-            Some(_) if put.ttl_ms.is_none() => Ok(Some(0)),
+            Some(_) if put.ttl_ms.is_none() => Ok(0),
             Some(old) => Err(Failure::InvalidArgument(format!(
                 "ttl_ms: {} runs a release whose values cannot expire; upgrade all nodes first",
                 old.name

@@ -37,6 +37,13 @@ pub struct CommitNo(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct PartitionId(pub u32);
 
+impl PartitionId {
+    /// The partition of the positions that begin with these 32 bits.
+    pub(crate) fn at(position: u32, partitions: u32) -> PartitionId {
+        PartitionId(((u64::from(position) * u64::from(partitions)) >> 32) as u32)
+    }
+}
+
 /// A bucket and a key in it, with the MD5 of both.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
@@ -79,11 +86,7 @@ impl Key {
     /// The partition that holds this key, out of `partitions` (a power of two). The top bits of the
     /// position name it.
     pub fn partition(&self, partitions: u32) -> PartitionId {
-        let bits = partitions.trailing_zeros();
-        if bits == 0 {
-            return PartitionId(0);
-        }
-        PartitionId((self.position() >> (128 - bits)) as u32)
+        PartitionId::at((self.position() >> 96) as u32, partitions)
     }
 
     /// The key by which the store orders records: `md5 (16) | bucket length (u32) | bucket | key`.

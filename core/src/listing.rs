@@ -85,7 +85,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         let (me, op, q) = (self.me(), self.outbox.new_op(), self.settings.cluster.partitions);
         let position = list.from.first_chunk().map_or(0, |start| u32::from_be_bytes(*start));
-        let partition = PartitionId(((u64::from(position) * u64::from(q)) >> 32) as u32);
+        let partition = PartitionId::at(position, q);
         let mut asked = if list.is_local { vec![me] } else { self.primaries(partition) };
         asked.sort_by_key(|node| (*node != me, !self.peers.is_reachable(*node)));
         asked.truncate(if asks_all { usize::MAX } else { list.r as usize });

@@ -13,10 +13,10 @@
 //!
 //! Nothing at all leaves before the commit with this boot's count is synced.
 //!
-//! This file has this rule and the dispatch, with `node/inbound` for messages.
-//! `peers`, `hints` and `antientropy` own their state and
-//! send through the `outbox`. `coordinator`, `replica`, `fence` and `bootstrap` work on many parts
-//! at once, so they are methods of `Node` in files of their own. See `docs/design.md`, Durability.
+//! This file has this rule and the dispatch, with `node/inbound` for messages. `peers`, `hints` and
+//! `antientropy` own their state and send through the `outbox`. `coordinator`, `replica`, `fence` and
+//! `bootstrap` work on many parts at once, so they are methods of `Node` in files of their own. See
+//! `docs/design.md`, Durability.
 
 mod inbound;
 

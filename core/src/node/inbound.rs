@@ -34,6 +34,16 @@ impl Node {
         if self.refuses_stamp(from, &envelope) {
             return Ok(());
         }
+        self.dispatch(store, from, at, envelope)
+    }
+
+    fn dispatch(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        at: Time,
+        envelope: Envelope,
+    ) -> Result<(), StoreError> {
         let is_same_row = (envelope.row == self.outbox.rows.of(&envelope.message) && envelope.layout_version > 0)
             || planted(Bug::OldLeaderObeyed)
             || planted(Bug::RowsNotCompared);

@@ -230,6 +230,10 @@ fn value(text: &'static str) -> Option<Bytes> {
     Some(Bytes::from_static(text.as_bytes()))
 }
 
+fn envelope_of(boot: u32, message: Message) -> Envelope {
+    Envelope { layout_version: 1, boot, synced: CommitNo(1), trace: None, stamp: Default::default(), row: 1, message }
+}
+
 #[test]
 fn any_node_takes_a_put_and_any_node_shows_it() {
     let mut net = five();
@@ -357,15 +361,7 @@ fn a_forward_that_the_network_doubled_mints_once_even_while_it_reads() {
     net.put(fallbacks[0], 1, Put { intent: Intent::OverwriteAll, ..put_of("v", 1) });
     net.cut.clear();
     let (_, to, message) = net.sent.iter().find(|(_, _, m)| matches!(m, Message::Forward { .. })).unwrap().clone();
-    let envelope = Envelope {
-        layout_version: 1,
-        boot: 1,
-        synced: CommitNo(0),
-        trace: None,
-        stamp: Default::default(),
-        row: 1,
-        message,
-    };
+    let envelope = Envelope { synced: CommitNo(0), ..envelope_of(1, message) };
     let from = Incarnation(fallbacks[0] as u64 + 1);
     let forward = Input::Peer { from, at: net.now, envelope };
     net.input_all(to.0 as usize - 1, [forward.clone(), forward]);

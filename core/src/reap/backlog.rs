@@ -199,7 +199,7 @@ impl Backlog {
     }
 
     fn partition_of(&self, position: u64) -> PartitionId {
-        PartitionId((((position >> 32) * u64::from(self.settings.cluster.partitions)) >> 32) as u32)
+        PartitionId::at((position >> 32) as u32, self.settings.cluster.partitions)
     }
 
     fn is_led(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Net, key, put_of, value};
+use super::{Net, envelope_of, key, put_of, value};
 use crate::config::{ClusterConfig, Mode};
 use crate::effect::{AdminReply, AdminRequest, Input, Reply};
 use crate::id::{CommitNo, Incarnation, PartitionId};
@@ -71,15 +71,7 @@ fn a_change_is_confirmed_only_once_a_majority_has_it() {
     net.unsynced.extend([1, 2, 3, 4]);
     let layout = net.nodes[0].layout().unwrap().edited(&zone(1, "newer").into(), 0).unwrap();
     let gift = Message::LayoutGive(layout.encode());
-    let envelope = super::Envelope {
-        stamp: Default::default(),
-        layout_version: 3,
-        boot: 1,
-        synced: CommitNo(1),
-        trace: None,
-        row: 1,
-        message: gift,
-    };
+    let envelope = super::Envelope { layout_version: 3, ..envelope_of(1, gift) };
     net.input(0, Input::Peer { from: Incarnation(2), at: net.now, envelope });
     assert_eq!(versions(&net)[0], 3);
     propose(&mut net, 0, 2, 3, zone(1, "newer"));
@@ -154,15 +146,7 @@ fn a_request_that_is_ahead_waits_for_its_row_and_one_that_is_behind_is_refused()
     let next = net.nodes[0].layout().unwrap().next([0, 1, 3].map(super::member).into()).unwrap();
     let mut answers = |row, message| {
         net.sent.clear();
-        let envelope = super::Envelope {
-            stamp: Default::default(),
-            layout_version: row,
-            boot: 1,
-            synced: CommitNo(1),
-            trace: None,
-            row,
-            message,
-        };
+        let envelope = super::Envelope { layout_version: row, row, ..envelope_of(1, message) };
         net.input(0, Input::Peer { from: Incarnation(2), at: net.now, envelope });
         net.sent.drain(..).map(|(_, _, message)| message).filter(Message::is_answer).collect::<Vec<_>>()
     };
@@ -178,15 +162,7 @@ fn a_forward_that_was_refused_for_its_row_is_never_run() {
     for (row, answers) in [(2, 1), (1, 0)] {
         net.sent.clear();
         let message = Message::Forward { op: 5, put: put.clone(), remaining_ms: 100 };
-        let envelope = super::Envelope {
-            stamp: Default::default(),
-            layout_version: 2,
-            boot: 1,
-            synced: CommitNo(1),
-            trace: None,
-            row,
-            message,
-        };
+        let envelope = super::Envelope { layout_version: 2, row, ..envelope_of(1, message) };
         net.input(0, Input::Peer { from: Incarnation(2), at: net.now, envelope });
         let replies = net.sent.iter().filter(|(_, _, message)| matches!(message, Message::ForwardReply { .. }));
         assert_eq!(replies.count(), answers, "row {row}: {:?}", net.sent);
@@ -255,15 +231,7 @@ fn every_change_leaves_the_ring_of_the_newest_layout() {
     let mut moved = net.nodes[0].layout().unwrap().next(first.members[..3].to_vec()).unwrap();
     moved.version = 3;
     let message = Message::LayoutGive(moved.encode());
-    let envelope = super::Envelope {
-        stamp: Default::default(),
-        layout_version: 3,
-        boot: 1,
-        synced: CommitNo(1),
-        trace: None,
-        row: 1,
-        message,
-    };
+    let envelope = super::Envelope { layout_version: 3, ..envelope_of(1, message) };
     net.input(0, Input::Peer { from: Incarnation(2), at: net.now, envelope });
     assert!(net.nodes[0].layout() == Some(&moved) && is_right(&net), "{:?}", versions(&net));
 }

@@ -1,9 +1,9 @@
 //! Clusters with a leader, where a write stays unfinished because the leader is cut off.
 
-use super::{Net, put_of};
+use super::{Net, envelope_of, put_of};
 use crate::config::{ClusterConfig, Mode};
 use crate::effect::{Failure, Input, Put, Reply};
-use crate::id::{CommitNo, Incarnation};
+use crate::id::Incarnation;
 use crate::message::{Envelope, Message};
 
 fn five_led() -> Net {
@@ -74,15 +74,7 @@ fn a_retry_is_recognised_although_repair_covers_it_while_the_leader_reads() {
     let (leader, term) = (elected.incarnation.0 as usize - 1, elected.term);
     net.cut.insert(3 - leader);
     net.put(leader, 3, Put { is_retry: true, ..put_of("first", 1) });
-    let envelope = Envelope {
-        layout_version: term,
-        boot: 1,
-        synced: CommitNo(1),
-        trace: None,
-        stamp: Default::default(),
-        row: term,
-        message,
-    };
+    let envelope = Envelope { layout_version: term, row: term, ..envelope_of(1, message) };
     net.input(leader, Input::Peer { from: Incarnation(1), at: net.now, envelope });
     // The follower must answer before anti-entropy gives it the note too.
     net.pass(490);

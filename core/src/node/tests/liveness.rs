@@ -1,6 +1,6 @@
 //! Operations end in time, and as well as the answers allow.
 
-use super::{Net, five, key, put_of, value};
+use super::{Net, envelope_of, five, key, put_of, value};
 use crate::config::ClusterConfig;
 use crate::effect::{Failure, Get, Input, Put, ReadMode, Reply, Request};
 use crate::id::Incarnation;
@@ -98,15 +98,7 @@ fn a_late_answer_counts_until_the_deadline() {
     let sent = net.sent.iter().find(|(_, node, m)| node.0 == to && matches!(m, Message::Replicate(_)));
     let (_, _, message) = sent.unwrap().clone();
     net.cut.clear();
-    let envelope = super::Envelope {
-        stamp: Default::default(),
-        layout_version: 1,
-        boot: 1,
-        synced: super::CommitNo(1),
-        trace: None,
-        row: 1,
-        message,
-    };
+    let envelope = envelope_of(1, message);
     let from = Incarnation(owners[0] as u64 + 1);
     net.input(owners[1], Input::Peer { from, at: net.now, envelope });
     assert!(matches!(net.replies[&1], Ok(Reply::Put { .. })), "{:?}", net.replies[&1]);
@@ -127,15 +119,7 @@ fn nodes_that_pause_together_fail_nothing() {
     assert!(net.replies.is_empty(), "{:?}", net.replies);
     net.cut.clear();
     for (_, to, message) in net.sent.clone() {
-        let envelope = super::Envelope {
-            stamp: Default::default(),
-            layout_version: 1,
-            boot: 1,
-            synced: super::CommitNo(1),
-            trace: None,
-            row: 1,
-            message,
-        };
+        let envelope = envelope_of(1, message);
         net.input(to.0 as usize - 1, Input::Peer { from: Incarnation(1), at: net.now, envelope });
     }
     assert!(matches!(net.replies[&2], Ok(Reply::Put { .. })), "{:?}", net.replies[&2]);
@@ -253,15 +237,7 @@ fn a_stand_in_that_holds_nothing_does_not_outrun_an_owner_that_has_the_write() {
     let sent = net.sent.iter().rev().find(|(_, node, m)| *node == to && matches!(m, Message::Fetch(_)));
     let (_, _, message) = sent.unwrap().clone();
     net.cut.remove(&owners[1]);
-    let envelope = super::Envelope {
-        stamp: Default::default(),
-        layout_version: 1,
-        boot: 1,
-        synced: super::CommitNo(1),
-        trace: None,
-        row: 1,
-        message,
-    };
+    let envelope = envelope_of(1, message);
     let from = Incarnation(owners[2] as u64 + 1);
     net.input(owners[1], Input::Peer { from, at: net.now, envelope });
     let Ok(Reply::Get { siblings, achieved, .. }) = &net.replies[&2] else { panic!("{:?}", net.replies[&2]) };

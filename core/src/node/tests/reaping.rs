@@ -45,15 +45,7 @@ fn a_copy_from_before_the_delete_is_refused_also_after_a_restart() {
     seconds(&mut net, 130);
     let to = to.0 as usize - 1;
     net.restart(to, net.stores[to].clone());
-    let envelope = Envelope {
-        layout_version: 1,
-        boot: 1,
-        synced: CommitNo(0),
-        trace: None,
-        stamp: Mark::default(),
-        row: 1,
-        message,
-    };
+    let envelope = Envelope { synced: CommitNo(0), ..envelope_of(1, message) };
     net.input(to, Input::Peer { from: Incarnation(from as u64 + 1), at: net.now, envelope });
     assert_eq!(records(&net), 0);
 }

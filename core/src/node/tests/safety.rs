@@ -1,19 +1,15 @@
 //! The rollback fence, and what a node must not send or keep.
 
-use super::{Net, five, key, member, put_of, value};
+use super::{Net, envelope_of, five, key, member, put_of, value};
 use crate::causality::{Actor, Context, Epoch, State};
 use crate::config::ClusterConfig;
 use crate::effect::{Effect, Failure, Input, Intent, Put, Reply};
 use crate::id::{ClusterId, CommitNo, Incarnation};
 use crate::layout::{Layout, Member};
-use crate::message::{BootMark, Envelope, Message, Purpose, Refusal, Replicate};
+use crate::message::{BootMark, Message, Purpose, Refusal, Replicate};
 use crate::node::{Node, Settings};
 use crate::store::{MemStore, Space, Store};
 use crate::time::Time;
-
-fn envelope(boot: u32, message: Message) -> Envelope {
-    Envelope { layout_version: 1, boot, synced: CommitNo(1), trace: None, stamp: Default::default(), row: 1, message }
-}
 
 #[test]
 fn a_disk_restored_to_the_end_of_an_earlier_boot_stops_its_node_for_good() {
@@ -121,7 +117,7 @@ fn a_node_that_is_still_fencing_takes_puts_but_no_handoff() {
         let input = Input::Peer {
             from: Incarnation(owners[1] as u64 + 1),
             at: net.now,
-            envelope: envelope(1, Message::Replicate(replicate(purpose))),
+            envelope: envelope_of(1, Message::Replicate(replicate(purpose))),
         };
         net.sent.clear();
         net.input(owner, input);
@@ -142,7 +138,7 @@ fn a_suspect_that_only_talks_is_a_suspect_until_it_answers() {
     let boots = vec![BootMark { boot: 1, nonce: 2, end: CommitNo(0) }];
     let talk = [Message::Swim(bytes::Bytes::from_static(b"x")), Message::LayoutAsk, Message::FenceAsk { boots }];
     for message in talk {
-        net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope(1, message) });
+        net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope_of(1, message) });
         assert!(!net.nodes[0].peers.is_reachable(peer));
     }
     net.pass(300);
@@ -159,7 +155,7 @@ fn a_layout_from_a_peer_is_taken_only_if_it_names_both_and_fits() {
         let mut node = Node::open(Settings::new(Incarnation(1), cluster), &mut store, Time(0)).unwrap();
         let up = Input::LinkUp { peer: Incarnation(from), boot: 1, synced: CommitNo(1), level: 2 };
         let give = Message::LayoutGive(layout.encode());
-        let give = Input::Peer { from: Incarnation(from), at: Time(0), envelope: envelope(1, give) };
+        let give = Input::Peer { from: Incarnation(from), at: Time(0), envelope: envelope_of(1, give) };
         node.run_batch(&mut store, Time(0), [up, give]).unwrap();
         node.layout.is_some()
     };
@@ -177,7 +173,7 @@ fn a_stranger_is_neither_kept_nor_remembered_on_disk() {
         let peer = Incarnation(stranger);
         net.input(0, Input::LinkUp { peer, boot: 7, synced: CommitNo(1_000), level: 2 });
         let boots = vec![BootMark { boot: 7, nonce: 2, end: CommitNo(0) }];
-        net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope(7, Message::FenceAsk { boots }) });
+        net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope_of(7, Message::FenceAsk { boots }) });
     }
     net.pass(2_000);
     let saved = net.stores[0].scan(Space::Meta, b"seen/", Some(b"seen0"), 100).unwrap();
@@ -241,7 +237,7 @@ fn a_context_may_name_any_number_of_writers_that_replicas_know() {
         applied: bytes::Bytes::new(),
     });
     let from = Incarnation(owners[2] as u64 + 1);
-    net.input(owners[1], Input::Peer { from, at: net.now, envelope: envelope(1, replicate) });
+    net.input(owners[1], Input::Peer { from, at: net.now, envelope: envelope_of(1, replicate) });
     // The first owner coordinates both puts, and knows none of the writers before the first.
     for (token, node) in [(1, owners[0]), (3, fallbacks[1])] {
         let context = if token == 1 { many.to_token(ClusterId(9), &key()) } else { net.get(0, 9, true).1 };
@@ -279,7 +275,7 @@ fn a_late_primary_and_its_stand_in_are_one_copy() {
     let (_, _, message) = late.unwrap().clone();
     net.cut.remove(&owners[1]);
     let from = Incarnation(owners[0] as u64 + 1);
-    net.input(owners[1], Input::Peer { from, at: net.now, envelope: envelope(1, message) });
+    net.input(owners[1], Input::Peer { from, at: net.now, envelope: envelope_of(1, message) });
     net.cut.extend(net.owners().1);
     net.pass(720);
     let Err(Failure::DeadlineExceeded { needed: 3, primaries: 2, fallbacks: 0, .. }) = &net.replies[&1] else {
