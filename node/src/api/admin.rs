@@ -170,7 +170,10 @@ impl Admin for AdminApi {
             return Err(Status::failed_precondition(why));
         }
         let has_handed_over = layout.is_some_and(|layout| layout.former(me).is_some_and(|former| !former.is_lost));
-        anew::order(&self.data, if has_handed_over { OldData::Delete } else { OldData::Keep })
+        let (data, old) = (self.data.clone(), if has_handed_over { OldData::Delete } else { OldData::Keep });
+        tokio::task::spawn_blocking(move || anew::order(&data, old))
+            .await
+            .unwrap_or_else(|error| Err(error.into()))
             .map_err(|error| Status::internal(format!("{}: {error}", self.data.display())))?;
         self.handle.send(Job::Stop { until: Instant::now() }).await;
         Ok(Response::new(v1::StartAnewReply {}))

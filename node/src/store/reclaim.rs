@@ -44,8 +44,6 @@ pub(super) enum Step {
 pub(super) struct Reclaiming {
     /// Whether a record was deleted since the last step.
     pub(super) has_deleted: bool,
-    /// Whether a step waits for the thread that merges tables.
-    pub(super) wants_turn: bool,
     db: PathBuf,
     /// When the work is due at the latest, and when if nothing more is deleted.
     due: Option<(Instant, Instant)>,
@@ -61,15 +59,7 @@ impl Reclaiming {
     pub(super) fn new(db: &Path) -> Reclaiming {
         let now = Instant::now();
         let due = Some((now + PATIENCE, now + PATIENCE));
-        Reclaiming {
-            has_deleted: false,
-            wants_turn: false,
-            db: db.to_owned(),
-            due,
-            began: None,
-            steps: Vec::new(),
-            step_at: now,
-        }
+        Reclaiming { has_deleted: false, db: db.to_owned(), due, began: None, steps: Vec::new(), step_at: now }
     }
 
     /// `full_at`: the newest commit, if the disk is full. `is_idle`: whether the last step has ended.
@@ -90,9 +80,12 @@ impl Reclaiming {
         if full_at.is_some() {
             self.steps.retain(|step| *step != Step::Fill);
         }
-        let step = self.steps.pop_if(|_| is_idle && now >= self.step_at);
-        self.wants_turn = !self.steps.is_empty();
-        step.inspect(|_| self.step_at = now + STEP)
+        self.steps.pop_if(|_| is_idle && now >= self.step_at).inspect(|_| self.step_at = now + STEP)
+    }
+
+    /// Whether a step waits for the thread that merges tables.
+    pub(super) fn wants_turn(&self) -> bool {
+        !self.steps.is_empty()
     }
 
     /// Plans to fill up the newest journal, if it is larger than all tables and the volume has room for that.

@@ -31,7 +31,7 @@ impl DiskStore {
         let tables = self.tables();
         // Order: delete first, because a merge may wait for this space.
         tables.delete_merged();
-        if self.tidying.is_due() && !self.reclaiming.wants_turn {
+        if self.tidying.is_due() && !self.reclaiming.wants_turn() {
             self.tidying.start(move || tables.tidy());
         }
     }
