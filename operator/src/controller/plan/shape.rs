@@ -34,15 +34,18 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
     let was_healing = field(Kind::PodDisruptionBudget, "/spec/maxUnavailable") == Some(0);
     let set = observed.object(Kind::StatefulSet, &names.cluster);
     let policy = set.and_then(|set| set.body.pointer("/spec/persistentVolumeClaimRetentionPolicy/whenScaled"));
-    // A claim that another cluster left behind is not ours to delete.
+    // A claim that another cluster left behind is not ours to delete, and only its node can say whose it is.
     let are_ours = |layout: &Layout| {
         observed.nodes.values().all(|node| node.cluster_id.is_empty() || node.cluster_id == layout.cluster_id)
     };
-    let sheds_now = present > Some(pods) && layout.is_some_and(are_ours);
+    let sheds = match present.filter(|present| *present > pods) {
+        Some(present) => layout.is_some_and(are_ours) && (pods..present).all(|at| observed.nodes.contains_key(&at)),
+        None => policy.is_some_and(|policy| policy == "Delete"),
+    };
     Shape {
         pods,
         founders: was_formed.then(|| founders(spec, names, observed)).flatten().unwrap_or(spec.replicas),
-        is_shedding: running > pods && (sheds_now || policy.is_some_and(|policy| policy == "Delete")),
+        is_shedding: running > pods && sheds,
         is_healing: layout.map_or(was_healing, |layout| layout.moves.iter().any(|slot| slot.from == 0)),
     }
 }

@@ -101,6 +101,15 @@ fn newcomers_wait_for_each_other_but_not_for_one_that_is_stuck() {
 }
 
 #[test]
+fn the_claim_of_a_pod_that_never_ran_is_not_deleted() {
+    let mut world = World::growing(4);
+    world.observed.nodes.remove(&3);
+    world.pod(3).stuck = Some("no room".to_owned());
+    world.cluster.spec.replicas = 3;
+    assert_eq!((world.shape().pods, world.shape().is_shedding), (3, false));
+}
+
+#[test]
 fn an_old_release_is_rolled_before_members_change() {
     let mut world = World::growing(4);
     world.node(2).moves = None;
