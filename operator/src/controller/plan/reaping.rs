@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Inputs;
+use super::{Inputs, lost};
 use crate::controller::reason::Reason;
 
 /// A member that blocks for less than this is probably just restarting.
@@ -32,10 +32,11 @@ fn advice(inputs: &Inputs<'_>, name: &str, why: &str) -> String {
         "old release" => format!("{name} must be upgraded first."),
         "backup hold" => format!("{name} holds its data for a backup."),
         _ => {
-            let claim = inputs.names.ordinal(name).map(|ordinal| inputs.names.claim(ordinal)).unwrap_or_default();
-            format!(
-                "{name} is {why}, and must agree. Bring it back. If its data is lost for good, delete its claim {claim} and its pod, and it is replaced."
-            )
+            let dispensable = inputs.names.ordinal(name).filter(|ordinal| lost::is_dispensable(inputs, *ordinal));
+            let otherwise = dispensable.map(|ordinal| {
+                format!(" If its data is lost for good, this has it replaced: {}", lost::give_up(inputs, ordinal))
+            });
+            format!("{name} is {why}, and must agree. Bring it back.{}", otherwise.unwrap_or_default())
         }
     }
 }

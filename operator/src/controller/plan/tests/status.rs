@@ -262,3 +262,13 @@ fn keys_that_wait_are_counted_roughly_and_a_member_that_blocks_them_for_long_is_
     assert!(["100 to 999 copies", "demo-2 is down", "data-demo-2"].iter().all(|part| told.contains(part)), "{told}");
     assert_eq!(plan(950, 200_000).status, blocked.status);
 }
+
+#[test]
+fn nobody_is_told_to_give_up_a_volume_for_reaping_while_two_members_are_away() {
+    let mut world = World::serving();
+    let blocked_by = vec![ReapBlocker { name: "demo-2".to_owned(), reason: "down".to_owned(), for_ms: 99_000 }];
+    world.node(0).reaping = Some(ReapStatus { keys_waiting: 1, blocked_by, ..ReapStatus::default() });
+    world.observed.nodes.retain(|ordinal, _| *ordinal == 0);
+    let plan = world.plan();
+    assert!(words(&plan, "Reaping").ends_with("Bring it back."), "{}", words(&plan, "Reaping"));
+}
