@@ -34,7 +34,7 @@ const TOKEN_DIR: &str = "/etc/driftkv-admin";
 /// is the group of the process.
 const TOKEN_MODE: i32 = 0o400;
 /// The node uses a directory inside the volume, because a new volume may contain `lost+found`.
-const VOLUME_DIR: &str = "/var/lib/driftkv";
+pub(super) const VOLUME_DIR: &str = "/var/lib/driftkv";
 const DATA_DIR: &str = "/var/lib/driftkv/data";
 /// How many seconds a pod keeps serving after its deletion. Clients still reach it until every
 /// machine has learned the new endpoints.

@@ -3,6 +3,8 @@
 //! Invariants: an empty template changes no byte. A template that changes what the operator relies on is
 //! refused, and never ignored.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::super::error::Error;
@@ -10,6 +12,7 @@ use super::super::kind::Kind;
 use super::super::names::Names;
 use super::super::plan::holds;
 use super::super::reason::Reason;
+use super::statefulset::VOLUME_DIR;
 use crate::spec::{Template, Templates};
 
 /// What no template may change or extend. The first container is the node.
@@ -28,8 +31,9 @@ const KEPT: [&str; 6] = [
     "/spec/volumes",
     "/spec/containers/0/env",
     "/spec/containers/0/ports",
-    "/spec/containers/0/volumeMounts",
+    MOUNTS,
 ];
+const MOUNTS: &str = "/spec/containers/0/volumeMounts";
 
 /// Merges the templates for this object into `body`.
 pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: &mut Value) -> Result<(), Error> {
@@ -90,10 +94,19 @@ fn merge_checked(names: &Names, body: &mut Value, template: &Template) -> Result
         |path: &&str| ours.pointer(path).is_some_and(|ours| !body.pointer(path).is_some_and(|now| holds(now, ours)));
     // Only a claim has no selector of ours.
     let selector = Some("/spec/selector").filter(|path| ours.pointer(path).is_some());
-    match FIXED.into_iter().chain(selector).find(is_changed).or_else(|| KEPT.into_iter().find(is_harmed)) {
+    let hides_data = (data_mounts(&ours) != data_mounts(body)).then_some(MOUNTS);
+    match FIXED.into_iter().chain(selector).find(is_changed).or(hides_data).or_else(|| KEPT.into_iter().find(is_harmed))
+    {
         Some(path) => Err(path.trim_start_matches('/').replace("/0", "[node]").replace('/', ".")),
         None => Ok(()),
     }
+}
+
+/// The mounts that decide what the node finds in its data directory.
+fn data_mounts(pod: &Value) -> Vec<&Value> {
+    let mounts = pod.pointer(MOUNTS).and_then(Value::as_array).into_iter().flatten();
+    let is_on_volume = |path: &str| Path::new(path).starts_with(VOLUME_DIR);
+    mounts.filter(|mount| mount.get("mountPath").and_then(Value::as_str).is_some_and(is_on_volume)).collect()
 }
 
 /// The first field of `template` that would make its object another one.

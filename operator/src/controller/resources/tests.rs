@@ -219,6 +219,8 @@ fn a_template_that_changes_what_the_operator_relies_on_is_refused_by_name() {
         (node("image", json!("other")), "pod changes spec.containers[node].image"),
         (node("env", json!([{"name": "DRIFTKV_DATA", "value": "/tmp"}])), "[node].env"),
         (node("volumeMounts", json!([{"name": "other", "mountPath": "/var/lib/driftkv"}])), "[node].volumeMounts"),
+        (node("volumeMounts", json!([{"name": "other", "mountPath": "/var/lib/driftkv/data"}])), "[node].volumeMounts"),
+        (node("volumeMounts", json!([{"subPath": "other", "mountPath": "/var/lib/driftkv"}])), "[node].volumeMounts"),
         (json!({"pod": {"spec": 5}}), "templates.pod"),
         (node("resources", json!({"limits": {"memory": "300Mi"}})), "[node].resources"),
         (json!({"networkPolicy": {"spec": {"ingress": [{"from": []}]}}}), "a rule without ports"),
