@@ -56,6 +56,10 @@ async fn hold(view: &View, time: Duration) -> Result<(), Failure> {
 async fn release(view: &View, meant: Option<u64>) -> Result<(), Failure> {
     let ids = view.nodes.iter().filter_map(|(_, status)| Some(status.hold?.id));
     let ids: BTreeSet<u64> = meant.map_or_else(|| ids.collect(), |id| [id].into());
+    if ids.is_empty() {
+        return Err(Failure::failed("no node that answers has a hold")
+            .hint("Copies that were made after the end of a hold are no backup."));
+    }
     for &id in &ids {
         let holders = view.nodes.iter().filter(|(_, status)| status.hold.is_some_and(|hold| hold.id == id));
         ask(&holders.map(|(at, _)| at.clone()).collect::<Vec<_>>(), HoldRequest { id, for_ms: 0 }).await?;
@@ -68,7 +72,7 @@ async fn release(view: &View, meant: Option<u64>) -> Result<(), Failure> {
         }
         style::print(format!("hold {id:016x} is released; it lasted at all members\n"))?;
     }
-    if ids.is_empty() { style::print("no node that answers has a hold\n") } else { Ok(()) }
+    Ok(())
 }
 
 /// The names of the members that do not show this hold, if there are any.

@@ -32,6 +32,11 @@ impl View {
     /// Asks the nodes of `endpoints`, and the members that only the layout names.
     pub async fn of(endpoints: &Endpoints) -> Result<View, Failure> {
         let view = View::look(&endpoints.admin).await?;
+        // The layout of a copy has the addresses of the original cluster, which is not meant.
+        if let Some((copy, _)) = view.nodes.iter().find(|(_, status)| status.state == "restoring") {
+            return Err(Failure::failed(format!("{} waits to be restored; nothing was changed", copy.name))
+                .hint("Finish the restore first."));
+        }
         let is_new = |member: &&Member| {
             view.node(member.incarnation).is_none() && view.asked.iter().all(|at| at.address != member.admin_address)
         };

@@ -52,6 +52,8 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
         Node::start(machines.path(), name, port + 10 * index as u16, &["--restore", "monday"])
     });
     let all = nodes.each_ref().map(|node| node.client.as_str()).join(",");
+    // The layout of a copy has the addresses of the original.
+    driftkv(&["layout", "set", "t-0", "--zone", "z", "--endpoint", &all]).ended(1).told(&["waits to be restored"]);
     driftkv(&["restore", "--endpoint", &nodes[0].client]).ended(1).told(&["there is no copy of", "--accept-loss"]);
     driftkv(&["restore", "--endpoint", &all]).ended(0).shows(&["restored cluster", "3 members"]);
     driftkv(&["restore", "--endpoint", &all]).ended(0).shows(&["nothing waits"]);
@@ -60,7 +62,7 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
 
     let restored = Up::start_with(backup, port, &["--restore"]);
     restored.driftkv(&["put", "only", "here"]).ended(0);
-    restored.driftkv(&["backup", "release"]).ended(0).shows(&["no node that answers has a hold"]);
+    restored.driftkv(&["backup", "release"]).ended(1).told(&["no node that answers has a hold"]);
     let restored = restored.restart(|_| ());
     assert_eq!(sorted(restored.driftkv(&["export", "-b", "b"])), records());
     restored.driftkv(&["layout", "history"]).shows(&["restored with 3 members"]);
