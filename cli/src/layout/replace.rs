@@ -6,6 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use driftkv_proto::v1::{EditLayoutRequest, Member};
+use tempfile::TempPath;
 
 use super::view::{Node, View};
 use super::{join, member, order};
@@ -17,6 +18,7 @@ use crate::program;
 use crate::style::{self, lines};
 use crate::up::plan::{START_ANEW, node_data};
 use crate::up::settle::Candidate;
+use crate::up::signals::Signals;
 
 /// Where the new member comes from.
 enum Heir<'a> {
@@ -28,6 +30,15 @@ enum Heir<'a> {
 
 /// Runs the command.
 pub async fn run(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Result<(), Failure> {
+    // A signal must not end the process before the order to start anew is taken back.
+    let mut signals = Signals::new()?;
+    tokio::select! {
+        outcome = replace(args, endpoints, view) => outcome,
+        () = signals.next() => Err(Failure::failed("interrupted; a change that the members have agreed to goes on")),
+    }
+}
+
+async fn replace(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Result<(), Failure> {
     let mut request = EditLayoutRequest { accept_loss: args.accept_loss, ..EditLayoutRequest::default() };
     let mut heirs = Vec::new();
     for name in &args.nodes {
@@ -92,6 +103,7 @@ impl Heir<'_> {
         fs::create_dir_all(&data).and_then(|()| fs::write(&order, "")).map_err(|error| Failure::io(&order, &error))?;
         style::note(&lines(&format!("starting {} anew; its old data stays in {}/aside-*", at.name, data.display())));
         // A node that was only slow must not find the order at some later start.
-        join::wait_until_empty(&at).await.inspect_err(|_| drop(fs::remove_file(&order)))
+        let _removed_on_drop = TempPath::try_from_path(&order).map_err(|error| Failure::io(&order, &error))?;
+        join::wait_until_empty(&at).await
     }
 }

@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use crate::harness::{Up, copy, free_base_port, manifest, run, wait_for};
+use rustix::process::Signal;
+
+use crate::harness::{Up, copy, free_base_port, manifest, run, signal, wait_for};
 use crate::load::load;
 use crate::transfer::{filled, records, sorted};
 
@@ -100,4 +102,16 @@ fn a_cluster_with_a_leader_keeps_its_size_and_replaces_a_node_at_other_ports() {
     // A write waits for the election, which would come between a look at the layout and its change.
     up.driftkv(&["put", "k", "v", "--timeout", "50s"]).ended(0);
     replace(&up, "t-0");
+}
+
+#[test]
+fn an_interrupted_replacement_leaves_no_order_for_a_node_that_was_only_slow() {
+    let up = Up::start(&manifest(3, ""));
+    up.wait_for_peers(2);
+    let order = up.directory.path().join(".driftkv/t-2/data/start-anew");
+    signal(up.pid("t-2"), Signal::STOP);
+    let outcome = up.interrupted(&["layout", "replace", "t-2"], || order.exists());
+    signal(up.pid("t-2"), Signal::CONT);
+    assert!(!order.exists());
+    outcome.ended(1).told(&["interrupted"]);
 }
