@@ -24,6 +24,8 @@ use crate::{context, ring};
 const KEYS_IN_FLIGHT: usize = 32;
 /// The time for one request with its retries.
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(15));
+/// How much earlier a stored value may expire and still count as the file's. The clock of its node may be behind.
+const EXPIRY_SLACK_MS: u64 = 60_000;
 
 /// What happened to one key.
 enum Outcome {
@@ -137,10 +139,16 @@ async fn write(client: &Client, Record { key, mut values }: Record, overwrites: 
         return Ok(Outcome::Expired);
     }
     let found = read(client, &key).await?;
-    let mut others: Vec<&Bytes> = found.siblings.iter().map(|sibling| &sibling.value).collect();
+    let end = |expires_at_ms: u64| if expires_at_ms == 0 { u64::MAX } else { expires_at_ms };
+    let mut others: Vec<(u64, &Bytes)> =
+        found.siblings.iter().map(|sibling| (end(sibling.expires_at_ms), &sibling.value)).collect();
+    // Of equal values, each takes the one that expires first and still lasts long enough.
+    others.sort_by_key(|(until, _)| *until);
     let mut missing = values.clone();
-    missing.retain(|(value, _)| {
-        others.iter().position(|other| *other == value).map(|at| others.swap_remove(at)).is_none()
+    missing.retain(|(value, at_ms)| {
+        let stands_in =
+            |(until, other): &(u64, &Bytes)| *other == value && until.saturating_add(EXPIRY_SLACK_MS) >= end(*at_ms);
+        others.iter().position(stands_in).map(|at| others.remove(at)).is_none()
     });
     let replaces = found.siblings.is_empty() || (overwrites && !others.is_empty());
     let (values, mut context, outcome) = match replaces {

@@ -29,3 +29,14 @@ fn values_expire_also_after_an_import_and_status_names_who_keeps_them_on_the_dis
         if is_told { Ok(()) } else { Err(text) }
     });
 }
+
+#[test]
+fn a_value_that_expires_does_not_stand_in_for_an_imported_one_that_stays() {
+    let up = Up::start(&manifest(3, ""));
+    up.driftkv(&["put", "k", "v", "--ttl", "1h"]).ended(0);
+    let import = |line: &str| up.driftkv_reading(&["import", "--overwrite", "-f", "-"], line.as_bytes()).ended(0);
+    import(up.driftkv(&["export"]).ended(0).text()).shows(&["0 written"]);
+    let line = r#"{"bucket":"default","key":"k","siblings":[{"value":"v"}]}"#;
+    import(line).shows(&["1 written"]);
+    assert_eq!(up.driftkv(&["export"]).ended(0).text().trim(), line);
+}
