@@ -8,11 +8,13 @@ use bytes::Bytes;
 use driftkv_core::id::CommitNo;
 use fjall::compaction::Leveled;
 use fjall::{AbstractTree, Database, KeyspaceCreateOptions};
+use lsm_tree::compaction::PullDown;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::bytes;
+use crate::store::merges::TABLES_UNMERGED;
 use crate::store::reclaim::{Reclaiming, Step};
 use crate::store::tidy::Tables;
 
@@ -66,17 +68,24 @@ fn writes_go_on_after_a_rewrite_has_ended_halfway_and_left_empty_levels() {
     let tables = open(&path, &life);
     let data = &tables.spaces[1];
     let value: Bytes = (0..TABLE_BYTES).map(|_| rng.random::<u8>()).collect();
-    for number in 0..24 {
-        for _ in 0..2 {
-            data.insert(bytes(rng.random()), value.clone()).unwrap();
-        }
-        tables.flush().unwrap();
-        if number < 4 {
-            data.tree.compact(Arc::new(lsm_tree::compaction::PullDown(0, 1)), 0).unwrap();
-        }
+    // A table that the engine writes itself wakes its workers, and they would move it before this test can.
+    let mut add_table = || {
+        (0..2).for_each(|_| data.insert(bytes(rng.random()), value.clone()).unwrap());
+        data.tree.flush_active_memtable(0).unwrap();
+    };
+    let used_levels = || (0..7).filter(|level| data.tree.level_table_count(*level) > Some(0)).collect::<Vec<_>>();
+    (0..4).for_each(|_| add_table());
+    data.tree.compact(Arc::new(PullDown(0, 1)), 0).unwrap();
+    assert_eq!(used_levels(), [1]);
+    tables.tidy();
+    assert_eq!(used_levels(), [2], "a level that is too large moves to the empty one below it");
+
+    for _ in 4..24 {
+        add_table();
         tables.tidy();
+        assert!((data.tree.l0_run_count() as u64) < TABLES_UNMERGED, "new tables pile up");
     }
-    assert!(data.tree.level_table_count(2) > Some(0));
+    assert_eq!(used_levels().last(), Some(&6), "tables pass all empty levels");
     assert_eq!(data.len().unwrap(), 48);
 }
 
