@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use driftkv_proto::v1::{Layout, StatusReply};
 
-use super::group::Group;
+use super::group::{Group, STOP_MAX};
 use super::plan::{NodePlan, Plan};
 use super::process::last_line;
 use super::resize;
@@ -16,6 +16,9 @@ use crate::backup::restore;
 use crate::error::Failure;
 use crate::layout::{self, view::View};
 use crate::style::hex;
+
+/// The nodes that have ended while starting, by name, and why.
+type Dead = BTreeMap<String, Failure>;
 
 /// How the nodes came up.
 pub struct Resumed {
@@ -28,19 +31,41 @@ pub struct Resumed {
 /// Waits until all members serve that can. Fails if a node of a new cluster dies, or all with data do.
 /// `restore`: the nodes run on copies, and whether writes may be missing from them.
 pub async fn resume(plan: &Plan, group: &mut Group, restore: Option<bool>) -> Result<Resumed, Failure> {
-    let mut dead: BTreeMap<String, Failure> = BTreeMap::new();
+    among_survivors(plan, group, async |dead| attempt(plan, dead, restore).await).await
+}
+
+/// Runs `work`, and begins it again whenever a node dies. A disk that was rolled back is found out only after
+/// its node has answered.
+async fn among_survivors<T>(
+    plan: &Plan,
+    group: &mut Group,
+    work: impl AsyncFn(&Dead) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let mut dead = Dead::new();
     loop {
-        // A disk that was rolled back is found out only after its node has answered.
+        let outcome = async {
+            let outcome = work(&dead).await;
+            if outcome.is_err() {
+                // A node closes its ports before it ends, so a question can fail before its death is known.
+                settle::gather(&survivors(plan, &dead), STOP_MAX, |status| status.state != "halted").await;
+            }
+            outcome
+        };
         let (name, failure) = tokio::select! {
-            resumed = attempt(plan, &dead, restore) => return resumed,
+            biased;
             death = group.next_death(plan, |name| !dead.contains_key(name)) => death,
+            outcome = outcome => return outcome,
         };
         dead.insert(name, failure);
     }
 }
 
-async fn attempt(plan: &Plan, dead: &BTreeMap<String, Failure>, restore: Option<bool>) -> Result<Resumed, Failure> {
-    let live: Vec<NodePlan> = plan.nodes.iter().filter(|node| !dead.contains_key(&node.name)).cloned().collect();
+fn survivors(plan: &Plan, dead: &Dead) -> Vec<NodePlan> {
+    plan.nodes.iter().filter(|node| !dead.contains_key(&node.name)).cloned().collect()
+}
+
+async fn attempt(plan: &Plan, dead: &Dead, restore: Option<bool>) -> Result<Resumed, Failure> {
+    let live = survivors(plan, dead);
     let mut statuses = settle::wait_for(&live, LIVE_MAX, "answers", |_| true).await?;
     let is_new = settle::common_cluster(&live, &statuses)?.is_none();
     if let Some(failure) = dead.values().next().filter(|_| is_new || restore.is_some()) {
@@ -70,7 +95,7 @@ async fn attempt(plan: &Plan, dead: &BTreeMap<String, Failure>, restore: Option<
 }
 
 /// Which members are missing, and what to do about it.
-fn losses(plan: &Plan, layout: &Layout, intact: &[NodePlan], dead: &BTreeMap<String, Failure>, serves: bool) -> String {
+fn losses(plan: &Plan, layout: &Layout, intact: &[NodePlan], dead: &Dead, serves: bool) -> String {
     let (some, all, id) = (intact.len(), layout.members.len(), hex(&layout.cluster_id));
     let verb = if serves { "serve" } else { "run with their data" };
     let mut lines = vec![format!("{some} of {all} members {verb} here; cluster {id}")];
@@ -94,4 +119,23 @@ fn losses(plan: &Plan, layout: &Layout, intact: &[NodePlan], dead: &BTreeMap<Str
         ));
     }
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::{Failure, Group, Plan, among_survivors};
+    use crate::up::plan::example;
+
+    #[tokio::test]
+    async fn a_question_that_fails_before_the_death_of_its_node_is_known_does_not_end_the_start() {
+        let data = tempfile::tempdir().unwrap();
+        let plan = Plan::at_free_ports(&example().unwrap(), data.path()).unwrap();
+        let mut group = Group::start(&plan, "false".as_ref());
+        let outcome = among_survivors(&plan, &mut group, async |dead| match dead.is_empty() {
+            true => Err(Failure::unavailable("no answer")),
+            false => Ok(()),
+        });
+        assert_eq!(outcome.await.map_err(|failure| failure.message), Ok(()));
+    }
 }
