@@ -247,8 +247,9 @@ impl Node {
     }
 
     /// Writes the clean-stop marker as the last commit, so that epochs stay valid over the restart.
-    /// Nothing may be stepped afterwards.
+    /// That commit also has what was last seen of the peers. Nothing may be stepped afterwards.
     pub fn finish(&mut self, store: &mut dyn Store) -> Result<CommitNo, StoreError> {
+        self.peers.save(store);
         self.minting.mark_clean_stop(store);
         store.commit()
     }

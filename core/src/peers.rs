@@ -277,7 +277,7 @@ impl Peers {
     /// Adds the progress of peers to the open batch. If nothing else was written since the last
     /// save, it adds only new boots and peers that are many commits ahead. So a cluster at rest
     /// writes nothing.
-    fn save(&mut self, store: &mut dyn Store) {
+    pub(crate) fn save(&mut self, store: &mut dyn Store) {
         let is_active = store.last_commit() > self.saved_at;
         let mut has_saved = false;
         for (incarnation, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.is_member) {

@@ -66,6 +66,12 @@ impl Node {
         }
     }
 
+    /// Whether this novice has yet to hear the memories of a member that it reaches.
+    pub(crate) fn awaits_memories(&self) -> bool {
+        let Some(Novice(teachers)) = &self.fence.novice else { return false };
+        self.other_members().iter().any(|member| self.peers.is_reachable(*member) && !teachers.contains_key(member))
+    }
+
     /// Whether this node knows enough to say that the disk of `asker` lacks nothing.
     pub(super) fn may_vouch_for(&self, asker: Incarnation) -> bool {
         let Some(Novice(teachers)) = &self.fence.novice else { return self.layout.is_some() };

@@ -6,7 +6,7 @@
 //!
 //! Invariant: a report counts only for its version of the layout, and only once all that it says is synced.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::Incarnation;
 use crate::layout::{Duty, Progress};
@@ -62,7 +62,9 @@ impl Node {
     fn progress(&self, store: &dyn Store) -> Result<Progress, StoreError> {
         let has_partitions = self.antientropy.trees.digests().next().is_some() || self.moves.sweeps.count() > 0;
         let has_hints = self.hints.iter().next().is_some() && !planted(Bug::LeavesWithHints);
-        Ok(Progress { copied: self.copied(store)?, is_empty: !has_partitions && !has_hints })
+        // Once the moves have ended, another member may go down. The rest may then need this one to vouch for them.
+        let copied = if self.awaits_memories() { BTreeSet::new() } else { self.copied(store)? };
+        Ok(Progress { copied, is_empty: !has_partitions && !has_hints })
     }
 
     /// The members that have been away for so long that moves to them are given up for now.

@@ -135,6 +135,32 @@ fn a_second_missing_copy_needs_consent_and_newcomers_must_not_be_the_majority() 
 }
 
 #[test]
+fn a_cluster_restarts_without_another_member_as_soon_as_a_replacement_is_complete() {
+    let mut net = filled(3);
+    net.cut(2);
+    let heir = Member { incarnation: net.start(None).incarnation, ..member(2) };
+    // The newcomer has just probed, so its copies arrive long before it does that again.
+    net.nodes[3].settings.probe_interval_ms = 5_000;
+    net.pass(300);
+    net.order(Order { lost: vec![member(2).incarnation], newcomers: vec![heir], ..Order::default() });
+    // Its own links come up once the layout has told it whom to call.
+    for peer in [0, 1].map(|node| member(node).incarnation) {
+        net.input(3, Input::LinkUp { peer, boot: 1, synced: CommitNo(0), level: LEVEL });
+    }
+    let is_complete = (0..1_000).any(|_| {
+        net.pass(10);
+        net.nodes[0].layout().unwrap().is_settled()
+    });
+    assert!(is_complete);
+    net.cut(1);
+    for node in [3, 0] {
+        net.restart(node, net.stores[node].clone());
+    }
+    net.pass(12_000);
+    assert_eq!([0, 3].map(|node| net.nodes[node].status().state), ["serving"; 2]);
+}
+
+#[test]
 fn a_listing_has_each_live_key_once_although_its_replicas_differ() {
     let mut net = filled(3);
     net.nodes.iter_mut().for_each(|node| node.settings.part_bytes = 1_000);

@@ -298,3 +298,22 @@ fn a_fallback_that_coordinates_is_no_copy_beside_the_owner_it_stands_for() {
     let hints = net.nodes[fallbacks[0]].hints.iter().map(|(target, ..)| target.0 as usize - 1).collect::<Vec<_>>();
     assert!(!hints.contains(&owners[0]), "{hints:?}");
 }
+
+#[test]
+fn a_rollback_is_found_although_the_peers_were_stopped_right_after_the_write_that_it_lost() {
+    let mut net = Net::new(3, ClusterConfig { replicas: 3, partitions: 16, ..ClusterConfig::default() });
+    net.pass(1_500);
+    let older = net.stores[2].clone();
+    net.put(0, 1, put_of("v", 1));
+    // An answer names the commit that was synced when its question arrived.
+    net.put(0, 2, put_of("w", 2));
+    net.cut(2);
+    for node in [0, 1] {
+        net.nodes[node].finish(&mut net.stores[node]).unwrap();
+        net.restart(node, net.stores[node].clone());
+    }
+    net.cut.clear();
+    net.halts.insert(2, None);
+    net.restart(2, older);
+    assert_eq!(net.nodes[2].status().state, "halted");
+}
