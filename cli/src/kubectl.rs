@@ -44,7 +44,7 @@ use forward::Forwards;
 use site::Site;
 
 /// The script that kubectl runs as `kubectl_complete-driftkv` from the PATH.
-const KUBECTL_COMPLETE: &str = include_str!("../../plugins/kubectl_complete-driftkv");
+const KUBECTL_COMPLETE: &str = include_str!("../../packaging/krew/kubectl_complete-driftkv");
 
 /// Runs the command.
 pub async fn run(args: Args) -> Result<(), Failure> {

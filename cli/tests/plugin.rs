@@ -39,7 +39,7 @@ fn root() -> PathBuf {
 }
 
 fn pack(url: &str, directory: &Path) -> Output {
-    Command::new(root().join("plugins/krew/pack")).arg(url).arg(directory).output().expect("the script runs")
+    Command::new(root().join("packaging/krew/pack")).arg(url).arg(directory).output().expect("the script runs")
 }
 
 fn platforms(manifest: &Path) -> Vec<Value> {
@@ -57,7 +57,7 @@ fn text<'a>(platform: &'a Value, pointer: &str) -> &'a str {
 #[test]
 fn what_is_packed_for_krew_is_what_its_manifest_says() {
     let directory = tempfile::tempdir().unwrap();
-    let templates = platforms(&root().join("plugins/krew/driftkv.yaml"));
+    let templates = platforms(&root().join("packaging/krew/driftkv.yaml"));
     let name = |platform: &Value| {
         format!("{}-{}", text(platform, "/selector/matchLabels/os"), text(platform, "/selector/matchLabels/arch"))
     };

@@ -139,7 +139,7 @@ impl Samples {
 }
 
 /// Errors with which a node says that it did not begin the operation, as
-/// `load/src/client/failure.rs` classifies them.
+/// `lab/load/src/client/failure.rs` classifies them.
 const REFUSALS: [&str; 11] = [
     "overloaded",
     "invalid_argument",

@@ -26,7 +26,7 @@ const DELAY: &str = "for: 6s\nfaults:\n- {kind: delay, from: '*', to: '*', mean:
 
 /// kubectl with the plugin and its completion on the PATH.
 fn command(site: &Site, words: &[&str]) -> Command {
-    let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins");
+    let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/krew");
     let old = std::env::var("PATH").unwrap_or_default();
     let mut command = Command::new("kubectl");
     command

@@ -1,5 +1,5 @@
 # What Krew (https://krew.sigs.k8s.io) needs to install `kubectl driftkv`.
-# A template: `plugins/krew/pack` makes the archives, and writes this file beside them with the address that they are published at
+# A template: `packaging/krew/pack` makes the archives, and writes this file beside them with the address that they are published at
 # instead of URL, and the SHA-256 of each archive instead of the zeros, which no archive has.
 apiVersion: krew.googlecontainertools.github.com/v1alpha2
 kind: Plugin
