@@ -122,7 +122,7 @@ struct Run<'a> {
 
 /// Measures the run in `directory`.
 ///
-/// Judging takes most of the time: `lab/examples/measure_bench.rs` measures how much.
+/// Judging takes most of the time.
 /// Errors: the history or the faults of the run cannot be read.
 pub fn measure(directory: &Path, setting: &Setting) -> Result<Measured, ReadError> {
     let faults = faults::read(directory)?;
