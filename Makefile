@@ -76,3 +76,9 @@ e2e: ## the operator and its clusters on a real Kubernetes: that of KUBECONFIG, 
 
 e2e-kind: ## the same on a kind cluster (docker, kind, kubectl, helm)
 	tests/e2e/run --kind $(ONLY)
+
+# Tools, kind, the image and releases.
+.PHONY: tools
+
+tools: ## installs the programs that check and test can use, and prints their folder for the PATH (micromamba)
+	@.ci/tools
