@@ -68,6 +68,10 @@ test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten min
 	JUDGED_RUNS=20 cargo test --locked -p driftkv-tests --test judged -- --nocapture
 	CALLS=all cargo test --locked --workspace --features driftkv-tests/e2e --test control_plane
 
+.PHONY: book
+book: ## the manual as a book with navigation and search, in target/book (needs mdbook)
+	mdbook build --dest-dir "$${CARGO_TARGET_DIR:-target}/book"
+
 package: ## an archive with programs, completions, manual pages and licence, and the packaged chart, in target/package
 	packaging/package
 
