@@ -1,11 +1,11 @@
 //! Answers operators.
 //! Not here: what each answer rests on.
 
-use crate::chain::change::Ask;
-use crate::effect::{AdminReply, AdminRequest, Effect, PartitionDigest};
+use crate::base::store::{Store, StoreError};
+use crate::cluster::change::Ask;
 use crate::node::Node;
-use crate::outbox::Hold;
-use crate::store::{Store, StoreError};
+use crate::shared::effect::{AdminReply, AdminRequest, Effect, PartitionDigest};
+use crate::shared::outbox::Hold;
 
 impl Node {
     /// The digests of the partitions that this node reads. A copy that is under way differs from all others.

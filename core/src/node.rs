@@ -22,32 +22,32 @@ mod inbound;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::antientropy::AntiEntropy;
-use crate::applied::Covered;
-use crate::backup::BackupHold;
-use crate::chain::change::Chain;
-use crate::coordinator::{FetchOp, ForwardOp, PutOp, Timers};
-use crate::effect::{Effect, Failure, Input, Origin, Request};
-use crate::fence::Fence;
-use crate::hints::Hints;
-use crate::id::{CommitNo, Incarnation};
-use crate::layout::Layout;
-use crate::lead::Lead;
-use crate::listing::ListOp;
-use crate::membership::Membership;
-use crate::minting::Minting;
-use crate::moves::Moves;
-use crate::outbox::{Hold, Outbox};
-use crate::pace::Pace;
-use crate::peers::Peers;
-use crate::planted::{Bug, planted};
-use crate::reap::Reaping;
-use crate::recent::Recent;
-use crate::ring::Ring;
-use crate::room::Room;
-pub use crate::settings::Settings;
-use crate::store::{Store, StoreError};
-use crate::time::Time;
+use crate::base::id::{CommitNo, Incarnation};
+use crate::base::planted::{Bug, planted};
+use crate::base::recent::Recent;
+pub use crate::base::settings::Settings;
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::base::timers::Timers;
+use crate::cluster::change::Chain;
+use crate::cluster::fence::RollbackFence;
+use crate::cluster::moves::Moves;
+use crate::data::applied::Covered;
+use crate::data::minting::Minting;
+use crate::placement::layout::Layout;
+use crate::placement::membership::Membership;
+use crate::placement::ring::Ring;
+use crate::repair::antientropy::AntiEntropy;
+use crate::repair::hints::Hints;
+use crate::repair::reap::Reaping;
+use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
+use crate::serve::lead::Lead;
+use crate::serve::listing::ListOp;
+use crate::serve::pace::Pace;
+use crate::serve::room::Room;
+use crate::shared::effect::{BackupHold, Effect, Failure, Input, Origin, Request};
+use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::peers::Peers;
 
 /// The limit on all operations, as a multiple of the limit on those whose client still waits.
 const ANSWERED_FACTOR: usize = 4;
@@ -60,7 +60,7 @@ pub struct Node {
     pub(crate) commit_at_boot: CommitNo,
     /// The commit that holds the boot count. Nothing leaves before it is synced.
     pub(crate) boot_commit: CommitNo,
-    pub(crate) fence: Fence,
+    pub(crate) fence: RollbackFence,
     pub(crate) minting: Minting,
     pub(crate) covered: Covered,
     pub(crate) layout: Option<Layout>,
@@ -102,7 +102,7 @@ impl Node {
     pub fn open(settings: Settings, store: &mut dyn Store, now: Time) -> Result<Node, StoreError> {
         let commit_at_boot = store.last_commit();
         let minting = Minting::boot(settings.incarnation, store)?;
-        let fence = Fence::open(store, minting.boot, settings.seed, commit_at_boot)?;
+        let fence = RollbackFence::open(store, minting.boot, settings.seed, commit_at_boot)?;
         let mut node = Node {
             covered: Covered::open(store, &settings, now)?,
             hints: Hints::open(store, &settings)?,

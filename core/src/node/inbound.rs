@@ -1,12 +1,12 @@
 //! Hands what peers send to the protocol that it belongs to, if this node may hear it.
 
 use super::Node;
-use crate::id::{CommitNo, Incarnation};
-use crate::message::{Envelope, Message, Move};
-use crate::outbox::Hold;
-use crate::planted::{Bug, planted};
-use crate::store::{Store, StoreError};
-use crate::time::Time;
+use crate::base::id::{CommitNo, Incarnation};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::shared::message::{Envelope, Message, Move};
+use crate::shared::outbox::Hold;
 
 impl Node {
     pub(super) fn on_peer(

@@ -4,13 +4,13 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::chain::LEVEL;
-use crate::config::ClusterConfig;
-use crate::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
-use crate::id::{ClusterId, Key, RequestId};
-use crate::layout::Member;
-use crate::message::{Envelope, Message};
-use crate::store::MemStore;
+use crate::base::config::ClusterConfig;
+use crate::base::id::{ClusterId, Key, RequestId};
+use crate::base::store::MemStore;
+use crate::placement::chain::LEVEL;
+use crate::placement::layout::Member;
+use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
+use crate::shared::message::{Envelope, Message};
 
 struct Net {
     nodes: Vec<Node>,
@@ -387,7 +387,7 @@ fn two_attempts_that_read_at_once_on_one_coordinator_mint_once() {
 
 #[test]
 fn a_hint_that_had_no_room_is_no_proof_that_a_put_was_applied() {
-    let limits = crate::config::Limits { hint_bytes_max: 40, ..Default::default() };
+    let limits = crate::base::config::Limits { hint_bytes_max: 40, ..Default::default() };
     let mut net = Net::new(5, ClusterConfig { replicas: 5, partitions: 16, limits, ..ClusterConfig::default() });
     let (owners, fallbacks) = net.owners();
     owners.iter().for_each(|owner| net.cut(*owner));

@@ -1,9 +1,9 @@
 //! Limits: what is refused in time, and what is forgotten.
 
 use super::{Net, five, put_of};
-use crate::config::{ClusterConfig, Limits};
-use crate::effect::{Failure, Get, Input, Intent, Put, ReadMode, Request};
-use crate::time::Time;
+use crate::base::config::{ClusterConfig, Limits};
+use crate::base::time::Time;
+use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Request};
 
 fn five_with_siblings(siblings_max: u32) -> Net {
     let limits = Limits { siblings_max, ..Limits::default() };

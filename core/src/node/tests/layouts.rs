@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use super::{Net, envelope_of, key, put_of, value};
-use crate::config::{ClusterConfig, Mode};
-use crate::effect::{AdminReply, AdminRequest, Input, Reply};
-use crate::id::{CommitNo, Incarnation, PartitionId};
-use crate::layout::Edit;
-use crate::message::{Fetch, Message, Refusal};
+use crate::base::config::{ClusterConfig, Mode};
+use crate::base::id::{CommitNo, Incarnation, PartitionId};
+use crate::placement::layout::Edit;
+use crate::shared::effect::{AdminReply, AdminRequest, Input, Reply};
+use crate::shared::message::{Fetch, Message, Refusal};
 
 fn three() -> Net {
     Net::new(3, ClusterConfig { partitions: 16, ..ClusterConfig::default() })
@@ -37,8 +37,9 @@ fn an_edit_reaches_every_member_and_moves_nothing() {
     let after = net.nodes[0].layout().unwrap();
     assert_eq!((after.member(Incarnation(3)).unwrap().zone.as_str(), after.proposed_at_ms), ("there", 5));
     for partition in (0..16).map(PartitionId) {
-        let owners =
-            |layout: &crate::layout::Layout| layout.owners_of(partition).map(|m| m.incarnation).collect::<Vec<_>>();
+        let owners = |layout: &crate::placement::layout::Layout| {
+            layout.owners_of(partition).map(|m| m.incarnation).collect::<Vec<_>>()
+        };
         assert_eq!((owners(&before), after.since(partition)), (owners(after), 1));
     }
     propose(&mut net, 0, 2, 2, zone(2, "there"));
@@ -173,9 +174,9 @@ fn a_forward_that_was_refused_for_its_row_is_never_run() {
 #[test]
 fn requests_name_the_row_of_their_partition() {
     let members: Vec<_> = (0..5).map(super::member).collect();
-    let first = crate::layout::Layout::first(super::ClusterId(9), 16, 3, members[..4].to_vec()).unwrap();
+    let first = crate::placement::layout::Layout::first(super::ClusterId(9), 16, 3, members[..4].to_vec()).unwrap();
     let grown = first.next(members).unwrap();
-    let (rows, partition) = (crate::rows::Rows::new(&grown), key().partition(16));
+    let (rows, partition) = (crate::shared::rows::Rows::new(&grown), key().partition(16));
     let fetch = Fetch { op: 5, key: key(), known_hash: 0, request: None, remaining_ms: 0, as_fallback: false };
     assert_eq!(rows.of(&Message::Fetch(fetch)), grown.since(partition));
     let versions = (0..16).map(PartitionId).map(|partition| {
@@ -223,7 +224,7 @@ fn a_promise_outlives_a_restart() {
 #[test]
 fn every_change_leaves_the_ring_of_the_newest_layout() {
     let mut net = Net::new(4, ClusterConfig { replicas: 4, partitions: 16, ..ClusterConfig::default() });
-    let is_right = |net: &Net| net.nodes[0].ring == net.nodes[0].layout().map(crate::ring::Ring::new);
+    let is_right = |net: &Net| net.nodes[0].ring == net.nodes[0].layout().map(crate::placement::ring::Ring::new);
     let first = net.nodes[0].layout().unwrap().clone();
     propose(&mut net, 0, 1, 1, Edit { admin_address: Some("new:1".to_owned()), ..zone(0, "z0") });
     net.pass(300);
@@ -240,9 +241,16 @@ fn every_change_leaves_the_ring_of_the_newest_layout() {
 #[test]
 fn requests_do_not_wait_behind_a_large_layout() {
     let class = |partitions: u32| {
-        let layout =
-            crate::layout::Layout::first(super::ClusterId(9), partitions, 3, (0..3).map(super::member).collect());
+        let layout = crate::placement::layout::Layout::first(
+            super::ClusterId(9),
+            partitions,
+            3,
+            (0..3).map(super::member).collect(),
+        );
         Message::LayoutGive(layout.unwrap().encode()).class()
     };
-    assert_eq!((class(256), class(65_536)), (crate::message::Class::Foreground, crate::message::Class::Background));
+    assert_eq!(
+        (class(256), class(65_536)),
+        (crate::shared::message::Class::Foreground, crate::shared::message::Class::Background)
+    );
 }

@@ -1,10 +1,10 @@
 //! Clusters with a leader, where a write stays unfinished because the leader is cut off.
 
 use super::{Net, envelope_of, put_of};
-use crate::config::{ClusterConfig, Mode};
-use crate::effect::{Failure, Input, Put, Reply};
-use crate::id::Incarnation;
-use crate::message::{Envelope, Message};
+use crate::base::config::{ClusterConfig, Mode};
+use crate::base::id::Incarnation;
+use crate::shared::effect::{Failure, Input, Put, Reply};
+use crate::shared::message::{Envelope, Message};
 
 fn five_led() -> Net {
     let factor = ClusterConfig { replicas: 5, partitions: 16, replication_factor: 5, ..ClusterConfig::default() };

@@ -1,10 +1,10 @@
 //! Operations end in time, and as well as the answers allow.
 
 use super::{Net, envelope_of, five, key, put_of, value};
-use crate::config::ClusterConfig;
-use crate::effect::{Failure, Get, Input, Put, ReadMode, Reply, Request};
-use crate::id::Incarnation;
-use crate::message::{Class, Message, Purpose};
+use crate::base::config::ClusterConfig;
+use crate::base::id::Incarnation;
+use crate::shared::effect::{Failure, Get, Input, Put, ReadMode, Reply, Request};
+use crate::shared::message::{Class, Message, Purpose};
 
 fn three() -> Net {
     Net::new(3, ClusterConfig { partitions: 16, ..ClusterConfig::default() })

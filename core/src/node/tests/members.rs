@@ -1,8 +1,8 @@
 //! Members come and go, lose their disks, and are restored from copies. The simulator adds faults to this.
 
 use super::*;
-use crate::effect::List;
-use crate::layout::{Duty, Edit, Order, Restored};
+use crate::placement::layout::{Duty, Edit, Order, Restored};
+use crate::shared::effect::List;
 
 fn filled(count: usize) -> Net {
     let mut net = Net::new(count, ClusterConfig { replicas: count as u32, partitions: 16, ..ClusterConfig::default() });

@@ -1,9 +1,9 @@
 //! Deleted keys and expired values, with the usual two minutes of waiting.
 
 use super::*;
-use crate::effect::Blocker;
-use crate::message::Mark;
-use crate::store::Space;
+use crate::base::store::Space;
+use crate::shared::effect::Blocker;
+use crate::shared::message::Mark;
 
 fn seconds(net: &mut Net, count: u64) {
     for _ in 0..count * 4 {

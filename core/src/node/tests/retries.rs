@@ -2,7 +2,7 @@
 //! request id.
 
 use super::{Net, five, put_of, value};
-use crate::effect::{Failure, Intent, Put, Reply};
+use crate::shared::effect::{Failure, Intent, Put, Reply};
 
 fn retry(value: &'static str, request: u128) -> Put {
     Put { is_retry: true, ..put_of(value, request) }
@@ -69,7 +69,7 @@ fn whoever_confirms_a_retry_recognises_the_next_one() {
     net.cut.extend([owners[1], owners[2]]);
     net.put(owners[0], 1, Put { w: 1, ..put_of("v", 1) });
     let record = net.nodes[owners[0]].load(&net.stores[owners[0]], &super::key()).unwrap().record;
-    let context = record.state.context().to_token(crate::id::ClusterId(9), &super::key());
+    let context = record.state.context().to_token(crate::base::id::ClusterId(9), &super::key());
     net.cut.clear();
     net.put(owners[1], 2, Put { value: None, context, ..put_of("", 2) });
     assert_recognised(&mut net, owners[0], 3, retry("v", 1));
@@ -107,7 +107,7 @@ fn a_request_id_that_wrote_one_value_writes_no_other() {
 fn one_request_id_may_write_several_keys() {
     let mut net = five();
     for (token, name) in [(1, "x"), (2, "y"), (3, "z")] {
-        let put = Put { key: crate::id::Key::new("b", name), ..put_of(name, 1) };
+        let put = Put { key: crate::base::id::Key::new("b", name), ..put_of(name, 1) };
         net.put(0, token, put);
         assert!(matches!(net.replies[&token], Ok(Reply::Put { was_applied: false, .. })), "{:?}", net.replies[&token]);
     }

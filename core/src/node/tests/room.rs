@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::{Net, five, put_of, value};
-use crate::effect::{Failure, Intent, Put, Reply};
-use crate::store::Store;
+use crate::base::store::Store;
+use crate::shared::effect::{Failure, Intent, Put, Reply};
 
 const LIMIT: u64 = 1 << 20;
 
@@ -72,7 +72,7 @@ fn others_stand_in_for_an_owner_without_room_until_it_has_some() {
 
 #[test]
 fn a_put_that_too_few_disks_would_keep_is_refused_before_it_is_written() {
-    let cluster = crate::config::ClusterConfig { replicas: 3, partitions: 16, ..Default::default() };
+    let cluster = crate::base::config::ClusterConfig { replicas: 3, partitions: 16, ..Default::default() };
     let mut net = Net::new(3, cluster);
     let (owners, _) = net.owners();
     fill(&mut net, &owners[1..], 1);

@@ -1,15 +1,15 @@
 //! The rollback fence, and what a node must not send or keep.
 
 use super::{Net, envelope_of, five, key, member, put_of, value};
-use crate::causality::{Actor, Context, Epoch, State};
-use crate::config::ClusterConfig;
-use crate::effect::{Effect, Failure, Input, Intent, Put, Reply};
-use crate::id::{ClusterId, CommitNo, Incarnation};
-use crate::layout::{Layout, Member};
-use crate::message::{BootMark, Message, Purpose, Refusal, Replicate};
+use crate::base::config::ClusterConfig;
+use crate::base::id::{ClusterId, CommitNo, Incarnation};
+use crate::base::store::{MemStore, Space, Store};
+use crate::base::time::Time;
+use crate::data::causality::{Actor, Context, Epoch, State};
 use crate::node::{Node, Settings};
-use crate::store::{MemStore, Space, Store};
-use crate::time::Time;
+use crate::placement::layout::{Layout, Member};
+use crate::shared::effect::{Effect, Failure, Input, Intent, Put, Reply};
+use crate::shared::message::{BootMark, Message, Purpose, Refusal, Replicate};
 
 #[test]
 fn a_disk_restored_to_the_end_of_an_earlier_boot_stops_its_node_for_good() {

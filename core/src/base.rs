@@ -1,0 +1,12 @@
+//! What is below all layers: identities, time, settings, the store, and a few small tools.
+//! Nothing here knows of a protocol.
+
+pub mod codec;
+pub mod config;
+pub mod id;
+pub mod planted;
+pub(crate) mod recent;
+pub(crate) mod settings;
+pub mod store;
+pub mod time;
+pub(crate) mod timers;

@@ -1,0 +1,113 @@
+//! The identities of the protocol: data directories, clusters, keys, partitions and requests.
+//! Positions on the ring follow Dynamo (SOSP 2007) 4.2, with fixed partitions as in strategy 3 of
+//! 6.2. The hash is MD5.
+//!
+//! Invariant: a storage key begins with the MD5 of bucket and key. So a partition is one range of
+//! storage keys, and so is each leaf of its hash tree.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use md5::{Digest, Md5};
+
+use crate::base::config::KEY_BYTES_CEILING;
+
+/// The identity of a data directory. It is random, made and synced with the directory, and never
+/// reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Incarnation(pub u64);
+
+impl std::fmt::Display for Incarnation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+/// The identity of a cluster, chosen at bootstrap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct ClusterId(pub u128);
+
+/// The identity of one client put, the same in all its retries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct RequestId(pub u128);
+
+/// The number of a store commit. It grows by 1 with each commit, also across restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct CommitNo(pub u64);
+
+/// One of Q fixed slices of the MD5 ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct PartitionId(pub u32);
+
+impl PartitionId {
+    /// The partition of the positions that begin with these 32 bits.
+    pub(crate) fn at(position: u32, partitions: u32) -> PartitionId {
+        PartitionId(((u64::from(position) * u64::from(partitions)) >> 32) as u32)
+    }
+}
+
+/// A bucket and a key in it, with the MD5 of both.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key {
+    ring: [u8; 16],
+    bucket: Bytes,
+    key: Bytes,
+}
+
+/// The longest storage key: the position, a length, and the longest bucket and key that can be
+/// configured.
+const STORAGE_KEY_BYTES_MAX: usize = 20 + 2 * KEY_BYTES_CEILING as usize;
+
+impl Key {
+    /// Hashes `bucket` and `key`, each prefixed with its length (u32, big endian).
+    pub fn new(bucket: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
+        let (bucket, key) = (bucket.into(), key.into());
+        let mut md5 = Md5::new();
+        md5.update((bucket.len() as u32).to_be_bytes());
+        md5.update(&bucket);
+        md5.update((key.len() as u32).to_be_bytes());
+        md5.update(&key);
+        Key { ring: md5.finalize().into(), bucket, key }
+    }
+
+    /// The bucket's bytes.
+    pub fn bucket(&self) -> &Bytes {
+        &self.bucket
+    }
+
+    /// The key's bytes.
+    pub fn key(&self) -> &Bytes {
+        &self.key
+    }
+
+    /// The position on the ring.
+    pub fn position(&self) -> u128 {
+        u128::from_be_bytes(self.ring)
+    }
+
+    /// The partition that holds this key, out of `partitions` (a power of two). The top bits of the
+    /// position name it.
+    pub fn partition(&self, partitions: u32) -> PartitionId {
+        PartitionId::at((self.position() >> 96) as u32, partitions)
+    }
+
+    /// The key by which the store orders records: `md5 (16) | bucket length (u32) | bucket | key`.
+    pub fn storage_key(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(20 + self.bucket.len() + self.key.len());
+        out.put_slice(&self.ring);
+        out.put_u32(self.bucket.len() as u32);
+        out.put_slice(&self.bucket);
+        out.put_slice(&self.key);
+        out.freeze()
+    }
+
+    /// Reads a storage key back. Returns `None` if it is too short, longer than any key may be, or
+    /// does not match its MD5.
+    pub fn from_storage_key(bytes: &Bytes) -> Option<Self> {
+        let bucket_len = u32::from_be_bytes(bytes.get(16..20)?.try_into().ok()?) as usize;
+        let split = 20usize.checked_add(bucket_len)?;
+        if bytes.len() < split || bytes.len() > STORAGE_KEY_BYTES_MAX {
+            return None;
+        }
+        let key = Key::new(bytes.slice(20..split), bytes.slice(split..));
+        (bytes.get(..16)? == key.ring).then_some(key)
+    }
+}

@@ -1,0 +1,87 @@
+//! What the driver sets for one node. Each protocol takes from here what concerns it.
+//! Not here: what all nodes of a cluster share (`config`).
+
+use crate::base::config::ClusterConfig;
+use crate::base::id::Incarnation;
+
+/// The settings a node starts with. Times are in milliseconds.
+#[derive(Clone, Debug)]
+#[allow(missing_docs)]
+pub struct Settings {
+    pub incarnation: Incarnation,
+    /// The incarnations that the data directory had before it was restored from backups.
+    pub restored_from: Vec<Incarnation>,
+    pub cluster: ClusterConfig,
+    /// Seeds the generator and names this boot to the rollback fence. Each start needs another
+    /// random number.
+    pub seed: u64,
+    pub timeout_ms: u32,
+    pub timeout_ms_max: u32,
+    /// How long an operation waits for a replica before it asks another node as well.
+    pub replica_timeout_ms: u64,
+    pub probe_interval_ms: u64,
+    pub hint_interval_ms: u64,
+    pub tree_interval_ms: u64,
+    pub verify_interval_ms: u64,
+    /// How often a node reports its progress while partitions move.
+    pub move_interval_ms: u64,
+    /// A move is given up when its joiner has been away for so long. Until then the slot counts for no write.
+    pub joiner_patience_ms: u64,
+    /// About how many bytes of a partition are copied or deleted in one step.
+    pub part_bytes: u32,
+    pub in_flight_max: u32,
+    /// How long a node remembers the request id of a put whose value was covered.
+    pub retry_memory_ms: u64,
+    /// After so many more covered puts, it may forget an id sooner.
+    pub retry_memory_puts: u32,
+    /// The most writers that a context may name although none of R replicas knows them.
+    pub unknown_writers_max: usize,
+    /// How long a value lives whose put does not say; 0 is for ever.
+    pub default_ttl_ms: u64,
+    /// How long a key must be unchanged before it is reaped. Until then, retries of its puts are recognised.
+    pub reap_after_ms: u64,
+    /// The least time between two offers of keys to reap.
+    pub reap_interval_ms: u64,
+    /// A key that lives is reaped once it has so many dead writers.
+    pub dead_writers_max: usize,
+    /// How many keys to reap a node keeps in memory. It finds the others on its disk later.
+    pub reap_keys_max: usize,
+    /// The wall clock when the driver's time is 0, in milliseconds since 1970. Values expire and holds end by it.
+    pub wall_at_zero_ms: u64,
+    /// Whether the node reports which operation serves which request
+    /// ([`crate::effect::Effect::Runs`]).
+    pub is_traced: bool,
+}
+
+impl Settings {
+    /// The default settings for a data directory.
+    pub fn new(incarnation: Incarnation, cluster: ClusterConfig) -> Self {
+        Settings {
+            incarnation,
+            cluster,
+            restored_from: Vec::new(),
+            seed: incarnation.0,
+            timeout_ms: 5_000,
+            timeout_ms_max: 60_000,
+            replica_timeout_ms: 500,
+            probe_interval_ms: 250,
+            hint_interval_ms: 1_000,
+            tree_interval_ms: 50,
+            verify_interval_ms: 600_000,
+            move_interval_ms: 100,
+            joiner_patience_ms: 60_000,
+            part_bytes: 512 << 10,
+            in_flight_max: 4_096,
+            retry_memory_ms: 3_600_000,
+            retry_memory_puts: 1 << 20,
+            unknown_writers_max: 4_096,
+            default_ttl_ms: 0,
+            reap_after_ms: 120_000,
+            reap_interval_ms: 100,
+            dead_writers_max: 32,
+            reap_keys_max: 1 << 19,
+            wall_at_zero_ms: 0,
+            is_traced: false,
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Members that have left, by plan or because they were declared lost.
+//!
+//! Nobody who knows of that hears them any more, and they hand nothing over. They only exchange layouts: a
+//! former member must learn that it is one, and may be the only node that knows the newest version.
+//!
+//! Invariant: a node calls itself *retired* only when a majority of the remaining members has its removal on
+//! disk. If it were switched off before, they might lack the votes to ever learn of it.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::base::id::{Incarnation, PartitionId};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Space, Store, StoreError};
+use crate::base::time::Time;
+use crate::node::Node;
+use crate::shared::effect::Event;
+use crate::shared::message::{Envelope, Message};
+use crate::shared::outbox::Hold;
+
+const RETIRED: &[u8] = b"retired";
+
+/// What a node knows of its own removal, and when it next tells another one of theirs.
+#[derive(Debug, Default)]
+pub(super) struct Farewell {
+    /// The members that have the removal on disk.
+    witnesses: BTreeSet<Incarnation>,
+    is_retired: bool,
+    /// The former members that have been told since `due` last passed.
+    told: BTreeSet<Incarnation>,
+    due: Time,
+}
+
+impl Node {
+    /// Whether this node has left its cluster.
+    pub(crate) fn is_former(&self) -> bool {
+        self.layout.as_ref().is_some_and(|layout| layout.member(self.me()).is_none())
+            && !planted(Bug::FormerMemberServes)
+    }
+
+    /// Whether this node has left, and may be switched off.
+    pub(crate) fn is_retired(&self) -> bool {
+        self.moves.farewell.is_retired
+    }
+
+    /// Whether `peer` has left the cluster.
+    pub(crate) fn has_left(&self, peer: Incarnation) -> bool {
+        self.layout.as_ref().is_some_and(|layout| layout.former(peer).is_some()) && !planted(Bug::FormerMemberHeard)
+    }
+
+    pub(super) fn load_farewell(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        self.moves.farewell.is_retired = store.get(Space::Meta, RETIRED)?.is_some();
+        Ok(())
+    }
+
+    /// Ends all work, because nobody answers any more. The data stays for whoever wants to look at it.
+    pub(super) fn retire(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        self.peers.membership = None;
+        self.plan_trees();
+        self.plan_copies(store)?;
+        let partitions = (0..self.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
+        self.restart_requests(store, &partitions.collect())?;
+        self.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));
+        self.refuse_parked();
+        Ok(())
+    }
+
+    /// Takes a message if its sender or this node has left.
+    pub(crate) fn on_farewell(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        envelope: Envelope,
+    ) -> Result<(), StoreError> {
+        let Some(layout) = &self.layout else { return Ok(()) };
+        let removal = |node| layout.former(node).map_or(layout.version, |former| former.version);
+        let knows_own = layout.former(from).is_some() && envelope.layout_version >= removal(from);
+        let is_behind = envelope.layout_version < layout.version && !knows_own;
+        if self.is_former() && envelope.layout_version >= removal(self.me()) {
+            self.moves.farewell.witnesses.insert(from);
+        }
+        match envelope.message {
+            Message::LayoutGive(bytes) => {
+                // The members may have changed again since, and a former one must know whom to ask.
+                if envelope.layout_version < layout.version {
+                    self.give_layout(from);
+                }
+                self.on_layout_give(store, from, bytes)?;
+            }
+            _ if is_behind && self.moves.farewell.told.insert(from) => self.give_layout(from),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A former member offers its layout until enough members have it.
+    pub(crate) fn tick_farewell(&mut self, store: &mut dyn Store) {
+        if self.now() < self.moves.farewell.due {
+            return;
+        }
+        self.moves.farewell.due = self.now().plus(self.settings.probe_interval_ms);
+        self.moves.farewell.told.clear();
+        if !self.is_former() || self.is_retired() {
+            return;
+        }
+        let (witnesses, others): (Vec<_>, Vec<_>) =
+            self.other_members().into_iter().partition(|member| self.moves.farewell.witnesses.contains(member));
+        if witnesses.len() > others.len() || planted(Bug::RetiredTooEarly) {
+            store.put(Space::Meta, Bytes::from_static(RETIRED), Bytes::from_static(&[1]));
+            self.moves.farewell.is_retired = true;
+            self.outbox.observe(Event::Retired);
+        } else {
+            others.into_iter().for_each(|member| self.give_layout(member));
+        }
+    }
+
+    /// Asks for the layout of a node that is ahead and would not offer it, because this one does not talk to it.
+    pub(crate) fn ask_stranger(&mut self, from: Incarnation, envelope: &Envelope) {
+        let is_ahead = envelope.layout_version > self.layout.as_ref().map_or(1, |layout| layout.version);
+        let is_stranger = || self.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
+        if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_stranger() {
+            self.outbox.send(Hold::Now, from, Message::LayoutAsk);
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! What a reader gives to the joiner of its partition: first all records, then the notes of covered puts, so
+//! that the joiner recognises the same retries. The reader remembers nothing between two parts.
+//!
+//! Invariant: a part leaves only when the row that names the joiner is on this disk. From then on this node
+//! takes no write that leaves the joiner out.
+
+use bytes::Bytes;
+
+use crate::base::id::{Incarnation, PartitionId};
+use crate::base::store::{Store, StoreError};
+use crate::data::part::{NOTES, RECORD_COST, read_states};
+use crate::data::tree::partition_range;
+use crate::node::Node;
+use crate::shared::message::{Message, Move};
+use crate::shared::outbox::Hold;
+
+impl Node {
+    pub(super) fn on_copy_ask(
+        &mut self,
+        store: &dyn Store,
+        from: Incarnation,
+        op: u64,
+        partition: PartitionId,
+        cursor: Bytes,
+        bytes_max: u32,
+    ) -> Result<(), StoreError> {
+        let is_source = self.not_ready().is_none() && self.is_primary(partition, self.me());
+        let Some(q) = self.ring.as_ref().filter(|_| is_source).map(|ring| ring.partitions()) else { return Ok(()) };
+        let (at, bytes_max) = (cursor.slice(cursor.len().min(1)..), bytes_max.min(self.settings.part_bytes));
+
+        let part = if cursor.first() == Some(&NOTES) {
+            let limit = (bytes_max as usize / RECORD_COST).max(16);
+            let (notes, next) = self.covered.export(store, partition_range(partition, q), at, limit)?;
+            let cursor = next.map(|next| Bytes::from([&[NOTES], &next[..]].concat())).unwrap_or_default();
+            Move::CopyGive { op, states: Vec::new(), notes, cursor }
+        } else {
+            let (states, cursor) = read_states(store, partition, q, at, bytes_max)?;
+            Move::CopyGive { op, states, notes: Vec::new(), cursor }
+        };
+        self.outbox.send(Hold::Batch, from, Message::Move(part));
+        Ok(())
+    }
+}

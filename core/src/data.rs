@@ -1,0 +1,16 @@
+//! What a key holds, and how a node stores it. Nothing here knows of other nodes.
+//!
+//! - `causality`: the values of a key, and how states merge
+//! - `record`: how a key is stored
+//! - `minting`: who may create which write event
+//! - `applied`: how a retry is recognised
+//! - `winner`: which value counts under a leader
+//! - `tree`, `part`: the hashes of a partition, and its records in parts
+
+pub(crate) mod applied;
+pub mod causality;
+pub(crate) mod minting;
+pub(crate) mod part;
+pub mod record;
+pub mod tree;
+pub(crate) mod winner;

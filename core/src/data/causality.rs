@@ -1,0 +1,350 @@
+//! What one key holds, and the contexts that clients hand back. Dotted version vector sets
+//! (Preguiça et al. 2012), with explicit floors so that gaps are allowed.
+//!
+//! A write event is a *dot*: the actor that minted it, and a counter. For each actor a state holds
+//! a floor and the events above it: `actor -> (floor, {counter: payload})`. Events up to the floor
+//! are covered, which means that a later write has replaced them. Merging takes the higher floor
+//! and all events above it.
+//!
+//! Invariant: a state that knows event n of an actor shows, or has covered, every event of that
+//! actor up to n on this key. So one number for each actor makes an exact context. The rule holds
+//! only if states travel whole. A node that took a lone value would seem to know all earlier events
+//! too.
+//!
+//! Nothing is dropped by size or age, because a state that forgot a floor would take covered values
+//! back. A writer goes only when all members agree (`reap`). Merges and hashes never depend on a clock.
+//! Not here: who may mint which dot (`minting`), merging into the store (`replica`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use twox_hash::XxHash3_64;
+
+use crate::base::codec::{Malformed, Reader};
+use crate::base::id::{ClusterId, Incarnation, Key, RequestId};
+use crate::base::planted::{Bug, planted};
+
+mod expiry;
+
+const STATE_VERSION: u8 = 1;
+const CONTEXT_VERSION: u8 = 1;
+
+/// The part of an actor that changes when this node's history of a key may have a gap. It names the
+/// boot that made it and a number within that boot, and is never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Epoch {
+    /// The boot count when it was made.
+    pub boot: u32,
+    /// Its number within that boot. Each write to an absent key takes a new one, so 32 bits would
+    /// not last.
+    pub number: u64,
+}
+
+/// What mints dots: a data directory in one epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Actor {
+    /// The data directory.
+    pub incarnation: Incarnation,
+    /// The epoch. Within it, the directory's own history of the key is complete.
+    pub epoch: Epoch,
+}
+
+/// One write event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Dot {
+    /// The actor that minted it.
+    pub actor: Actor,
+    /// 1, 2, 3 … for each actor and key.
+    pub counter: u64,
+}
+
+/// What one write event has written.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Payload {
+    /// The client put that asked for it.
+    pub request: RequestId,
+    /// The value; `None` is a tombstone.
+    pub value: Option<Bytes>,
+    /// When the value expires, in milliseconds since 1970; `None` if it never does, and for tombstones.
+    pub expires_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+struct Entry {
+    floor: u64,
+    dots: BTreeMap<u64, BTreeSet<Payload>>,
+}
+
+impl Entry {
+    fn top(&self) -> u64 {
+        self.dots.last_key_value().map_or(self.floor, |(n, _)| (*n).max(self.floor))
+    }
+
+    fn raise_floor(&mut self, floor: u64) {
+        if floor > self.floor {
+            self.floor = floor;
+            self.dots = floor.checked_add(1).map(|next| self.dots.split_off(&next)).unwrap_or_default();
+        }
+    }
+}
+
+/// Everything one replica knows of one key.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct State {
+    actors: BTreeMap<Actor, Entry>,
+}
+
+/// The causal history that a client has seen: for each actor, every event up to a counter.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
+pub struct Context(pub BTreeMap<Actor, u64>);
+
+impl State {
+    /// Whether the state knows nothing, because the key was never written here.
+    pub fn is_empty(&self) -> bool {
+        self.actors.is_empty()
+    }
+
+    /// The newest counter known of `actor`; 0 if none.
+    pub fn top(&self, actor: Actor) -> u64 {
+        self.actors.get(&actor).map_or(0, Entry::top)
+    }
+
+    /// Merges what `other` knows: the higher floor of each actor, and all dots above it. Returns
+    /// whether anything was new.
+    ///
+    /// Merging is commutative, associative and idempotent. Two payloads under one dot are
+    /// corruption. Both are kept, and [`State::corrupt_dots`] counts the dot.
+    pub fn merge(&mut self, other: &State) -> bool {
+        let mut is_changed = false;
+        for (actor, theirs) in &other.actors {
+            is_changed |= !self.actors.contains_key(actor);
+            let ours = self.actors.entry(*actor).or_default();
+            if !planted(Bug::MergeForgetsFloor) {
+                is_changed |= theirs.floor > ours.floor;
+                ours.raise_floor(theirs.floor);
+            }
+            for (counter, payloads) in theirs.dots.iter().filter(|(counter, _)| **counter > ours.floor) {
+                let kept = ours.dots.entry(*counter).or_default();
+                for payload in payloads {
+                    is_changed |= kept.insert(payload.clone());
+                }
+            }
+        }
+        is_changed
+    }
+
+    /// Drops what `context` covers and remembers that it was covered.
+    pub fn cover(&mut self, context: &Context) {
+        for (actor, top) in &context.0 {
+            self.actors.entry(*actor).or_default().raise_floor(*top);
+        }
+    }
+
+    /// Adds one event.
+    pub fn add(&mut self, dot: Dot, payload: Payload) {
+        let entry = self.actors.entry(dot.actor).or_default();
+        if dot.counter > entry.floor {
+            entry.dots.entry(dot.counter).or_default().insert(payload);
+        }
+    }
+
+    /// Every event that is not covered, with its dot.
+    pub fn dots(&self) -> impl Iterator<Item = (Dot, &Payload)> {
+        self.actors.iter().flat_map(|(actor, entry)| {
+            entry.dots.iter().flat_map(move |(counter, payloads)| {
+                payloads.iter().map(move |p| (Dot { actor: *actor, counter: *counter }, p))
+            })
+        })
+    }
+
+    /// The same as [`State::dots`], but kept apart from the state.
+    pub(crate) fn payloads(&self) -> Vec<(Dot, Payload)> {
+        self.dots().map(|(dot, payload)| (dot, payload.clone())).collect()
+    }
+
+    /// How many dots carry more than one payload. This is 0 unless a dot was minted twice.
+    pub fn corrupt_dots(&self) -> usize {
+        self.actors.values().flat_map(|e| e.dots.values()).filter(|p| p.len() > 1).count()
+    }
+
+    /// The context that covers all of this state.
+    pub fn context(&self) -> Context {
+        Context(self.actors.iter().map(|(a, e)| (*a, e.top())).filter(|(_, top)| *top > 0).collect())
+    }
+
+    /// Whether `dot` is known, which means that it is live or covered.
+    pub fn knows(&self, dot: Dot) -> bool {
+        self.top(dot.actor) >= dot.counter
+    }
+
+    /// Whether `dot` is known and not covered.
+    pub fn shows(&self, dot: Dot) -> bool {
+        self.actors.get(&dot.actor).is_some_and(|entry| entry.dots.contains_key(&dot.counter))
+    }
+
+    /// Hash of the canonical encoding; 0 only for a state that knows nothing.
+    pub fn hash(&self) -> u64 {
+        if self.is_empty() { 0 } else { XxHash3_64::oneshot(&self.encode()).max(1) }
+    }
+
+    /// The canonical encoding: equal states have equal bytes. An empty state has no bytes.
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(self.size());
+        self.encode_into(&mut out);
+        out.freeze()
+    }
+
+    /// An estimate of the length of the encoding, in bytes, that is never too low.
+    pub(crate) fn size(&self) -> usize {
+        let values: usize = self.dots().map(|(_, p)| 40 + p.value.as_ref().map_or(0, Bytes::len)).sum();
+        8 + self.actors.len() * 36 + values
+    }
+
+    /// Appends the canonical encoding.
+    pub(crate) fn encode_into(&self, out: &mut BytesMut) {
+        if self.is_empty() {
+            return;
+        }
+        out.put_u8(STATE_VERSION);
+        out.put_u32(self.actors.len() as u32);
+        for (actor, entry) in &self.actors {
+            put_actor(out, *actor);
+            out.put_u64(entry.floor);
+            out.put_u32(entry.dots.values().map(BTreeSet::len).sum::<usize>() as u32);
+            for (counter, payload) in entry.dots.iter().flat_map(|(n, ps)| ps.iter().map(move |p| (n, p))) {
+                out.put_u64(*counter);
+                put_payload(out, payload);
+            }
+        }
+    }
+
+    /// Reads an encoding; empty bytes are the empty state. Values share the buffer.
+    pub fn decode(bytes: Bytes) -> Result<State, Malformed> {
+        let mut state = State::default();
+        if bytes.is_empty() {
+            return Ok(state);
+        }
+        let mut r = Reader::new(bytes);
+        if r.u8()? != STATE_VERSION {
+            return Err(Malformed("unknown state version"));
+        }
+        for _ in 0..r.count(32)? {
+            let actor = read_actor(&mut r)?;
+            let mut entry = Entry { floor: r.u64()?, dots: BTreeMap::new() };
+            for _ in 0..r.count(25)? {
+                let counter = r.u64()?;
+                let payload = read_payload(&mut r)?;
+                if counter <= entry.floor {
+                    return Err(Malformed("a dot at or below its floor"));
+                }
+                entry.dots.entry(counter).or_default().insert(payload);
+            }
+            state.actors.insert(actor, entry);
+        }
+        r.end()?;
+        Ok(state)
+    }
+}
+
+impl Context {
+    /// Whether `dot` is covered.
+    pub fn covers(&self, dot: Dot) -> bool {
+        self.0.get(&dot.actor).is_some_and(|top| dot.counter <= *top)
+    }
+
+    /// Adds everything that `other` has seen.
+    pub fn join(&mut self, other: &Context) {
+        for (actor, top) in &other.0 {
+            let mine = self.0.entry(*actor).or_default();
+            *mine = (*mine).max(*top);
+        }
+    }
+
+    /// The opaque token for a client. It has a version and a checksum, and is bound to this
+    /// cluster, bucket and key. The checksum is no defence against forgery.
+    pub fn to_token(&self, cluster: ClusterId, key: &Key) -> Bytes {
+        let mut out = BytesMut::with_capacity(21 + self.0.len() * 28);
+        out.put_u8(CONTEXT_VERSION);
+        out.put_u32(self.0.len() as u32);
+        for (actor, top) in &self.0 {
+            put_actor(&mut out, *actor);
+            out.put_u64(*top);
+        }
+        let sum = binding(&out, cluster, key);
+        out.put_u64(sum);
+        out.freeze()
+    }
+
+    /// Reads a token back. Empty bytes are the empty context.
+    ///
+    /// Errors: the token is damaged, or was made for another cluster, bucket or key. Nothing was
+    /// changed, and the client should read the key again.
+    pub fn from_token(token: &Bytes, cluster: ClusterId, key: &Key) -> Result<Context, Malformed> {
+        if token.is_empty() {
+            return Ok(Context::default());
+        }
+        let Some(body_len) = token.len().checked_sub(8) else {
+            return Err(Malformed("context too short"));
+        };
+        let body = token.slice(..body_len);
+        let mut tail = Reader::new(token.slice(body_len..));
+        if tail.u64()? != binding(&body, cluster, key) {
+            return Err(Malformed("context is damaged, or belongs to another cluster, bucket or key"));
+        }
+        let mut r = Reader::new(body);
+        if r.u8()? != CONTEXT_VERSION {
+            return Err(Malformed("unknown context version"));
+        }
+        let mut context = Context::default();
+        for _ in 0..r.count(28)? {
+            let actor = read_actor(&mut r)?;
+            context.0.insert(actor, r.u64()?);
+        }
+        r.end()?;
+        Ok(context)
+    }
+}
+
+pub(crate) fn binding(body: &[u8], cluster: ClusterId, key: &Key) -> u64 {
+    let mut bound = BytesMut::from(body);
+    bound.put_u128(cluster.0);
+    bound.put_slice(&key.storage_key());
+    XxHash3_64::oneshot(&bound)
+}
+
+pub(crate) fn put_actor(out: &mut BytesMut, actor: Actor) {
+    out.put_u64(actor.incarnation.0);
+    out.put_u32(actor.epoch.boot);
+    out.put_u64(actor.epoch.number);
+}
+
+pub(crate) fn read_actor(r: &mut Reader) -> Result<Actor, Malformed> {
+    Ok(Actor { incarnation: Incarnation(r.u64()?), epoch: Epoch { boot: r.u32()?, number: r.u64()? } })
+}
+
+fn put_payload(out: &mut BytesMut, payload: &Payload) {
+    out.put_u128(payload.request.0);
+    match &payload.value {
+        None => out.put_u8(0),
+        Some(value) => {
+            out.put_u8(if payload.expires_ms.is_some() { 2 } else { 1 });
+            payload.expires_ms.into_iter().for_each(|at| out.put_u64(at));
+            out.put_u32(value.len() as u32);
+            out.put_slice(value);
+        }
+    }
+}
+
+fn read_payload(r: &mut Reader) -> Result<Payload, Malformed> {
+    let request = RequestId(r.u128()?);
+    let (expires_ms, value) = match r.u8()? {
+        0 => (None, None),
+        1 => (None, Some(r.bytes()?)),
+        2 => (Some(r.u64()?), Some(r.bytes()?)),
+        _ => return Err(Malformed("unknown payload kind")),
+    };
+    Ok(Payload { request, value, expires_ms })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,9 @@
+//! Keeping replicas equal, in the background.
+//!
+//! - `hints`: states that wait for a replica that is away
+//! - `antientropy`: how replicas find and exchange what differs
+//! - `reap`: how deleted keys and expired values leave all disks
+
+pub(crate) mod antientropy;
+pub(crate) mod hints;
+pub(crate) mod reap;

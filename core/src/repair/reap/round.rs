@@ -1,0 +1,137 @@
+//! The first member asks all members about the keys that were offered, one round at a time. It keeps nothing on
+//! disk, because the keys of a round that fails are offered again.
+//!
+//! Invariant: a key is reaped only if every member of one version of the layout has granted it for one mark.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::{Incarnation, Key};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::node::Node;
+use crate::shared::message::{Candidate, Mark, Message, Reap};
+use crate::shared::outbox::Hold;
+
+/// The most keys of a round, and about how many bytes their names may have.
+const KEYS_MAX: usize = 4_096;
+const BYTES_MAX: usize = 512 << 10;
+/// A member counts as silent when it has been asked so often.
+const QUESTIONS_SILENT: u32 = 10;
+
+/// The running round, and the keys for the next one.
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    offered: BTreeMap<Key, Candidate>,
+    bytes: usize,
+    open: Option<Round>,
+}
+
+#[derive(Debug)]
+struct Round {
+    mark: Mark,
+    keys: Vec<Candidate>,
+    /// For each key, whether all who have answered have granted it.
+    granted: Vec<bool>,
+    awaited: BTreeSet<Incarnation>,
+    questions: u32,
+    ask_at: Time,
+}
+
+impl Rounds {
+    pub(super) fn take_offer(&mut self, keys: Vec<Candidate>) {
+        for candidate in keys {
+            if self.offered.len() < KEYS_MAX && self.bytes < BYTES_MAX {
+                self.bytes += candidate.key.bucket().len() + candidate.key.key().len();
+                self.offered.insert(candidate.key.clone(), candidate);
+            }
+        }
+    }
+
+    pub(super) fn has_offers(&self) -> bool {
+        !self.offered.is_empty()
+    }
+
+    /// Whether the running round has waited long for this member.
+    pub(super) fn is_silent(&self, member: Incarnation) -> bool {
+        self.open.as_ref().is_some_and(|round| round.questions > QUESTIONS_SILENT && round.awaited.contains(&member))
+    }
+}
+
+impl Node {
+    pub(super) fn tick_round(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let (now, version) = (self.now(), self.layout.as_ref().map_or(0, |layout| layout.version));
+        self.reaping.rounds.open.take_if(|round| round.mark.version != version);
+        if self.reaping.rounds.open.is_none() {
+            self.begin_reaping(store, version)?;
+        }
+        let Some(round) = self.reaping.rounds.open.as_mut().filter(|round| now >= round.ask_at) else { return Ok(()) };
+        (round.questions, round.ask_at) =
+            (round.questions.saturating_add(1), now.plus(self.settings.replica_timeout_ms));
+        for member in round.awaited.iter().filter(|member| self.peers.is_reachable(**member)) {
+            // Order: the question leaves with the sync of this node's own answer.
+            self.outbox.send(
+                Hold::Batch,
+                *member,
+                Message::Reap(Reap::Ask { mark: round.mark, keys: round.keys.clone() }),
+            );
+        }
+        self.end_reaping(store)
+    }
+
+    fn begin_reaping(&mut self, store: &mut dyn Store, version: u64) -> Result<(), StoreError> {
+        let offered: Vec<Candidate> = std::mem::take(&mut self.reaping.rounds).offered.into_values().collect();
+        let is_first = self.first_member() == Some(self.me()) && version == self.outbox.layout_version;
+        if offered.is_empty() || !is_first || !self.may_reap() {
+            return Ok(());
+        }
+        // The round goes on even without keys, because the others must learn the mark that this node has now.
+        let mark = Mark { version, op: self.outbox.new_op() };
+        let granted = self.grant(store, mark, &offered)?;
+        let keys = only(offered, granted);
+        let is_asked =
+            |member: &Incarnation| !planted(Bug::OnlyReadersAsked) || !self.read_by(*member, &keys).is_empty();
+        let awaited = self.other_members().into_iter().filter(is_asked).collect();
+        self.reaping.rounds.open =
+            Some(Round { mark, granted: vec![true; keys.len()], keys, awaited, questions: 0, ask_at: self.now() });
+        Ok(())
+    }
+
+    pub(super) fn on_reap_free(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        mark: Mark,
+        granted: &[bool],
+    ) -> Result<(), StoreError> {
+        if let Some(round) = &mut self.reaping.rounds.open
+            && round.mark == mark
+            && round.awaited.remove(&from)
+        {
+            round.granted.truncate(granted.len());
+            round.granted.iter_mut().zip(granted).for_each(|(by_all, by_one)| *by_all &= by_one);
+        }
+        self.end_reaping(store)
+    }
+
+    /// Once all members have answered, has the readers drop what all have granted.
+    fn end_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let Some(round) = self.reaping.rounds.open.take_if(|round| round.awaited.is_empty()) else { return Ok(()) };
+        let keys = only(round.keys, round.granted);
+        for member in self.other_members() {
+            let theirs = self.read_by(member, &keys);
+            if !theirs.is_empty() {
+                self.outbox.send(Hold::Now, member, Message::Reap(Reap::Drop(theirs)));
+            }
+        }
+        self.drop_dead_writers(store, self.read_by(self.me(), &keys))
+    }
+
+    fn read_by(&self, member: Incarnation, keys: &[Candidate]) -> Vec<Candidate> {
+        keys.iter().filter(|candidate| self.is_primary(self.partition_of(&candidate.key), member)).cloned().collect()
+    }
+}
+
+fn only(keys: Vec<Candidate>, granted: Vec<bool>) -> Vec<Candidate> {
+    keys.into_iter().zip(granted).filter_map(|(key, is_granted)| is_granted.then_some(key)).collect()
+}

@@ -1,0 +1,149 @@
+//! Keeps states that are on the network from bringing back what was reaped. Each message with a state or a put
+//! has a *stamp*: the mark that its sender had when it made it. A node refuses stamps below its own mark.
+//!
+//! The sender makes its message anew once the question with that mark has reached it. If none comes, it takes
+//! the mark from the refusal, and so can grant nothing for it.
+//!
+//! Invariants: the mark only rises, and is on disk before a stamp shows it. No other message teaches a mark.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::base::codec::{Malformed, Reader};
+use crate::base::id::{CommitNo, Incarnation};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Space, Store, StoreError};
+use crate::base::time::Time;
+use crate::node::Node;
+use crate::shared::effect::{Effect, Event};
+use crate::shared::message::{Envelope, Mark, Message, Move, Reap};
+use crate::shared::outbox::Hold;
+
+const MARK: &[u8] = b"reap_mark";
+/// How long a node that was refused waits for the question.
+const PATIENCE_MS: u64 = 50;
+/// How long it waits before it asks again for an answer that it has refused.
+const AGAIN_MS: u64 = 3;
+/// How many requests may wait to be repeated. Others are treated like lost ones.
+const REPEATS_MAX: usize = 16_384;
+
+/// What has to be sent again.
+#[derive(Debug, Default)]
+pub(super) struct Refusals {
+    /// The highest mark that a refusal has named and this node lacks, and when it takes that.
+    awaited: Option<(Mark, Time)>,
+    /// By operation and peer: when the request is repeated at the earliest.
+    repeats: BTreeMap<(u64, Incarnation), Time>,
+}
+
+impl Node {
+    pub(crate) fn load_mark(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        let read = |mut r: Reader| Ok::<_, Malformed>(Mark { version: r.u64()?, op: r.u64()? });
+        let saved = store.get(Space::Meta, MARK)?.filter(|_| !planted(Bug::MarkForgotten));
+        let mark = saved.map(Reader::new).map(read).transpose();
+        self.outbox.mark = mark.map_err(|_| StoreError("damaged mark of reaping".to_owned()))?.unwrap_or_default();
+        Ok(())
+    }
+
+    /// A restored cluster begins without a mark, because no message of the old one can reach it.
+    pub(crate) fn forget_mark(&mut self, store: &mut dyn Store) {
+        store.delete(Space::Meta, Bytes::from_static(MARK));
+        self.outbox.mark = Mark::default();
+    }
+
+    /// Whether this node has the layout of a mark. One damaged message must not make all later marks too low.
+    pub(super) fn may_take(&self, mark: Mark) -> bool {
+        mark.version <= self.outbox.layout_version
+    }
+
+    pub(super) fn take_mark(&mut self, store: &mut dyn Store, mark: Mark) {
+        store.put(Space::Meta, Bytes::from_static(MARK), [mark.version, mark.op].map(u64::to_be_bytes).concat().into());
+        (self.outbox.mark, self.outbox.mark_commit) = (mark, CommitNo(store.last_commit().0 + 1));
+        self.reaping.granted.clear();
+        self.reaping.refusals.awaited.take_if(|(awaited, _)| *awaited <= mark);
+    }
+
+    /// Whether a message must not be used because it could bring back what was reaped. Tells its sender if so.
+    pub(crate) fn refuses_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
+        let mark = self.outbox.mark;
+        if mark == Mark::default() || !envelope.message.is_stamped() {
+            return false;
+        }
+        // Nobody has asked such a node. It may have left so long ago that the layout no longer names it.
+        if !self.is_member(from) && envelope.layout_version <= self.outbox.layout_version {
+            return true;
+        }
+        // A node that went back to an old release cannot stamp. It has started after the last round that ended.
+        if envelope.stamp >= mark || self.runs_old_release(from) || planted(Bug::OldStampsTaken) {
+            return false;
+        }
+        let (theirs, ours) = match &envelope.message {
+            Message::Replicate(copy) if copy.hint_for.is_some() && planted(Bug::OnlyReadersRefuse) => return false,
+            Message::Replicate(copy) => (copy.op, 0),
+            Message::Forward { op, .. } => (*op, 0),
+            Message::FetchReply(reply) => (0, reply.op),
+            Message::Move(Move::CopyGive { op, .. }) => (0, *op),
+            _ => (0, 0),
+        };
+        self.repeat(ours, from, self.now().plus(AGAIN_MS));
+        self.outbox.observe(Event::OldMark(from));
+        // Order: the questions of the first member wait for its sync, and no refusal may overtake them.
+        let hold = if self.outbox.synced < self.outbox.mark_commit { Hold::Batch } else { Hold::Now };
+        self.outbox.send(hold, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
+        true
+    }
+
+    pub(super) fn on_old_mark(&mut self, from: Incarnation, op: u64, mark: Mark) {
+        if mark > self.outbox.mark {
+            let at = self.now().plus(PATIENCE_MS);
+            let (awaited, _) = self.reaping.refusals.awaited.get_or_insert((mark, at));
+            *awaited = mark.max(*awaited);
+        }
+        self.repeat(op, from, self.now());
+    }
+
+    fn repeat(&mut self, op: u64, to: Incarnation, at: Time) {
+        if op != 0 && self.reaping.refusals.repeats.len() < REPEATS_MAX {
+            self.reaping.refusals.repeats.insert((op, to), at);
+        }
+    }
+
+    pub(super) fn stamps_wake(&self) -> Option<Time> {
+        let Refusals { awaited, repeats } = &self.reaping.refusals;
+        awaited.map(|(_, at)| at).or_else(|| repeats.values().min().copied())
+    }
+
+    /// Takes the mark of a refusal if it is time, and repeats what was refused.
+    pub(crate) fn tick_stamps(&mut self, store: &mut dyn Store) {
+        let now = self.now();
+        if let Some((mark, _)) = self.reaping.refusals.awaited.take_if(|(_, at)| *at <= now)
+            && self.may_take(mark)
+        {
+            self.take_mark(store, mark);
+        }
+        if self.reaping.refusals.awaited.is_some() {
+            return;
+        }
+        for ((op, to), _) in self.reaping.refusals.repeats.extract_if(.., |_, at| *at <= now).collect::<Vec<_>>() {
+            let kinds = [Node::open_copy, Node::open_fetch, Node::open_forward, Node::open_phase, Node::open_list];
+            if let Some(request) = kinds.into_iter().find_map(|open| open(self, op, to)) {
+                self.outbox.send(Hold::Batch, to, request);
+            }
+            self.hints.on_refused(op);
+            self.give_up_part(op);
+        }
+    }
+
+    /// The planted bug: messages get the mark of the moment in which they leave.
+    pub(crate) fn stamp_anew(&self, effects: &mut [Effect]) {
+        for effect in effects {
+            if let Effect::Send { envelope, .. } = effect
+                && envelope.message.is_stamped()
+                && self.outbox.synced >= self.outbox.mark_commit
+            {
+                envelope.stamp = self.outbox.mark;
+            }
+        }
+    }
+}

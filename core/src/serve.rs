@@ -1,0 +1,15 @@
+//! Serving requests.
+//!
+//! - `coordinator`, `quorum`: puts, gets and forwards, and when they have enough answers
+//! - `replica`: what a node does for a coordinator
+//! - `lead`: the leader, in clusters that have one
+//! - `listing`: all keys, in the order of the ring
+//! - `room`, `pace`: which requests the disk and the time still allow
+
+pub(crate) mod coordinator;
+pub(crate) mod lead;
+pub(crate) mod listing;
+pub(crate) mod pace;
+pub(crate) mod quorum;
+pub(crate) mod replica;
+pub mod room;

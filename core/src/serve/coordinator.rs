@@ -1,0 +1,346 @@
+//! Runs client requests: who coordinates, what is valid, and when an operation looks at the clock.
+//! Follows Dynamo (SOSP 2007) 4.5. Puts, gets and forwards each have their own file below.
+//!
+//! - Any node coordinates a get. A put is coordinated by a node on the key's preference list: by a
+//!   primary, or in sloppy mode, if none is reachable, by the first live fallback. Any other node
+//!   forwards it there.
+//! - A request whose time is over is refused before it costs a disk access.
+//! - A context that covers writes which cannot have happened is refused.
+//!
+//! Invariant: every operation has a deadline, and its client has an answer by then.
+
+use crate::base::config::TTL_MS_MAX;
+use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::causality::{Context, Payload};
+use crate::data::minting::COUNTER_MAX;
+use crate::node::Node;
+use crate::placement::layout::Slot;
+use crate::serve::quorum::Quorum;
+use crate::shared::effect::{Failure, Intent, Origin, Put, Reply, Request};
+use crate::shared::forwarded::encode_outcome;
+use crate::shared::message::{Message, Refusal};
+use crate::shared::outbox::Hold;
+
+mod forward;
+mod get;
+mod put;
+mod waiting;
+pub(crate) use forward::ForwardOp;
+pub(crate) use get::FetchOp;
+pub(crate) use put::PutOp;
+pub(crate) use waiting::Waiting;
+
+/// The role in which this node coordinates a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Primary,
+    Fallback,
+}
+
+/// Where a put should be coordinated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    Here(Role),
+    Forward(Incarnation),
+    Nowhere,
+}
+
+impl Node {
+    pub(crate) fn partition_of(&self, key: &Key) -> PartitionId {
+        self.ring.as_ref().map_or(PartitionId(0), |ring| ring.partition_of(key))
+    }
+
+    pub(crate) fn primaries(&self, partition: PartitionId) -> Vec<Incarnation> {
+        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.primaries(partition).to_vec())
+    }
+
+    /// The nodes that get the writes of a partition.
+    pub(crate) fn named(&self, partition: PartitionId) -> Vec<Incarnation> {
+        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.named(partition).collect())
+    }
+
+    pub(crate) fn moving(&self, partition: PartitionId) -> &[Slot] {
+        self.ring.as_ref().map_or(&[], |ring| ring.moving(partition))
+    }
+
+    pub(crate) fn fallbacks(&self, partition: PartitionId) -> Vec<Incarnation> {
+        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.fallbacks(partition).to_vec())
+    }
+
+    pub(crate) fn is_primary(&self, partition: PartitionId, node: Incarnation) -> bool {
+        self.ring.as_ref().is_some_and(|ring| ring.is_primary(partition, node))
+    }
+
+    pub(crate) fn is_sloppy(&self) -> bool {
+        self.settings.cluster.sloppy
+    }
+
+    pub(crate) fn cluster_id(&self) -> ClusterId {
+        self.layout.as_ref().map_or(ClusterId(0), |l| l.cluster_id)
+    }
+
+    pub(crate) fn route(&self, partition: PartitionId) -> Route {
+        if self.is_primary(partition, self.me()) || (planted(Bug::JoinerMints) && self.stores(partition)) {
+            return Route::Here(Role::Primary);
+        }
+        let reachable = self.primaries(partition).into_iter().filter(|p| self.peers.is_reachable(*p));
+        // The first one with room is taken. One whose slot moves may be no primary when the put arrives.
+        let moves = |primary| self.moving(partition).iter().any(|slot| slot.names(primary));
+        if let Some(primary) = reachable.min_by_key(|p| (self.has_no_room(*p), moves(*p))) {
+            return Route::Forward(primary);
+        }
+        if !self.is_sloppy() {
+            return Route::Nowhere;
+        }
+        let live = |node: &Incarnation| *node == self.me() || self.peers.is_reachable(*node);
+        match self.fallbacks(partition).into_iter().find(live) {
+            Some(node) if node != self.me() => Route::Forward(node),
+            Some(_) => Route::Here(Role::Fallback),
+            None => Route::Nowhere,
+        }
+    }
+
+    pub(crate) fn deadline(&self, at: Time, timeout_ms: u32) -> Time {
+        let timeout = if timeout_ms == 0 { self.settings.timeout_ms } else { timeout_ms };
+        at.plus(u64::from(timeout.min(self.settings.timeout_ms_max)))
+    }
+
+    /// The failure of a request whose time was over before it began; `None` if there is time left.
+    pub(crate) fn expired(&self, at: Time, request: &Request) -> Option<Failure> {
+        let cluster = &self.settings.cluster;
+        let (timeout_ms, asked, default) = match request {
+            Request::Get(get) => (get.timeout_ms, get.r, cluster.read_quorum),
+            Request::Put(put) => (put.timeout_ms, put.w, cluster.write_quorum),
+        };
+        let needed = if asked == 0 { default } else { asked };
+        (self.now() >= self.deadline(at, timeout_ms)).then(|| Quorum::new(needed, true).failure(true, false))
+    }
+
+    /// The time left for a message, in milliseconds. It is at least 1, because 0 means no limit.
+    pub(crate) fn remaining(&self, deadline: Time) -> u32 {
+        u32::try_from(self.now().until(deadline)).unwrap_or(u32::MAX).max(1)
+    }
+
+    pub(crate) fn respond(&mut self, origin: Origin, hold: Hold, outcome: Result<Reply, Failure>) {
+        let outcome = outcome.map(|mut reply| {
+            self.pace.ended();
+            // What a leader has confirmed is as new as can be.
+            reply.by().is_none().then(|| *reply.by() = self.signature(Some(0)));
+            reply
+        });
+        match origin {
+            Origin::Own => {}
+            Origin::Client(token) => self.outbox.reply(hold, token, outcome),
+            Origin::Forwarded { from, op } => {
+                let outcome = encode_outcome(&outcome);
+                self.outbox.send(hold, from, Message::ForwardReply { op, outcome });
+            }
+        }
+    }
+
+    pub(crate) fn check_key(&self, key: &Key) -> Result<(), Failure> {
+        if key.key().is_empty() {
+            return Err(Failure::InvalidArgument("the key is empty; it needs at least one byte".to_owned()));
+        }
+        let bytes_max = u64::from(self.settings.cluster.limits.key_bytes_max);
+        for (what, part) in [("the key", key.key()), ("the bucket", key.bucket())] {
+            if part.len() as u64 > bytes_max {
+                return Err(Failure::TooLarge { what: what.to_owned(), bytes: part.len() as u64, bytes_max });
+            }
+        }
+        Ok(())
+    }
+
+    /// The quorum that a request asks for, or `default`.
+    /// Errors: it is more than there are replicas.
+    pub(crate) fn quorum_of(&self, name: &str, asked: u32, default: u32) -> Result<u32, Failure> {
+        let replicas = self.layout.as_ref().map_or(0, |l| l.replication_factor);
+        if asked > replicas {
+            let text = format!("{name} = {asked} is more than the replication factor {replicas}");
+            return Err(Failure::InvalidArgument(text));
+        }
+        Ok(if asked == 0 { default } else { asked })
+    }
+
+    pub(crate) fn check_put(&self, put: &mut Put) -> Result<Context, Failure> {
+        self.check_key(&put.key)?;
+        let limits = self.settings.cluster.limits;
+        let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
+        let bytes_max = u64::from(limits.value_bytes_max);
+        if bytes > bytes_max {
+            return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
+        }
+        put.ttl_ms = Some(self.ttl_of(put)?);
+        put.r = self.quorum_of("r", put.r, self.settings.cluster.read_quorum)?;
+        put.w = self.quorum_of("w", put.w, self.settings.cluster.write_quorum)?;
+        if self.leader().is_some() {
+            if put.intent == Intent::AddSibling {
+                let why = "intent: with a leader, a key has one value, and no other can stand beside it; put with a context, or overwrite";
+                return Err(Failure::InvalidArgument(why.to_owned()));
+            }
+            // The tokens of leaders are of another kind (`lead`).
+            return Ok(Context::default());
+        }
+        let context = Context::from_token(&put.context, self.cluster_id(), &put.key);
+        let context = context.map_err(|e| Failure::BadContext(e.0.to_owned()))?;
+        self.check_context(&context).map_err(|why| Failure::BadContext(why.to_owned()))?;
+        Ok(context)
+    }
+
+    /// The time to live of a put, with the cluster's default in place of none.
+    fn ttl_of(&self, put: &Put) -> Result<u64, Failure> {
+        let ttl_ms = put.ttl_ms.unwrap_or(self.settings.default_ttl_ms);
+        if ttl_ms == 0 || put.value.is_none() {
+            return Ok(0);
+        }
+        if ttl_ms > TTL_MS_MAX {
+            return Err(Failure::InvalidArgument(format!(
+                "ttl_ms: it is {ttl_ms}; allowed is at most {TTL_MS_MAX}, a hundred years"
+            )));
+        }
+        let mut members = self.layout.iter().flat_map(|layout| &layout.members);
+        match members.find(|member| self.runs_old_release(member.incarnation)) {
+            None => Ok(ttl_ms),
+            // A default that comes with an upgrade must not stop all puts until the last node has it.
+            Some(_) if put.ttl_ms.is_none() => Ok(0),
+            Some(old) => Err(Failure::InvalidArgument(format!(
+                "ttl_ms: {} runs a release whose values cannot expire; upgrade all nodes first",
+                old.name
+            ))),
+        }
+    }
+
+    /// What a checked put writes if it is minted now.
+    pub(crate) fn payload_of(&self, put: &Put) -> Payload {
+        let expires_ms = put.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| self.wall_ms().saturating_add(ttl_ms));
+        Payload { request: put.request, value: put.value.clone(), expires_ms }
+    }
+
+    /// Refuses a context that covers writes which were never made. Anybody can compute the checksum
+    /// of a token, and such a context would hide the writes that are made next. How many writers it
+    /// may name depends on what replicas know, so the coordinator checks that later. A writer need not be a
+    /// member: it may have left, or have joined in a version that this node has not heard of.
+    fn check_context(&self, context: &Context) -> Result<(), &'static str> {
+        for (actor, top) in &context.0 {
+            if actor.incarnation == self.me() && !self.minting.has_made(actor.epoch) {
+                return Err("it covers writes of this node that were never made");
+            }
+            if *top > COUNTER_MAX {
+                return Err("it covers more writes than can have been made");
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the commit that an operation read from, or wrote in, is synced. Only then may it
+    /// answer. So an operation on a disk that stalls fails at its deadline.
+    pub(crate) fn is_synced(&self, gate: Option<CommitNo>) -> bool {
+        gate.is_some_and(|gate| gate <= self.outbox.synced || planted(Bug::EffectBeforeSync))
+    }
+
+    pub(crate) fn set_gate(&mut self, op: u64, commit: CommitNo) {
+        if let Some(put) = self.puts.get_mut(&op) {
+            put.gate.get_or_insert(commit);
+        }
+        if let Some(fetch) = self.fetches.get_mut(&op) {
+            fetch.gate = Some(commit);
+        }
+    }
+
+    pub(crate) fn on_local_ack(&mut self, op: u64) {
+        self.on_lead_stored_here(op);
+        self.on_put_stored_here(op);
+        self.on_fold_stored_here(op);
+        self.on_chain_synced(op);
+        self.on_progress_synced(op);
+    }
+
+    pub(crate) fn on_timer(&mut self, store: &mut dyn Store, op: u64) -> Result<(), StoreError> {
+        if planted(Bug::DeadlinesIgnored) {
+            return Ok(());
+        }
+        self.on_lead_timer(store, op)?;
+        self.on_put_timer(store, op)?;
+        self.on_fetch_timer(store, op)?;
+        self.on_forward_timer(op);
+        self.on_list_timer(store, op)
+    }
+
+    /// The owners that this node suspects, if the quorum cannot be reached in time without them.
+    /// They may only be slow: where nodes share a disk, it can stop all of them for a second.
+    pub(crate) fn last_hopes(
+        &self,
+        owners: Vec<Incarnation>,
+        quorum: &Quorum,
+        waiting: &Waiting,
+        here: impl IntoIterator<Item = (Incarnation, Option<Incarnation>)>,
+    ) -> Vec<Incarnation> {
+        if quorum.is_reached_with(waiting.hopeful().chain(here)) {
+            return Vec::new();
+        }
+        let may_help = |owner: &Incarnation| !waiting.waits_for(*owner) && self.peers.may_be_slow(*owner);
+        owners.into_iter().filter(may_help).collect()
+    }
+
+    /// Lets the operations that wait for `peer` turn to other nodes. Forwards to it fail.
+    pub(crate) fn on_peer_lost(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
+        let puts: Vec<u64> = self.puts.iter().filter(|(_, p)| p.waiting.waits_for(peer)).map(|(op, _)| *op).collect();
+        for op in puts {
+            self.replace_in_put(store, op, peer, true)?;
+        }
+        let fetches: Vec<u64> =
+            self.fetches.iter().filter(|(_, f)| f.waiting.waits_for(peer)).map(|(op, _)| *op).collect();
+        for op in fetches {
+            self.replace_in_fetch(store, op, peer, true)?;
+        }
+        self.fail_forwards_to(peer);
+        Ok(())
+    }
+
+    pub(crate) fn on_replicate_ack(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        op: u64,
+        state_hash: u64,
+    ) -> Result<(), StoreError> {
+        if self.lead.has(op) {
+            self.on_lead_ack(store, from, op, state_hash)?;
+        } else if self.puts.contains_key(&op) {
+            self.on_put_ack(from, op, state_hash);
+        } else if self.fetches.contains_key(&op) {
+            self.on_repair_ack(from, op, state_hash);
+        } else if let Some(ring) = self.ring.as_ref().filter(|_| self.hold.is_none()) {
+            let handed_over = self.hints.on_ack(store, &mut self.outbox, (&self.peers, ring), from, op, state_hash)?;
+            if let Some(key) = handed_over {
+                self.minting.fallback.hand_over(&key);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn on_replicate_refused(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        op: u64,
+        reason: Refusal,
+    ) -> Result<(), StoreError> {
+        if self.lead.has(op) {
+            self.on_lead_refused(op);
+        } else if reason == Refusal::NewerRow {
+            // The operation begins again when the new layout arrives.
+        } else if self.puts.contains_key(&op) {
+            self.note_refusal(from, op, reason);
+            self.replace_in_put(store, op, from, true)?;
+        } else if self.fetches.contains_key(&op) {
+            self.replace_in_fetch(store, op, from, true)?;
+        } else {
+            self.hints.on_refused(op);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,486 @@
+//! Reads R replicas and merges what they show into one state, the *fold*. A client's get needs it,
+//! and so does a put that must read first.
+//! Follows Dynamo (SOSP 2007) 4.5; fallbacks follow 4.6. See `docs/design.md`, Get and delete.
+//!
+//! - Any node coordinates. It asks all N primaries, and the read is decided once R have answered.
+//! - In sloppy mode a fallback is asked in place of a primary that is unreachable or late. It
+//!   answers from its hints.
+//! - A fallback that holds nothing of the key counts only when no other answer is awaited, or when
+//!   no time is left to wait. Otherwise it could outrun an owner that has the write and is about to
+//!   answer, and the read would miss an acknowledged write.
+//!
+//! Invariant: one node counts once.
+//! Not here: which replicas must hold the fold, before or after the answer (`repair`).
+
+mod messages;
+mod repair;
+mod restart;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::put::PutStart;
+use super::{Role, Waiting};
+use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::applied::{self, Evidence};
+use crate::data::causality::State;
+use crate::data::record::state_hash;
+use crate::node::Node;
+use crate::serve::quorum::Quorum;
+use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
+use crate::shared::message::{FetchReply, Refusal};
+use crate::shared::outbox::Hold;
+
+/// Who needs the fold.
+#[derive(Debug)]
+enum Reader {
+    Client { token: u64, is_monotonic: bool },
+    Put(Box<PutStart>),
+}
+
+impl Reader {
+    fn origin(&self) -> Origin {
+        match self {
+            Reader::Client { token, .. } => Origin::Client(*token),
+            Reader::Put(start) => start.origin,
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Phase {
+    Asking,
+    /// A monotonic read waits until enough primaries hold the fold.
+    Repairing {
+        holders: Quorum,
+        achieved: Achieved,
+    },
+    /// The client has its answer. Late answers still show which replicas to repair.
+    Answered,
+}
+
+/// One read of R replicas.
+#[derive(Debug)]
+pub(crate) struct FetchOp {
+    reader: Reader,
+    phase: Phase,
+    pub(crate) key: Key,
+    partition: PartitionId,
+    request: Option<RequestId>,
+    quorum: Quorum,
+    fold: State,
+    known_hash: u64,
+    /// What the replicas say about `request`.
+    evidence: Evidence,
+    /// The hash of the state that each primary showed.
+    shown: BTreeMap<Incarnation, u64>,
+    /// Whether a stand-in has answered.
+    has_stand_in: bool,
+    /// Stand-ins that hold nothing of the key, each with the owner it stands for.
+    idle: Vec<(Incarnation, Incarnation)>,
+    pub(crate) waiting: Waiting,
+    fallbacks: VecDeque<Incarnation>,
+    deadline: Time,
+    /// Whether our own state is in the fold, or the fold was written to our store. If so, the
+    /// answer waits until `gate` is synced.
+    is_local_shown: bool,
+    pub(crate) gate: Option<CommitNo>,
+}
+
+impl FetchOp {
+    fn is_monotonic(&self) -> bool {
+        matches!(self.reader, Reader::Client { is_monotonic: true, .. })
+    }
+
+    /// Counts the answer of `node`, whose state has this hash. A stand-in that holds nothing is
+    /// only noted; [`Self::count_idle`] counts it.
+    fn count(&mut self, node: Incarnation, stands_for: Option<Incarnation>, hash: u64) {
+        self.has_stand_in |= stands_for.is_some();
+        match stands_for {
+            Some(owner) if hash == 0 => self.idle.push((node, owner)),
+            _ => self.quorum.add(node, stands_for),
+        }
+    }
+
+    /// Counts the stand-ins that hold nothing, if no other answer is awaited or no time is left to
+    /// wait for one. `patience_ms`: how long an owner may take before it is late.
+    fn count_idle(&mut self, now: Time, patience_ms: u64) {
+        if self.waiting.is_patient() || now.plus(patience_ms) >= self.deadline {
+            self.idle.drain(..).for_each(|(node, owner)| self.quorum.add(node, Some(owner)));
+        }
+    }
+
+    /// Whether all primaries that answered showed the same state, and no stand-in was needed.
+    fn is_agreed(&self) -> bool {
+        let mut hashes = self.shown.values();
+        let first = hashes.next();
+        !self.has_stand_in && hashes.all(|hash| Some(hash) == first)
+    }
+}
+
+/// Why a leaderless cluster cannot keep what a read asks for, if so.
+fn needs_leader(get: &Get) -> Option<&'static str> {
+    match (get.mode, get.max_age_ms) {
+        (ReadMode::Linearizable, _) => Some(
+            "mode: a linearizable read needs a cluster with a leader, and this one has none; the strictest read here is monotonic",
+        ),
+        (_, 1..) => Some(
+            "max_age_ms: only a cluster with a leader knows how old its answers are, and this one has none; a quorum with R + W > N reads the newest value",
+        ),
+        _ => None,
+    }
+}
+
+impl Node {
+    pub(crate) fn start_get(
+        &mut self,
+        store: &mut dyn Store,
+        token: u64,
+        at: Time,
+        get: Get,
+    ) -> Result<(), StoreError> {
+        let r = self.check_key(&get.key).and_then(|()| self.quorum_of("r", get.r, self.settings.cluster.read_quorum));
+        let r = match r {
+            Ok(r) => r,
+            Err(failure) => {
+                self.respond(Origin::Client(token), Hold::Now, Err(failure));
+                return Ok(());
+            }
+        };
+        if self.leader().is_some() {
+            let deadline = self.deadline(at, get.timeout_ms);
+            return self.get_led(store, Origin::Client(token), get, deadline);
+        }
+        if let Some(why) = needs_leader(&get) {
+            self.respond(Origin::Client(token), Hold::Now, Err(Failure::InvalidArgument(why.to_owned())));
+            return Ok(());
+        }
+        let is_monotonic = get.mode == ReadMode::Monotonic;
+        let majority = self.majority();
+        let needed = if is_monotonic { r.max(majority) } else { r };
+        let quorum = Quorum::new(needed, self.is_sloppy() && !is_monotonic);
+        let deadline = self.deadline(at, get.timeout_ms);
+        let reader = Reader::Client { token, is_monotonic };
+        self.fetch(store, reader, get.key, None, quorum, deadline)
+    }
+
+    pub(crate) fn fetch_for_put(&mut self, store: &mut dyn Store, start: PutStart) -> Result<(), StoreError> {
+        let quorum = Quorum::new(start.put.r, self.is_sloppy());
+        let (key, deadline) = (start.put.key.clone(), start.deadline);
+        let request = start.put.is_retry.then_some(start.put.request);
+        self.fetch(store, Reader::Put(Box::new(start)), key, request, quorum, deadline)
+    }
+
+    fn majority(&self) -> u32 {
+        self.layout.as_ref().map_or(1, |l| l.replication_factor / 2 + 1)
+    }
+
+    fn fetch(
+        &mut self,
+        store: &mut dyn Store,
+        reader: Reader,
+        key: Key,
+        request: Option<RequestId>,
+        quorum: Quorum,
+        deadline: Time,
+    ) -> Result<(), StoreError> {
+        let partition = self.partition_of(&key);
+        let id = self.outbox.new_op();
+        self.runs(reader.origin(), id);
+        let mut op = FetchOp {
+            phase: Phase::Asking,
+            partition,
+            request,
+            quorum,
+            fold: State::default(),
+            known_hash: 0,
+            evidence: Evidence::default(),
+            shown: BTreeMap::new(),
+            has_stand_in: false,
+            idle: Vec::new(),
+            waiting: Waiting::default(),
+            is_local_shown: false,
+            fallbacks: self.fallbacks(partition).into(),
+            deadline,
+            gate: None,
+            reader,
+            key,
+        };
+        let (primaries, me) = (self.primaries(partition), self.me());
+        let is_missing = |p: &&Incarnation| **p != me && !self.peers.is_reachable(**p);
+        let missing: Vec<Incarnation> = primaries.iter().filter(is_missing).copied().collect();
+        let mut stood_for = None;
+        if primaries.contains(&me) {
+            self.show_local(store, &mut op, None)?;
+        } else if matches!(&op.reader, Reader::Put(start) if start.role == Role::Fallback) {
+            stood_for = missing.first().or(self.named(partition).first()).copied();
+            self.show_local(store, &mut op, stood_for)?;
+        }
+        for primary in primaries.into_iter().filter(|p| *p != me) {
+            if !missing.contains(&primary) {
+                self.ask(&mut op, id, primary, None);
+            } else if stood_for != Some(primary) {
+                // Never ask a second stand-in for the owner that this node stands in for. It would
+                // add no copy and use up a fallback.
+                self.ask_other(store, &mut op, id, primary)?;
+            }
+        }
+        let unread = self.moving(partition).iter().filter(|slot| slot.reader().is_none());
+        for joiner in unread.map(|slot| slot.owner()).collect::<Vec<_>>() {
+            self.ask_other(store, &mut op, id, joiner)?;
+        }
+        if op.is_local_shown {
+            self.opened_in_batch(id);
+        }
+        if !missing.is_empty() {
+            self.read_last_hopes(&mut op, id);
+        }
+        self.fetches.insert(id, op);
+        self.advance_fetch(store, id)
+    }
+
+    fn show_local(
+        &mut self,
+        store: &dyn Store,
+        op: &mut FetchOp,
+        stands_for: Option<Incarnation>,
+    ) -> Result<(), StoreError> {
+        let local = self.read_local(store, &op.key)?;
+        let (state, me) = (local.record.state, self.me());
+        if let Some(request) = op.request {
+            op.evidence.puts.extend(self.applied_here(store, &op.key, &state, request)?);
+        }
+        op.count(me, stands_for, local.hash);
+        if stands_for.is_none() {
+            op.known_hash = local.hash;
+            op.shown.insert(me, op.known_hash);
+        }
+        op.is_local_shown = true;
+        op.gate = None;
+        op.fallbacks.retain(|node| *node != me);
+        op.fold.merge(&state);
+        Ok(())
+    }
+
+    fn ask(&mut self, op: &mut FetchOp, id: u64, to: Incarnation, stands_for: Option<Incarnation>) {
+        op.waiting.ask(to, self.now(), stands_for);
+        self.outbox.send(Hold::Now, to, self.question_of(op, id, stands_for));
+    }
+
+    /// Asks the next live fallback in place of `owner`, which does not answer. Does nothing if
+    /// fallbacks do not count in this read.
+    fn ask_other(
+        &mut self,
+        store: &dyn Store,
+        op: &mut FetchOp,
+        id: u64,
+        owner: Incarnation,
+    ) -> Result<(), StoreError> {
+        if !self.is_sloppy() || op.is_monotonic() || !matches!(op.phase, Phase::Asking) {
+            return Ok(());
+        }
+        while let Some(node) = op.fallbacks.pop_front() {
+            if node == self.me() {
+                self.opened_in_batch(id);
+                return self.show_local(store, op, Some(owner));
+            }
+            if self.peers.is_reachable(node) {
+                self.ask(op, id, node, Some(owner));
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks owners that are suspected, if the read needs them. They count as late from the start, so
+    /// stand-ins do not wait for them.
+    fn read_last_hopes(&mut self, op: &mut FetchOp, id: u64) {
+        if !matches!(op.phase, Phase::Asking) || self.now() >= op.deadline {
+            return;
+        }
+        let idle = op.idle.iter().map(|(node, owner)| (*node, Some(*owner)));
+        for owner in self.last_hopes(self.primaries(op.partition), &op.quorum, &op.waiting, idle) {
+            self.ask(op, id, owner, None);
+            op.waiting.replace(owner, false);
+        }
+    }
+
+    pub(crate) fn on_fetch_reply(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        reply: FetchReply,
+    ) -> Result<(), StoreError> {
+        if self.lead.has(reply.op) {
+            return self.on_lead_shown(store, from, reply);
+        }
+        let Some(op) = self.fetches.get_mut(&reply.op) else { return Ok(()) };
+        let Ok(applied) = applied::decode(reply.applied) else {
+            self.outbox.observe(Event::MalformedMessage(from));
+            return self.replace_in_fetch(store, reply.op, from, true);
+        };
+        let hash = match reply.state {
+            None => op.known_hash,
+            Some(bytes) => {
+                let hash = state_hash(&bytes);
+                let Ok(state) = State::decode(bytes) else {
+                    self.outbox.observe(Event::MalformedMessage(from));
+                    return self.replace_in_fetch(store, reply.op, from, true);
+                };
+                if matches!(op.phase, Phase::Asking | Phase::Answered) {
+                    op.fold.merge(&state);
+                }
+                hash
+            }
+        };
+        let asked = op.waiting.remove(from);
+        if asked.is_none() && !planted(Bug::AnswersCountedTwice) {
+            return Ok(());
+        }
+        op.evidence.was_applied |= reply.was_applied;
+        op.evidence.puts.extend(applied);
+        let is_primary = self.ring.as_ref().is_some_and(|r| r.is_primary(op.partition, from));
+        let stands_for = asked.and_then(|asked| asked.stands_for);
+        op.count(from, stands_for, hash);
+        if is_primary {
+            op.shown.insert(from, hash);
+            if matches!(op.phase, Phase::Repairing { .. }) {
+                self.repair_holder(reply.op, from, hash);
+            }
+        }
+        self.advance_fetch(store, reply.op)
+    }
+
+    pub(crate) fn on_fetch_refused(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        id: u64,
+        reason: Refusal,
+    ) -> Result<(), StoreError> {
+        self.on_lead_refused(id);
+        // The read begins again when the new layout arrives.
+        if reason == Refusal::NewerRow { Ok(()) } else { self.replace_in_fetch(store, id, from, true) }
+    }
+
+    /// Asks another node in place of `from`, which is late, or, if `is_gone`, will never answer.
+    pub(crate) fn replace_in_fetch(
+        &mut self,
+        store: &mut dyn Store,
+        id: u64,
+        from: Incarnation,
+        is_gone: bool,
+    ) -> Result<(), StoreError> {
+        let Some(mut op) = self.fetches.remove(&id) else { return Ok(()) };
+        if let Some(owner) = op.waiting.replace(from, is_gone) {
+            self.ask_other(store, &mut op, id, owner)?;
+            self.read_last_hopes(&mut op, id);
+        }
+        self.fetches.insert(id, op);
+        self.advance_fetch(store, id)
+    }
+
+    fn advance_fetch(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
+        let (now, patience_ms) = (self.now(), self.settings.replica_timeout_ms);
+        let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
+        if matches!(op.phase, Phase::Asking) {
+            op.count_idle(now, patience_ms);
+            if op.quorum.is_reached() {
+                if matches!(op.reader, Reader::Put(_)) {
+                    return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, op));
+                }
+                if op.is_monotonic() {
+                    self.begin_monotonic(store, id)?;
+                } else {
+                    self.answer_if_synced(id);
+                }
+            } else if op.waiting.is_empty() {
+                let failure = op.quorum.failure(false, false);
+                self.fail_fetch(id, failure);
+            }
+        }
+        let Some(op) = self.fetches.get(&id) else { return Ok(()) };
+        if matches!(op.phase, Phase::Answered) && op.waiting.is_patient() {
+            return self.repair_shown(store, id);
+        }
+        let late_at = op.waiting.next_late(self.settings.replica_timeout_ms);
+        let mut at = late_at.map_or(op.deadline, |at| at.min(op.deadline));
+        if matches!(op.phase, Phase::Asking) && !op.idle.is_empty() {
+            at = at.min(Time(op.deadline.0.saturating_sub(patience_ms)));
+        }
+        self.timers.set(id, at);
+        Ok(())
+    }
+
+    fn end_fetch(&mut self, id: u64) -> Option<FetchOp> {
+        self.answered.remove(&id);
+        self.timers.remove(id);
+        self.fetches.remove(&id)
+    }
+
+    fn begin_put(&mut self, store: &mut dyn Store, op: FetchOp) -> Result<(), StoreError> {
+        match op.reader {
+            Reader::Put(mut start) => {
+                start.is_read_strict = op.quorum.achieved().is_strict;
+                self.put_read(store, *start, &op.fold, op.evidence)
+            }
+            Reader::Client { .. } => Ok(()),
+        }
+    }
+
+    /// Answers an eventual read that R replicas have decided, once the state that this node
+    /// contributed is synced.
+    fn answer_if_synced(&mut self, id: u64) {
+        let Some(op) = self.fetches.get(&id) else { return };
+        let Reader::Client { token, .. } = op.reader else { return };
+        if op.is_local_shown && !self.is_synced(op.gate) {
+            return;
+        }
+        let (key, fold, achieved) = (op.key.clone(), op.fold.clone(), op.quorum.achieved());
+        self.answer(token, Hold::Now, &key, &fold, achieved);
+        self.answered.insert(id);
+        if let Some(op) = self.fetches.get_mut(&id) {
+            op.phase = Phase::Answered;
+        }
+    }
+
+    fn answer(&mut self, token: u64, hold: Hold, key: &Key, fold: &State, achieved: Achieved) {
+        let context = fold.context();
+        let context = if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.cluster_id(), key) };
+        self.respond(
+            Origin::Client(token),
+            hold,
+            Ok(Reply::Get { siblings: fold.live(self.wall_ms()), context, achieved, by: None }),
+        );
+    }
+
+    fn fail_fetch(&mut self, id: u64, failure: Failure) {
+        let Some(op) = self.end_fetch(id) else { return };
+        match op.reader {
+            Reader::Client { token, .. } if !matches!(op.phase, Phase::Answered) => {
+                self.outbox.reply(Hold::Now, token, Err(failure));
+            }
+            Reader::Client { .. } => {}
+            Reader::Put(start) => self.respond(start.origin, Hold::Now, Err(failure)),
+        }
+    }
+
+    pub(crate) fn on_fetch_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
+        let Some(op) = self.fetches.get(&id) else { return Ok(()) };
+        if self.now() >= op.deadline {
+            if matches!(op.phase, Phase::Answered) {
+                return self.repair_shown(store, id);
+            }
+            let failure = op.quorum.failure(true, false);
+            self.fail_fetch(id, failure);
+            return Ok(());
+        }
+        for (node, since) in op.waiting.late(self.now(), self.settings.replica_timeout_ms) {
+            self.peers.miss(&mut self.outbox, node, since);
+            self.replace_in_fetch(store, id, node, false)?;
+        }
+        self.advance_fetch(store, id)
+    }
+}

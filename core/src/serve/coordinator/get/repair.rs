@@ -1,0 +1,156 @@
+//! Sends the fold of a read to the primaries that showed less. An eventual read does this after its
+//! answer, a monotonic read before it.
+//! Follows Dynamo (SOSP 2007) 4.5 for read repair, and ABD (JACM 1995) for monotonic reads.
+//!
+//! A monotonic read needs answers from R primaries, and from a majority of them even if R is
+//! smaller. Fallbacks do not count.
+//!
+//! Invariant: a majority of primaries holds the fold when a monotonic answer leaves. The next
+//! monotonic read also asks a majority, so it meets at least one of these primaries and cannot
+//! return less.
+
+use bytes::Bytes;
+
+use super::{Phase, Reader};
+use crate::base::id::Incarnation;
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::node::Node;
+use crate::serve::quorum::Quorum;
+use crate::shared::effect::Event;
+use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::outbox::Hold;
+
+impl Node {
+    /// Fixes the fold, and makes sure that a majority of primaries holds it.
+    pub(super) fn begin_monotonic(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
+        let Some(partition) = self.fetches.get(&id).map(|op| op.partition) else { return Ok(()) };
+        let holders = Quorum::new(self.majority(), false).anew(self.moving(partition));
+        let others = self.moving(partition).iter().filter_map(|slot| slot.other());
+        let others: Vec<Incarnation> = others.filter(|node| *node != self.me() || self.stores(partition)).collect();
+        let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
+        let achieved = op.quorum.achieved();
+        op.phase = Phase::Repairing { holders, achieved };
+        if op.shown.values().any(|hash| *hash != op.fold.hash()) {
+            self.outbox.observe(Event::StaleRead);
+        }
+        // A slot that moves holds the fold only if both of its nodes do. The other one was not asked.
+        op.shown.extend(others.into_iter().map(|node| (node, 0)));
+        let shown: Vec<(Incarnation, u64)> = op.shown.iter().map(|(n, h)| (*n, *h)).collect();
+        let (key, fold, me) = (op.key.clone(), op.fold.clone(), self.settings.incarnation);
+        let mut merged_here = false;
+
+        for (node, hash) in shown {
+            if node == me && hash != fold.hash() {
+                let local = self.load(store, &key)?;
+                self.merge_data(store, &key, local, &fold)?;
+                merged_here = true;
+            } else {
+                self.repair_holder(id, node, hash);
+            }
+        }
+        if merged_here {
+            self.opened_in_batch(id);
+            if let Some(op) = self.fetches.get_mut(&id) {
+                op.is_local_shown = true;
+                op.gate = None;
+            }
+        }
+        self.finish_monotonic(id);
+        Ok(())
+    }
+
+    /// Counts a primary that showed `hash` if that is the fold. Otherwise sends the fold to it.
+    pub(super) fn repair_holder(&mut self, id: u64, node: Incarnation, hash: u64) {
+        let now = self.now();
+        let Some(op) = self.fetches.get_mut(&id) else { return };
+        let Phase::Repairing { holders, .. } = &mut op.phase else { return };
+        if hash == op.fold.hash() {
+            holders.add(node, None);
+            self.finish_monotonic(id);
+            return;
+        }
+        op.waiting.ask(node, now, None);
+        self.outbox.observe(Event::ReadRepair(node));
+        if let Some(repair) = self.open_fetch(id, node) {
+            self.outbox.send(Hold::Batch, node, repair);
+        }
+    }
+
+    pub(crate) fn on_repair_ack(&mut self, from: Incarnation, id: u64, hash: u64) {
+        let Some(op) = self.fetches.get_mut(&id) else { return };
+        let fold_hash = op.fold.hash();
+        let Phase::Repairing { holders, .. } = &mut op.phase else { return };
+        if hash == fold_hash {
+            op.waiting.remove(from);
+            holders.add(from, None);
+            self.finish_monotonic(id);
+        }
+    }
+
+    pub(crate) fn on_fold_stored_here(&mut self, id: u64) {
+        let me = self.me();
+        let Some(op) = self.fetches.get_mut(&id) else { return };
+        if op.gate.is_none_or(|gate| gate > self.outbox.synced) {
+            return;
+        }
+        if let Phase::Repairing { holders, .. } = &mut op.phase {
+            if op.shown.contains_key(&me) {
+                holders.add(me, None);
+            }
+            return self.finish_monotonic(id);
+        }
+        let is_read = matches!(op.phase, Phase::Asking) && op.quorum.is_reached();
+        if !is_read || !matches!(op.reader, Reader::Client { is_monotonic: false, .. }) {
+            return;
+        }
+        self.answer_if_synced(id);
+        let Some(op) = self.fetches.get(&id) else { return };
+        if op.waiting.is_patient() && op.is_agreed() {
+            self.end_fetch(id);
+        } else if op.waiting.is_patient() {
+            // The repair needs the store, so the next tick does it.
+            self.timers.set(id, self.now());
+        }
+    }
+
+    fn finish_monotonic(&mut self, id: u64) {
+        let Some(op) = self.fetches.get(&id) else { return };
+        let (Phase::Repairing { holders, achieved }, Reader::Client { token, .. }) = (&op.phase, &op.reader) else {
+            return;
+        };
+        let is_held = holders.is_reached() && (!op.is_local_shown || self.is_synced(op.gate));
+        if !is_held && !planted(Bug::MonotonicSkipsRepair) {
+            return;
+        }
+        let (token, achieved) = (*token, *achieved);
+        if let Some(op) = self.end_fetch(id) {
+            self.answer(token, Hold::Now, &op.key, &op.fold, achieved);
+        }
+    }
+
+    /// After the answer, sends the fold to every primary that showed less.
+    pub(super) fn repair_shown(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
+        let Some(op) = self.end_fetch(id).filter(|op| !op.is_agreed()) else { return Ok(()) };
+        let (hash, state) = (op.fold.hash(), op.fold.encode());
+        if op.shown.values().any(|shown| *shown != hash) {
+            self.outbox.observe(Event::StaleRead);
+        }
+        for (node, _) in op.shown.iter().filter(|(_, shown)| **shown != hash) {
+            self.outbox.observe(Event::ReadRepair(*node));
+            if *node == self.me() {
+                let local = self.load(store, &op.key)?;
+                if self.has_room_to_repair(&op.fold, &local.record.state) {
+                    self.merge_data(store, &op.key, local, &op.fold)?;
+                }
+                continue;
+            }
+            let (key, state) = (op.key.clone(), state.clone());
+            let purpose = Purpose::Repair;
+            let (hint_for, applied) = (None, Bytes::new());
+            let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
+            self.outbox.send(Hold::Batch, *node, Message::Replicate(replicate));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,246 @@
+//! Coordinates one put: the local write, its replication, and the moment the client may be told.
+//! Follows Dynamo (SOSP 2007) 4.5; fallbacks and hints follow 4.6. See `docs/design.md`, Put.
+//!
+//! Invariant: no success leaves before `w` distinct replicas have the write on disk. Our own copy
+//! counts when its commit is synced. A failed put may still become visible later, because replicas
+//! keep what they took.
+//!
+//! - A put with a context, or one that adds a sibling, is written at once. `CreateOnly`,
+//!   `OverwriteAll` and retries first read R replicas. So does a put whose context names many
+//!   writers that are unknown here.
+//! - A retry asks these replicas for its request id. If one has applied it, the coordinator writes
+//!   nothing new. It replicates the merged state instead, and answers `was_applied`. If the id
+//!   belongs to a put of another value, the client gets an error.
+//! - The whole state goes to every other primary. The next live fallback keeps a hint for a primary
+//!   that is unreachable or late. If there is no such fallback, the coordinator keeps a surplus
+//!   hint, which never counts. In strict mode no hint counts.
+//! - A put goes on after its reply until every replica has acknowledged it or was replaced. After
+//!   the deadline only a surplus hint can replace one.
+//! - The sibling cap counts all write events of the key, tombstones too. It refuses only puts that
+//!   cover none of them.
+
+mod copies;
+
+use super::{Role, Route};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
+use crate::data::causality::{Actor, Context, State};
+use crate::node::Node;
+use crate::serve::quorum::Quorum;
+use crate::serve::replica::Local;
+use crate::shared::effect::{Event, Failure, Intent, Origin, Put};
+use crate::shared::outbox::Hold;
+pub(crate) use copies::PutOp;
+
+/// A put that has been checked, with its deadline and our role in it.
+#[derive(Clone, Debug)]
+pub(crate) struct PutStart {
+    pub(crate) origin: Origin,
+    pub(crate) put: Put,
+    pub(crate) context: Context,
+    pub(crate) role: Role,
+    pub(crate) deadline: Time,
+    /// Whether enough owners showed what they hold, if they were asked.
+    pub(crate) is_read_strict: bool,
+}
+
+impl Node {
+    pub(crate) fn start_put(
+        &mut self,
+        store: &mut dyn Store,
+        token: u64,
+        at: Time,
+        mut put: Put,
+    ) -> Result<(), StoreError> {
+        let origin = Origin::Client(token);
+        let checked = self.check_put(&mut put);
+        let context = match checked.and_then(|context| self.check_room(&put).map(|()| context)) {
+            Ok(context) => context,
+            Err(failure) => {
+                self.respond(origin, Hold::Now, Err(failure));
+                return Ok(());
+            }
+        };
+        let deadline = self.deadline(at, put.timeout_ms);
+        if self.leader().is_some() {
+            return self.put_led(store, origin, put, deadline);
+        }
+        self.route_put(store, origin, put, context, deadline)
+    }
+
+    /// Coordinates a checked put, or forwards it.
+    pub(super) fn route_put(
+        &mut self,
+        store: &mut dyn Store,
+        origin: Origin,
+        put: Put,
+        context: Context,
+        deadline: Time,
+    ) -> Result<(), StoreError> {
+        match self.route(self.partition_of(&put.key)) {
+            Route::Here(role) => {
+                self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true })?
+            }
+            Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) => {
+                self.respond(origin, Hold::Now, Err(Failure::NotResponsible))
+            }
+            Route::Forward(to) => self.forward(origin, put, to, deadline),
+            Route::Nowhere => self.respond(origin, Hold::Now, Err(unsent(&put))),
+        }
+        Ok(())
+    }
+
+    /// Reads R replicas first if the put needs to know what they hold. Otherwise mints at once.
+    pub(crate) fn coordinate(&mut self, store: &mut dyn Store, mut start: PutStart) -> Result<(), StoreError> {
+        // A request that is known here is a retry, whatever it says. If it were minted twice, its
+        // value could come back after it was covered.
+        let is_known = self.minting.recent.contains(start.put.request);
+        start.put.is_retry |= is_known;
+        let reads = start.put.is_retry || matches!(start.put.intent, Intent::CreateOnly | Intent::OverwriteAll);
+        if reads && !(is_known && start.role == Role::Primary) {
+            return self.fetch_for_put(store, start);
+        }
+        let local = self.read_local(store, &start.put.key)?;
+        let is_applied = !self.known_attempts(store, &start.put, &local.record.state)?.is_empty();
+        start.put.is_retry |= is_applied;
+        if is_applied && start.role == Role::Primary {
+            return self.put_read(store, start, &State::default(), Evidence { was_applied: true, puts: Vec::new() });
+        }
+        if reads || is_applied || self.names_strangers(&start.context, &[&local.record.state]) {
+            return self.fetch_for_put(store, start);
+        }
+        self.put_minted(store, start, &State::default(), local)
+    }
+
+    /// Goes on after R replicas showed `seen`, and `evidence` of earlier attempts.
+    pub(crate) fn put_read(
+        &mut self,
+        store: &mut dyn Store,
+        start: PutStart,
+        seen: &State,
+        mut evidence: Evidence,
+    ) -> Result<(), StoreError> {
+        // Another attempt may have minted here while this one was reading.
+        let local = self.read_local(store, &start.put.key)?;
+        if evidence.was_applied || !planted(Bug::DoubledForwardRunsTwice) {
+            evidence.puts.extend(self.known_attempts(store, &start.put, &local.record.state)?);
+            evidence.puts.extend(applied::shown_in(seen, start.put.request));
+        }
+        let failure = match evidence.judge(start.put.value.as_ref()) {
+            Earlier::ThisPut => return self.put_again(store, start, local, seen, evidence.puts),
+            Earlier::AnotherPut => Failure::RequestIdReused,
+            Earlier::Nothing if self.names_strangers(&start.context, &[&local.record.state, seen]) => {
+                Failure::BadContext("it names many writers that no replica knows".to_owned())
+            }
+            Earlier::Nothing => return self.put_minted(store, start, seen, local),
+        };
+        self.respond(start.origin, Hold::Batch, Err(failure));
+        Ok(())
+    }
+
+    /// What this node knows of earlier attempts of `put`. It looks for covered ones only if there
+    /// may be any, so that most puts cost no read. `state`: what it holds of the key.
+    fn known_attempts(&self, store: &dyn Store, put: &Put, state: &State) -> Result<Vec<AppliedPut>, StoreError> {
+        if put.is_retry || self.minting.recent.contains(put.request) {
+            return self.applied_here(store, &put.key, state, put.request);
+        }
+        Ok(applied::shown_in(state, put.request).collect())
+    }
+
+    /// Whether `context` names too many writers of which no state in `known` shows anything. A key
+    /// may have any number of writers, so those that are known never count.
+    fn names_strangers(&self, context: &Context, known: &[&State]) -> bool {
+        let most = self.settings.unknown_writers_max;
+        let is_stranger =
+            |writer: &&Actor| known.iter().all(|state| state.top(**writer) == 0) || planted(Bug::KnownWritersCounted);
+        context.0.len() > most && context.0.keys().filter(is_stranger).count() > most
+    }
+
+    /// Completes a put that an earlier attempt has applied. Its value may be covered by now, so the
+    /// replicas are also told of the put itself.
+    fn put_again(
+        &mut self,
+        store: &mut dyn Store,
+        start: PutStart,
+        local: Local,
+        seen: &State,
+        mut attempts: Vec<AppliedPut>,
+    ) -> Result<(), StoreError> {
+        self.outbox.observe(Event::RetryRecognised);
+        let state = match start.role {
+            Role::Primary => self.merge_data(store, &start.put.key, local, seen)?.record.state,
+            Role::Fallback => {
+                let mut state = local.record.state;
+                state.merge(seen);
+                state
+            }
+        };
+        attempts.retain(|put| !state.shows(put.dot));
+        attempts.sort_unstable();
+        attempts.dedup();
+        for put in &attempts {
+            self.covered.keep(store, &start.put.key, put);
+        }
+        let encoded = state.encode();
+        self.replicate(store, start, &state, encoded, Some(applied::encode(&attempts)))
+    }
+
+    /// Mints the write and replicates it. `seen`: what R replicas showed, if they were read.
+    /// `local`: what this node holds.
+    fn put_minted(
+        &mut self,
+        store: &mut dyn Store,
+        mut start: PutStart,
+        seen: &State,
+        local: Local,
+    ) -> Result<(), StoreError> {
+        if self.now() >= start.deadline {
+            let failure = Quorum::new(start.put.w, self.is_sloppy()).failure(true, false);
+            self.respond(start.origin, Hold::Now, Err(failure));
+            return Ok(());
+        }
+        let key = start.put.key.clone();
+        let wall_ms = self.wall_ms();
+        let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
+        match start.put.intent {
+            Intent::WithContext => {}
+            Intent::AddSibling => start.context = Context::default(),
+            Intent::CreateOnly if live.max(live_seen) > 0 => {
+                let failure = Failure::AlreadyExists { siblings: live.max(live_seen) };
+                self.respond(start.origin, Hold::Batch, Err(failure));
+                return Ok(());
+            }
+            Intent::CreateOnly | Intent::OverwriteAll => start.context = seen.context(),
+        }
+        // Values that nobody sees any more must not fill the cap.
+        start.context.join(&local.record.state.expired(wall_ms));
+        // The cap counts tombstones and repeated writes too, because they are stored and sent as
+        // well. A put that covers at least one of them does not let the state grow.
+        let siblings_max = self.settings.cluster.limits.siblings_max;
+        let siblings = local.record.state.dots().count() as u32;
+        if siblings >= siblings_max && !local.record.state.dots().any(|(dot, _)| start.context.covers(dot)) {
+            self.respond(start.origin, Hold::Batch, Err(Failure::TooManySiblings { siblings, siblings_max }));
+            return Ok(());
+        }
+        let payload = self.payload_of(&start.put);
+        if start.role == Role::Primary {
+            let local = self.merge_data(store, &key, local, seen)?;
+            let (state, encoded) = self.mint_data(store, &key, local, &start.context, payload);
+            return self.replicate(store, start, &state, encoded.state, None);
+        }
+        let mut record = local.record;
+        let before = record.state.payloads();
+        record.state.merge(seen);
+        self.minting.mint_as_fallback(&key, &mut record, &start.context, payload);
+        let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
+        self.covered.note(store, &key, before, &record.state);
+        let encoded = record.state.encode();
+        self.replicate(store, start, &record.state, encoded, None)
+    }
+}
+
+fn unsent(put: &Put) -> Failure {
+    Failure::QuorumNotReached { needed: put.w, primaries: 0, fallbacks: 0, maybe_applied: false }
+}

@@ -1,0 +1,331 @@
+//! Brings the state of a put to the disks of its row, and tells the client when enough of them have it.
+//! Invariant: no success leaves before `w` slots have the write on disk, under one row.
+//! Not here: what the put writes (`put`).
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+
+use super::PutStart;
+use crate::base::id::{CommitNo, Incarnation, Key, PartitionId};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::causality::State;
+use crate::data::record::state_hash;
+use crate::node::Node;
+use crate::serve::coordinator::{Role, Waiting};
+use crate::serve::quorum::Quorum;
+use crate::shared::effect::{Event, Failure, Intent, Origin, Reply};
+use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::outbox::Hold;
+
+/// A put whose state is being replicated.
+#[derive(Debug)]
+pub(crate) struct PutOp {
+    origin: Origin,
+    pub(crate) key: Key,
+    partition: PartitionId,
+    state: Bytes,
+    hash: u64,
+    quorum: Quorum,
+    pub(crate) waiting: Waiting,
+    fallbacks: VecDeque<Incarnation>,
+    is_local_pending: bool,
+    /// The owner whose copy this node holds, if it is not an owner itself.
+    stands_for: Option<Incarnation>,
+    has_replied: bool,
+    deadline: Time,
+    /// Whether it has certainly found everything that it had to replace.
+    has_found_all: bool,
+    context: Bytes,
+    siblings: u32,
+    was_applied: bool,
+    /// The covered puts that go with the state.
+    applied: Bytes,
+    pub(crate) gate: Option<CommitNo>,
+}
+
+impl PutOp {
+    /// Whether nothing more can come of this put. After the reply it no longer waits for late
+    /// replicas, because others have taken their places.
+    fn is_over(&self) -> bool {
+        if self.has_replied { self.waiting.is_patient() } else { self.waiting.is_empty() && !self.is_local_pending }
+    }
+}
+
+impl Node {
+    /// Sends the whole state to every other primary, or to the node that stands in for it.
+    /// `applied`: the covered puts that go with it, if an earlier attempt had applied this put.
+    pub(super) fn replicate(
+        &mut self,
+        store: &mut dyn Store,
+        start: PutStart,
+        state: &State,
+        encoded: Bytes,
+        applied: Option<Bytes>,
+    ) -> Result<(), StoreError> {
+        let PutStart { origin, put, role, deadline, is_read_strict, .. } = start;
+        let was_applied = applied.is_some();
+        // Nobody knows what the earlier attempt of a retry had read.
+        let replaces_what_it_finds = matches!(put.intent, Intent::CreateOnly | Intent::OverwriteAll);
+        let partition = self.partition_of(&put.key);
+        let live = state.live(self.wall_ms());
+        let is_alone = live.iter().all(|p| p.request == put.request);
+        let context = if is_alone { state.context().to_token(self.cluster_id(), &put.key) } else { Bytes::new() };
+        let op = PutOp {
+            origin,
+            partition,
+            hash: state_hash(&encoded),
+            quorum: Quorum::new(put.w, self.is_sloppy()).anew(self.moving(partition)),
+            waiting: Waiting::default(),
+            fallbacks: VecDeque::new(),
+            is_local_pending: true,
+            stands_for: None,
+            has_replied: false,
+            deadline,
+            has_found_all: !self.is_sloppy() || !replaces_what_it_finds || (is_read_strict && !was_applied),
+            context,
+            siblings: live.len() as u32,
+            was_applied,
+            applied: applied.unwrap_or_default(),
+            gate: None,
+            state: encoded,
+            key: put.key.clone(),
+        };
+        self.send_copies(store, op, state, role, if was_applied { Hold::Batch } else { Hold::Now })
+    }
+
+    /// Gives the put its number, and asks the nodes of its row.
+    fn send_copies(
+        &mut self,
+        store: &mut dyn Store,
+        mut op: PutOp,
+        state: &State,
+        role: Role,
+        hold: Hold,
+    ) -> Result<(), StoreError> {
+        let (me, id, primaries) = (self.me(), self.outbox.new_op(), self.named(op.partition));
+        self.runs(op.origin, id);
+        self.answered.extend(op.has_replied.then_some(id));
+        op.fallbacks = self.fallbacks(op.partition).into();
+        op.fallbacks.retain(|node| *node != me);
+        let mut missing: Vec<Incarnation> = Vec::new();
+        for primary in primaries.iter().copied().filter(|p| *p != me) {
+            if self.peers.is_reachable(primary) {
+                self.ask_replica(&mut op, id, primary, None, hold);
+            } else {
+                missing.push(primary);
+            }
+        }
+        if role == Role::Fallback {
+            let target = if missing.is_empty() { primaries.first().copied() } else { Some(missing.remove(0)) };
+            let Some(target) = target else { return Ok(()) };
+            op.stands_for = Some(target);
+            if self.keep_hint(store, target, &op.key, state)?.is_err() {
+                // The write would rest on our own hint. Without it this node is no replica of this
+                // put.
+                op.is_local_pending = false;
+            }
+        }
+        self.opened_in_batch(id);
+        let is_any_missing = !missing.is_empty();
+        for target in missing {
+            self.ask_fallback(store, &mut op, id, target, hold)?;
+        }
+        if is_any_missing {
+            self.write_last_hopes(&mut op, id, hold);
+        }
+        self.puts.insert(id, op);
+        self.advance_put(id);
+        Ok(())
+    }
+
+    /// Counts the copies of the puts in these partitions anew, under their new rows. State and dot stay.
+    pub(crate) fn restart_puts(
+        &mut self,
+        store: &mut dyn Store,
+        changed: &BTreeSet<PartitionId>,
+    ) -> Result<(), StoreError> {
+        let stale: Vec<(u64, PutOp)> = self.puts.extract_if(.., |_, op| changed.contains(&op.partition)).collect();
+        for (id, mut op) in stale {
+            self.timers.remove(id);
+            self.answered.remove(&id);
+            if self.is_former() {
+                if !op.has_replied {
+                    self.respond(op.origin, Hold::Now, Err(op.quorum.failure(false, true)));
+                }
+                continue;
+            }
+            if !planted(Bug::AnswersOfTwoRowsAdded) {
+                op.quorum = op.quorum.anew(self.moving(op.partition));
+            }
+            let state = State::decode(op.state.clone()).unwrap_or_default();
+            let stands_in = op.stands_for.take().is_some() && self.fallbacks(op.partition).contains(&self.me());
+            (op.waiting, op.gate, op.is_local_pending) =
+                (Waiting::default(), None, stands_in || self.stores(op.partition));
+            if self.stores(op.partition) {
+                let local = self.load(store, &op.key)?;
+                self.merge_data(store, &op.key, local, &state)?;
+            }
+            self.send_copies(store, op, &state, if stands_in { Role::Fallback } else { Role::Primary }, Hold::Batch)?;
+        }
+        Ok(())
+    }
+
+    fn ask_replica(&mut self, op: &mut PutOp, id: u64, to: Incarnation, hint_for: Option<Incarnation>, hold: Hold) {
+        op.waiting.ask(to, self.now(), hint_for);
+        self.outbox.send(hold, to, self.copy_of(op, id, hint_for));
+    }
+
+    /// The request of this put that `to` has not answered, made anew.
+    pub(crate) fn open_copy(&self, id: u64, to: Incarnation) -> Option<Message> {
+        let op = self.puts.get(&id)?;
+        Some(self.copy_of(op, id, op.waiting.asked(to)?.stands_for))
+    }
+
+    fn copy_of(&self, op: &PutOp, id: u64, hint_for: Option<Incarnation>) -> Message {
+        Message::Replicate(Replicate {
+            op: id,
+            key: op.key.clone(),
+            state: op.state.clone(),
+            hint_for,
+            remaining_ms: self.remaining(op.deadline),
+            purpose: Purpose::Put,
+            applied: op.applied.clone(),
+        })
+    }
+
+    /// Asks the next live fallback to hold the state for `target`. If there is none, or no time is
+    /// left, this node keeps a surplus hint, which never counts.
+    fn ask_fallback(
+        &mut self,
+        store: &mut dyn Store,
+        op: &mut PutOp,
+        id: u64,
+        target: Incarnation,
+        hold: Hold,
+    ) -> Result<(), StoreError> {
+        while self.now() < op.deadline
+            && let Some(node) = op.fallbacks.pop_front()
+        {
+            if self.peers.is_reachable(node) {
+                self.ask_replica(op, id, node, Some(target), hold);
+                return Ok(());
+            }
+        }
+        if target == self.me() {
+            return Ok(());
+        }
+        let state = State::decode(op.state.clone()).unwrap_or_default();
+        if self.keep_hint(store, target, &op.key, &state)?.is_err() {
+            self.outbox.observe(Event::HintDropped(target));
+            self.antientropy.mark_dirty(op.partition);
+        }
+        Ok(())
+    }
+
+    /// Sends the state to owners that are suspected, if the put needs them. They count as late from
+    /// the start, because their stand-ins have been asked.
+    fn write_last_hopes(&mut self, op: &mut PutOp, id: u64, hold: Hold) {
+        if op.has_replied || self.now() >= op.deadline {
+            return;
+        }
+        let here = op.is_local_pending.then_some((self.me(), op.stands_for));
+        for owner in self.last_hopes(self.named(op.partition), &op.quorum, &op.waiting, here) {
+            self.ask_replica(op, id, owner, None, hold);
+            op.waiting.replace(owner, false);
+        }
+    }
+
+    pub(crate) fn on_put_stored_here(&mut self, id: u64) {
+        let me = self.me();
+        let Some(op) = self.puts.get_mut(&id) else { return };
+        if std::mem::take(&mut op.is_local_pending) {
+            op.quorum.add(me, op.stands_for);
+        }
+        self.advance_put(id);
+    }
+
+    pub(crate) fn on_put_ack(&mut self, from: Incarnation, id: u64, hash: u64) {
+        let Some(op) = self.puts.get_mut(&id) else { return };
+        if op.hash != hash {
+            return;
+        }
+        let asked = op.waiting.remove(from);
+        if asked.is_some() || planted(Bug::AnswersCountedTwice) {
+            op.quorum.add(from, asked.and_then(|asked| asked.stands_for));
+        }
+        self.advance_put(id);
+    }
+
+    /// Finds another stand-in for the owner that `from` was asked for. `from` is late, or, if
+    /// `is_gone`, will never keep the state.
+    pub(crate) fn replace_in_put(
+        &mut self,
+        store: &mut dyn Store,
+        id: u64,
+        from: Incarnation,
+        is_gone: bool,
+    ) -> Result<(), StoreError> {
+        let Some(mut op) = self.puts.remove(&id) else { return Ok(()) };
+        if let Some(target) = op.waiting.replace(from, is_gone) {
+            self.ask_fallback(store, &mut op, id, target, Hold::Batch)?;
+            self.write_last_hopes(&mut op, id, Hold::Batch);
+        }
+        self.puts.insert(id, op);
+        self.advance_put(id);
+        Ok(())
+    }
+
+    /// Replies once the outcome is decided, and forgets the put once nothing more can come of it.
+    fn advance_put(&mut self, id: u64) {
+        let Some(op) = self.puts.get(&id) else { return };
+        if !op.has_replied {
+            if op.quorum.is_reached() && self.is_synced(op.gate) {
+                let (context, siblings, was_applied) = (op.context.clone(), op.siblings, op.was_applied);
+                let mut achieved = op.quorum.achieved();
+                achieved.is_strict &= op.has_found_all;
+                self.reply_to_put(id, Ok(Reply::Put { context, siblings, achieved, was_applied, by: None }));
+            } else if op.is_over() && !op.quorum.is_reached() {
+                let failure = op.quorum.failure(false, true);
+                self.reply_to_put(id, Err(failure));
+            }
+        }
+        let Some(op) = self.puts.get(&id) else { return };
+        if op.has_replied && op.is_over() {
+            self.puts.remove(&id);
+            self.answered.remove(&id);
+            self.timers.remove(id);
+            return;
+        }
+        let late_at = op.waiting.next_late(self.settings.replica_timeout_ms);
+        let next = if op.has_replied { late_at } else { Some(late_at.map_or(op.deadline, |at| at.min(op.deadline))) };
+        if let Some(at) = next {
+            self.timers.set(id, at);
+        }
+    }
+
+    fn reply_to_put(&mut self, id: u64, outcome: Result<Reply, Failure>) {
+        let Some(op) = self.puts.get_mut(&id) else { return };
+        op.has_replied = true;
+        let origin = op.origin;
+        self.answered.insert(id);
+        self.respond(origin, Hold::Now, outcome);
+    }
+
+    pub(crate) fn on_put_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
+        let Some(op) = self.puts.get(&id) else { return Ok(()) };
+        let late = op.waiting.late(self.now(), self.settings.replica_timeout_ms);
+        if self.now() >= op.deadline && !op.has_replied {
+            let failure = op.quorum.failure(true, true);
+            self.reply_to_put(id, Err(failure));
+        }
+        for (node, since) in late {
+            self.peers.miss(&mut self.outbox, node, since);
+            self.replace_in_put(store, id, node, false)?;
+        }
+        self.advance_put(id);
+        Ok(())
+    }
+}

@@ -1,0 +1,171 @@
+//! The leader of a cluster that has one: it orders all writes, and answers the strict reads. See
+//! ARCHITECTURE.md, Life of a put under a leader.
+//!
+//! - The layout names the leader, and the members choose it as they choose every layout (`chain`). A new
+//!   leader is a new row, so a replica refuses whoever leads by an older version (`rows`).
+//! - If a majority has not heard the leader for a while (`lead/hear`), one of them proposes itself.
+//! - The *winner* of a state is its newest dot, by term, boot, epoch and counter. Others are left-overs of
+//!   earlier leaders, and the next write covers them.
+//! - The leader works on one request for a key at a time (`lead/task`). Before it shows a winner that
+//!   another boot wrote, it writes that value again. Otherwise two unfinished writes of two old leaders
+//!   could surface one after the other.
+//!
+//! Invariant: what a strict answer shows is on the disks of a majority, in the term of that answer.
+//! Not here: what the other nodes do for clients (`lead/follow`), and clusters whose leader nobody votes for
+//! (`lead/unvoted`).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::base::id::Key;
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::node::Node;
+use crate::placement::layout::Leader;
+
+mod expiry;
+mod follow;
+mod hear;
+mod lineage;
+mod request;
+mod task;
+mod trail;
+mod unvoted;
+mod version;
+use hear::Hearing;
+pub(crate) use request::{Task, What};
+use task::Op;
+
+use trail::Trails;
+
+/// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
+/// wait equally long could outvote each other.
+const PATIENCE_MS: (u64, u64) = (600, 900);
+/// How many keys the leader remembers as its own. It reads others before it writes them.
+const OWN_KEYS_MAX: usize = 65_536;
+
+/// What a node knows as the leader of its cluster, or as a follower of it.
+#[derive(Debug, Default)]
+pub(crate) struct Lead {
+    ops: BTreeMap<u64, Op>,
+    /// The operation on each key that is being worked on.
+    busy: BTreeMap<Key, u64>,
+    /// The requests that wait for their key, in order, and how many they are.
+    waiting: BTreeMap<Key, VecDeque<Task>>,
+    waiting_count: usize,
+    /// Keys whose newest write this leader knows, because it was its own and succeeded.
+    own: BTreeSet<Key>,
+    trails: Trails,
+    hearing: Hearing,
+    /// Requests that wait for a leader, and when they are tried again.
+    parked: Vec<Task>,
+    retry_at: Time,
+    /// Since when this node does not hear the leader.
+    lost_since: Option<Time>,
+    /// Since when this node reaches too few others for any leader.
+    alone_since: Option<Time>,
+    /// The leader that this node has chosen without a vote, and the newest term that it has seen.
+    unvoted: Option<Leader>,
+    seen_term: u64,
+}
+
+impl Lead {
+    /// How many requests are under way, or wait.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.ops.len() + self.waiting_count + self.parked.len()
+    }
+
+    /// How many requests wait for a leader.
+    pub(crate) fn parked_count(&self) -> usize {
+        self.parked.len()
+    }
+
+    /// Whether this operation is one of the leader.
+    pub(crate) fn has(&self, op: u64) -> bool {
+        self.ops.contains_key(&op) || self.trails.has(op)
+    }
+
+    /// The keys of all requests that are under way, or wait.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.busy.keys().chain(self.parked.iter().map(|task| &task.key))
+    }
+
+    /// The key was reaped. The next put reads it first, because another member may still have its record.
+    pub(crate) fn forget(&mut self, key: &Key) {
+        self.own.remove(key);
+    }
+
+    fn know(&mut self, key: Key) {
+        if self.own.len() >= OWN_KEYS_MAX {
+            self.own.clear();
+        }
+        self.own.insert(key);
+    }
+}
+
+impl Node {
+    /// The leader and its term; `None` in a leaderless cluster.
+    pub(crate) fn leader(&self) -> Option<Leader> {
+        let leader = self.layout.as_ref()?.leader?;
+        Some(self.lead.unvoted.unwrap_or(leader))
+    }
+
+    /// The wall clock, in milliseconds since 1970. Values expire by it, and no other promise rests on it.
+    pub(crate) fn wall_ms(&self) -> u64 {
+        self.settings.wall_at_zero_ms.saturating_add(self.now().0)
+    }
+
+    /// Another leader may be in office than `before`. What was asked of that one is asked of the new one.
+    pub(crate) fn begin_term(&mut self, before: Option<Leader>) {
+        let Some(leader) = self.leader().filter(|leader| Some(*leader) != before) else { return };
+        self.lead.lost_since = None;
+        if !planted(Bug::PutOutlivesItsTerm) {
+            let own = self.end_tasks();
+            let forwarded = self.take_back_forwards();
+            own.into_iter().chain(forwarded).for_each(|task| self.park(task));
+        }
+        self.lead.retry_at = self.now();
+        self.lead.trails.clear().into_iter().for_each(|op| self.timers.remove(op));
+        self.forget_heard(before.is_some_and(|before| before.incarnation == self.me()));
+        if leader.incarnation == self.me() {
+            self.minting.begin_term(leader.term);
+        }
+    }
+
+    /// Listens for the leader, and looks for a new one if it is gone.
+    pub(crate) fn tick_lead(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let Some(leader) = self.leader().filter(|_| self.not_ready().is_none()) else { return Ok(()) };
+        self.ask_members_about_leader();
+        self.note_company();
+        let is_lost = self.is_patience_over(leader);
+        if leader.is_unsafe {
+            self.choose_unvoted(is_lost);
+        } else if is_lost && self.is_leader_lost() && !self.is_stopping {
+            self.lead.lost_since = Some(self.now());
+            self.propose_to_lead(store);
+        }
+        self.unpark(store)
+    }
+
+    /// Whether this node has not heard the leader for long enough.
+    fn is_patience_over(&mut self, leader: Leader) -> bool {
+        if self.hears_leader() {
+            self.lead.lost_since = None;
+            return false;
+        }
+        let now = self.now();
+        if self.lead.lost_since.is_none() {
+            self.lead.lost_since = Some(now);
+            self.ask_who_hears();
+        }
+        let patience = PATIENCE_MS.0 + self.mixed(leader.term) % PATIENCE_MS.1;
+        self.lead.lost_since.is_some_and(|since| now >= since.plus(patience))
+    }
+
+    /// The leader goes away, and has asked this node to take over.
+    pub(crate) fn on_lead_take(&mut self, store: &mut dyn Store) {
+        if self.leader().is_some_and(|leader| !leader.is_unsafe) && !self.is_stopping {
+            self.propose_to_lead(store);
+        }
+    }
+}

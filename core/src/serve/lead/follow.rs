@@ -1,0 +1,171 @@
+//! What any node of a cluster with a leader does for its clients: it answers eventual reads from its own
+//! disk, and has the leader answer the rest.
+//!
+//! - While there is no leader, requests are *parked*. So most clients see a change of the leader only as a
+//!   slow answer.
+//! - If a leader is gone, nobody knows whether it did the puts that it had. The next leader gets them as
+//!   retries, and finds out.
+//!
+//! Invariant: a parked request is answered by its deadline. If too few nodes can be reached to have a
+//! leader, it is refused sooner.
+
+use super::request::{Task, What};
+use super::version::{self, Expected};
+use crate::base::id::Incarnation;
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::winner::live;
+use crate::node::Node;
+use crate::placement::layout::Leader;
+use crate::shared::effect::{Achieved, Answerer, Failure, Get, Origin, Put, ReadMode, Reply};
+use crate::shared::outbox::Hold;
+
+/// How long a parked request waits until it is tried again.
+const AGAIN_MS: u64 = 50;
+/// How long too few nodes must be reachable until requests are refused at once.
+const ALONE_MS: u64 = 2_000;
+
+impl Node {
+    /// A client reads.
+    pub(crate) fn get_led(
+        &mut self,
+        store: &mut dyn Store,
+        origin: Origin,
+        get: Get,
+        deadline: Time,
+    ) -> Result<(), StoreError> {
+        let leads = self.leader().is_some_and(|leader| leader.incarnation == self.me());
+        let is_own = get.mode == ReadMode::Eventual && self.is_primary(self.partition_of(&get.key), self.me());
+        if !(is_own || (leads && planted(Bug::LeaderReadsUnconfirmed))) {
+            return self.ask_leader(store, Task::new(origin, get.key, What::Get, deadline));
+        }
+        let age_ms = self.age_ms();
+        let max_age_ms = get.max_age_ms;
+        if max_age_ms > 0 && age_ms.is_none_or(|age| age > max_age_ms.into()) {
+            self.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
+            return Ok(());
+        }
+        let siblings = live(&self.load(store, &get.key)?.record.state, self.wall_ms());
+        let context = self.token_of(&get.key, &siblings);
+        let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false };
+        let by = self.signature(age_ms);
+        self.respond(origin, Hold::Batch, Ok(Reply::Get { siblings, context, achieved, by }));
+        Ok(())
+    }
+
+    /// A client writes, and its request was checked.
+    pub(crate) fn put_led(
+        &mut self,
+        store: &mut dyn Store,
+        origin: Origin,
+        put: Put,
+        deadline: Time,
+    ) -> Result<(), StoreError> {
+        let expected = match put.context.is_empty() {
+            true => Ok(Expected::Anything),
+            false => version::from_token(&put.context, self.cluster_id(), &put.key).map(Expected::Value),
+        };
+        match expected {
+            Ok(expected) => {
+                let key = put.key.clone();
+                self.ask_leader(store, Task::new(origin, key, What::Put(Box::new(put), expected), deadline))
+            }
+            Err(error) => {
+                self.respond(origin, Hold::Now, Err(Failure::BadContext(error.0.to_owned())));
+                Ok(())
+            }
+        }
+    }
+
+    /// Has the leader do a task, wherever it is.
+    fn ask_leader(&mut self, store: &mut dyn Store, task: Task) -> Result<(), StoreError> {
+        let Some(leader) = self.leader() else { return Ok(()) };
+        if self.is_alone() {
+            self.refuse_alone(task);
+        } else if leader.incarnation == self.me() {
+            return self.lead(store, task);
+        } else if self.hears_leader() {
+            self.forward_task(task, leader.incarnation);
+        } else {
+            self.park(task);
+        }
+        Ok(())
+    }
+
+    /// Keeps a request until there is a leader.
+    pub(crate) fn park(&mut self, task: Task) {
+        if self.lead.parked.is_empty() {
+            self.lead.retry_at = self.now().plus(AGAIN_MS);
+        }
+        self.lead.parked.push(task);
+    }
+
+    /// Refuses the requests that wait for a leader, because none will hear this node again.
+    pub(crate) fn refuse_parked(&mut self) {
+        for task in std::mem::take(&mut self.lead.parked) {
+            self.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: task.maybe_applied }));
+        }
+    }
+
+    /// Tries parked requests again.
+    pub(super) fn unpark(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let now = self.now();
+        if self.lead.parked.is_empty() || now < self.lead.retry_at {
+            return Ok(());
+        }
+        self.lead.retry_at = now.plus(AGAIN_MS);
+        for task in std::mem::take(&mut self.lead.parked) {
+            if now >= task.deadline {
+                let failure = self.too_late(0, task.maybe_applied);
+                self.respond(task.origin, Hold::Now, Err(failure));
+            } else {
+                self.ask_leader(store, task)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes whether so few members can be reached that nobody here can lead or hear a leader.
+    pub(super) fn note_company(&mut self) {
+        let majority = self.majority_of_members();
+        // A node that does not hear the leader asks all others, and so does the leader. A link may be open
+        // although nobody answers.
+        let asks_all = self.lead.lost_since.is_some() || self.leader().is_some_and(|l| l.incarnation == self.me());
+        let heard = self.other_members().into_iter().filter(|member| self.hears(*member)).count() + 1;
+        let is_alone = self.reachable_members() < majority || (asks_all && heard < majority);
+        let now = self.now();
+        self.lead.alone_since = is_alone.then(|| self.lead.alone_since.unwrap_or(now));
+    }
+
+    fn reachable_members(&self) -> usize {
+        self.other_members().into_iter().filter(|member| self.peers.is_reachable(*member)).count() + 1
+    }
+
+    fn is_alone(&self) -> bool {
+        self.lead.alone_since.is_some_and(|since| self.now() >= since.plus(ALONE_MS))
+    }
+
+    fn refuse_alone(&mut self, task: Task) {
+        let (needed, primaries) = (self.majority_of_members() as u32, self.reachable_members() as u32);
+        let maybe_applied = task.maybe_applied;
+        let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied };
+        self.respond(task.origin, Hold::Now, Err(failure));
+    }
+
+    /// Signs an answer of this node, if the cluster has a leader.
+    pub(crate) fn signature(&self, age_ms: Option<u64>) -> Option<Box<Answerer>> {
+        let Leader { incarnation, term, is_unsafe, .. } = self.leader()?;
+        let node = self.layout.as_ref()?.member(self.me())?.name.clone();
+        Some(Box::new(Answerer { node, term, is_leader: incarnation == self.me(), is_unsafe, age_ms }))
+    }
+
+    /// This node goes away. If it leads, it asks another member to take over, so that clients wait less.
+    pub(crate) fn hand_over(&mut self) {
+        let leads = self.leader().is_some_and(|leader| leader.incarnation == self.me() && !leader.is_unsafe);
+        let heir = self.other_members().into_iter().find(|member: &Incarnation| self.peers.is_reachable(*member));
+        if leads && let Some(heir) = heir {
+            self.outbox.send(Hold::Now, heir, crate::shared::message::Message::LeadTake);
+        }
+    }
+}

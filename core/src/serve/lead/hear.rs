@@ -1,0 +1,253 @@
+//! What the nodes of a cluster with a leader ask each other all the time: who hears the leader, and how old
+//! the data of a follower is.
+//!
+//! A node says that it misses nothing that was acknowledged before some moment. Two things prove that:
+//! - *Since the leader took over*, it sent everything that it acknowledged, and it knows what this node has
+//!   not confirmed (`trail`).
+//! - *Before that*, whatever was acknowledged is on a majority. So this node once compares the roots of its
+//!   hash trees with those of so many members that they are a majority together.
+//!
+//! Invariant: all times are by the clock of the node that asks. So no clock has to agree with another.
+//! Not here: what happens if nobody hears the leader (`lead`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use crate::base::id::{Incarnation, PartitionId};
+use crate::base::planted::{Bug, planted};
+use crate::base::time::Time;
+use crate::data::tree::Tree;
+use crate::node::Node;
+use crate::placement::layout::Leader;
+use crate::shared::message::{LeadTell, Message};
+use crate::shared::outbox::Hold;
+
+/// How often a node asks.
+const ASK_MS: u64 = 200;
+/// A leader that has not answered for so long is not heard any more. It is longer than the second for which
+/// a busy disk can hold up all answers.
+const SILENCE_MS: u64 = 1_500;
+/// Partitions that have been open for so long differ. So they are mended, and not only compared.
+const OPEN_MS: u64 = 400;
+/// How many hash trees one question compares.
+const ROOTS_MAX: usize = 1_024;
+
+/// What one node has heard from the others in this term.
+#[derive(Debug, Default)]
+pub(super) struct Hearing {
+    next_ask: Time,
+    /// When this node asked the newest question that each member has answered.
+    heard: BTreeMap<Incarnation, Time>,
+    /// The members that do not hear the leader either.
+    deaf: BTreeSet<Incarnation>,
+    /// Partitions in which older writes may be missing here, with the members that have the same data.
+    open: BTreeMap<PartitionId, BTreeSet<Incarnation>>,
+    /// When they were opened. Answers to earlier questions prove nothing.
+    opened_at: Time,
+    /// The last partition that a question named.
+    cursor: PartitionId,
+    /// The leader's books of this node. If they change, the leader has lost track of it.
+    books: u64,
+    /// This node misses nothing that was acknowledged before this time.
+    complete_at: Option<Time>,
+}
+
+impl Node {
+    /// Begins anew, because a new leader knows nothing of what this node has. `has_led`: this node was the
+    /// last leader.
+    pub(super) fn forget_heard(&mut self, has_led: bool) {
+        let now = self.now();
+        let others = self.other_members();
+        // Order: this looks at who was heard until now.
+        let complete_at = match has_led && self.lead.hearing.open.is_empty() {
+            true => Some(self.confirmed_at()),
+            false => self.lead.hearing.complete_at,
+        };
+        // Each member has some time to answer. Without votes, nobody else looks after that: a leader that is
+        // cut off would be taken for heard again at once.
+        let is_unsafe = self.leader().is_some_and(|leader| leader.is_unsafe);
+        let last = std::mem::take(&mut self.lead.hearing.heard);
+        let heard = |member| last.get(&member).copied().filter(|_| is_unsafe).unwrap_or(now);
+        let heard = others.into_iter().map(|member| (member, heard(member))).collect();
+        self.lead.hearing = Hearing { heard, complete_at, next_ask: now, ..Hearing::default() };
+        self.open_partitions();
+    }
+
+    fn open_partitions(&mut self) {
+        let partitions = self.layout.as_ref().map_or(0, |layout| layout.partitions);
+        let is_alone = self.majority_of_members() <= 1;
+        let hearing = &mut self.lead.hearing;
+        hearing.opened_at = self.outbox.now;
+        hearing.open = match is_alone {
+            true => BTreeMap::new(),
+            false => (0..partitions).map(|partition| (PartitionId(partition), BTreeSet::new())).collect(),
+        };
+    }
+
+    /// Whether this node leads, or has heard the leader lately.
+    pub(super) fn hears_leader(&self) -> bool {
+        let Some(Leader { incarnation: leader, .. }) = self.leader() else { return false };
+        leader == self.me() || (self.peers.is_reachable(leader) && self.hears(leader))
+    }
+
+    /// Whether a member has answered a question of the last moments.
+    pub(super) fn hears(&self, member: Incarnation) -> bool {
+        let heard = self.lead.hearing.heard.get(&member).copied().unwrap_or_default();
+        self.now() < heard.plus(SILENCE_MS)
+    }
+
+    /// Whether this node leads, and a majority has confirmed that lately.
+    pub(crate) fn leads(&self) -> bool {
+        let is_leader = self.leader().is_some_and(|leader| leader.incarnation == self.me());
+        is_leader && self.now() < self.confirmed_at().plus(SILENCE_MS)
+    }
+
+    /// Whether a majority does not hear the leader, this node included.
+    pub(super) fn is_leader_lost(&self) -> bool {
+        self.lead.hearing.deaf.len() + 1 >= self.majority_of_members()
+    }
+
+    /// This node has just lost the leader, and wants to know who else has.
+    pub(super) fn ask_who_hears(&mut self) {
+        self.lead.hearing.deaf.clear();
+        self.lead.hearing.next_ask = self.now();
+    }
+
+    /// When the next questions are due, if the cluster has a leader.
+    pub(crate) fn lead_wake(&self) -> Option<Time> {
+        let parked = (!self.lead.parked.is_empty()).then_some(self.lead.retry_at);
+        let ask = self.leader().filter(|_| self.not_ready().is_none()).map(|_| self.lead.hearing.next_ask);
+        ask.into_iter().chain(parked).min()
+    }
+
+    /// Asks the leader whether it is there. Asks the others too if this node leads, has lost the leader, or
+    /// does not know what it lacks.
+    pub(super) fn ask_members_about_leader(&mut self) {
+        let now = self.now();
+        let Some(leader) = self.leader().filter(|_| now >= self.lead.hearing.next_ask) else { return };
+        self.lead.hearing.next_ask = now.plus(ASK_MS);
+        self.mend_open_partitions(leader.incarnation);
+        let is_for_all = leader.incarnation == self.me()
+            || leader.is_unsafe
+            || self.lead.lost_since.is_some()
+            || !self.lead.hearing.open.is_empty();
+        for to in self.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
+            let roots = self.open_roots(to);
+            self.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
+        }
+    }
+
+    /// Writes that this node has missed while it was away, or that an earlier leader did not bring to an end,
+    /// reach it only by anti-entropy.
+    fn mend_open_partitions(&mut self, leader: Incarnation) {
+        let peers = if leader == self.me() { self.other_members() } else { vec![leader] };
+        let Hearing { open, opened_at, .. } = &self.lead.hearing;
+        if !open.is_empty() && self.outbox.now >= opened_at.plus(OPEN_MS) {
+            for peer in peers {
+                self.antientropy.hurry(open.keys().copied().take(ROOTS_MAX), peer);
+            }
+        }
+    }
+
+    /// The roots of open partitions that `peer` has not compared yet. Each question goes on where the last
+    /// one stopped.
+    fn open_roots(&mut self, peer: Incarnation) -> Vec<(PartitionId, u64)> {
+        let Hearing { open, cursor, .. } = &mut self.lead.hearing;
+        let following = open.range((Bound::Excluded(*cursor), Bound::Unbounded)).chain(open.range(..=*cursor));
+        let unknown = following.filter(|(_, agreed)| !agreed.contains(&peer));
+        let trees = &self.antientropy.trees;
+        let roots = unknown.filter_map(|(partition, _)| Some((*partition, trees.ready(*partition)?.root())));
+        let roots: Vec<(PartitionId, u64)> = roots.take(ROOTS_MAX).collect();
+        if open.len() > ROOTS_MAX {
+            *cursor = roots.last().map_or(*cursor, |(partition, _)| *partition);
+        }
+        roots
+    }
+
+    pub(crate) fn on_lead_ask(&mut self, from: Incarnation, at: Time, roots: &[(PartitionId, u64)]) {
+        let Some(leader) = self.leader().filter(|_| self.not_ready().is_none() && !self.is_stopping) else { return };
+        let trees = &self.antientropy.trees;
+        let is_same = |(partition, root): &&(PartitionId, u64)| trees.ready(*partition).map(Tree::root) == Some(*root);
+        // A node that still copies a partition is no part of a majority for it.
+        let both_read =
+            |partition: &PartitionId| [from, self.me()].iter().all(|node| self.is_primary(*partition, *node));
+        let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).filter(both_read).collect();
+        let books = (leader.incarnation == self.me()).then(|| (self.books_of(from), self.lag_of(from)));
+        let tell = LeadTell { at, hears_leader: self.hears_leader(), books, same };
+        // Order: the answer waits for the disk. A leader whose disk stands still is not heard.
+        self.outbox.send(Hold::Batch, from, Message::LeadTell(tell));
+    }
+
+    /// Names the books of a follower. A restart of the leader opens new ones.
+    fn books_of(&self, follower: Incarnation) -> u64 {
+        let term = self.leader().map_or(0, |leader| leader.term);
+        self.mixed(term).wrapping_add(self.lead.trails.losses(follower))
+    }
+
+    /// For how long a follower may have missed something that was acknowledged.
+    fn lag_of(&self, follower: Incarnation) -> u64 {
+        if planted(Bug::FollowerNeverLags) {
+            return 0;
+        }
+        let confirmed = self.confirmed_at();
+        let since = self.lead.trails.oldest(follower).map_or(confirmed, |oldest| oldest.min(confirmed));
+        since.until(self.now())
+    }
+
+    /// At this time a majority still followed this leader. So nobody else had acknowledged a write.
+    fn confirmed_at(&self) -> Time {
+        let Some(others) = self.majority_of_members().checked_sub(2) else { return self.now() };
+        if planted(Bug::LostMajorityIgnored) {
+            return self.now();
+        }
+        let mut heard: Vec<Time> = self.lead.hearing.heard.values().copied().collect();
+        heard.sort_unstable_by(|a, b| b.cmp(a));
+        heard.get(others).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn on_lead_tell(&mut self, from: Incarnation, tell: LeadTell) {
+        let LeadTell { at, hears_leader, books, same } = tell;
+        let Some(leader) = self.leader() else { return };
+        let majority = self.majority_of_members();
+        let hearing = &mut self.lead.hearing;
+        if let Some(heard) = hearing.heard.get_mut(&from) {
+            *heard = at.max(*heard);
+        }
+        match hears_leader {
+            true => hearing.deaf.remove(&from),
+            false => hearing.deaf.insert(from),
+        };
+        let told = books.filter(|_| from == leader.incarnation);
+        if let Some((books, _)) = told
+            && books != hearing.books
+        {
+            hearing.books = books;
+            self.open_partitions();
+        }
+        let hearing = &mut self.lead.hearing;
+        for partition in same.into_iter().filter(|_| at > hearing.opened_at) {
+            if let Some(agreed) = hearing.open.get_mut(&partition) {
+                agreed.insert(from);
+                if agreed.len() + 1 >= majority {
+                    hearing.open.remove(&partition);
+                }
+            }
+        }
+        if let Some((_, lag_ms)) = told
+            && hearing.open.is_empty()
+        {
+            let complete_at = Time(at.0.saturating_sub(lag_ms));
+            hearing.complete_at = Some(hearing.complete_at.map_or(complete_at, |known| known.max(complete_at)));
+        }
+    }
+
+    /// What is stored here misses nothing that was acknowledged longer ago than this. `None`: nobody knows.
+    pub(crate) fn age_ms(&self) -> Option<u64> {
+        let is_leader = self.leader()?.incarnation == self.me();
+        let complete_at = match is_leader && self.lead.hearing.open.is_empty() {
+            true => Some(self.confirmed_at()),
+            false => self.lead.hearing.complete_at,
+        };
+        complete_at.map(|at| at.until(self.now()))
+    }
+}

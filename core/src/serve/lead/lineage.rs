@@ -1,0 +1,53 @@
+//! Which puts the newest write of a key has covered. A retry of one of them must be recognised, although its
+//! value is gone.
+//!
+//! The leader sends this list with each write. If the write stays unfinished, few members have the list. So it
+//! travels with the state from then on: by repair, and to the next leader, which gives it to a majority.
+//!
+//! Invariant: whoever holds a write remembers what it has covered, for as long as notes last (`applied`).
+
+use crate::base::id::Key;
+use crate::base::store::{Store, StoreError};
+use crate::data::applied::{AppliedPut, newest_of};
+use crate::data::causality::State;
+use crate::data::winner::winner;
+use crate::node::Node;
+use crate::serve::replica::Local;
+
+impl Node {
+    /// Stores a state that a member has sent, with what its newest write has covered.
+    pub(crate) fn keep_led(
+        &mut self,
+        store: &mut dyn Store,
+        key: &Key,
+        incoming: &State,
+        covered: &[AppliedPut],
+    ) -> Result<(), StoreError> {
+        let local = self.load(store, key)?;
+        let merged = self.merge_data(store, key, local, incoming)?;
+        let newest = |state: &State| winner(state).map(|(dot, _)| dot);
+        if newest(&merged.record.state) == newest(incoming) {
+            self.covered.keep_newest(store, key, covered);
+        } else {
+            covered.iter().for_each(|put| self.covered.keep(store, key, put));
+        }
+        Ok(())
+    }
+
+    /// Remembers what the members have told of covered puts, together with the states that they have shown.
+    /// Returns all of it, for the next write.
+    pub(super) fn adopt_covered(
+        &mut self,
+        store: &mut dyn Store,
+        key: &Key,
+        local: &Local,
+        mut covered: Vec<AppliedPut>,
+    ) -> Result<Vec<AppliedPut>, StoreError> {
+        covered.extend(newest_of(store, key)?);
+        covered.sort_unstable();
+        covered.dedup_by_key(|put| put.request);
+        covered.retain(|put| local.record.state.knows(put.dot));
+        self.covered.keep_newest(store, key, &covered);
+        Ok(covered)
+    }
+}

@@ -1,0 +1,47 @@
+//! What clients ask of a leader, as the nodes pass it on and keep it.
+
+use super::version::Expected;
+use crate::base::id::{Key, RequestId};
+use crate::base::time::Time;
+use crate::shared::effect::{Origin, Put};
+
+/// A request that only the leader can answer.
+#[derive(Clone, Debug)]
+pub(crate) struct Task {
+    pub(crate) origin: Origin,
+    pub(crate) key: Key,
+    pub(crate) what: What,
+    pub(crate) deadline: Time,
+    /// Whether an earlier leader had it, and may have done it.
+    pub(crate) maybe_applied: bool,
+}
+
+impl Task {
+    pub(super) fn new(origin: Origin, key: Key, what: What, deadline: Time) -> Task {
+        Task { origin, key, what, deadline, maybe_applied: false }
+    }
+
+    /// The leader that had this task is gone. Nobody knows whether it did it.
+    pub(crate) fn may_be_done(&mut self) {
+        if let What::Put(put, _) = &mut self.what {
+            put.is_retry = true;
+            self.maybe_applied = true;
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum What {
+    Get,
+    Put(Box<Put>, Expected),
+}
+
+impl What {
+    /// The id of the put.
+    pub(super) fn request(&self) -> Option<RequestId> {
+        match self {
+            What::Put(put, _) => Some(put.request),
+            What::Get => None,
+        }
+    }
+}

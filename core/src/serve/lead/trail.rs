@@ -1,0 +1,111 @@
+//! What followers still lack of the writes that clients were told of. The leader keeps this list, so that a
+//! follower can say how old its data is (`hear`).
+//!
+//! - A *trail* is one write that some followers have not acknowledged. They are sent the key again until they
+//!   have it.
+//! - If a follower cannot be reached, or if there are too many trails, the leader loses track of it. It then
+//!   opens new *books* for the follower, which has to compare all its data with others once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::{Incarnation, Key};
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::applied;
+use crate::node::Node;
+use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::outbox::Hold;
+
+/// How many writes the leader follows up at once.
+const TRAILS_MAX: usize = 4_096;
+
+#[derive(Debug)]
+struct Trail {
+    key: Key,
+    missing: BTreeSet<Incarnation>,
+    /// When the client was told.
+    since: Time,
+}
+
+/// All trails of a leader.
+#[derive(Debug, Default)]
+pub(super) struct Trails {
+    trails: BTreeMap<u64, Trail>,
+    /// How often the leader has lost track of each follower.
+    losses: BTreeMap<Incarnation, u64>,
+}
+
+impl Trails {
+    pub(super) fn has(&self, id: u64) -> bool {
+        self.trails.contains_key(&id)
+    }
+
+    /// Notes that `from` has the write. Returns whether all have it now.
+    pub(super) fn on_ack(&mut self, from: Incarnation, id: u64) -> bool {
+        let Some(trail) = self.trails.get_mut(&id) else { return false };
+        trail.missing.remove(&from);
+        let is_over = trail.missing.is_empty();
+        if is_over {
+            self.trails.remove(&id);
+        }
+        is_over
+    }
+
+    /// When the oldest write was acknowledged that `follower` may lack; `None` if it lacks none.
+    pub(super) fn oldest(&self, follower: Incarnation) -> Option<Time> {
+        self.trails.values().filter(|trail| trail.missing.contains(&follower)).map(|trail| trail.since).min()
+    }
+
+    pub(super) fn losses(&self, follower: Incarnation) -> u64 {
+        self.losses.get(&follower).copied().unwrap_or(0)
+    }
+
+    /// Begins anew with a term. Returns the operations that end.
+    pub(super) fn clear(&mut self) -> Vec<u64> {
+        self.losses.clear();
+        std::mem::take(&mut self.trails).into_keys().collect()
+    }
+}
+
+impl Node {
+    /// The client knows of a write that these members have not acknowledged.
+    pub(super) fn begin_trail(&mut self, id: u64, key: &Key, mut missing: BTreeSet<Incarnation>) {
+        let has_room = self.lead.trails.trails.len() < TRAILS_MAX;
+        let lost: Vec<Incarnation> =
+            missing.extract_if(.., |node| !has_room || !self.peers.is_reachable(*node)).collect();
+        self.lose_track(key, &lost);
+        if !missing.is_empty() {
+            let since = self.now();
+            self.lead.trails.trails.insert(id, Trail { key: key.clone(), missing, since });
+            self.timers.set(id, since.plus(self.settings.replica_timeout_ms));
+        }
+    }
+
+    fn lose_track(&mut self, key: &Key, followers: &[Incarnation]) {
+        for follower in followers {
+            *self.lead.trails.losses.entry(*follower).or_default() += 1;
+        }
+        if !followers.is_empty() {
+            self.antientropy.mark_dirty(self.partition_of(key));
+        }
+    }
+
+    /// Sends the key again to those who lack it.
+    pub(super) fn on_trail_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
+        let Some(mut trail) = self.lead.trails.trails.remove(&id) else { return Ok(()) };
+        let lost: Vec<Incarnation> = trail.missing.extract_if(.., |node| !self.peers.is_reachable(*node)).collect();
+        self.lose_track(&trail.key, &lost);
+        if trail.missing.is_empty() || self.is_stopping {
+            return Ok(());
+        }
+        let (key, state) = (trail.key.clone(), self.load(store, &trail.key)?.record.state.encode());
+        let (purpose, applied) = (Purpose::AntiEntropy, applied::encode(&applied::newest_of(store, &key)?));
+        let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
+        for to in &trail.missing {
+            self.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
+        }
+        self.lead.trails.trails.insert(id, trail);
+        self.timers.set(id, self.now().plus(self.settings.replica_timeout_ms));
+        Ok(())
+    }
+}

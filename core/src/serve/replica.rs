@@ -1,0 +1,359 @@
+//! What a replica does for a coordinator: it keeps whole states, shows them, and says which puts it
+//! has applied.
+//! Follows Dynamo (SOSP 2007) 4.5 and 4.6.
+//!
+//! - A state that arrives is merged into the record. If it knows more of our own events than the
+//!   record does, our history of the key has a gap, and the record loses its epoch (`minting`).
+//! - Until this node has passed the rollback fence, it answers no reads and takes no handoffs. It
+//!   keeps all other states that it is sent.
+//!
+//! Invariant: a stored state only grows, until it is reaped. Its entry in the hash tree changes in the same
+//! batch, and so do the notes of the puts that it covers (`applied`).
+
+use bytes::Bytes;
+
+use crate::base::id::{Incarnation, Key, RequestId};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Space, Store, StoreError};
+use crate::base::time::Time;
+use crate::data::applied::{self, AppliedPut};
+use crate::data::causality::{Actor, Context, Payload, State};
+use crate::data::record::{Encoded, Record, Stored, state_hash};
+use crate::node::Node;
+use crate::placement::layout::{Duty, Slot};
+use crate::shared::effect::{Event, Peeked};
+use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
+use crate::shared::outbox::Hold;
+
+/// What this node holds of a key, as an operation found it.
+#[derive(Debug, Default)]
+pub(crate) struct Local {
+    pub(crate) record: Record,
+    /// The hash of the record's state.
+    pub(crate) hash: u64,
+    /// Whether the key has a record.
+    is_present: bool,
+}
+
+impl Node {
+    /// The record of `key` as it is stored, if there is one.
+    pub(crate) fn stored(&self, store: &dyn Store, key: &Key) -> Result<Option<Stored>, StoreError> {
+        let place = key.storage_key();
+        store.get(Space::Data, &place)?.map(|bytes| Stored::read(&place, bytes)).transpose()
+    }
+
+    /// The record of `key`, or an empty one if there is none.
+    pub(crate) fn load(&self, store: &dyn Store, key: &Key) -> Result<Local, StoreError> {
+        let Some(stored) = self.stored(store, key)? else { return Ok(Local::default()) };
+        Ok(Local { hash: stored.hash, record: stored.record()?, is_present: true })
+    }
+
+    /// Stores a record in place of one with the hash `old_hash`. A record that knows nothing is deleted.
+    pub(crate) fn save(&mut self, store: &mut dyn Store, key: &Key, old_hash: u64, record: &Record) -> Encoded {
+        let storage_key = key.storage_key();
+        let encoded = record.encode(&storage_key);
+        if let Some(ring) = &self.ring {
+            let partition = ring.partition_of(key);
+            self.antientropy.trees.on_write(partition, &storage_key, old_hash, encoded.hash);
+            if record.state.corrupt_dots() > 0 {
+                self.outbox.observe(Event::DotCorrupt(partition));
+            }
+        }
+        self.reaping.backlog.note(&storage_key, &record.state, encoded.hash);
+        if record.state.is_empty() {
+            store.delete(Space::Data, storage_key);
+        } else {
+            self.room.wrote(encoded.record.len());
+            store.put(Space::Data, storage_key, encoded.record.clone());
+        }
+        encoded
+    }
+
+    /// Merges `incoming` into the stored record, which the caller has read as `local`. Returns the
+    /// result.
+    pub(crate) fn merge_data(
+        &mut self,
+        store: &mut dyn Store,
+        key: &Key,
+        local: Local,
+        incoming: &State,
+    ) -> Result<Local, StoreError> {
+        debug_assert!(
+            self.stores(self.partition_of(key)) || cfg!(feature = "planted"),
+            "a record of another partition"
+        );
+        let Local { mut record, hash, is_present } = local;
+        self.see_terms(incoming);
+        let me = self.me();
+        let own_epoch = record.own_epoch.filter(|epoch| {
+            let actor = Actor { incarnation: me, epoch: *epoch };
+            incoming.top(actor) <= record.state.top(actor)
+        });
+        let is_same_epoch = own_epoch == record.own_epoch;
+        record.own_epoch = own_epoch;
+        let before = record.state.payloads();
+        let is_changed = record.state.merge(incoming);
+        let before = before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots());
+        if self.leader().is_none() {
+            self.covered.note(store, key, before, &record.state);
+        }
+        if !is_changed && is_same_epoch {
+            return Ok(Local { record, hash, is_present });
+        }
+        let hash = self.save(store, key, hash, &record).hash;
+        Ok(Local { record, hash, is_present: true })
+    }
+
+    /// Mints a dot for `payload` on this primary's record, which the caller has read as `local`.
+    /// Returns the whole new state.
+    pub(crate) fn mint_data(
+        &mut self,
+        store: &mut dyn Store,
+        key: &Key,
+        local: Local,
+        cover: &Context,
+        payload: Payload,
+    ) -> (State, Encoded) {
+        let Local { mut record, hash, is_present } = local;
+        let (lone, before) = (payload.clone(), record.state.payloads());
+        if planted(Bug::CoversUnseen) {
+            let all = record.state.context();
+            record.state.cover(&all);
+        }
+        if let Some(expires_ms) = payload.expires_ms {
+            // Behind a value that lives far longer, this one could neither be covered nor reaped when it has expired.
+            let far_ms = expires_ms.saturating_add(expires_ms.saturating_sub(self.wall_ms()));
+            let mut lasting = before.iter().filter(|(dot, other)| other.lives(far_ms) && !cover.covers(*dot));
+            record
+                .own_epoch
+                .take_if(|epoch| lasting.any(|(dot, _)| dot.actor == Actor { incarnation: self.me(), epoch: *epoch }));
+        }
+        if self.minting.mint(&mut record, is_present, cover, payload) {
+            self.outbox.observe(Event::FreshEpoch);
+        }
+        if self.leader().is_none() {
+            self.covered.note(store, key, before.iter().map(|(dot, put)| (*dot, put)), &record.state);
+        }
+        let mut encoded = self.save(store, key, hash, &record);
+        if planted(Bug::LoneValue) {
+            lone_value(&record.state, &lone, &mut encoded);
+        }
+        (record.state, encoded)
+    }
+
+    /// What this node knows of the puts with this id. `state`: what it holds of the key.
+    ///
+    /// A note alone would not be enough. If the hint was handed over, or had no room, this node
+    /// holds nothing that an answer could rest on. Under a leader, a value that is shown proves nothing,
+    /// because it may be a left-over. Only the leader says which puts had an effect.
+    pub(crate) fn applied_here(
+        &self,
+        store: &dyn Store,
+        key: &Key,
+        state: &State,
+        request: RequestId,
+    ) -> Result<Vec<AppliedPut>, StoreError> {
+        let covered = self.covered.find(store, key, request)?.filter(|put| state.knows(put.dot));
+        let shown = applied::shown_in(state, request).filter(|_| self.leader().is_none());
+        Ok(shown.chain(covered).collect())
+    }
+
+    pub(crate) fn on_replicate(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        at: Time,
+        replicate: Replicate,
+    ) -> Result<(), StoreError> {
+        let op = replicate.op;
+        let answer = match self.keep(store, at, &replicate)? {
+            Ok(()) if op == 0 => return Ok(()),
+            Ok(()) => Message::ReplicateAck { op, state_hash: state_hash(&replicate.state) },
+            Err(reason) => {
+                if reason == Refusal::Malformed {
+                    self.outbox.observe(Event::MalformedMessage(from));
+                }
+                self.outbox.send(Hold::Now, from, Message::ReplicateRefused { op, reason });
+                return Ok(());
+            }
+        };
+        self.outbox.send(Hold::Batch, from, answer);
+        Ok(())
+    }
+
+    fn keep(
+        &mut self,
+        store: &mut dyn Store,
+        at: Time,
+        replicate: &Replicate,
+    ) -> Result<Result<(), Refusal>, StoreError> {
+        if self.is_expired(at, replicate.remaining_ms) {
+            return Ok(Err(Refusal::Expired));
+        }
+        let (state, applied) = (State::decode(replicate.state.clone()), applied::decode(replicate.applied.clone()));
+        let (Ok(incoming), Ok(applied)) = (state, applied) else {
+            return Ok(Err(Refusal::Malformed));
+        };
+        // The sender would delete its hint. If this disk then turned out to be rolled back, the
+        // last copy would be gone.
+        if replicate.purpose == Purpose::Handoff && self.not_ready().is_some() {
+            return Ok(Err(Refusal::NotReady));
+        }
+        // States that come by repair or anti-entropy are not remembered. Their old writes would
+        // crowd out those that clients may still retry.
+        let is_recent = matches!(replicate.purpose, Purpose::Put | Purpose::Handoff);
+        let (me, owner) = (self.me(), replicate.hint_for.unwrap_or(self.me()));
+        let Some(ring) = &self.ring else { return Ok(Err(Refusal::NotReady)) };
+        let partition = ring.partition_of(&replicate.key);
+        if !ring.is_named(partition, owner) || (owner == me && !self.stores(partition)) {
+            return Ok(Err(Refusal::NotOwner));
+        }
+        if !self.has_room_for(store, replicate, &incoming)? {
+            return Ok(Err(Refusal::HintsFull));
+        }
+        if is_recent {
+            for (_, payload) in incoming.dots() {
+                self.minting.recent.insert(payload.request);
+            }
+        }
+        // A note of a put that the state does not know proves nothing. It could even replace one
+        // that proves something.
+        let applied: Vec<AppliedPut> = applied.into_iter().filter(|put| incoming.knows(put.dot)).collect();
+        if self.leader().is_some() {
+            return self.keep_led(store, &replicate.key, &incoming, &applied).map(Ok);
+        }
+        applied.iter().for_each(|put| self.covered.keep(store, &replicate.key, put));
+        if owner != me {
+            return self.keep_hint(store, owner, &replicate.key, &incoming);
+        }
+        if replicate.purpose == Purpose::Repair && planted(Bug::RepairOverwrites) {
+            let old = self.load(store, &replicate.key)?.hash;
+            self.save(store, &replicate.key, old, &Record { own_epoch: None, state: incoming });
+        } else {
+            let local = self.load(store, &replicate.key)?;
+            self.merge_data(store, &replicate.key, local, &incoming)?;
+        }
+        Ok(Ok(()))
+    }
+
+    /// Hands hints over to this node itself, which has joined their slot. The hint goes in the same commit
+    /// as the record comes, or in a later one.
+    pub(crate) fn take_own_handoffs(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        for handoff in self.hints.take_own() {
+            match self.keep(store, self.now(), &handoff)? {
+                Ok(()) => self.on_replicate_ack(store, self.me(), handoff.op, state_hash(&handoff.state))?,
+                Err(_) => self.hints.on_refused(handoff.op),
+            }
+        }
+        Ok(())
+    }
+
+    /// Merges `state` into the hint for `owner`, or returns why it is not kept.
+    pub(crate) fn keep_hint(
+        &mut self,
+        store: &mut dyn Store,
+        owner: Incarnation,
+        key: &Key,
+        state: &State,
+    ) -> Result<Result<(), Refusal>, StoreError> {
+        // A member that leaves reports that it has no hints, and a joiner that it has none of its partition.
+        // That must stay true.
+        let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == self.me());
+        let leaves = self.layout.as_ref().is_some_and(|layout| layout.duty(self.me()) == Duty::Leave);
+        if leaves || self.moving(self.partition_of(key)).iter().any(joins) {
+            return Ok(Err(Refusal::NotOwner));
+        }
+        let kept = self.hints.keep(store, &mut self.outbox, &mut self.covered, owner, key, state)?;
+        if kept.is_ok() {
+            self.room.wrote(state.size());
+        }
+        Ok(kept)
+    }
+
+    pub(crate) fn on_fetch(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        at: Time,
+        fetch: Fetch,
+    ) -> Result<(), StoreError> {
+        let me = self.me();
+        let is_owner = self.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(&fetch.key), me));
+        let refusal = if self.not_ready().is_some() {
+            Some(Refusal::NotReady)
+        } else if self.is_expired(at, fetch.remaining_ms) {
+            Some(Refusal::Expired)
+        } else {
+            (!is_owner && !fetch.as_fallback).then_some(Refusal::NotOwner)
+        };
+        if let Some(reason) = refusal {
+            self.outbox.send(Hold::Now, from, Message::FetchRefused { op: fetch.op, reason });
+            return Ok(());
+        }
+        let (hash, encoded) = match is_owner {
+            true => self.stored(store, &fetch.key)?.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
+            false => {
+                let encoded = self.hints.read(store, &fetch.key)?.encode();
+                (state_hash(&encoded), encoded)
+            }
+        };
+        let mut applied = match fetch.request {
+            Some(request) => {
+                let state = State::decode(encoded.clone()).map_err(|malformed| StoreError(malformed.0.to_owned()))?;
+                self.applied_here(store, &fetch.key, &state, request)?
+            }
+            None => Vec::new(),
+        };
+        let state = (hash != fetch.known_hash).then_some(encoded);
+        let was_applied = !applied.is_empty();
+        if state.is_some() && self.leader().is_some() {
+            applied.extend(applied::newest_of(store, &fetch.key)?);
+        }
+        let applied = applied::encode(&applied);
+        let reply = FetchReply { op: fetch.op, state, was_applied, as_fallback: !is_owner, applied };
+        self.outbox.send(Hold::Batch, from, Message::FetchReply(reply));
+        Ok(())
+    }
+
+    /// What this node holds of a key: its record if it is a primary, otherwise the merge of its
+    /// hints.
+    pub(crate) fn read_local(&self, store: &dyn Store, key: &Key) -> Result<Local, StoreError> {
+        if self.is_owner(key) {
+            return self.load(store, key);
+        }
+        let state = self.hints.read(store, key)?;
+        Ok(Local { hash: state.hash(), record: Record { own_epoch: None, state }, is_present: false })
+    }
+
+    /// What this node stores under the keys that it owns. Asks no other node, and repairs nothing.
+    pub(crate) fn peek(&self, store: &dyn Store, keys: &[Key]) -> Result<Vec<Peeked>, StoreError> {
+        let one = |key: &Key| {
+            if !self.is_owner(key) {
+                return Ok(Peeked::default());
+            }
+            let local = self.load(store, key)?;
+            let values =
+                local.record.state.live(self.wall_ms()).into_iter().filter_map(|payload| payload.value).collect();
+            Ok(Peeked { is_owned: true, is_known: local.is_present, values })
+        };
+        keys.iter().map(one).collect()
+    }
+
+    fn is_owner(&self, key: &Key) -> bool {
+        self.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.me()))
+    }
+
+    pub(crate) fn is_expired(&self, at: Time, remaining_ms: u32) -> bool {
+        remaining_ms > 0 && at.plus(u64::from(remaining_ms)) < self.now()
+    }
+}
+
+/// The planted bug: sends the new value alone, without the rest of the state.
+fn lone_value(state: &State, payload: &Payload, encoded: &mut Encoded) {
+    let mut lone = State::default();
+    for (dot, _) in state.dots().filter(|(_, p)| *p == payload) {
+        lone.add(dot, payload.clone());
+    }
+    encoded.state = lone.encode();
+    encoded.hash = lone.hash();
+}

@@ -1,0 +1,259 @@
+//! Decides which values the disk of this node still takes. Reads and deletes always go on.
+//!
+//! - Below the limit, the node refuses every value that a client puts. A value also needs room
+//!   beyond the limit, because the storage engine copies it several times before it deletes the old
+//!   copies, and because other nodes may use the same volume.
+//! - The node takes the values that other nodes send it down to half of the limit. So a put that
+//!   its coordinator took succeeds, and hints and repairs arrive. The rest is for the storage
+//!   engine.
+//! - After a refusal, more must be free than before it. Otherwise puts would fail and succeed in
+//!   turn while tables are merged.
+//! - A peer that had no room for a value is not counted on for a second. Without enough other
+//!   nodes, a put is refused before it is written here.
+//!
+//! The driver looks at the volume from time to time, and what is written in between is deducted
+//! here. So no put waits for a look.
+//! Invariant: no client is refused a delete because the disk of its coordinator is full.
+
+use std::collections::BTreeMap;
+
+use crate::base::id::Incarnation;
+use crate::base::store::{Store, StoreError};
+use crate::base::time::Time;
+use crate::data::causality::State;
+use crate::node::Node;
+use crate::shared::effect::{Failure, Put, Reply};
+use crate::shared::message::{Refusal, Replicate};
+
+/// How many copies of a value may be on the volume at a time: in a journal, in a table and in a
+/// merged table, or at several nodes that share the volume.
+const COPIES: u64 = 4;
+/// How long a peer that had no room for a value is not counted on for others.
+const FULL_FOR_MS: u64 = 1_000;
+
+/// What this node knows of the room on disks. By default, its own has no limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Room {
+    /// What the last look found.
+    seen: u64,
+    /// What is left of it after the writes since then.
+    free: u64,
+    limit: u64,
+    /// How much must be free before clients may put. It is more than the limit after a refusal.
+    needed: u64,
+    is_full: bool,
+    /// The peers that had no room for a value, and until when that counts.
+    others: BTreeMap<Incarnation, Time>,
+}
+
+impl Default for Room {
+    fn default() -> Room {
+        Room { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others: BTreeMap::new() }
+    }
+}
+
+impl Room {
+    /// Notes how many bytes are free now, and how many must stay free.
+    pub fn look(&mut self, free: u64, limit: u64) {
+        let needed = self.needed.max(limit);
+        let was_full = std::mem::replace(&mut self.is_full, free < needed);
+        self.needed = match (was_full, self.is_full) {
+            (_, false) => limit,
+            (true, true) => needed,
+            (false, true) => needed.saturating_add(limit / 8),
+        };
+        (self.seen, self.free, self.limit) = (free, free, limit);
+    }
+
+    /// Whether the node refuses every value that a client puts.
+    pub fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// How many bytes must be free before clients may put.
+    pub fn needed(&self) -> u64 {
+        self.needed
+    }
+
+    /// Whether the next look should come at once: a value was refused since the last one, or much
+    /// was written for the room that was left.
+    pub fn is_outdated(&self) -> bool {
+        let (written, margin) = (self.seen.saturating_sub(self.free), self.seen.saturating_sub(self.limit));
+        written > margin / 8 || (!self.is_full && self.needed > self.limit)
+    }
+
+    /// Deducts a write.
+    pub(crate) fn wrote(&mut self, bytes: usize) {
+        self.free = self.free.saturating_sub(COPIES.saturating_mul(bytes as u64));
+    }
+
+    /// Refuses a client's value of this size if it does not fit.
+    fn admit(&mut self, bytes: usize) -> Result<(), Failure> {
+        let bytes_reserved = self.limit.saturating_add(COPIES.saturating_mul(bytes as u64)).max(self.needed);
+        if !self.is_full && self.free >= bytes_reserved {
+            return Ok(());
+        }
+        // One very large value must not stop all smaller ones long before the disk is full.
+        self.needed = bytes_reserved.min(self.limit.saturating_mul(3)).max(self.needed);
+        Err(Failure::DiskFull { bytes_free: self.free, bytes_reserved })
+    }
+
+    /// Whether a state of this size from another node fits.
+    fn takes_copy(&self, bytes: usize) -> bool {
+        self.free >= (self.limit / 2).saturating_add(bytes as u64)
+    }
+}
+
+impl Node {
+    /// What this node knows of the room on disks.
+    pub fn room(&self) -> &Room {
+        &self.room
+    }
+
+    /// Notes how many bytes are free on the volume now, and how many must stay free.
+    pub fn look_at_disk(&mut self, free: u64, limit: u64) {
+        self.room.look(free, limit);
+    }
+
+    /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
+    /// keep it have room. Nothing was written yet.
+    pub(crate) fn check_room(&mut self, put: &Put) -> Result<(), Failure> {
+        let Some(value) = &put.value else { return Ok(()) };
+        self.room.admit(value.len())?;
+        let now = self.now();
+        self.room.others.retain(|_, until| *until > now);
+        if self.room.others.is_empty() {
+            return Ok(());
+        }
+        let partition = self.partition_of(&put.key);
+        let fallbacks = if self.is_sloppy() { self.fallbacks(partition) } else { Vec::new() };
+        let takers = self.primaries(partition).into_iter().chain(fallbacks);
+        let count = takers.filter(|node| !self.room.others.contains_key(node)).count();
+        // The numbers of the other disks are not known here.
+        if count < put.w as usize { Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 }) } else { Ok(()) }
+    }
+
+    /// Whether the disk takes a state that another node sends. An almost full disk takes no value
+    /// that is new to it.
+    pub(crate) fn has_room_for(
+        &self,
+        store: &dyn Store,
+        replicate: &Replicate,
+        incoming: &State,
+    ) -> Result<bool, StoreError> {
+        if self.room.takes_copy(replicate.state.len()) {
+            return Ok(true);
+        }
+        Ok(brings_no_value(incoming, &self.read_local(store, &replicate.key)?.record.state))
+    }
+
+    /// Whether the disk takes what a read of others found of a key. `known`: what this node holds of it.
+    pub(crate) fn has_room_to_repair(&self, found: &State, known: &State) -> bool {
+        self.room.takes_copy(found.size()) || brings_no_value(found, known)
+    }
+
+    /// Whether this node compares its data with that of others. With an almost full disk it could
+    /// not keep what they would send it, again and again.
+    pub(crate) fn may_compare(&self) -> bool {
+        self.room.takes_copy(0)
+    }
+
+    /// Notes why `from` did not keep the state of the put `op`. An owner has no room only if its
+    /// disk is full.
+    pub(crate) fn note_refusal(&mut self, from: Incarnation, op: u64, reason: Refusal) {
+        let is_owner = self.puts.get(&op).is_some_and(|put| put.waiting.waits_for_owner(from));
+        if is_owner && reason == Refusal::HintsFull {
+            self.room.others.insert(from, self.now().plus(FULL_FOR_MS));
+        }
+    }
+
+    /// Notes whether `from` refused to coordinate a put because its own disk is full. The next put
+    /// then goes to another owner.
+    pub(crate) fn note_outcome(&mut self, from: Incarnation, outcome: &Result<Reply, Failure>) {
+        // Without numbers, the refusal speaks of other disks.
+        if matches!(outcome, Err(Failure::DiskFull { bytes_reserved: 1.., .. })) {
+            self.room.others.insert(from, self.now().plus(FULL_FOR_MS));
+        }
+    }
+
+    /// Whether this peer lately had no room for a value.
+    pub(crate) fn has_no_room(&self, peer: Incarnation) -> bool {
+        self.room.others.get(&peer).is_some_and(|until| *until > self.now())
+    }
+}
+
+/// Whether `incoming` has no value that is new to a node with the state `known`.
+fn brings_no_value(incoming: &State, known: &State) -> bool {
+    incoming.dots().all(|(dot, payload)| payload.value.is_none() || known.knows(dot))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Room;
+
+    const LIMIT: u64 = 1_000;
+
+    fn room(free: u64) -> Room {
+        let mut room = Room::default();
+        room.look(free, LIMIT);
+        room
+    }
+
+    #[test]
+    fn a_disk_without_a_limit_takes_everything() {
+        let mut room = Room::default();
+        room.wrote(usize::MAX >> 8);
+        assert!(room.admit(1 << 30).is_ok() && room.takes_copy(1 << 30));
+        assert!(!room.is_full());
+    }
+
+    #[test]
+    fn a_full_disk_takes_puts_again_only_when_there_is_room_to_spare() {
+        let mut room = room(LIMIT);
+        assert!(!room.is_full() && room.admit(0).is_ok());
+        room.look(LIMIT - 1, LIMIT);
+        assert!(room.is_full() && room.admit(0).is_err());
+        room.look(LIMIT + LIMIT / 8 - 1, LIMIT);
+        assert!(room.is_full(), "it would soon be full again");
+        room.look(LIMIT + LIMIT / 8, LIMIT);
+        assert!(!room.is_full() && room.admit(0).is_ok());
+        assert_eq!(room.needed(), LIMIT);
+    }
+
+    #[test]
+    fn a_value_needs_room_for_its_copies_and_stops_the_others_until_it_has_it() {
+        let mut room = room(LIMIT + 399);
+        assert!(room.admit(99).is_ok());
+        assert!(room.admit(100).is_err());
+        assert!(room.is_outdated(), "a look decides");
+        room.look(LIMIT + 399, LIMIT);
+        assert!(room.is_full() && room.admit(1).is_err());
+        room.look(2 * LIMIT, LIMIT);
+        assert!(!room.is_full());
+    }
+
+    #[test]
+    fn one_giant_does_not_stop_the_others_on_a_disk_with_much_room() {
+        let mut room = room(50 * LIMIT);
+        assert!(room.admit(20 * LIMIT as usize).is_err());
+        room.look(50 * LIMIT, LIMIT);
+        assert!(!room.is_full() && room.admit(1).is_ok());
+    }
+
+    #[test]
+    fn writes_count_between_two_looks_and_bring_the_next_one_forward() {
+        let mut room = room(LIMIT + 8_000);
+        room.wrote(250);
+        assert!(!room.is_outdated() && room.admit(1).is_ok());
+        room.wrote(1);
+        assert!(room.is_outdated());
+        room.wrote(2_000);
+        assert!(room.admit(1).is_err() && !room.takes_copy(1));
+    }
+
+    #[test]
+    fn copies_from_other_nodes_fit_down_to_half_of_the_limit() {
+        let room = room(LIMIT / 2 + 10);
+        assert!(room.is_full() && room.takes_copy(10) && !room.takes_copy(11));
+    }
+}

@@ -1,0 +1,474 @@
+//! The table of contents of what a node can do: every input it takes and every effect it has.
+//!
+//! Invariant: effects leave only through `Node::run_batch` and `Node::synced`, which hold back what
+//! is not yet durable.
+
+mod admin;
+mod event;
+
+use bytes::Bytes;
+
+use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, RequestId};
+use crate::base::time::Time;
+use crate::data::causality::Payload;
+use crate::placement::layout::{Layout, Leader, Order, Restored};
+use crate::shared::message::{Class, Envelope};
+pub use admin::{BackupHold, Blocker, List, Listed, MoveStatus, ReapStatus};
+pub use event::Event;
+
+/// Something that happened to the node.
+#[derive(Clone, Debug)]
+#[allow(missing_docs)]
+pub enum Input {
+    /// A client request, which arrived at `at`. The reply carries the same `token`.
+    Client { token: u64, at: Time, request: Request },
+    /// A message from a peer, which arrived at `at`.
+    Peer { from: Incarnation, at: Time, envelope: Envelope },
+    /// A stream to this peer is open. Its handshake named the peer's boot and last synced commit, and
+    /// what its program can do (`chain::LEVEL`).
+    LinkUp { peer: Incarnation, boot: u32, synced: CommitNo, level: u32 },
+    /// The stream to this peer is gone.
+    LinkDown { peer: Incarnation },
+    /// A request of an operator. The answer carries the same `token`.
+    Admin { token: u64, request: AdminRequest },
+    /// Time passed.
+    Tick,
+}
+
+/// A client request. A quorum or timeout of 0 means the cluster's default.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Reads one key.
+    Get(Get),
+    /// Writes one value or tombstone.
+    Put(Put),
+}
+
+impl Request {
+    /// The timeout that the request asks for; 0 means the cluster's default.
+    pub(crate) fn timeout_ms(&self) -> u32 {
+        match self {
+            Request::Get(get) => get.timeout_ms,
+            Request::Put(put) => put.timeout_ms,
+        }
+    }
+}
+
+/// What a read promises.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReadMode {
+    /// Nothing beyond its quorum.
+    #[default]
+    Eventual,
+    /// Never an older value than an earlier such read. It asks a majority of primaries, and repairs them
+    /// before it answers. A leader makes it linearizable.
+    Monotonic,
+    /// The newest value. Only a leader can promise that.
+    Linearizable,
+}
+
+impl ReadMode {
+    /// `Monotonic` or `Eventual`.
+    pub fn monotonic_if(is_monotonic: bool) -> ReadMode {
+        if is_monotonic { ReadMode::Monotonic } else { ReadMode::Eventual }
+    }
+}
+
+/// A read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Get {
+    /// The key.
+    pub key: Key,
+    /// What it promises.
+    pub mode: ReadMode,
+    /// How old the answer to an eventual read may be, in a cluster with a leader; 0 is no limit.
+    pub max_age_ms: u32,
+    /// Replicas that must answer.
+    pub r: u32,
+    /// Remaining time in milliseconds.
+    pub timeout_ms: u32,
+}
+
+/// What a put does with what is already there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Intent {
+    /// Replaces what the context covers.
+    WithContext,
+    /// Replaces nothing.
+    AddSibling,
+    /// Refused if a live value is seen. Replaces tombstones only. This is no consensus: two such
+    /// puts may both succeed.
+    CreateOnly,
+    /// Replaces all that R replicas show.
+    OverwriteAll,
+}
+
+/// A write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Put {
+    /// The key.
+    pub key: Key,
+    /// The value; `None` writes a tombstone.
+    pub value: Option<Bytes>,
+    /// How long the value lives, in milliseconds. `None` is the cluster's default, and 0 is for ever.
+    pub ttl_ms: Option<u64>,
+    /// The context token of an earlier answer; empty if the client has none.
+    pub context: Bytes,
+    /// What happens to the values that are there already.
+    pub intent: Intent,
+    /// The identity of this put, the same in all its retries.
+    pub request: RequestId,
+    /// Whether the same request was sent before and its outcome is unknown.
+    pub is_retry: bool,
+    /// Replicas to read, for the intents that read.
+    pub r: u32,
+    /// Replicas that must have the write on disk before the client gets its answer.
+    pub w: u32,
+    /// Remaining time in milliseconds.
+    pub timeout_ms: u32,
+}
+
+/// How many distinct nodes had taken part when the answer was decided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Achieved {
+    /// Nodes that own the key.
+    pub primaries: u32,
+    /// Nodes that stood in for an owner.
+    pub fallbacks: u32,
+    /// Whether the primaries alone were enough. If not, R + W > N promises nothing. A put that
+    /// replaces what it finds also had to find it at enough primaries.
+    pub is_strict: bool,
+}
+
+/// Who answered, in a cluster with a leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Answerer {
+    /// The name of the node.
+    pub node: String,
+    /// The newest term that it knew.
+    pub term: u64,
+    /// Whether it led that term.
+    pub is_leader: bool,
+    /// Whether nobody votes for leaders in this cluster.
+    pub is_unsafe: bool,
+    /// The answer misses nothing that was acknowledged longer ago than this, in milliseconds. `None`:
+    /// nobody knows.
+    pub age_ms: Option<u64>,
+}
+
+/// A successful answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// The answer to a get.
+    Get {
+        /// The live values, each with the put that wrote it.
+        siblings: Vec<Payload>,
+        /// A context token that covers all siblings; empty if the key was never written.
+        context: Bytes,
+        /// How many nodes took part.
+        achieved: Achieved,
+        /// Who answered; `None` in a leaderless cluster.
+        by: Option<Box<Answerer>>,
+    },
+    /// The answer to a put.
+    Put {
+        /// A context token that covers this write. It is empty if there are siblings that the
+        /// client has not seen, because a put with the token would replace them.
+        context: Bytes,
+        /// How many live siblings the coordinator holds.
+        siblings: u32,
+        /// How many nodes took part.
+        achieved: Achieved,
+        /// Whether an earlier attempt of this put had already been applied.
+        was_applied: bool,
+        /// Who answered; `None` in a leaderless cluster.
+        by: Option<Box<Answerer>>,
+    },
+}
+
+impl Reply {
+    /// How many nodes took part.
+    pub fn achieved(&self) -> Achieved {
+        match self {
+            Reply::Get { achieved, .. } | Reply::Put { achieved, .. } => *achieved,
+        }
+    }
+
+    /// Who answered; `None` in a leaderless cluster.
+    pub fn by(&mut self) -> &mut Option<Box<Answerer>> {
+        match self {
+            Reply::Get { by, .. } | Reply::Put { by, .. } => by,
+        }
+    }
+}
+
+/// Why a request failed. Only the variants with `maybe_applied` can have changed anything.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs)]
+pub enum Failure {
+    #[error("quorum not reached: needed {needed} replicas, got {} ({primaries} primaries, {fallbacks} fallbacks)", primaries + fallbacks)]
+    QuorumNotReached { needed: u32, primaries: u32, fallbacks: u32, maybe_applied: bool },
+    #[error("deadline exceeded: needed {needed} replicas, got {} in time ({primaries} primaries, {fallbacks} fallbacks)", primaries + fallbacks)]
+    DeadlineExceeded { needed: u32, primaries: u32, fallbacks: u32, maybe_applied: bool },
+    #[error(
+        "overloaded: {in_flight} requests are in flight on this node, too many to take another; try again later or another node"
+    )]
+    Overloaded { in_flight: u32 },
+    #[error("{0}")]
+    InvalidArgument(String),
+    #[error("{what} has {bytes} bytes; this cluster takes at most {bytes_max}")]
+    TooLarge { what: String, bytes: u64, bytes_max: u64 },
+    #[error("bad context: {0}; read the key again and use the context of that answer")]
+    BadContext(String),
+    #[error(
+        "the key has {siblings} siblings, the most this cluster takes ({siblings_max}), and this put covers none; read the key and put with its context"
+    )]
+    TooManySiblings { siblings: u32, siblings_max: u32 },
+    #[error("the key already has a live value{}; create_only refuses", siblings_of(*siblings))]
+    AlreadyExists { siblings: u32 },
+    #[error("this node is not ready: {0}")]
+    NotReady(String),
+    #[error("forwarded to a node that is not on the key's preference list")]
+    NotResponsible,
+    #[error("this node is stopping")]
+    ShuttingDown { maybe_applied: bool },
+    #[error("{}", full(*bytes_free, *bytes_reserved))]
+    DiskFull { bytes_free: u64, bytes_reserved: u64 },
+    #[error("an earlier put with this request id wrote another value; a new put needs a new id")]
+    RequestIdReused,
+    #[error("the key has changed since its context was read; read it again")]
+    Conflict,
+    #[error("{}", too_old(*age_ms, *max_age_ms))]
+    TooOld { age_ms: Option<u64>, max_age_ms: u32 },
+}
+
+fn siblings_of(siblings: u32) -> String {
+    if siblings > 1 { format!(" ({siblings} siblings)") } else { String::new() }
+}
+
+fn too_old(age_ms: Option<u64>, max_age_ms: u32) -> String {
+    let age = match age_ms {
+        Some(age_ms) => format!("may miss what was written in the last {age_ms} ms"),
+        None => "does not know how old its data is".to_owned(),
+    };
+    format!("this node {age}, and the read allows {max_age_ms} ms; a linearizable read is always new")
+}
+
+fn full(bytes_free: u64, bytes_reserved: u64) -> String {
+    match bytes_reserved {
+        0 => "the disks of too many nodes that should keep the value are full".to_owned(),
+        _ => format!("the disk has {bytes_free} bytes left, and this put needs {bytes_reserved}"),
+    }
+}
+
+/// What operators can ask of a node.
+#[derive(Clone, Debug)]
+pub enum AdminRequest {
+    /// Adopt this layout, which must be version 1.
+    Bootstrap(Layout),
+    /// Show the layout.
+    GetLayout,
+    /// Show the last versions of the layout that this node had, and the newest one.
+    GetLayouts,
+    /// Have the members agree on the next layout.
+    Propose {
+        /// The version that the edits are meant for.
+        expected_version: u64,
+        /// What changes.
+        order: Order,
+        /// The time, in milliseconds since 1970.
+        at_ms: u64,
+    },
+    /// Show the layout that this order would make, and change nothing.
+    Preview(Order),
+    /// Have the members choose this node as their leader.
+    Lead {
+        /// The version of the layout that this is meant for.
+        expected_version: u64,
+    },
+    /// Delete nothing for a while, so that the disk can be copied for a backup.
+    Hold {
+        /// The same on all members.
+        id: u64,
+        /// For how long; 0 ends the hold.
+        for_ms: u64,
+    },
+    /// Make a cluster of nodes that run on copies of disks.
+    Restore {
+        /// All its nodes.
+        nodes: Vec<Restored>,
+        /// Whether to go on although the copies may lack acknowledged writes.
+        accepts_loss: bool,
+    },
+    /// The next keys of the ring. Clients may ask for this too.
+    List(List),
+    /// Show the state of this node.
+    Status,
+    /// The digest of one partition as this node stores it.
+    Digest(PartitionId),
+    /// The digests of all partitions that this node owns.
+    Digests,
+    /// What this node itself stores under some keys.
+    Peek(Vec<Key>),
+}
+
+/// What a node itself stores under one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Peeked {
+    /// Whether the node owns the key. If not, the other fields are empty: a node does not show its
+    /// hints.
+    pub is_owned: bool,
+    /// Whether the node has a record of the key, be it of values or of deletes.
+    pub is_known: bool,
+    /// The live siblings.
+    pub values: Vec<Bytes>,
+}
+
+/// What a node holds of a partition it owns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PartitionDigest {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The root of its hash tree; 0 while the tree is not built.
+    pub root: u64,
+    /// The number of keys in the tree.
+    pub keys: u64,
+    /// Whether the tree is complete and so covers all stored records.
+    pub is_built: bool,
+}
+
+/// What this node knows of a peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct PeerStatus {
+    pub incarnation: Incarnation,
+    pub name: String,
+    pub is_connected: bool,
+    pub is_reachable: bool,
+    pub rumour: &'static str,
+    pub missed_deadlines: u32,
+    pub anti_entropy_rounds: u64,
+    /// The newest boot of the peer that this node knows of; 0 if none.
+    pub boot: u32,
+}
+
+/// The state of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct Status {
+    pub boot: u32,
+    pub synced: CommitNo,
+    pub cluster: Option<ClusterId>,
+    pub layout_version: u64,
+    /// The zone of this node in the layout.
+    pub zone: Option<String>,
+    /// The leader as this node knows it; `None` in a leaderless cluster.
+    pub leader: Option<Leader>,
+    /// Whether this node leads, and a majority has confirmed that lately.
+    pub leads: bool,
+    /// What is stored here misses nothing that was acknowledged longer ago than this. `None`: nobody knows,
+    /// or there is no leader.
+    pub age_ms: Option<u64>,
+    pub state: &'static str,
+    pub peers: Vec<PeerStatus>,
+    /// The hints held for each target: `(target, hints, bytes)`.
+    pub hints: Vec<(Incarnation, u64, u64)>,
+    pub partitions_owned: u32,
+    pub partitions_built: u32,
+    /// Partitions that differ from a co-owner's, or are likely to. They are compared next.
+    pub partitions_dirty: u32,
+    pub moves: MoveStatus,
+    pub reaping: ReapStatus,
+    pub hold: Option<BackupHold>,
+    /// The member whose disk this is a copy of, while the node waits for the restore.
+    pub restoring: Option<Incarnation>,
+    pub keys: u64,
+    pub in_flight: u64,
+    pub counters: Vec<(&'static str, u64)>,
+}
+
+/// The answers to [`AdminRequest`].
+#[derive(Clone, Debug)]
+#[allow(missing_docs)]
+pub enum AdminReply {
+    Bootstrapped {
+        version: u64,
+        hash: u128,
+        was_adopted: bool,
+    },
+    Layout(Option<Layout>),
+    /// The oldest one first.
+    Layouts(Vec<Layout>),
+    /// The change is chosen, and a majority has it on disk. `is_new` is false if the layout said all of
+    /// it before.
+    Proposed {
+        version: u64,
+        hash: u128,
+        is_new: bool,
+    },
+    /// Another change came first, and made this version.
+    Outrun {
+        version: u64,
+    },
+    Status(Box<Status>),
+    Digest {
+        root: u64,
+        keys: u64,
+        is_built: bool,
+    },
+    Digests(Vec<PartitionDigest>),
+    /// In the order of the keys that were asked for.
+    Peeked(Vec<Peeked>),
+    Held(Option<BackupHold>),
+    Listed(Result<Listed, Failure>),
+    /// Nothing was changed.
+    Refused(String),
+    /// Nobody knows whether the change will still happen.
+    Unknown(String),
+}
+
+/// Who gets the answer of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The client whose request has this token.
+    Client(u64),
+    /// Nobody, because the node has asked itself.
+    Own,
+    /// A node that does not own the key and forwarded the put.
+    Forwarded {
+        /// The node that forwarded it.
+        from: Incarnation,
+        /// The operation of that node.
+        op: u64,
+    },
+}
+
+/// Something the driver has to do.
+#[derive(Clone, Debug)]
+#[allow(missing_docs)]
+pub enum Effect {
+    Reply {
+        token: u64,
+        outcome: Result<Reply, Failure>,
+    },
+    AdminReply {
+        token: u64,
+        reply: AdminReply,
+    },
+    Send {
+        to: Incarnation,
+        class: Class,
+        envelope: Envelope,
+    },
+    Observe(Event),
+    /// The messages of `op` serve `origin`. Emitted only if [`crate::node::Settings::is_traced`] is
+    /// set.
+    Runs {
+        origin: Origin,
+        op: u64,
+    },
+    /// The node has this layout now. The driver should connect to the peers it names.
+    Connect(Layout),
+    /// This incarnation must never serve again, for this reason.
+    Halt(String),
+}

@@ -1,0 +1,81 @@
+//! The parts of the requests and answers of operators that belong to one protocol each: backups, listings,
+//! moves and reaping.
+
+use bytes::Bytes;
+
+use crate::base::id::{Incarnation, Key};
+use crate::data::causality::Payload;
+
+/// A time in which a node deletes nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupHold {
+    /// The same on all members.
+    pub id: u64,
+    /// When it ends, in milliseconds since 1970.
+    pub until_ms: u64,
+}
+
+/// Asks for the next keys of the ring.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct List {
+    /// The first storage key that is wanted; empty at the start.
+    pub from: Bytes,
+    /// The primaries that must answer; 0 is the cluster's default.
+    pub r: u32,
+    /// Whether to read only the disk of this node, even if it does not serve.
+    pub is_local: bool,
+}
+
+/// The result of one step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// The keys that have values, in the order of the ring.
+    pub keys: Vec<(Key, Vec<Payload>)>,
+    /// Where the next step begins; `None` at the end of the ring.
+    pub next: Option<Bytes>,
+}
+
+/// How far partitions are from their goal, as one node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MoveStatus {
+    /// The copies of partitions in the whole cluster that move, or still have to.
+    pub slots_left: u32,
+    /// The members that these wait for, and that this node cannot reach.
+    pub blocked_by: Vec<Incarnation>,
+    /// The partitions that this node has yet to copy under its layout.
+    pub copying: u32,
+    /// The partitions that it has yet to delete.
+    pub sweeping: u32,
+    /// What it has copied in this boot.
+    pub bytes_copied: u64,
+    /// An estimate of the size of its records.
+    pub bytes_stored: u64,
+}
+
+/// Why a member grants nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blocker {
+    /// This node cannot reach it.
+    Down,
+    /// It can be reached, but does not answer the questions of a round.
+    Silent,
+    /// It runs a release that does not reap.
+    OldRelease,
+    /// It holds its data for a backup.
+    Hold,
+}
+
+/// What waits to be reaped on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReapStatus {
+    /// Its keys that are deleted, have expired, or have many dead writers.
+    pub keys_waiting: u64,
+    /// Whether there may be more than the node counts in memory.
+    pub has_more: bool,
+    /// The members that block, each with the milliseconds for which this boot has seen that.
+    pub blocked_by: Vec<(Incarnation, Blocker, u64)>,
+    /// The records that this boot has removed.
+    pub keys_removed: u64,
+    /// The dead writers that it has dropped from keys that live.
+    pub writers_dropped: u64,
+}

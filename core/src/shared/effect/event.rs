@@ -1,0 +1,62 @@
+//! What a node reports of its work, for logs, metrics and the simulator.
+
+use crate::base::id::{Incarnation, PartitionId};
+
+/// What telemetry sees. Events are also counted by name, and `Status` shows the counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Event {
+    PeerUp(Incarnation),
+    PeerDown(Incarnation),
+    PeerSuspected(Incarnation),
+    FencePassed,
+    LayoutAdopted(u64),
+    /// This node has left its cluster, and may be switched off.
+    Retired,
+    HintStored(Incarnation),
+    HintDelivered(Incarnation),
+    HintRefused(Incarnation),
+    HintDropped(Incarnation),
+    HintsDrained(Incarnation),
+    ReadRepair(Incarnation),
+    /// A get found that at least one replica was behind.
+    StaleRead,
+    AntiEntropyPush(Incarnation),
+    DotCorrupt(PartitionId),
+    TreeMismatch(PartitionId),
+    Forwarded(Incarnation),
+    MalformedMessage(Incarnation),
+    FreshEpoch,
+    RetryRecognised,
+    /// A message of this peer was refused because it is older than a round of reaping.
+    OldMark(Incarnation),
+}
+
+impl Event {
+    /// The counter that this event adds to.
+    pub fn counter(&self) -> &'static str {
+        match self {
+            Event::PeerUp(_) => "peers_up",
+            Event::PeerDown(_) => "peers_down",
+            Event::PeerSuspected(_) => "peers_suspected",
+            Event::FencePassed => "fences_passed",
+            Event::LayoutAdopted(_) => "layouts_adopted",
+            Event::Retired => "retirements",
+            Event::HintStored(_) => "hints_stored",
+            Event::HintDelivered(_) => "hints_delivered",
+            Event::HintRefused(_) => "hints_refused",
+            Event::HintDropped(_) => "hints_dropped",
+            Event::HintsDrained(_) => "hints_drained",
+            Event::ReadRepair(_) => "read_repairs",
+            Event::StaleRead => "stale_reads",
+            Event::AntiEntropyPush(_) => "anti_entropy_pushes",
+            Event::DotCorrupt(_) => "dots_corrupt",
+            Event::TreeMismatch(_) => "tree_mismatches",
+            Event::Forwarded(_) => "puts_forwarded",
+            Event::MalformedMessage(_) => "messages_malformed",
+            Event::OldMark(_) => "old_marks_refused",
+            Event::FreshEpoch => "fresh_epochs",
+            Event::RetryRecognised => "retries_recognised",
+        }
+    }
+}

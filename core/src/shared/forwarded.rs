@@ -1,0 +1,215 @@
+//! Forwarded requests and their outcomes as bytes. What older releases know keeps its bytes.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use crate::base::codec::{Malformed, Reader};
+use crate::base::id::{Key, RequestId};
+use crate::data::causality::Payload;
+use crate::shared::effect::{Achieved, Answerer, Failure, Get, Intent, Put, ReadMode, Reply};
+
+const VERSION: u8 = 1;
+/// The first byte of a get, where a put has its version.
+const GET_VERSION: u8 = 2;
+
+fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+    out.put_u32(bytes.len() as u32);
+    out.put_slice(bytes);
+}
+
+pub(crate) fn encode_get(key: &Key) -> Bytes {
+    let mut out = BytesMut::new();
+    out.put_u8(GET_VERSION);
+    put_bytes(&mut out, key.bucket());
+    put_bytes(&mut out, key.key());
+    out.freeze()
+}
+
+/// The strict get in a `Forward`, if it holds one.
+pub(crate) fn decode_get(bytes: &Bytes) -> Option<Get> {
+    let mut r = Reader::new(bytes.clone());
+    let is_get = r.u8().ok()? == GET_VERSION;
+    let key = Key::new(r.bytes().ok()?, r.bytes().ok()?);
+    is_get.then_some(Get { key, mode: ReadMode::Linearizable, max_age_ms: 0, r: 0, timeout_ms: 0 })
+}
+
+pub(crate) fn encode_put(put: &Put) -> Bytes {
+    let mut out = BytesMut::with_capacity(64 + put.value.as_ref().map_or(0, Bytes::len));
+    out.put_u8(VERSION);
+    put_bytes(&mut out, put.key.bucket());
+    put_bytes(&mut out, put.key.key());
+    out.put_u8(u8::from(put.value.is_some()));
+    put_bytes(&mut out, put.value.as_deref().unwrap_or_default());
+    put_bytes(&mut out, &put.context);
+    out.put_u8(put.intent as u8);
+    out.put_u128(put.request.0);
+    out.put_u8(u8::from(put.is_retry));
+    out.put_u32(put.r);
+    out.put_u32(put.w);
+    if let Some(ttl_ms @ 1..) = put.ttl_ms {
+        out.put_u64(ttl_ms);
+    }
+    out.freeze()
+}
+
+/// Reads the put in a `Forward`.
+/// Errors: the bytes are no put; nothing was changed.
+pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
+    let mut r = Reader::new(bytes);
+    if r.u8()? != VERSION {
+        return Err(Malformed("unknown version of a forwarded put"));
+    }
+    let key = Key::new(r.bytes()?, r.bytes()?);
+    let has_value = r.u8()? == 1;
+    let value = r.bytes()?;
+    let put = Put {
+        key,
+        value: has_value.then_some(value),
+        context: r.bytes()?,
+        intent: match r.u8()? {
+            0 => Intent::WithContext,
+            1 => Intent::AddSibling,
+            2 => Intent::CreateOnly,
+            3 => Intent::OverwriteAll,
+            _ => return Err(Malformed("unknown intent")),
+        },
+        request: RequestId(r.u128()?),
+        is_retry: r.u8()? == 1,
+        r: r.u32()?,
+        w: r.u32()?,
+        ttl_ms: Some(if r.is_empty() { 0 } else { r.u64()? }),
+        timeout_ms: 0,
+    };
+    r.end()?;
+    Ok(put)
+}
+
+/// `version | kind | fields`, and after a success who answered. A get is only forwarded to a leader.
+pub(crate) fn encode_outcome(outcome: &Result<Reply, Failure>) -> Bytes {
+    let mut out = BytesMut::new();
+    out.put_u8(VERSION);
+    let mut counts = |kind: u8, numbers: [u64; 3], flag: bool, text: &str| {
+        out.put_u8(kind);
+        numbers.iter().for_each(|n| out.put_u64(*n));
+        out.put_u8(u8::from(flag));
+        put_bytes(&mut out, text.as_bytes());
+    };
+    match outcome {
+        Ok(Reply::Put { context, siblings, achieved, was_applied, by }) => {
+            let numbers = [u64::from(*siblings), u64::from(achieved.primaries), u64::from(achieved.fallbacks)];
+            counts(0, numbers, *was_applied, "");
+            out.put_u8(u8::from(achieved.is_strict));
+            put_bytes(&mut out, context);
+            put_answerer(&mut out, by.as_deref());
+        }
+        Ok(Reply::Get { siblings, context, achieved, by }) => {
+            // A leader shows one value at most.
+            let expires_ms = siblings.first().and_then(|sibling| sibling.expires_ms).unwrap_or(0);
+            counts(15, [siblings.len() as u64, u64::from(achieved.primaries), expires_ms], achieved.is_strict, "");
+            put_bytes(&mut out, context);
+            for sibling in siblings {
+                out.put_u128(sibling.request.0);
+                put_bytes(&mut out, sibling.value.as_deref().unwrap_or_default());
+            }
+            put_answerer(&mut out, by.as_deref());
+        }
+        Err(Failure::QuorumNotReached { needed, primaries, fallbacks, maybe_applied }) => {
+            counts(1, [u64::from(*needed), u64::from(*primaries), u64::from(*fallbacks)], *maybe_applied, "");
+        }
+        Err(Failure::DeadlineExceeded { needed, primaries, fallbacks, maybe_applied }) => {
+            counts(2, [u64::from(*needed), u64::from(*primaries), u64::from(*fallbacks)], *maybe_applied, "");
+        }
+        Err(Failure::Overloaded { in_flight }) => counts(3, [u64::from(*in_flight), 0, 0], false, ""),
+        Err(Failure::InvalidArgument(text)) => counts(4, [0; 3], false, text),
+        Err(Failure::TooLarge { what, bytes, bytes_max }) => counts(5, [*bytes, *bytes_max, 0], false, what),
+        Err(Failure::BadContext(text)) => counts(6, [0; 3], false, text),
+        Err(Failure::TooManySiblings { siblings, siblings_max }) => {
+            counts(7, [u64::from(*siblings), u64::from(*siblings_max), 0], false, "");
+        }
+        Err(Failure::AlreadyExists { siblings }) => counts(8, [u64::from(*siblings), 0, 0], false, ""),
+        Err(Failure::NotReady(text)) => counts(9, [0; 3], false, text),
+        Err(Failure::NotResponsible) => counts(10, [0; 3], false, ""),
+        Err(Failure::ShuttingDown { maybe_applied }) => counts(11, [0; 3], *maybe_applied, ""),
+        Err(Failure::DiskFull { bytes_free, bytes_reserved }) => {
+            counts(12, [*bytes_free, *bytes_reserved, 0], false, "");
+        }
+        Err(Failure::RequestIdReused) => counts(13, [0; 3], false, ""),
+        Err(Failure::Conflict) => counts(14, [0; 3], false, ""),
+        Err(Failure::TooOld { age_ms, max_age_ms }) => {
+            counts(16, [age_ms.unwrap_or_default(), u64::from(*max_age_ms), 0], age_ms.is_some(), "");
+        }
+    }
+    out.freeze()
+}
+
+fn put_answerer(out: &mut BytesMut, by: Option<&Answerer>) {
+    if let Some(Answerer { node, term, is_leader, is_unsafe, age_ms }) = by {
+        put_bytes(out, node.as_bytes());
+        out.put_u64(*term);
+        out.put_u8(u8::from(*is_leader));
+        out.put_u8(u8::from(*is_unsafe));
+        out.put_u64(age_ms.map_or(u64::MAX, |age| age.min(u64::MAX - 1)));
+    }
+}
+
+fn read_answerer(r: &mut Reader) -> Result<Option<Box<Answerer>>, Malformed> {
+    if r.is_empty() {
+        return Ok(None);
+    }
+    let node = String::from_utf8_lossy(&r.bytes()?).into_owned();
+    let (term, is_leader, is_unsafe, age_ms) = (r.u64()?, r.flag()?, r.flag()?, r.u64()?);
+    let age_ms = (age_ms != u64::MAX).then_some(age_ms);
+    Ok(Some(Box::new(Answerer { node, term, is_leader, is_unsafe, age_ms })))
+}
+
+/// Reads the outcome of a forwarded put in a `ForwardReply`.
+/// Errors: the bytes are no outcome, and the put may have been applied.
+pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, Malformed> {
+    let mut r = Reader::new(bytes);
+    if r.u8()? != VERSION {
+        return Err(Malformed("unknown version of an outcome"));
+    }
+    let kind = r.u8()?;
+    let (x, y, z) = (r.u64()?, r.u64()?, r.u64()?);
+    let (a, b, c) = (x as u32, y as u32, z as u32);
+    let flag = r.u8()? == 1;
+    let text = String::from_utf8_lossy(&r.bytes()?).into_owned();
+    let failure = match kind {
+        0 => {
+            let is_strict = r.u8()? == 1;
+            let achieved = Achieved { primaries: b, fallbacks: c, is_strict };
+            let (context, by) = (r.bytes()?, read_answerer(&mut r)?);
+            return Ok(Ok(Reply::Put { siblings: a, achieved, was_applied: flag, context, by }));
+        }
+        1 => Failure::QuorumNotReached { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
+        2 => Failure::DeadlineExceeded { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
+        3 => Failure::Overloaded { in_flight: a },
+        4 => Failure::InvalidArgument(text),
+        5 => Failure::TooLarge { what: text, bytes: x, bytes_max: y },
+        6 => Failure::BadContext(text),
+        7 => Failure::TooManySiblings { siblings: a, siblings_max: b },
+        8 => Failure::AlreadyExists { siblings: a },
+        9 => Failure::NotReady(text),
+        10 => Failure::NotResponsible,
+        11 => Failure::ShuttingDown { maybe_applied: flag },
+        12 => Failure::DiskFull { bytes_free: x, bytes_reserved: y },
+        13 => Failure::RequestIdReused,
+        14 => Failure::Conflict,
+        15 => {
+            let achieved = Achieved { primaries: b, fallbacks: 0, is_strict: flag };
+            let context = r.bytes()?;
+            let mut siblings = Vec::new();
+            for _ in 0..a {
+                siblings.push(Payload {
+                    request: RequestId(r.u128()?),
+                    value: Some(r.bytes()?),
+                    expires_ms: (z > 0).then_some(z),
+                });
+            }
+            let by = read_answerer(&mut r)?;
+            return Ok(Ok(Reply::Get { siblings, context, achieved, by }));
+        }
+        16 => Failure::TooOld { age_ms: flag.then_some(x), max_age_ms: b },
+        _ => return Err(Malformed("unknown outcome")),
+    };
+    Ok(Err(failure))
+}

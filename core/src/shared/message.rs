@@ -1,0 +1,355 @@
+//! What nodes say to each other. The protocols, with arrows (C coordinator, P primary, F fallback):
+//!
+//! ```text
+//! fence         node -> all  FenceAsk          all -> node  FenceAnswer
+//!               after every boot; the node serves once a majority has answered
+//! membership    Swim         opaque to us, see `membership`
+//! layout        node -> peer LayoutAsk         peer -> node LayoutGive
+//!               for a node that missed the bootstrap or a change; LayoutHave once it is on disk
+//! change        P -> all     Prepare           all -> P     Promise | Outvoted
+//!               P -> all     Accept            all -> P     Accepted | Outvoted
+//!               P -> all     LayoutGive        all -> P     LayoutHave
+//!               P is the proposer of the next layout, and all are the members of the newest one
+//! put           node -> C    Forward           C -> node    ForwardReply
+//!               C -> P, F    Replicate         P, F -> C    ReplicateAck | ReplicateRefused
+//! get           C -> P, F    Fetch             P, F -> C    FetchReply | FetchRefused
+//!               C -> P       Replicate(Repair)
+//! handoff       F -> P       Replicate(Handoff)
+//!               P -> F       ReplicateAck, then F deletes its hint
+//! leader        node -> all  LeadAsk           all -> node  LeadTell
+//!               in clusters with a leader, several times a second; LeadTake when the leader goes away
+//! move          J -> P       CopyAsk           P -> J       CopyGive
+//!               all -> S     Tell
+//!               J joins a partition, and S is the steward, who proposes the next steps
+//! memory        new -> all   MemoryAsk         all -> new   MemoryGive
+//!               a new member learns what the others remember for the fence
+//! reap          P -> M       Offer
+//!               M -> all     Ask               all -> M     Free
+//!               M -> P       Drop
+//!               M is the first member; OldMark refuses a state that was sent before the last Ask
+//! anti-entropy  a -> b       TreeRoot          b -> a       TreeSame | TreeBranches
+//!               a -> b       TreeLeaves        b -> a       TreeKeys
+//!               a -> b       Replicate(AntiEntropy) and TreeWant
+//!               b -> a       Replicate(AntiEntropy)
+//! ```
+//!
+//! Invariant: the state of a key always travels whole, never a lone value (`causality` says why).
+//! Not here: the form on the wire, which is protobuf (`proto/proto/driftkv/v1/peer.proto`).
+
+mod moves;
+mod reap;
+
+use bytes::Bytes;
+
+use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
+use crate::base::time::Time;
+use crate::placement::chain::{Ballot, Vote};
+pub use moves::{Move, Seen};
+pub use reap::{Candidate, Mark, Reap};
+
+/// Identifies a request that is traced across nodes (W3C Trace Context). Core neither reads nor
+/// sets it; the driver does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Trace {
+    /// The trace of the whole request.
+    pub id: u128,
+    /// The step that this message belongs to.
+    pub span: u64,
+}
+
+/// One message, with the fields that every message carries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// The version of the sender's layout; 0 if it has none yet.
+    pub layout_version: u64,
+    /// The sender's boot count.
+    pub boot: u32,
+    /// The sender's last synced commit.
+    pub synced: CommitNo,
+    /// The trace that the message belongs to, if that trace is recorded.
+    pub trace: Option<Box<Trace>>,
+    /// For a request about a partition: the version that last changed the partition's owners in the
+    /// sender's layout. Other messages may have any version here.
+    pub row: u64,
+    /// For a message that [is stamped](Message::is_stamped): the mark that the sender had when it made it.
+    pub stamp: Mark,
+    /// The message itself.
+    pub message: Message,
+}
+
+/// Why a node is asked to keep a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Purpose {
+    /// A client waits for it.
+    Put,
+    /// A read found the receiver behind.
+    Repair,
+    /// A hint goes back to its owner.
+    Handoff,
+    /// A hash tree exchange found a difference.
+    AntiEntropy,
+}
+
+/// The largest layout that travels together with requests.
+const LAYOUT_BYTES_FAST: usize = 64 << 10;
+
+/// Why a node refuses what it was asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Refusal {
+    /// It has no layout, or has not passed the rollback fence.
+    NotReady,
+    /// It does not own this partition under its layout.
+    NotOwner,
+    /// It has no room. Its byte budget of hints for that target is used up, or its disk is full.
+    HintsFull,
+    /// The remaining time had passed before the disk was reached.
+    Expired,
+    /// The bytes were not a state.
+    Malformed,
+    /// The partition has taken a step that the sender has not heard of. The newer layout is on its way.
+    NewerRow,
+}
+
+/// Asks the receiver to keep this state, which is all that the sender knows of the key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Replicate {
+    /// The sender's operation; 0 if it wants no acknowledgement.
+    pub op: u64,
+    /// The key.
+    pub key: Key,
+    /// The canonical encoding of the state.
+    pub state: Bytes,
+    /// The primary that the receiver keeps it for; `None` if it is for the receiver itself.
+    pub hint_for: Option<Incarnation>,
+    /// Time left, in milliseconds; 0 means no limit.
+    pub remaining_ms: u32,
+    /// Why it should be kept.
+    pub purpose: Purpose,
+    /// Covered puts of the key that the receiver may never have seen (`applied`); often empty.
+    pub applied: Bytes,
+}
+
+/// Asks for the receiver's state of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fetch {
+    /// The sender's operation.
+    pub op: u64,
+    /// The key.
+    pub key: Key,
+    /// The hash of the state that the sender holds; 0 if it holds none. The same state is not sent
+    /// back.
+    pub known_hash: u64,
+    /// A put; the answer says whether the receiver has applied it.
+    pub request: Option<RequestId>,
+    /// Time left, in milliseconds; 0 means no limit.
+    pub remaining_ms: u32,
+    /// Whether to answer from the hints held for this key.
+    pub as_fallback: bool,
+}
+
+/// The answer to a [`Fetch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FetchReply {
+    /// The operation of the [`Fetch`].
+    pub op: u64,
+    /// The state; `None` if it has the known hash, empty bytes if the key is absent.
+    pub state: Option<Bytes>,
+    /// Whether the put that was asked about has been applied here.
+    pub was_applied: bool,
+    /// Whether the answer comes from hints.
+    pub as_fallback: bool,
+    /// What the receiver knows of that put (`applied`); empty if nothing.
+    pub applied: Bytes,
+}
+
+/// One boot of a data directory, as its disk knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BootMark {
+    /// The boot count.
+    pub boot: u32,
+    /// A random number, which differs from that of another boot with the same count on a copy of
+    /// the disk.
+    pub nonce: u64,
+    /// The newest commit when the next boot began. It has no meaning for the running boot.
+    pub end: CommitNo,
+}
+
+/// The answer to a `LeadAsk`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeadTell {
+    /// The time that the question named.
+    pub at: Time,
+    /// Whether the sender leads, or has heard the leader lately.
+    pub hears_leader: bool,
+    /// Only from the leader: the number of its books of the asker, and for how many milliseconds the asker
+    /// may have missed something.
+    pub books: Option<(u64, u64)>,
+    /// The partitions in which both sides have the same data.
+    pub same: Vec<PartitionId>,
+}
+
+/// Everything one node can say to another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Message {
+    /// The marks of the sender's last boots, the running one last.
+    FenceAsk {
+        boots: Vec<BootMark>,
+    },
+    FenceAnswer {
+        asked_boot: u32,
+        is_behind: bool,
+        seen_boot: u32,
+        seen_commit: CommitNo,
+    },
+    Swim(Bytes),
+    LayoutAsk,
+    LayoutGive(Bytes),
+    /// The sender has the version that its envelope names on disk.
+    LayoutHave,
+    Prepare {
+        version: u64,
+        ballot: Ballot,
+    },
+    Promise {
+        version: u64,
+        ballot: Ballot,
+        accepted: Option<Vote>,
+    },
+    Accept {
+        version: u64,
+        ballot: Ballot,
+        layout: Bytes,
+    },
+    Accepted {
+        version: u64,
+        ballot: Ballot,
+    },
+    /// The receiver's `ballot` is too low, because `promised` was promised to somebody else.
+    Outvoted {
+        version: u64,
+        ballot: Ballot,
+        promised: Ballot,
+    },
+    /// Asks who hears the leader, and who has the same data. `at`: the time of the sender. `roots`: hash
+    /// trees to compare.
+    LeadAsk {
+        at: Time,
+        roots: Vec<(PartitionId, u64)>,
+    },
+    LeadTell(LeadTell),
+    /// The sender leads no more, and asks the receiver to.
+    LeadTake,
+    Move(Move),
+    Reap(Reap),
+    Forward {
+        op: u64,
+        put: Bytes,
+        remaining_ms: u32,
+    },
+    ForwardReply {
+        op: u64,
+        outcome: Bytes,
+    },
+    Replicate(Replicate),
+    ReplicateAck {
+        op: u64,
+        state_hash: u64,
+    },
+    ReplicateRefused {
+        op: u64,
+        reason: Refusal,
+    },
+    Fetch(Fetch),
+    FetchReply(FetchReply),
+    FetchRefused {
+        op: u64,
+        reason: Refusal,
+    },
+    TreeRoot {
+        partition: PartitionId,
+        round: u64,
+        root: u64,
+    },
+    TreeSame {
+        partition: PartitionId,
+        round: u64,
+    },
+    TreeBranches {
+        partition: PartitionId,
+        round: u64,
+        branches: Vec<u64>,
+    },
+    TreeLeaves {
+        partition: PartitionId,
+        round: u64,
+        leaves: Vec<(u32, u64)>,
+    },
+    TreeKeys {
+        partition: PartitionId,
+        round: u64,
+        leaves: Vec<u32>,
+        keys: Vec<(Bytes, u64)>,
+    },
+    TreeWant {
+        partition: PartitionId,
+        round: u64,
+        keys: Vec<Bytes>,
+    },
+}
+
+/// The priority class of a message: each has its own stream between two nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Class {
+    /// A client waits for it, or membership depends on it.
+    Foreground,
+    /// Hints, repair, anti-entropy.
+    Background,
+}
+
+impl Message {
+    /// Whether a node sends this only in answer to a message of the receiver.
+    pub fn is_answer(&self) -> bool {
+        matches!(
+            self,
+            Message::FenceAnswer { .. }
+                | Message::ForwardReply { .. }
+                | Message::ReplicateAck { .. }
+                | Message::ReplicateRefused { .. }
+                | Message::FetchReply(_)
+                | Message::FetchRefused { .. }
+                | Message::LeadTell(_)
+        )
+    }
+
+    /// Whether this carries a state or a put, and so could bring back what was reaped.
+    pub fn is_stamped(&self) -> bool {
+        match self {
+            Message::Replicate(_) | Message::Forward { .. } => true,
+            Message::FetchReply(reply) => reply.state.as_ref().is_some_and(|state| !state.is_empty()),
+            Message::Move(Move::CopyGive { states, .. }) => !states.is_empty(),
+            _ => false,
+        }
+    }
+
+    /// The stream that carries this message.
+    pub fn class(&self) -> Class {
+        match self {
+            // A monotonic read waits for its repair, so that one does not travel in the background.
+            Message::Replicate(r) if r.purpose == Purpose::Repair && r.op != 0 => Class::Foreground,
+            Message::Replicate(r) if r.purpose != Purpose::Put => Class::Background,
+            Message::TreeRoot { .. }
+            | Message::TreeSame { .. }
+            | Message::TreeBranches { .. }
+            | Message::TreeLeaves { .. }
+            | Message::TreeKeys { .. }
+            | Message::TreeWant { .. } => Class::Background,
+            Message::Move(Move::CopyGive { .. }) => Class::Background,
+            // Requests must not wait behind a layout of a megabyte.
+            Message::Accept { layout, .. } | Message::LayoutGive(layout) if layout.len() > LAYOUT_BYTES_FAST => {
+                Class::Background
+            }
+            _ => Class::Foreground,
+        }
+    }
+}

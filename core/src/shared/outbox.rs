@@ -1,0 +1,103 @@
+//! Through the outbox the protocols of a node send and report. It numbers their operations, counts
+//! their events, and collects the effects of the running batch.
+//!
+//! A protocol that is handed the outbox needs no `Node`. It can own its state, and a test can read
+//! here what it wants to send.
+//!
+//! Invariant: an operation number is used once in the life of a data directory.
+//! Not here: when an effect leaves (`node`).
+
+use std::collections::BTreeMap;
+
+use crate::base::id::{CommitNo, Incarnation};
+use crate::base::planted::{Bug, planted};
+use crate::base::time::Time;
+use crate::shared::effect::{Effect, Event, Failure, Reply};
+use crate::shared::message::{Envelope, Mark, Message};
+use crate::shared::rows::Rows;
+
+/// When an effect may leave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hold {
+    /// At once, because it reveals nothing that is not synced.
+    Now,
+    /// When the newest commit at the end of this batch is synced.
+    Batch,
+}
+
+/// What all protocols of one node share.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    pub(crate) now: Time,
+    /// The newest commit that is durable. Every message names it.
+    pub(crate) synced: CommitNo,
+    /// The version of this node's layout; 0 if it has none yet. Every message names it.
+    pub(crate) layout_version: u64,
+    /// Says by which row of the layout a request goes.
+    pub(crate) rows: Rows,
+    /// The newest mark of reaping that this node has taken, and the commit that holds it.
+    pub(crate) mark: Mark,
+    pub(crate) mark_commit: CommitNo,
+    /// How often each event has happened in this boot.
+    pub(crate) counters: BTreeMap<&'static str, u64>,
+    boot: u32,
+    last_op: u64,
+    effects: Vec<(Hold, Effect)>,
+}
+
+impl Outbox {
+    /// An empty outbox for the boot with this count. `synced`: the newest commit at its start.
+    pub(crate) fn new(boot: u32, synced: CommitNo, now: Time) -> Outbox {
+        Outbox {
+            now,
+            synced,
+            layout_version: 0,
+            rows: Rows::default(),
+            mark: Mark::default(),
+            mark_commit: synced,
+            counters: BTreeMap::new(),
+            boot,
+            last_op: u64::from(boot) << 40,
+            effects: Vec::new(),
+        }
+    }
+
+    pub(crate) fn new_op(&mut self) -> u64 {
+        self.last_op += 1;
+        self.last_op
+    }
+
+    pub(crate) fn push(&mut self, hold: Hold, effect: Effect) {
+        self.effects.push((hold, effect));
+    }
+
+    pub(crate) fn observe(&mut self, event: Event) {
+        *self.counters.entry(event.counter()).or_default() += 1;
+        self.push(Hold::Now, Effect::Observe(event));
+    }
+
+    pub(crate) fn reply(&mut self, hold: Hold, token: u64, outcome: Result<Reply, Failure>) {
+        self.push(hold, Effect::Reply { token, outcome });
+    }
+
+    pub(crate) fn send(&mut self, hold: Hold, to: Incarnation, message: Message) {
+        let is_stamped = message.is_stamped();
+        // A mark that a crash could take back must not leave.
+        let hold = if is_stamped && self.synced < self.mark_commit { Hold::Batch } else { hold };
+        let envelope = Envelope {
+            stamp: if is_stamped { self.mark } else { Mark::default() },
+            layout_version: self.layout_version,
+            boot: self.boot,
+            synced: CommitNo(self.synced.0 + u64::from(planted(Bug::AnnouncesUnsynced))),
+            trace: None,
+            row: self.rows.of(&message),
+            message,
+        };
+        self.push(hold, Effect::Send { to, class: envelope.message.class(), envelope });
+    }
+
+    /// Takes out all effects, in the order in which they were pushed.
+    pub(crate) fn take(&mut self) -> Vec<(Hold, Effect)> {
+        std::mem::take(&mut self.effects)
+    }
+}
