@@ -82,7 +82,32 @@ e2e-kind: ## the same on a kind cluster (docker, kind, kubectl, helm)
 	tests/e2e/run --kind $(ONLY)
 
 # Tools, kind, the image and releases.
-.PHONY: tools
+.PHONY: tools advisories kind kind-down image release-check release-image release-files release-publish
 
 tools: ## installs the programs that check and test can use, and prints their folder for the PATH (micromamba)
 	@.ci/tools
+
+advisories: ## looks for known vulnerabilities and yanked versions among the dependencies (cargo-deny, the internet)
+	cargo deny --locked check advisories
+
+kind: ## a kind cluster with the operator and a KVCluster; repeat it to bring changes there (docker, kind, kubectl, helm)
+	@exec packaging/kind/up
+
+kind-down: ## deletes that cluster with its data
+	@exec packaging/kind/down
+
+image: ## builds the image driftkv:VERSION for this machine; IMAGE=REPOSITORY gives it another name (docker)
+	packaging/image/build "$${IMAGE:-driftkv}"
+
+# The steps of .github/workflows/release.yaml. packaging/release explains them.
+release-check:
+	packaging/release check "$$TAG"
+
+release-image:
+	packaging/image/build "$${IMAGE:?}" --push
+
+release-files:
+	packaging/release files "$$URL" "$$IMAGE"
+
+release-publish:
+	packaging/release publish "$$TAG"

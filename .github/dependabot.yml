@@ -1,0 +1,19 @@
+# The Dockerfile is not listed, because its Rust must change together with rust-toolchain.toml.
+version: 2
+updates:
+- package-ecosystem: cargo
+  directory: /
+  schedule: {interval: weekly}
+  groups:
+    # The node depends on details of the storage engine, so its updates are reviewed by themselves.
+    storage:
+      patterns: [fjall, lsm-tree]
+    compatible:
+      exclude-patterns: [fjall, lsm-tree]
+      update-types: [minor, patch]
+- package-ecosystem: github-actions
+  directories: [/, /.github/actions/setup]
+  schedule: {interval: monthly}
+  groups:
+    actions:
+      patterns: ["*"]
