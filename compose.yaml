@@ -4,6 +4,9 @@
 #   docker compose run --rm cli status
 # The nodes know each other by the names in this file, so the command runs inside; a client outside can reach the
 # client ports 7400, 7410, 7420, 7430 and 7440 of this machine.
+# The fault plans in examples/ call the nodes demo-0 to demo-4, so translate their names:
+#   sed s/demo-/n/g examples/cut.yaml | docker compose run --rm -T cli chaos apply -f -
+# Do not rename the nodes instead. Their names are part of the data in the volumes.
 name: driftkv
 
 x-node: &node
@@ -11,6 +14,7 @@ x-node: &node
   environment:
     DRIFTKV_REPLICAS: "5"
     DRIFTKV_ALLOW_FAULTS: "true" # for `chaos apply`; never where the data matters
+  read_only: true
   restart: unless-stopped
   stop_grace_period: 20s
 
@@ -53,6 +57,9 @@ services:
 
   cli:
     <<: *command
+    depends_on:
+      # A bootstrap fails while a node is broken, and the command is needed most then.
+      bootstrap: {condition: service_completed_successfully, required: false}
     command: [--help]
     profiles: [tools]
 
