@@ -40,8 +40,7 @@ fix: ## format, apply what clippy can, write all generated files anew
 	cargo run --quiet --locked -p driftkv-lab --example results_schema > $(RESULTS_SCHEMA).new && mv $(RESULTS_SCHEMA).new $(RESULTS_SCHEMA)
 
 test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start
-	cargo build --quiet --locked --workspace --bins $(if $(T),--test '$(T)',--tests)
-	cargo test --workspace --locked $(if $(T),--test '$(T)' -- --nocapture)
+	@tests/run '$(T)'
 
 sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
@@ -61,11 +60,11 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, every fault at every call of the operator
 	cargo build --quiet --locked --workspace --bins
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
-	STORM_SECONDS=600 cargo test --locked -p driftkv-tests --test storm -- --nocapture
+	STORM_SECONDS=600 NEXTEST=0 tests/run storm
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::tests::damage -- --nocapture
 	PROPTEST_CASES=20000 cargo test --locked -p driftkv-tests --test decoders
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
-	JUDGED_RUNS=20 cargo test --locked -p driftkv-tests --test judged -- --nocapture
+	JUDGED_RUNS=20 NEXTEST=0 tests/run judged
 	CALLS=all cargo test --locked --workspace --features driftkv-tests/e2e --test control_plane
 
 .PHONY: book

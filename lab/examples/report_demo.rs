@@ -1,6 +1,6 @@
 //! Draws a report with every kind of figure from made-up numbers, to see what reports look like:
 //! `cargo run -p driftkv-lab --example report_demo -- DIRECTORY`.
-//! `lab/tests/browser.rs` loads the same report in a browser.
+//! The suite `browser` loads the same report in a browser.
 
 use std::path::PathBuf;
 

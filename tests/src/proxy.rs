@@ -2,7 +2,7 @@
 //! contract, so any client can use it. `bug` names the bugs that a test can switch on; `reads` and
 //! `writes` carry them out. Without a bug a proxy passes on every request and every answer
 //! unchanged.
-//! Not here: looking for the bugs (`tests/tests/judged/`).
+//! Not here: looking for the bugs (`tests/tests/suites/judged/`).
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};

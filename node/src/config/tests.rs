@@ -1,5 +1,5 @@
 //! Tests which source of a setting wins, what is refused, and the text of `--help`.
-//! `node/tests/config.rs` tests the environment, for which it starts the program.
+//! The suite `config` tests the environment, for which it starts the program.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::ffi::OsString;

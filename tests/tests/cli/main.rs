@@ -3,7 +3,7 @@
 //! Run it with `make test T=cli`. Every test has its own ports and directory, waits for conditions
 //! with a deadline, and stops what it started.
 //! Reading order: `harness`, then one file for each part of the command.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic)]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod backup;
 mod check;
@@ -12,6 +12,7 @@ mod data;
 mod experiments;
 mod expiry;
 mod harness;
+mod history;
 mod job;
 mod load;
 mod load_faults;
@@ -21,6 +22,9 @@ mod members;
 mod moved;
 mod node;
 mod offline;
+mod plugin;
+mod program;
+mod reach;
 mod resize;
 mod threads;
 mod tokens;

@@ -1,0 +1,89 @@
+//! Proves that every kind of fault has its effect on real processes and ends by itself at its
+//! deadline. A fault that ends a process (crash, disk error) must not strike again after the
+//! restart.
+//! It starts `driftkv-node` processes on loopback. Run it with `make test T=faults`.
+//! Figures are compared within one run, or with the bounds that chance leaves. `--nocapture` prints
+//! them.
+
+mod links;
+mod nodes;
+
+use std::time::{Duration, Instant};
+
+use driftkv_proto::client::{Client, GetOptions, PutOptions, admin};
+use driftkv_proto::v1::{ActiveExperiment, ApplyFaultsRequest, FaultCounters, GetFaultsRequest};
+use driftkv_tests::cluster::{Cluster, Shape, eventually};
+
+/// Three nodes that reach each other, so each of them owns every key. Quorums are strict, so only
+/// owners count towards W.
+async fn three() -> Cluster {
+    let cluster = Cluster::start(Shape::of(3).with("--sloppy", "false").with("--replica-timeout", "2s")).await;
+    cluster.all_reach_each_other().await;
+    cluster
+}
+
+/// Applies `faults` to all running nodes for the time `lasts`. They may cost requests their quorum.
+async fn inject(cluster: &Cluster, id: &str, lasts: &str, faults: &str) {
+    let text = format!("{{id: {id}, for: {lasts}, seed: 7, allowQuorumLoss: true, faults: [{faults}]}}");
+    for node in cluster.nodes.iter().filter(|node| node.is_running()) {
+        apply(cluster, &node.name, &text).await.unwrap();
+    }
+}
+
+async fn apply(cluster: &Cluster, name: &str, text: &str) -> Result<(), tonic::Status> {
+    let node = cluster.nodes.iter().find(|node| node.name == name).unwrap();
+    let mut client = admin(&node.admin.to_string()).unwrap();
+    client.apply_faults(ApplyFaultsRequest { experiment: text.to_owned(), ..Default::default() }).await.map(|_| ())
+}
+
+async fn experiment(cluster: &Cluster, node: usize, id: &str) -> Option<ActiveExperiment> {
+    let mut client = admin(&cluster.nodes[node].admin.to_string()).ok()?;
+    let status = client.get_faults(GetFaultsRequest {}).await.ok()?.into_inner();
+    status.experiments.into_iter().find(|experiment| experiment.id == id)
+}
+
+/// What the first fault of experiment `id` did at one node.
+async fn counters(cluster: &Cluster, node: usize, id: &str) -> FaultCounters {
+    experiment(cluster, node, id).await.unwrap().faults[0].clone()
+}
+
+/// Waits until every running node reports that the experiment's time is up. Nobody clears the
+/// experiment.
+async fn expired(cluster: &Cluster, id: &str) {
+    for node in (0..cluster.nodes.len()).filter(|node| cluster.nodes[*node].is_running()) {
+        eventually(&format!("{id} has expired at n{node}"), async || {
+            let experiment = experiment(cluster, node, id).await;
+            experiment.is_none_or(|experiment| experiment.state == "expired").then_some(())
+        })
+        .await;
+    }
+}
+
+fn w(w: u32) -> PutOptions {
+    PutOptions { w, timeout: Some(Duration::from_secs(20)), ..PutOptions::default() }
+}
+
+/// The median and the mean time in milliseconds of `count` puts, one after another.
+async fn put_ms(client: &Client, name: &str, count: usize, w_of: u32) -> (f64, f64) {
+    let mut times = Vec::new();
+    for n in 0..count {
+        let began = Instant::now();
+        client.put("b", format!("{name}-{n}"), "x", w(w_of)).await.unwrap();
+        times.push(began.elapsed().as_secs_f64() * 1_000.0);
+    }
+    times.sort_by(f64::total_cmp);
+    (times[count / 2], times.iter().sum::<f64>() / count as f64)
+}
+
+async fn values(client: &Client, key: &str, r: u32) -> Vec<String> {
+    let reply = client.get("b", key.to_owned(), GetOptions { r, ..GetOptions::default() }).await.unwrap();
+    reply.siblings.iter().map(|sibling| String::from_utf8_lossy(&sibling.value).into_owned()).collect()
+}
+
+/// Checks that each key from `name-0` to `name-(count-1)` holds exactly one value at all three
+/// owners.
+async fn all_there_once(client: &Client, name: &str, count: usize) {
+    for n in 0..count {
+        assert_eq!(values(client, &format!("{name}-{n}"), 3).await, ["x"], "{name}-{n}");
+    }
+}

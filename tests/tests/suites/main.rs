@@ -1,0 +1,22 @@
+//! The suites that can share a process. Each module is one suite, which `make test T=NAME` runs.
+//! They are one program, because every test program must be compiled and linked by itself.
+//! Not here: `overload`, which needs the machine for itself, `decoders`, which measures the memory
+//! of its whole process, and `cli`, which has a harness of its own.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
+
+mod browser;
+mod chart;
+mod cluster;
+mod config;
+mod connections;
+mod faults;
+mod full_disk;
+mod hostile;
+mod judged;
+mod members;
+mod monitoring;
+mod operator;
+mod reaping;
+mod seen;
+mod storm;
+mod upgrade;
