@@ -4,10 +4,7 @@
 //! whatever the test does.
 //! Not here: the processes that `driftkv up` supervises.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,11 +20,12 @@ mod process;
 mod stored;
 
 pub use process::NodeProcess;
+pub use stored::unpack;
+
+pub use crate::ports::free_address;
 
 /// The deadline of every wait.
 pub const SOON: Duration = Duration::from_secs(30);
-/// The ports on which nodes of tests listen, unless `TEST_PORTS=FIRST-LAST` names others.
-const PORTS: Range<u16> = 26_000..32_000;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// What the nodes are started with.
@@ -47,6 +45,8 @@ pub struct Shape {
     pub variables: Vec<(String, String)>,
     /// The hard limit on open files of each node. With `None` it is the limit of the test.
     pub files_max: Option<u64>,
+    /// The program that the nodes run. With `None` it is the `driftkv-node` of this build.
+    pub program: Option<PathBuf>,
 }
 
 impl Shape {
@@ -54,7 +54,7 @@ impl Shape {
     pub fn of(nodes: usize) -> Shape {
         let flags = vec!["--allow-faults".to_owned()];
         let (partitions, replicas, mode) = (64, 3, Mode::Leaderless);
-        Shape { nodes, partitions, replicas, mode, flags, variables: Vec::new(), files_max: None }
+        Shape { nodes, partitions, replicas, mode, flags, variables: Vec::new(), files_max: None, program: None }
     }
 
     /// `nodes` nodes that all own every key, one of which leads.
@@ -252,27 +252,6 @@ pub async fn within<T>(limit: Duration, what: &str, mut look: impl AsyncFnMut() 
         assert!(Instant::now() < deadline, "waited {} s in vain until {what}", limit.as_secs());
         sleep(LOOK_AGAIN).await;
     }
-}
-
-/// A port of 127.0.0.1 on which nobody listens. It lies below the range from which the system takes
-/// ports for outgoing connections, so none of them can occupy it. Each test process starts its
-/// search at another port.
-pub fn free_address() -> SocketAddr {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let (ports, first) = (ports(), std::process::id().wrapping_mul(97));
-    loop {
-        let offset = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % u32::from(ports.end - ports.start);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, ports.start + offset as u16));
-        if TcpListener::bind(address).is_ok() {
-            return address;
-        }
-    }
-}
-
-fn ports() -> Range<u16> {
-    let Ok(text) = std::env::var("TEST_PORTS") else { return PORTS };
-    let ends = text.split_once('-').and_then(|(first, last)| Some(first.parse().ok()?..last.parse::<u16>().ok()? + 1));
-    ends.filter(|ports| !ports.is_empty()).expect("TEST_PORTS is FIRST-LAST")
 }
 
 /// The path of the `driftkv-node` that this build made.

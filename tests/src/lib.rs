@@ -2,6 +2,8 @@
 //!
 //! - `cluster` starts, kills, stops and restarts nodes on loopback.
 //! - `binaries` finds the programs that were built.
+//! - `ports` gives a test ports that no other test has.
+//! - `skip` reports a test that lacks what it needs.
 //! - `page` reads a node's metrics.
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.
@@ -13,8 +15,10 @@ pub mod bench;
 pub mod binaries;
 pub mod cluster;
 pub mod page;
+pub mod ports;
 pub mod processors;
 pub mod proxy;
 #[cfg(feature = "race")]
 pub mod race;
+pub mod skip;
 pub mod small_disk;

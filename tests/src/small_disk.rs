@@ -4,9 +4,11 @@
 //! process.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
+
+use crate::skip;
 
 /// Says where the file system is. It is set only within the namespace.
 const PLACE: &str = "DRIFTKV_TEST_SMALL_DISK";
@@ -14,7 +16,7 @@ const PLACE: &str = "DRIFTKV_TEST_SMALL_DISK";
 const ENTER: &str = r#"mount -t tmpfs -o "size=$1" tmpfs "$2" && shift 2 && exec "$@""#;
 
 /// Returns the file system if this process already runs in it. Otherwise runs the test `name` there
-/// and returns `None` when it has passed.
+/// and returns `None` when it has passed. The name begins with the modules of the test.
 ///
 /// Where the system allows no such namespace, the test is skipped with a message. With REQUIRE_ALL=1
 /// it fails instead.
@@ -25,16 +27,18 @@ pub fn enter(name: &str, size: &str) -> Option<PathBuf> {
     let place = TempDir::new().expect("a temporary directory");
     let is_allowed = within(place.path(), size).arg("true").status().is_ok_and(|status| status.success());
     if !is_allowed {
-        let why = "this system allows no private mount namespace (unshare -rm)";
-        assert!(std::env::var("REQUIRE_ALL").as_deref() != Ok("1"), "REQUIRE_ALL=1, but {why}");
-        println!("SKIPPED: {why}");
+        skip::because("this system allows no private mount namespace (unshare -rm)");
         return None;
     }
     let me = std::env::current_exe().expect("this executable");
     let mut again = within(place.path(), size);
     let again =
         again.arg(me).args(["--exact", name, "--nocapture"]).env(PLACE, place.path()).env("TMPDIR", place.path());
-    assert!(again.status().expect("the test runs again").success(), "{name} failed in its file system, see above");
+    let ended = again.stderr(Stdio::inherit()).output().expect("the test runs again");
+    let said = String::from_utf8_lossy(&ended.stdout);
+    print!("{said}");
+    assert!(ended.status.success(), "{name} failed in its file system, see above");
+    assert!(said.contains("running 1 test\n"), "no test has the name {name}");
     None
 }
 

@@ -28,6 +28,8 @@ pub struct NodeProcess {
     pub metrics: SocketAddr,
     /// Its data directory.
     pub data: PathBuf,
+    /// The program that it runs from its next start on. With `None` it is that of this build.
+    pub program: Option<PathBuf>,
     log: PathBuf,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
@@ -60,6 +62,7 @@ impl NodeProcess {
             admin,
             metrics,
             data,
+            program: shape.program.clone(),
             log,
             arguments,
             variables: shape.variables.clone(),
@@ -73,7 +76,7 @@ impl NodeProcess {
         let log = OpenOptions::new().create(true).append(true).open(&self.log).expect("a log file");
         let errors: File = log.try_clone().expect("a second handle");
         let child = self
-            .program()
+            .command()
             .args(&self.arguments)
             .env("NO_COLOR", "1")
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
@@ -93,10 +96,11 @@ impl NodeProcess {
 
     /// The command that starts the node. To limit its open files from its first moment on, a shell
     /// sets the limit and then becomes the node.
-    fn program(&self) -> Command {
-        let Some(files_max) = self.files_max else { return Command::new(node_binary()) };
+    fn command(&self) -> Command {
+        let program = self.program.clone().unwrap_or_else(node_binary);
+        let Some(files_max) = self.files_max else { return Command::new(program) };
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &format!("ulimit -n {files_max}; exec \"$0\" \"$@\"")]).arg(node_binary());
+        shell.args(["-c", &format!("ulimit -n {files_max}; exec \"$0\" \"$@\"")]).arg(program);
         shell
     }
 

@@ -19,20 +19,23 @@ use super::{Cluster, NodeProcess, Shape};
 
 /// The key of the layout in a node's store.
 const LAYOUT: &[u8] = b"layout";
+/// The key under which a node keeps a proposed layout that is not yet decided.
+const PROPOSAL: &[u8] = b"chain";
 
-/// Unpacks `tests/fixtures/ARCHIVE` into `home`.
-fn unpack(archive: &str, home: &Path) {
+/// Unpacks `tests/fixtures/ARCHIVE` into a temporary directory.
+pub fn unpack(archive: &str) -> TempDir {
+    let home = TempDir::new().expect("a temporary directory");
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("fixtures").join(archive);
     let file = File::open(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    tar::Archive::new(GzDecoder::new(file)).unpack(home).expect("a whole archive");
+    tar::Archive::new(GzDecoder::new(file)).unpack(&home).expect("a whole archive");
+    home
 }
 
 impl Cluster {
     /// Starts nodes on the data in `tests/fixtures/ARCHIVE`, which has a directory for each of them:
     /// `n0`, `n1` … Also returns the directory with everything else that the archive has.
     pub fn resume(archive: &str, shape: Shape) -> (Cluster, PathBuf) {
-        let home = TempDir::new().expect("a temporary directory");
-        unpack(archive, home.path());
+        let home = unpack(archive);
         let mut nodes: Vec<_> = (0..shape.nodes).map(|i| NodeProcess::new(home.path(), i, &shape)).collect();
         let clusters: Vec<ClusterId> = nodes.iter().map(|node| move_layout(node, &nodes)).collect();
         let cluster_id = Bytes::copy_from_slice(&clusters[0].0.to_be_bytes());
@@ -48,6 +51,8 @@ fn move_layout(node: &NodeProcess, nodes: &[NodeProcess]) -> ClusterId {
     let dir = DataDir::open(&node.data).expect("a data directory");
     let memory = Memory { memtable_bytes: 8 << 20, cache_bytes: 8 << 20 };
     let (mut store, mut syncer) = disk::open(&dir, memory).expect("the store opens");
+    let proposal = store.get(Space::Meta, PROPOSAL).expect("the store can be read").unwrap_or_default();
+    assert!(!String::from_utf8_lossy(&proposal).contains("127.0.0.1"), "a proposal would bring the old ports back");
     let stored = store.get(Space::Meta, LAYOUT).expect("the store can be read").expect("a layout");
     let mut layout = Layout::decode(stored).expect("a whole layout");
     for member in &mut layout.members {

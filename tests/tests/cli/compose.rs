@@ -4,13 +4,12 @@
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use driftkv_tests::binaries;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::Outcome;
+use crate::harness::{Outcome, free_base_port};
 
 const COMPOSE: &str = include_str!("../../../compose.yaml");
 
@@ -43,9 +42,10 @@ fn texts(list: &Value) -> Vec<String> {
 
 impl Compose {
     fn read() -> Compose {
-        static NETWORKS: AtomicU8 = AtomicU8::new(74);
         let file: Value = serde_saphyr::from_str(COMPOSE).unwrap();
-        let network = format!("127.{}.{}", NETWORKS.fetch_add(1, Ordering::Relaxed), std::process::id() % 250);
+        // The file fixes the ports. No other test has this base port, so none has this network either.
+        let [high, low] = free_base_port().to_be_bytes();
+        let network = format!("127.{high}.{low}");
         let services = file["services"].clone();
         Compose { services, network, directory: TempDir::new().unwrap(), nodes: Vec::new() }
     }

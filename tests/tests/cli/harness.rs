@@ -8,21 +8,17 @@ use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use driftkv_tests::binaries;
+pub use driftkv_tests::ports::free_base_port;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 /// The deadline for anything that should happen soon. It is long, because the machine may be busy.
 pub const SOON: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
-/// Ports below those that systems lend to connections, and apart from those of the demo.
-/// `TEST_PORTS=FIRST-LAST` names others.
-const PORTS: std::ops::Range<u16> = 10_000..19_900;
-const PORTS_PER_CLUSTER: u16 = 50;
 
 /// How one run of the command ended, and what it printed.
 pub struct Outcome {
@@ -127,25 +123,6 @@ pub fn command(words: &[&str], directory: &Path) -> Command {
     let mut command = Command::new(binaries::program("driftkv"));
     command.args(words).current_dir(directory).env_remove("DRIFTKV_ENDPOINTS");
     command
-}
-
-/// The first port of a block in which nobody listens.
-pub fn free_base_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let ports = std::env::var("TEST_PORTS").map_or(PORTS, |text| {
-        let (first, last) = text.split_once('-').unwrap();
-        first.parse().unwrap()..last.parse().unwrap()
-    });
-    let blocks = (ports.end - ports.start) / PORTS_PER_CLUSTER;
-    let first = (std::process::id() % u32::from(blocks)) as u16;
-    for _ in 0..blocks {
-        let block = (first + NEXT.fetch_add(1, Ordering::Relaxed)) % blocks;
-        let base = ports.start + block * PORTS_PER_CLUSTER;
-        if (base..base + PORTS_PER_CLUSTER).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
-            return base;
-        }
-    }
-    panic!("no free ports");
 }
 
 /// A manifest of `replicas` nodes named t-0, t-1, … with `more` lines in its spec.

@@ -21,11 +21,7 @@ fn browser() -> Option<PathBuf> {
 fn browser_or_skip() -> Option<PathBuf> {
     let found = browser();
     if found.is_none() {
-        assert!(
-            std::env::var("REQUIRE_ALL").as_deref() != Ok("1"),
-            "REQUIRE_ALL=1, but there is none of {NAMES:?} on the PATH"
-        );
-        println!("SKIPPED: there is none of {NAMES:?} on the PATH");
+        driftkv_tests::skip::because(&format!("there is none of {NAMES:?} on the PATH"));
     }
     found
 }

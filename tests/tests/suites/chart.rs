@@ -1,7 +1,7 @@
 //! Renders the chart as people package and install it, and checks what an API server would refuse or
 //! a person would stumble over.
 //! Needs helm, on the PATH or among the programs of `tests/e2e/cluster/cluster build`. Without it,
-//! the tests are skipped, or fail if REQUIRE_ALL is set.
+//! the tests are skipped, or fail with REQUIRE_ALL=1.
 //! Not here: the fields of the objects, which a real API server checks (`control_plane`).
 
 use std::fs;
@@ -21,8 +21,7 @@ fn helm(words: &[&str]) -> Option<String> {
     let built = Path::new(&home).join("bin/helm");
     let program = if built.exists() { built } else { PathBuf::from("helm") };
     let Ok(output) = Command::new(program).args(words).output() else {
-        assert!(std::env::var_os("REQUIRE_ALL").is_none(), "there is no helm");
-        eprintln!("skipped: there is no helm");
+        driftkv_tests::skip::because("there is no helm");
         return None;
     };
     assert!(output.status.success(), "helm {}: {}", words.join(" "), String::from_utf8_lossy(&output.stderr));

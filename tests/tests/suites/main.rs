@@ -17,6 +17,11 @@ mod members;
 mod monitoring;
 mod operator;
 mod reaping;
+mod released;
 mod seen;
 mod storm;
 mod upgrade;
+
+/// Held by a test that loads its cluster at full speed, because two of them would leave neither
+/// enough of the machine. It is for `cargo test`. In `.config/nextest.toml`, a group does the same.
+static HEAVY: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());

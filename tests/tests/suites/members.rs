@@ -2,7 +2,7 @@
 //! and that copies of their disks can be restored. Quorums are strict, so every read must see every write.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=members`.
 
-mod load;
+pub mod load;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,9 +21,6 @@ driftkv_tests::in_both_modes! {
     a_node_that_lost_its_database_is_replaced_under_load(3),
     copies_that_were_taken_apart_under_load_have_all_writes_before_the_hold(3),
 }
-
-/// Several loads at once would leave none of their clusters enough of the machine.
-static ONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 async fn strict(shape: Shape) -> Cluster {
     let cluster = Cluster::start(shape.with("--sloppy", "false")).await;
@@ -55,7 +52,7 @@ async fn holds_exactly(cluster: &Cluster, keys: &BTreeSet<String>) {
 
 #[tokio::test]
 async fn a_cluster_grows_shrinks_and_changes_its_mind_under_load() {
-    let _alone = ONE.lock().await;
+    let _alone = crate::HEAVY.lock().await;
     let mut cluster = strict(Shape::of(3)).await;
     let load = Load::start(&cluster);
     let first = load.more(2_000).await;
@@ -94,7 +91,7 @@ async fn a_cluster_grows_shrinks_and_changes_its_mind_under_load() {
 }
 
 async fn a_node_that_lost_its_database_is_replaced_under_load(shape: Shape) {
-    let _alone = ONE.lock().await;
+    let _alone = crate::HEAVY.lock().await;
     let mut cluster = strict(shape).await;
     // If there is a leader, it is the one that is lost.
     cluster.nodes.swap(0, 2);
@@ -127,7 +124,7 @@ async fn a_node_that_lost_its_database_is_replaced_under_load(shape: Shape) {
 
 #[tokio::test]
 async fn a_node_that_returns_after_it_was_declared_lost_retires() {
-    let _alone = ONE.lock().await;
+    let _alone = crate::HEAVY.lock().await;
     let mut cluster = strict(Shape::of(4)).await;
     let (load, lost) = (Load::start(&cluster), vec![cluster.nodes[3].member().await.incarnation]);
     load.more(200).await;
@@ -150,7 +147,7 @@ fn snapshot(node: &NodeProcess) {
 }
 
 async fn copies_that_were_taken_apart_under_load_have_all_writes_before_the_hold(shape: Shape) {
-    let _alone = ONE.lock().await;
+    let _alone = crate::HEAVY.lock().await;
     let mut cluster = strict(shape).await;
     let load = Load::start(&cluster);
     load.more(300).await;

@@ -47,9 +47,7 @@ async fn nor_is_it_lost_under_a_leader() {
 }
 
 async fn storm(shape: Shape) {
-    // Two storms at once would leave neither cluster enough of the machine.
-    static ONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-    let _alone = ONE.lock().await;
+    let _alone = crate::HEAVY.lock().await;
     let seed = setting("SEED", rand::random::<u32>().into());
     let length = Duration::from_secs(setting("STORM_SECONDS", 30));
     println!("storm: {:?}, SEED={seed} STORM_SECONDS={}", shape.mode, length.as_secs());
