@@ -22,7 +22,7 @@ up: ## builds with the laboratory, then runs FILE (default: examples/local.yaml)
 
 check: ## format, clippy, docs and the generated CRD, with warnings denied; changes nothing
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --features driftkv-tests/e2e,driftkv-tests/race --locked -- -D warnings
+	cargo clippy --workspace --all-targets --features driftkv-tests/e2e --locked -- -D warnings
 	cargo clippy -p driftkv-sim --bins --features planted --locked -- -D warnings
 	cargo clippy -p driftkv --no-default-features --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet
@@ -39,7 +39,7 @@ fix: ## format, apply what clippy can, write all generated files anew
 	DRIFTKV_WRITE=1 cargo test --quiet --locked -p driftkv-proto --test generated
 	cargo run --quiet --locked -p driftkv-lab --example results_schema > $(RESULTS_SCHEMA).new && mv $(RESULTS_SCHEMA).new $(RESULTS_SCHEMA)
 
-test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start
+test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
 	@tests/run '$(T)'
 
 sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys
@@ -57,14 +57,15 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, every fault at every call of the operator
-	cargo build --quiet --locked --workspace --bins
+test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrade from the last release, every fault at every call of the operator
+	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
+	tests/run released
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
-	STORM_SECONDS=600 NEXTEST=0 tests/run storm
+	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::tests::damage -- --nocapture
-	PROPTEST_CASES=20000 cargo test --locked -p driftkv-tests --test decoders
+	PROPTEST_CASES=20000 NEXTEST_PROFILE=long tests/run decoders
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
-	JUDGED_RUNS=20 NEXTEST=0 tests/run judged
+	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged
 	CALLS=all cargo test --locked --workspace --features driftkv-tests/e2e --test control_plane
 
 .PHONY: book
