@@ -123,6 +123,25 @@ fn the_compose_file_makes_five_nodes_one_cluster_and_says_so_again() {
     assert!(compose.run("cli", &[]).ended(0).text().contains("Usage: driftkv"));
 }
 
+#[test]
+fn the_example_cut_applies_when_it_is_translated_as_the_compose_file_says() {
+    assert!(COMPOSE.contains("sed s/demo-/n/g examples/cut.yaml |"));
+    let mut compose = Compose::read();
+    compose.start_nodes();
+    compose.run("bootstrap", &[]).ended(0);
+    let file = compose.directory.path().join("cut.yaml");
+    std::fs::write(&file, include_str!("../../../examples/cut.yaml").replace("demo-", "n")).unwrap();
+    let applied = compose.run("cli", &["chaos", "apply", "-f", file.to_str().unwrap()]).ended(0);
+    applied.shows(&["partition n0, n1 | n2, n3, n4"]);
+}
+
+/// Otherwise a first command would start the nodes and find no cluster.
+#[test]
+fn the_command_waits_for_the_bootstrap() {
+    let compose = Compose::read();
+    assert_eq!(compose.services["cli"]["depends_on"]["bootstrap"]["condition"], "service_completed_successfully");
+}
+
 /// Services that build the same image at the same time get into each other's way.
 #[test]
 fn one_service_builds_the_image_that_all_use() {
