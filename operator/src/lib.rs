@@ -9,6 +9,7 @@
 //!   prints `crds/driftkv.io_kvclusters.yaml`.
 //! - `controller` (feature `controller`): the operator.
 
+mod amount;
 #[cfg(feature = "controller")]
 pub mod controller;
 #[cfg(feature = "crd")]

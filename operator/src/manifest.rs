@@ -23,7 +23,6 @@ use document::Document;
 use strict::Refusal;
 use value::{Placed, Value};
 
-mod amount;
 mod document;
 mod rules;
 mod strict;

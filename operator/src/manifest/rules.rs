@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
-use super::amount::billionths;
 use super::words::{
     is_class, is_domain, is_duration, is_endpoint, is_image, is_key, is_label, is_share, is_size, is_value,
 };
 use super::{Metadata, NAME_BYTES_MAX};
+use crate::amount::billionths;
 use crate::spec::{Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, Toleration, TracingSpec};
 
 /// The longest name that Kubernetes gives to objects.

@@ -2,6 +2,8 @@
 //! `1024Mi` becomes `1Gi`. Of processors and memory it keeps thousandths and rounds up, so `0.0625`
 //! becomes `63m`.
 
+use crate::amount::billionths;
+
 /// Whether the API server keeps both texts as the same amount.
 pub(super) fn is_same(a: &str, b: &str) -> bool {
     amount(a).is_some_and(|a| Some(a) == amount(b))
@@ -16,39 +18,7 @@ pub(crate) fn is_less(a: &str, b: &str) -> bool {
 ///
 /// `None`: the text is no quantity, or it is below zero.
 fn amount(text: &str) -> Option<u128> {
-    let text = text.strip_prefix('+').unwrap_or(text);
-    let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-    let digits: u128 = format!("{whole}{part}").parse().ok()?;
-    let (binary, decimal) = factors(unit)?;
-    let digits = digits.saturating_mul(1 << binary);
-    let exponent = decimal.checked_sub(i32::try_from(part.len()).ok()?)?.checked_add(3)?;
-    let power = 10_u128.checked_pow(exponent.unsigned_abs()).unwrap_or(u128::MAX);
-    Some(if exponent < 0 { digits.div_ceil(power) } else { digits.saturating_mul(power) })
-}
-
-/// The exponents of two and of ten that a unit stands for.
-fn factors(unit: &str) -> Option<(u32, i32)> {
-    Some(match unit {
-        "n" => (0, -9),
-        "u" => (0, -6),
-        "m" => (0, -3),
-        "" => (0, 0),
-        "k" => (0, 3),
-        "M" => (0, 6),
-        "G" => (0, 9),
-        "T" => (0, 12),
-        "P" => (0, 15),
-        "E" => (0, 18),
-        "Ki" => (10, 0),
-        "Mi" => (20, 0),
-        "Gi" => (30, 0),
-        "Ti" => (40, 0),
-        "Pi" => (50, 0),
-        "Ei" => (60, 0),
-        _ => (0, unit.strip_prefix(['e', 'E'])?.parse().ok()?),
-    })
+    billionths(text).filter(|_| !text.starts_with('-')).map(|billionths| billionths.div_ceil(1_000_000))
 }
 
 #[cfg(test)]

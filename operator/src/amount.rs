@@ -1,9 +1,11 @@
 //! Amounts of CPU and memory as Kubernetes writes them, such as `2`, `500m`, `1.5Gi` or `1e3`.
+//! Manifests are read without the crates of Kubernetes, so this parser needs none of them.
+//! Not here: how the API server rounds amounts (`controller/plan/quantity.rs`).
 
 /// The amount in billionths, rounded up. An amount below 0 counts like its opposite.
 ///
 /// `None`: the text is no amount. Amounts beyond all reason count as the greatest number.
-pub(super) fn billionths(text: &str) -> Option<u128> {
+pub(crate) fn billionths(text: &str) -> Option<u128> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (whole, rest) = split(digits);
     let (part, unit) = rest.strip_prefix('.').map_or(("", rest), split);
