@@ -3,6 +3,7 @@
 
 use std::io::{ErrorKind, Write as _};
 
+use anstyle::{AnsiColor, Style};
 use driftkv_typed::terminal::has_colours;
 
 use crate::args::Output;
@@ -39,39 +40,40 @@ impl Paint {
 
     /// For headings.
     pub fn bold(self, text: &str) -> String {
-        self.wrap("1", text)
+        self.wrap(Style::new().bold(), text)
     }
 
     /// For details that a reader can skip.
     pub fn dim(self, text: &str) -> String {
-        self.wrap("2", text)
+        self.wrap(Style::new().dimmed(), text)
     }
 
     /// For failures.
     pub fn red(self, text: &str) -> String {
-        self.wrap("31", text)
+        self.wrap(AnsiColor::Red.on_default(), text)
     }
 
     /// For what is in order.
     pub fn green(self, text: &str) -> String {
-        self.wrap("32", text)
+        self.wrap(AnsiColor::Green.on_default(), text)
     }
 
     /// For what deserves a look.
     pub fn yellow(self, text: &str) -> String {
-        self.wrap("33", text)
+        self.wrap(AnsiColor::Yellow.on_default(), text)
     }
 
     /// Gives each of many things its own colour, chosen by its `name`.
     #[cfg(feature = "kubectl")]
     pub fn one_of_many(self, text: &str, name: &str) -> String {
-        const COLOURS: [&str; 6] = ["36", "35", "34", "32", "96", "95"];
+        use AnsiColor::{Blue, BrightCyan, BrightMagenta, Cyan, Green, Magenta};
+        const COLOURS: [AnsiColor; 6] = [Cyan, Magenta, Blue, Green, BrightCyan, BrightMagenta];
         let sum = name.bytes().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
-        self.wrap(COLOURS.get(sum % COLOURS.len()).unwrap_or(&"36"), text)
+        self.wrap(COLOURS.get(sum % COLOURS.len()).unwrap_or(&Cyan).on_default(), text)
     }
 
-    fn wrap(self, code: &str, text: &str) -> String {
-        if self.is_on { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    fn wrap(self, style: Style, text: &str) -> String {
+        if self.is_on { format!("{style}{text}{style:#}") } else { text.to_owned() }
     }
 }
 
@@ -218,6 +220,14 @@ pub fn duration(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Output, Paint, bytes, duration, for_programs, table};
+
+    #[test]
+    fn each_style_ends_with_its_text() {
+        let paint = Paint { is_on: true };
+        let painted = [Paint::bold, Paint::dim, Paint::red, Paint::green, Paint::yellow].map(|style| style(paint, "a"));
+        assert_eq!(painted, [1, 2, 31, 32, 33].map(|code| format!("\x1b[{code}ma\x1b[0m")));
+        assert_eq!(Paint::off().red("a"), "a");
+    }
 
     #[test]
     fn a_value_for_programs_cannot_command_the_terminal() {
