@@ -5,17 +5,19 @@
 //! at most [`CONNECTION_MAX`], so a client that reads or writes slowly delays nobody for longer.
 //! Not here: what is measured (`metrics`).
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http_body_util::Full;
-use hyper::body::{Bytes, Incoming};
-use hyper::header::{ALLOW, CONTENT_TYPE};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::header::{ALLOW, CONTENT_TYPE};
+use axum::http::{Method, StatusCode, Uri};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
@@ -36,10 +38,10 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 /// How long accepting pauses after the system lacked something, such as file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-const NOT_READY: &str = "no client requests are taken now. The node has no layout yet, has not passed the rollback fence, or is \
-    stopping (`driftkv status` says which), or its disk has worked on one sync for too long";
+const NOT_READY: &str = "no client requests are taken now. The node has no layout yet, is waiting for its peers to \
+    confirm that its disk is current, or is stopping (`driftkv status` says which). Or its disk has worked on one \
+    sync for too long";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-const TEXT: &str = "text/plain; charset=utf-8";
 
 /// Serves the port for metrics and health.
 #[derive(Clone, Debug)]
@@ -56,54 +58,26 @@ impl Web {
 
     /// Serves until `closed`.
     pub async fn serve(self, listener: TcpListener, mut closed: watch::Receiver<bool>) {
+        let pages = self.pages();
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         loop {
             tokio::select! {
                 _ = closed.wait_for(|closed| *closed) => return,
                 Some((stream, permit)) = accept(&listener, &permits) => {
-                    tokio::spawn(self.clone().connection(stream, permit));
+                    tokio::spawn(connection(pages.clone(), stream, permit));
                 }
             }
         }
     }
 
-    async fn connection(self, stream: TcpStream, permit: OwnedSemaphorePermit) {
-        let service = service_fn(|request| self.answer(request));
-        let connection = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_MAX)
-            .max_buf_size(HEAD_BYTES_MAX)
-            .keep_alive(false)
-            .serve_connection(TokioIo::new(stream), service);
-        // An error on a connection is for the client to notice.
-        let _ = timeout(CONNECTION_MAX, connection).await;
-        drop(permit);
-    }
-
-    async fn answer(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
-        if !matches!(*request.method(), Method::GET | Method::HEAD) {
-            let mut refusal =
-                response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET and HEAD are allowed\n".to_owned());
-            refusal.headers_mut().insert(ALLOW, hyper::header::HeaderValue::from_static("GET, HEAD"));
-            return Ok(refusal);
-        }
-        Ok(match request.uri().path() {
-            "/metrics" => self.metrics().await,
-            "/livez" => health(self.handle.is_alive(), "alive", "the engine has ended or is stuck"),
-            "/readyz" => health(self.handle.is_ready(), "ready", NOT_READY),
-            path => {
-                let words = format!("{path:?} is not served here; there are /metrics, /livez and /readyz\n");
-                response(StatusCode::NOT_FOUND, TEXT, words)
-            }
-        })
-    }
-
-    async fn metrics(&self) -> Response<Full<Bytes>> {
-        let now = Snapshot::take(&self.handle, &self.faults).await;
-        match self.handle.metrics().page(&now) {
-            Ok(page) => response(StatusCode::OK, OPEN_METRICS, page),
-            Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
-        }
+    fn pages(self) -> Router {
+        Router::new()
+            .route("/metrics", get(metrics))
+            .route("/livez", get(livez))
+            .route("/readyz", get(readyz))
+            .fallback(not_found)
+            .layer(middleware::from_fn(allow_only_reading))
+            .with_state(self)
     }
 }
 
@@ -119,18 +93,53 @@ async fn accept(listener: &TcpListener, permits: &Arc<Semaphore>) -> Option<(Tcp
     }
 }
 
-fn health(is_well: bool, well: &str, why_not: &str) -> Response<Full<Bytes>> {
-    match is_well {
-        true => response(StatusCode::OK, TEXT, format!("{well}\n")),
-        false => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("not {well}: {why_not}\n")),
+/// Serves one connection. `axum::serve` cannot do it, because it has no limits of time and size.
+async fn connection(pages: Router, stream: TcpStream, permit: OwnedSemaphorePermit) {
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_MAX)
+        .max_buf_size(HEAD_BYTES_MAX)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(pages));
+    // An error on a connection is for the client to notice.
+    let _ = timeout(CONNECTION_MAX, connection).await;
+    drop(permit);
+}
+
+async fn allow_only_reading(request: Request, next: Next) -> Response {
+    match *request.method() {
+        Method::GET | Method::HEAD => next.run(request).await,
+        _ => {
+            (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET, HEAD")], "only GET and HEAD are allowed\n").into_response()
+        }
     }
 }
 
-fn response(status: StatusCode, kind: &'static str, body: String) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(Bytes::from(body)));
-    *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(kind));
-    response
+async fn metrics(State(web): State<Web>) -> Response {
+    let now = Snapshot::take(&web.handle, &web.faults).await;
+    match web.handle.metrics().page(&now) {
+        Ok(page) => ([(CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
+    }
+}
+
+async fn livez(State(web): State<Web>) -> (StatusCode, String) {
+    health(web.handle.is_alive(), "alive", "the engine has ended or is stuck")
+}
+
+async fn readyz(State(web): State<Web>) -> (StatusCode, String) {
+    health(web.handle.is_ready(), "ready", NOT_READY)
+}
+
+async fn not_found(uri: Uri) -> (StatusCode, String) {
+    (StatusCode::NOT_FOUND, format!("{:?} is not served here; there are /metrics, /livez and /readyz\n", uri.path()))
+}
+
+fn health(is_well: bool, well: &str, why_not: &str) -> (StatusCode, String) {
+    match is_well {
+        true => (StatusCode::OK, format!("{well}\n")),
+        false => (StatusCode::SERVICE_UNAVAILABLE, format!("not {well}: {why_not}\n")),
+    }
 }
 
 #[cfg(test)]

@@ -39,6 +39,7 @@ async fn alive_and_ready_differ_and_both_end_with_the_engine() {
         not_ready.starts_with("HTTP/1.1 503") && not_ready.contains("not ready: no client requests"),
         "{not_ready}"
     );
+    assert!(not_ready.contains("waiting for its peers to confirm that its disk is current"), "{not_ready}");
     inbox.serves(true);
     assert!(ask(address, "GET /readyz").await.starts_with("HTTP/1.1 200 OK"));
     drop(inbox);
@@ -63,8 +64,18 @@ async fn other_paths_and_methods_are_refused_with_what_is_served() {
     let (address, _inbox, _closing) = start().await;
     let other = ask(address, "GET /metric").await;
     assert!(other.starts_with("HTTP/1.1 404") && other.contains("there are /metrics, /livez and /readyz"), "{other}");
-    let post = ask(address, "POST /livez").await;
-    assert!(post.starts_with("HTTP/1.1 405") && post.contains("allow: GET, HEAD"), "{post}");
+    for request in ["POST /livez", "DELETE /metric", "OPTIONS *"] {
+        let refusal = ask(address, request).await;
+        assert!(refusal.starts_with("HTTP/1.1 405") && refusal.contains("allow: GET, HEAD"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn head_is_answered_like_get_without_the_body() {
+    let (address, _inbox, _closing) = start().await;
+    let head = ask(address, "HEAD /livez").await;
+    assert!(head.starts_with("HTTP/1.1 200 OK") && head.ends_with("\r\n\r\n"), "{head}");
+    assert!(head.contains("content-type: text/plain; charset=utf-8") && head.contains("content-length: 6"), "{head}");
 }
 
 #[tokio::test]
