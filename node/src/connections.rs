@@ -328,6 +328,7 @@ mod tests {
 
     /// Opens a connection and asks on it. The answer is `InvalidArgument` if the connection is
     /// served.
+    #[expect(clippy::disallowed_methods, reason = "the test must see whether the connection opens")]
     async fn ask(address: &str) -> (Option<KvClient<tonic::transport::Channel>>, Status) {
         let channel = match soon(Endpoint::new(format!("http://{address}")).unwrap().connect()).await {
             Ok(channel) => channel,

@@ -40,13 +40,14 @@ use crate::config::Config;
 use crate::connections;
 use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
-use crate::peers::link::WINDOW_BYTES;
 use crate::peers::{Identity, Peers, Quorums};
 use crate::store::anew::{self, OldData};
 use crate::store::dir::{DataDir, DirError};
 use crate::store::disk::{self, DiskStore, Syncer};
 use crate::traces::{self, Exporter, Spans};
 
+/// How many bytes may be on their way before the other side has read them.
+const WINDOW_BYTES: u32 = 8 << 20;
 /// How long the requests in flight may take to finish after a stop was asked for.
 const STOP_PATIENCE: Duration = Duration::from_secs(8);
 /// How long the streams may take to close after the engine has ended.

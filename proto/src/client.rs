@@ -1,5 +1,7 @@
 //! The Rust client: unary requests with retries (`Client`), many requests at once on one stream
-//! (`Session`), and the admin port (`admin`).
+//! (`Session`), and the admin port. A `Connector` makes all three. Programs get them from the
+//! crate `driftkv-client`. This path stays for those that were written before it, and
+//! `tests/released.rs` holds it to its signatures.
 //!
 //! A put keeps its request id through all its attempts. It says `is_retry` as soon as one of them
 //! has an unknown outcome. A node that has already applied the put then says so instead of writing
@@ -11,7 +13,7 @@
 //! up to the caller.
 
 mod caller;
-mod channel;
+mod connector;
 mod options;
 mod retry;
 mod session;
@@ -34,7 +36,7 @@ use crate::v1::{ErrorCode, GetReply, GetRequest, ListReply, ListRequest, PutRepl
 use retry::Route;
 
 pub use caller::{Caller, TERM_METADATA};
-pub use channel::{AdminAs, admin, admin_as};
+pub use connector::{AdminAs, Connector, admin, admin_as};
 pub use options::{GetOptions, PutOptions, TIMEOUT_DEFAULT};
 pub use session::Session;
 
@@ -73,13 +75,13 @@ struct Attempt {
 }
 
 impl Client {
-    /// A client of the nodes at `endpoints`, each `host:port` or `http://host:port`. The first is
-    /// preferred.
-    ///
-    /// It connects when it is first used, and again after a loss. It needs a tokio runtime.
-    /// Errors: there is no endpoint, or one is not an address.
+    /// [`Connector::client`] of the default connector.
     pub fn connect(endpoints: Vec<String>) -> Result<Self, KvError> {
-        let node = |address: String| Ok(Node { kv: channel::kv(&address)?, address });
+        Connector::default().client(endpoints)
+    }
+
+    fn new(connector: &Connector, endpoints: Vec<String>) -> Result<Self, KvError> {
+        let node = |address: String| Ok(Node { kv: connector.kv(&address)?, address });
         let nodes: Arc<[Node]> = endpoints.into_iter().map(node).collect::<Result<_, KvError>>()?;
         if nodes.is_empty() {
             return Err(KvError::invalid_argument("no endpoint was given"));
@@ -232,7 +234,7 @@ impl Client {
 
 impl Node {
     fn error(&self, status: &Status, write: Write) -> KvError {
-        let error = from_status(status, write.is_write() && !channel::was_never_sent(status));
+        let error = from_status(status, write.is_write() && !connector::was_never_sent(status));
         if error.code == ErrorCode::Unspecified {
             let message = format!("{}: {}", self.address, error.message);
             return KvError { message, ..error };

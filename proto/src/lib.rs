@@ -1,6 +1,9 @@
 //! The wire contract of driftkv, the Rust client, and the vocabulary of faults. The contract itself
 //! is in `proto/driftkv/v1/*.proto`. `v1` is generated from it: `make fix` writes `src/generated`.
 //!
+//! Generated types may gain fields and variants in any release, as is usual with protobuf. Build
+//! them with `..Default::default()`, and give each `match` on them a last arm.
+//!
 //! Of our crates, this one depends only on `typed`. Nodes, operator, laboratory and command line
 //! meet here.
 //! Not here: the protocols (`core`), and what a node does with a request or a fault (`node`).
@@ -12,6 +15,11 @@ pub mod error;
 #[cfg(feature = "faults")]
 pub mod faults;
 pub mod listen;
+#[cfg(feature = "grpc")]
+pub mod peer;
+mod state;
+
+pub use state::NodeState;
 
 /// Messages, clients and servers of the contract, generated.
 #[allow(missing_docs, clippy::all, clippy::pedantic, clippy::too_many_lines, clippy::wildcard_imports)]

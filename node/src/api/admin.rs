@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{AdminReply, AdminRequest};
 use driftkv_core::id::{Incarnation, PartitionId};
+use driftkv_proto::NodeState;
 use driftkv_proto::v1::admin_server::{Admin, AdminServer};
 use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use tonic::{Request, Response, Status};
@@ -164,7 +165,7 @@ impl Admin for AdminApi {
         else {
             return Err(wrong_kind());
         };
-        if me != meant || status.state != "retired" {
+        if me != meant || NodeState::from(status.state) != NodeState::Retired {
             let why =
                 format!("this node is {me} and {}; only {meant} may start anew, once it is retired", status.state);
             return Err(Status::failed_precondition(why));

@@ -28,6 +28,7 @@ where
 }
 
 /// Connects to the server at `address`.
+#[expect(clippy::disallowed_methods, reason = "these tests call as foreign clients do")]
 pub async fn connect(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }

@@ -10,14 +10,13 @@ use std::time::Duration;
 
 use driftkv_core::id::Incarnation;
 use driftkv_core::message::{Class, Envelope, Message};
-use driftkv_proto::FRAME_BYTES_MAX;
-use driftkv_proto::v1::peer_client::PeerClient;
+use driftkv_proto::client::Connector;
+use driftkv_proto::peer;
 use driftkv_proto::v1::{Handshake, PeerFrame};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use tonic::transport::Endpoint;
 
 use super::frames::Framer;
 use super::identity::{Caller, Identity};
@@ -32,8 +31,6 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How many bytes may be on their way before the other side has read them.
-pub(crate) const WINDOW_BYTES: u32 = 8 << 20;
 /// How many frames may wait between the queue and the transport. They are few, so that SWIM can
 /// overtake.
 const FRAMES_QUEUED: usize = 2;
@@ -93,21 +90,9 @@ impl Link {
     }
 
     async fn dial(&self) -> Result<Open, String> {
-        let endpoint =
-            Endpoint::from_shared(format!("http://{}", self.address())).map_err(|error| error.to_string())?;
-        let channel = endpoint
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
-            .keep_alive_while_idle(true)
-            .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
-            .connect()
-            .await
-            .map_err(|error| format!("cannot connect: {}", root(&error)))?;
-        let mut client = PeerClient::new(channel)
-            .max_decoding_message_size(FRAME_BYTES_MAX)
-            .max_encoding_message_size(FRAME_BYTES_MAX);
+        let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT);
+        let dialled = peer::dial(&connector, &self.address()).await;
+        let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
         let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);
         let hello =
             PeerFrame { handshake: Some(self.identity.handshake(self.peer, String::new())), ..PeerFrame::default() };

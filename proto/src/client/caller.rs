@@ -17,7 +17,7 @@ pub const TERM_METADATA: &str = "driftkv-operator-term";
 
 /// What is sent with each call. The default sends nothing, which is enough for a node without a
 /// token file.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Caller {
     bearer: Option<MetadataValue<Ascii>>,
     term: Option<u64>,

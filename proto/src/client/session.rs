@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
+use super::Connector;
 use super::options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, check_size, node_timeout_ms};
 use crate::error::{KvError, from_status};
 use crate::v1::{ErrorCode, GetReply, GetRequest, PutReply, PutRequest, SessionReply, SessionRequest};
@@ -50,13 +51,16 @@ struct Waiting {
 }
 
 impl Session {
-    /// Opens a stream to the node at `endpoint`, for up to `in_flight` calls at a time. Further
-    /// calls wait for their turn.
+    /// [`Connector::session`] of the default connector.
     pub async fn connect(endpoint: &str, in_flight: usize) -> Result<Self, KvError> {
+        Connector::default().session(endpoint, in_flight).await
+    }
+
+    pub(super) async fn open(connector: &Connector, endpoint: &str, in_flight: usize) -> Result<Self, KvError> {
         if in_flight == 0 || in_flight > Semaphore::MAX_PERMITS {
             return Err(KvError::invalid_argument(format!("in_flight is {in_flight}; it must be 1 or more")));
         }
-        let mut kv = super::channel::kv(endpoint)?;
+        let mut kv = connector.kv(endpoint)?;
         let (requests, queue) = mpsc::channel(in_flight);
         let opened = timeout(TIMEOUT_DEFAULT, kv.session(ReceiverStream::new(queue))).await;
         let silent = |_| KvError::no_answer(Code::DeadlineExceeded, format!("{endpoint} opened no session"), false);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::net::TcpListener;
 use tonic::{Code, Status};
 
-use super::{Client, GetOptions, PutOptions, Session};
+use super::{Client, Connector, GetOptions, PutOptions};
 use crate::error::to_status;
 use crate::v1::{self, ErrorCode, GetReply, PutReply};
 use fake::{Fake, Seen};
@@ -34,7 +34,7 @@ fn retries(fake: &Fake) -> Vec<bool> {
 #[tokio::test]
 async fn a_put_of_unknown_outcome_is_repeated_as_a_retry_with_the_same_id() {
     let fake = Fake::start(vec![Err(Status::unavailable("cut"))]).await;
-    let client = Client::connect(vec![fake.address()]).unwrap();
+    let client = Connector::default().client([fake.address()]).unwrap();
     put(&client).await.unwrap();
     let seen = fake.seen();
     assert_eq!(retries(&fake), [false, true]);
@@ -47,7 +47,7 @@ async fn a_put_of_unknown_outcome_is_repeated_as_a_retry_with_the_same_id() {
 #[tokio::test]
 async fn every_put_has_its_own_id() {
     let fake = Fake::start(vec![]).await;
-    let client = Client::connect(vec![fake.address()]).unwrap();
+    let client = Connector::default().client([fake.address()]).unwrap();
     put(&client).await.unwrap();
     put(&client).await.unwrap();
     let ids: std::collections::BTreeSet<Bytes> = fake.seen().into_iter().map(|seen| seen.request_id).collect();
@@ -58,7 +58,7 @@ async fn every_put_has_its_own_id() {
 async fn a_put_that_was_surely_not_applied_is_repeated_without_saying_retry() {
     let refusals = vec![Err(refusal(ErrorCode::NotReady, false)), Err(refusal(ErrorCode::Overloaded, false))];
     let fake = Fake::start(refusals).await;
-    let client = Client::connect(vec![fake.address()]).unwrap();
+    let client = Connector::default().client([fake.address()]).unwrap();
     put(&client).await.unwrap();
     assert_eq!(retries(&fake), [false, false, false]);
 }
@@ -74,11 +74,11 @@ async fn refusals_that_depend_on_the_request_are_not_repeated() {
     ];
     for code in codes {
         let fake = Fake::start(vec![Err(refusal(code, false))]).await;
-        let error = put(&Client::connect(vec![fake.address()]).unwrap()).await.unwrap_err();
+        let error = put(&Connector::default().client([fake.address()]).unwrap()).await.unwrap_err();
         assert_eq!((error.code, error.maybe_applied, fake.seen().len()), (code, false, 1));
     }
     let fake = Fake::start(vec![Err(Status::invalid_argument("no trailer"))]).await;
-    let error = put(&Client::connect(vec![fake.address()]).unwrap()).await.unwrap_err();
+    let error = put(&Connector::default().client([fake.address()]).unwrap()).await.unwrap_err();
     assert_eq!((error.grpc, error.maybe_applied, fake.seen().len()), (Code::InvalidArgument, false, 1));
 }
 
@@ -86,7 +86,7 @@ async fn refusals_that_depend_on_the_request_are_not_repeated() {
 async fn the_doubt_of_an_earlier_attempt_stays_in_the_error() {
     let answers = vec![Err(refusal(ErrorCode::QuorumNotReached, true)), Err(refusal(ErrorCode::AlreadyExists, false))];
     let fake = Fake::start(answers).await;
-    let error = put(&Client::connect(vec![fake.address()]).unwrap()).await.unwrap_err();
+    let error = put(&Connector::default().client([fake.address()]).unwrap()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::AlreadyExists);
     assert!(error.maybe_applied, "{error}");
     assert_eq!(retries(&fake), [false, true]);
@@ -98,7 +98,7 @@ async fn a_repeated_put_whose_id_belongs_to_another_one_is_not_in_doubt() {
     let again = || PutOptions { is_retry: true, ..PutOptions::default() };
     for (answers, in_doubt) in [(vec![reused()], false), (vec![Err(Status::unavailable("cut")), reused()], true)] {
         let fake = Fake::start(answers).await;
-        let client = Client::connect(vec![fake.address()]).unwrap();
+        let client = Connector::default().client([fake.address()]).unwrap();
         let error = client.put("default", "key", "value", again()).await.unwrap_err();
         assert_eq!((error.code, error.maybe_applied), (ErrorCode::RequestIdReused, in_doubt));
     }
@@ -108,7 +108,7 @@ async fn a_repeated_put_whose_id_belongs_to_another_one_is_not_in_doubt() {
 async fn the_second_failure_moves_on_to_the_next_node_which_is_preferred_from_then_on() {
     let down = || Err(refusal(ErrorCode::ShuttingDown, false));
     let (first, second) = (Fake::start(vec![down(), down()]).await, Fake::start(vec![]).await);
-    let client = Client::connect(vec![first.address(), second.address()]).unwrap();
+    let client = Connector::default().client([first.address(), second.address()]).unwrap();
     put(&client).await.unwrap();
     put(&client).await.unwrap();
     assert_eq!((first.seen().len(), second.seen().len()), (2, 2));
@@ -117,12 +117,12 @@ async fn the_second_failure_moves_on_to_the_next_node_which_is_preferred_from_th
 #[tokio::test]
 async fn a_node_nobody_listens_on_leaves_no_doubt() {
     let fake = Fake::start(vec![]).await;
-    let client = Client::connect(vec![dead_address().await, fake.address()]).unwrap();
+    let client = Connector::default().client([dead_address().await, fake.address()]).unwrap();
     put(&client).await.unwrap();
     assert_eq!(retries(&fake), [false]);
 
     let options = PutOptions { timeout: Some(Duration::from_millis(40)), ..PutOptions::default() };
-    let client = Client::connect(vec![dead_address().await]).unwrap();
+    let client = Connector::default().client([dead_address().await]).unwrap();
     let error = client.put("default", "key", "value", options).await.unwrap_err();
     assert_eq!(
         (error.code, error.grpc, error.maybe_applied),
@@ -134,7 +134,7 @@ async fn a_node_nobody_listens_on_leaves_no_doubt() {
 #[tokio::test]
 async fn a_silent_node_costs_no_more_than_the_deadline_and_leaves_a_put_in_doubt() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let client = Client::connect(vec![format!("http://{}", listener.local_addr().unwrap())]).unwrap();
+    let client = Connector::default().client([format!("http://{}", listener.local_addr().unwrap())]).unwrap();
     let timeout = Some(Duration::from_millis(50));
     let error = client.delete("default", "key", PutOptions { timeout, ..PutOptions::default() }).await.unwrap_err();
     assert_eq!((error.grpc, error.maybe_applied), (Code::DeadlineExceeded, true), "{error}");
@@ -145,11 +145,11 @@ async fn a_silent_node_costs_no_more_than_the_deadline_and_leaves_a_put_in_doubt
 #[tokio::test]
 async fn what_is_no_address_or_too_large_never_leaves() {
     for wrong in ["", "demo-0", "https://demo-0:7400", "demo 0:7400"] {
-        let error = Client::connect(vec![wrong.to_owned()]).unwrap_err();
+        let error = Connector::default().client([wrong.to_owned()]).unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidArgument, "{wrong}: {error}");
     }
-    assert!(Client::connect(vec![]).is_err());
-    let client = Client::connect(vec![dead_address().await]).unwrap();
+    assert!(Connector::default().client(Vec::<String>::new()).is_err());
+    let client = Connector::default().client([dead_address().await]).unwrap();
     let value = Bytes::from(vec![0; crate::FRAME_BYTES_MAX]);
     let error = client.put("default", "key", value, PutOptions::default()).await.unwrap_err();
     assert_eq!((error.code, error.maybe_applied), (ErrorCode::TooLarge, false));
@@ -160,7 +160,7 @@ async fn a_session_matches_replies_that_come_out_of_order() {
     // The fake answers the gets of a session in pairs, the later one first, each with its key as
     // the context.
     let fake = Fake::start(vec![]).await;
-    let session = Session::connect(&fake.address(), 8).await.unwrap();
+    let session = Connector::default().session(&fake.address(), 8).await.unwrap();
     let calls: Vec<_> = (0..8)
         .map(|index| {
             let session = session.clone();
@@ -177,7 +177,7 @@ async fn a_session_matches_replies_that_come_out_of_order() {
 #[tokio::test]
 async fn a_session_carries_errors_and_passes_retries_on() {
     let fake = Fake::start(vec![]).await;
-    let session = Session::connect(&fake.address(), 2).await.unwrap();
+    let session = Connector::default().session(&fake.address(), 2).await.unwrap();
     let options = PutOptions { is_retry: true, request_id: Some(Bytes::from(vec![7; 16])), ..PutOptions::default() };
     session.put("default", "key", "value", options).await.unwrap();
     let error = session.delete("default", "refuse", PutOptions::default()).await.unwrap_err();
@@ -189,7 +189,7 @@ async fn a_session_carries_errors_and_passes_retries_on() {
 #[tokio::test]
 async fn when_the_stream_ends_puts_are_in_doubt_gets_are_not_and_later_calls_fail_at_once() {
     let fake = Fake::start(vec![]).await;
-    let session = Session::connect(&fake.address(), 8).await.unwrap();
+    let session = Connector::default().session(&fake.address(), 8).await.unwrap();
     // A lone get waits for the second one of its pair. The put of `end` makes the fake end the
     // stream.
     let get = tokio::spawn({
@@ -208,7 +208,7 @@ async fn when_the_stream_ends_puts_are_in_doubt_gets_are_not_and_later_calls_fai
 #[tokio::test]
 async fn a_call_past_its_deadline_gives_its_turn_to_the_next() {
     let fake = Fake::start(vec![]).await;
-    let session = Session::connect(&fake.address(), 1).await.unwrap();
+    let session = Connector::default().session(&fake.address(), 1).await.unwrap();
     let options = GetOptions { timeout: Some(Duration::from_millis(20)), ..GetOptions::default() };
     let error = session.get("default", "lone", options).await.unwrap_err();
     assert_eq!(error.grpc, Code::DeadlineExceeded);
@@ -217,7 +217,7 @@ async fn a_call_past_its_deadline_gives_its_turn_to_the_next() {
 
 #[tokio::test]
 async fn admin_connects_only_when_used() {
-    let mut admin = super::admin(&dead_address().await).unwrap();
+    let mut admin = Connector::default().admin(&dead_address().await).unwrap();
     assert_eq!(admin.status(v1::StatusRequest {}).await.unwrap_err().code(), Code::Unavailable);
-    assert!(super::admin("nowhere").is_err());
+    assert!(Connector::default().admin("nowhere").is_err());
 }

@@ -10,7 +10,7 @@ use driftkv_core::causality::Payload;
 use driftkv_core::config::{ClusterConfig, Limits};
 use driftkv_core::effect::{Achieved, Failure, Intent, Put, Reply, Request};
 use driftkv_core::id::RequestId;
-use driftkv_proto::client::{Client, GetOptions, PutOptions, Session};
+use driftkv_proto::client::{Connector, GetOptions, PutOptions};
 use driftkv_proto::error::from_status;
 use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::{self, ErrorCode};
@@ -84,7 +84,7 @@ async fn a_get_a_put_and_a_delete_reach_the_engine_and_come_back() {
         to.send(stored());
         put.request
     });
-    let client = Client::connect(vec![address]).unwrap();
+    let client = Connector::default().client([address]).unwrap();
     let read = client.get("b", "k", GetOptions { r: 2, ..Default::default() }).await.unwrap();
     assert_eq!((read.siblings[0].value.clone(), read.context.clone()), (Bytes::from("v"), Bytes::from("ctx")));
     assert_eq!(read.achieved, Some(v1::Achieved { primaries: 2, fallbacks: 0, strict: true, replicas: 3, needed: 2 }));
@@ -173,8 +173,8 @@ async fn a_client_that_states_its_limit_is_told_how_large_the_reply_is() {
             to.send(got(&[vec![0; 3_000].into(), vec![0; 2_000].into()]));
         }
     });
-    let client = Client::connect(vec![address.clone()]).unwrap();
-    let session = Session::connect(&address, 1).await.unwrap();
+    let client = Connector::default().client([address.clone()]).unwrap();
+    let session = Connector::default().session(&address, 1).await.unwrap();
     let reply = client.get("b", "k", GetOptions::default()).await.unwrap();
     let bytes = reply.encoded_len();
     let in_session = v1::SessionReply { id: 1, reply: Some(v1::session_reply::Reply::Get(reply)) }.encoded_len();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Request};
-use driftkv_proto::client::{GetOptions, Session};
+use driftkv_proto::client::{Connector, GetOptions};
 use driftkv_proto::error::from_status;
 use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::session_reply::Reply as WireReply;
@@ -73,7 +73,7 @@ async fn take(inbox: &mut Inbox, count: usize) -> Vec<(Request, ReplyTo)> {
 #[tokio::test]
 async fn replies_find_their_callers_whatever_their_order() {
     let (address, mut inbox) = start().await;
-    let session = Session::connect(&address, 100).await.unwrap();
+    let session = Connector::default().session(&address, 100).await.unwrap();
     let mut calls = Vec::new();
     for number in 0..100 {
         let session = session.clone();

@@ -1,0 +1,146 @@
+//! The one way to reach a node: addresses, timeouts, windows, message limits and who calls, the
+//! same for every service. `clippy.toml` forbids our crates to open a connection in any other way.
+//!
+//! Invariant: clients connect at their first request. So a cluster that is only half up causes no
+//! error here.
+//! Not here: which node to ask, and when to ask again (`retry`).
+
+use std::error::Error;
+use std::time::Duration;
+
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{ConnectError, Status};
+
+use super::{Caller, Client, Session};
+use crate::error::KvError;
+use crate::v1::{admin_client::AdminClient, kv_client::KvClient};
+use crate::{FRAME_BYTES_MAX, REPLY_BYTES_MAX};
+
+const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
+
+/// A client of an admin port that sends its [`Caller`] with each call.
+pub type AdminAs = AdminClient<InterceptedService<Channel, Caller>>;
+
+/// How to reach the nodes of one cluster. It holds no connection, and is cheap to clone.
+///
+/// An endpoint is `host:port` or `http://host:port`. All that a connector makes needs a tokio
+/// runtime.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Connector {
+    caller: Caller,
+    connect_timeout: Duration,
+    keep_alive_interval: Duration,
+    keep_alive_timeout: Duration,
+}
+
+impl Default for Connector {
+    fn default() -> Self {
+        Self {
+            caller: Caller::default(),
+            connect_timeout: Duration::from_secs(2),
+            keep_alive_interval: Duration::from_secs(10),
+            keep_alive_timeout: Duration::from_secs(5),
+        }
+    }
+}
+
+impl Connector {
+    /// The same connector, but it names `caller` to admin ports. Client ports never get its token.
+    pub fn with_caller(self, caller: Caller) -> Self {
+        Self { caller, ..self }
+    }
+
+    /// The same connector, but opening a connection may take this long. The default is 2 s.
+    pub fn with_connect_timeout(self, connect_timeout: Duration) -> Self {
+        Self { connect_timeout, ..self }
+    }
+
+    /// The same connector, but it pings a node that was silent for `interval`, and drops the
+    /// connection if no answer comes within `timeout`. The defaults are 10 s and 5 s.
+    pub fn with_keep_alive(self, interval: Duration, timeout: Duration) -> Self {
+        Self { keep_alive_interval: interval, keep_alive_timeout: timeout, ..self }
+    }
+
+    /// A client of the nodes at `endpoints`. It prefers the first one. It connects when it is first
+    /// used, and again after a loss.
+    ///
+    /// Errors: there is no endpoint, or one is not an address.
+    pub fn client(&self, endpoints: impl IntoIterator<Item = impl Into<String>>) -> Result<Client, KvError> {
+        Client::new(self, endpoints.into_iter().map(Into::into).collect())
+    }
+
+    /// Opens a stream to the node at `endpoint`, for up to `in_flight` calls at a time. Further
+    /// calls wait for their turn.
+    pub async fn session(&self, endpoint: &str, in_flight: usize) -> Result<Session, KvError> {
+        Session::open(self, endpoint, in_flight).await
+    }
+
+    /// A client of the admin port at `endpoint`. It connects when it is first used.
+    ///
+    /// Errors: `endpoint` is not an address.
+    pub fn admin(&self, endpoint: &str) -> Result<AdminAs, KvError> {
+        Ok(AdminClient::with_interceptor(self.lazy_channel(endpoint)?, self.caller.clone())
+            .max_decoding_message_size(FRAME_BYTES_MAX)
+            .max_encoding_message_size(FRAME_BYTES_MAX))
+    }
+
+    pub(super) fn kv(&self, endpoint: &str) -> Result<KvClient<Channel>, KvError> {
+        Ok(KvClient::new(self.lazy_channel(endpoint)?)
+            .max_decoding_message_size(REPLY_BYTES_MAX)
+            .max_encoding_message_size(FRAME_BYTES_MAX))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "this is the connector")]
+    fn lazy_channel(&self, endpoint: &str) -> Result<Channel, KvError> {
+        Ok(self.endpoint(endpoint)?.connect_timeout(self.connect_timeout).connect_lazy())
+    }
+
+    /// Connects at once, and only once. The caller sets the deadline.
+    #[expect(clippy::disallowed_methods, reason = "this is the connector")]
+    pub(crate) async fn channel(&self, endpoint: &str) -> Result<Channel, Box<dyn Error + Send + Sync>> {
+        Ok(self.endpoint(endpoint)?.connect().await?)
+    }
+
+    fn endpoint(&self, endpoint: &str) -> Result<Endpoint, KvError> {
+        let uri = if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") };
+        let wrong =
+            |why: String| KvError::invalid_argument(format!("`{endpoint}` is not host:port or http://host:port{why}"));
+        let parsed = Endpoint::from_shared(uri).map_err(|error| wrong(format!(" ({error})")))?;
+        if parsed.uri().scheme_str() != Some("http") || parsed.uri().port_u16().is_none() {
+            return Err(wrong(String::new()));
+        }
+        Ok(parsed
+            .tcp_nodelay(true)
+            .http2_keep_alive_interval(self.keep_alive_interval)
+            .keep_alive_timeout(self.keep_alive_timeout)
+            .keep_alive_while_idle(true)
+            .initial_stream_window_size(WINDOW_BYTES)
+            .initial_connection_window_size(WINDOW_BYTES))
+    }
+}
+
+/// A client of a node's admin port that names no caller. Otherwise it is like [`Connector::admin`]
+/// of the default connector.
+pub fn admin(endpoint: &str) -> Result<AdminClient<Channel>, KvError> {
+    Ok(AdminClient::new(Connector::default().lazy_channel(endpoint)?)
+        .max_decoding_message_size(FRAME_BYTES_MAX)
+        .max_encoding_message_size(FRAME_BYTES_MAX))
+}
+
+/// [`Connector::admin`] of the default connector with this caller.
+pub fn admin_as(endpoint: &str, caller: Caller) -> Result<AdminAs, KvError> {
+    Connector::default().with_caller(caller).admin(endpoint)
+}
+
+/// Whether the request never left, because no connection could be opened.
+pub(super) fn was_never_sent(status: &Status) -> bool {
+    let mut source = status.source();
+    while let Some(error) = source {
+        if error.is::<ConnectError>() {
+            return true;
+        }
+        source = error.source();
+    }
+    false
+}

@@ -1,0 +1,19 @@
+//! How a node dials another one. It shares the settings of a `Connector` with all clients, but it is
+//! no part of what applications use.
+//!
+//! Not here: the handshake, and when to dial again (`node/src/peers/link.rs`).
+
+use std::error::Error;
+
+use tonic::transport::Channel;
+
+use crate::FRAME_BYTES_MAX;
+use crate::client::Connector;
+use crate::v1::peer_client::PeerClient;
+
+/// Connects to the peer port at `address` at once. The caller sets the deadline.
+pub async fn dial(connector: &Connector, address: &str) -> Result<PeerClient<Channel>, Box<dyn Error + Send + Sync>> {
+    Ok(PeerClient::new(connector.channel(address).await?)
+        .max_decoding_message_size(FRAME_BYTES_MAX)
+        .max_encoding_message_size(FRAME_BYTES_MAX))
+}
