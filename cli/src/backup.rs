@@ -7,20 +7,21 @@ pub mod restore;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use driftkv_admin::view::View;
+use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_proto::v1::HoldRequest;
 
-use crate::admin;
 use crate::args::backup::BackupCommand;
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::Failure;
-use crate::layout::{names, view::View};
+use crate::layout::names;
 use crate::program;
 use crate::style::{self, count, duration};
 
 /// Runs the command.
 pub async fn run(command: &BackupCommand) -> Result<(), Failure> {
     let (BackupCommand::Hold { connection, .. } | BackupCommand::Release { connection, .. }) = command;
-    let view = View::of(&Endpoints::find(connection)?).await?;
+    let view = Endpoints::find(connection)?.view().await?;
     match command {
         BackupCommand::Hold { time, .. } => hold(&view, *time).await,
         BackupCommand::Release { id, .. } => release(&view, *id).await,
@@ -84,5 +85,5 @@ fn unheld(view: &View, id: u64) -> Option<String> {
 
 async fn ask(nodes: &[AdminEndpoint], request: HoldRequest) -> Result<(), Failure> {
     let answers = admin::ask_all(nodes, move |mut client| async move { client.hold(request).await }).await;
-    answers.into_iter().try_for_each(|(_, answer)| answer.map(drop))
+    Ok(answers.into_iter().try_for_each(|(_, answer)| answer.map(drop))?)
 }

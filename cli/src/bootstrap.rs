@@ -2,21 +2,22 @@
 //! cluster.
 //! Everything that the layout says about a node is reported by the node itself. So nothing is
 //! configured twice, and nothing can differ.
-//! Not here: the steps of a bootstrap (`up::settle`), which this command shares with `up`.
+//! Not here: the steps of a bootstrap (`driftkv_admin::settle`), which this command shares with `up`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use driftkv_admin::AdminEndpoint;
+use driftkv_admin::settle::{self, Candidate, Fixed, Settled};
 use driftkv_proto::v1::{Member, StartedWith, StatusReply};
 use serde_json::json;
 
 use crate::args::{BootstrapArgs, Output};
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::leader;
 use crate::style::{self, count, hex};
-use crate::up::settle::{self, Candidate, Fixed, Settled};
 
 /// A node that runs somewhere.
 #[derive(Clone, Debug)]
@@ -37,7 +38,7 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
     let nodes: Vec<Remote> = there.collect::<Result<_, _>>()?;
     let statuses: Vec<StatusReply> = answers.iter().flatten().cloned().collect();
     if let Some(absent) = absent {
-        let failure = settle::late_failure(absent, args.timeout, "answers");
+        let failure = Failure::from(settle::overdue(absent, args.timeout, "answers"));
         return Err(match settle::reunite(&nodes, &statuses).await? {
             true => failure.hint("The others know each other and serve. Run this again when it is back."),
             false => failure,
@@ -53,7 +54,7 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
                 "{nodes}, N={}, {} partitions: {}\n",
                 common.replication_factor,
                 common.partitions,
-                settled.sentence()
+                sentence(&settled, "nodes")
             )
         }
         Output::Json | Output::Yaml => {
@@ -63,6 +64,18 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
             style::one_for_programs(args.output, &json)?
         }
     })
+}
+
+/// How the nodes became a cluster, for a person. `who` is the word for those that serve.
+pub fn sentence(settled: &Settled, who: &str) -> String {
+    match settled {
+        Settled::Bootstrapped(id) => format!("all {who} serve; new cluster {}", hex(id)),
+        Settled::Adopted(id, edits) if edits.is_empty() => format!("all {who} serve; cluster {}, as before", hex(id)),
+        Settled::Adopted(id, edits) => {
+            let nodes = count(edits.len() as u64, "node");
+            format!("all {who} serve; cluster {}, and the layout has the new places of {nodes}", hex(id))
+        }
+    }
 }
 
 /// What all nodes were started with. Fails if the nodes disagree, or if their number is not the one
@@ -111,14 +124,13 @@ impl Remote {
 
     /// The node that has given this answer.
     pub fn of(endpoint: &AdminEndpoint, status: &StatusReply) -> Result<Remote, Failure> {
-        let address = endpoint.address.clone();
         let Some(started_with) = status.started_with.clone() else {
             return Err(Failure::failed(format!(
-                "{address}: version {} does not say how it was started",
-                status.version
+                "{}: version {} does not say how it was started",
+                endpoint.address, status.version
             )));
         };
-        let endpoint = AdminEndpoint { name: status.name.clone(), address };
+        let endpoint = AdminEndpoint { name: status.name.clone(), ..endpoint.clone() };
         Ok(Remote { endpoint, zone: status.zone.clone(), started_with })
     }
 
@@ -177,7 +189,7 @@ mod tests {
     use super::{AdminEndpoint, Candidate, Remote, StartedWith, StatusReply, check};
 
     fn remote(address: &str, client: &str) -> Remote {
-        let mut remote = Remote::unknown(AdminEndpoint { name: "n".to_owned(), address: address.to_owned() });
+        let mut remote = Remote::unknown(AdminEndpoint::new(&Default::default(), "n", address));
         remote.started_with = StartedWith {
             replicas: 2,
             partitions: 64,

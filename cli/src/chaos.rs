@@ -6,12 +6,12 @@
 
 use std::path::Path;
 
+use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_proto::faults::{EXPERIMENT_BYTES_MAX, Experiment, ParseError};
 use driftkv_proto::v1::{self, FaultStatus};
 
-use crate::admin::{self, Answer};
 use crate::args::{ChaosCommand, Output};
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::input;
 use crate::program;
@@ -25,7 +25,7 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
         ChaosCommand::Apply { file, id, connection } => {
             let (text, experiment) = load(file, id.as_deref())?;
             let endpoints = Endpoints::find(connection)?;
-            let nodes = admin::all_nodes(&endpoints).await;
+            let nodes = endpoints.all_nodes().await;
             check(&experiment, &endpoints, &nodes, file)?;
             if is_begun(&nodes, &experiment).await? {
                 return style::print(format!("experiment {} is active already; nothing was begun\n", experiment.id));
@@ -35,7 +35,7 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
             verdict
         }
         ChaosCommand::Status { all, output, connection } => {
-            let nodes = admin::all_nodes(&Endpoints::find(connection)?).await;
+            let nodes = Endpoints::find(connection)?.all_nodes().await;
             let answers = admin::faults(&nodes).await;
             match output {
                 Output::Json | Output::Yaml => style::print_value(*output, &show::json(&answers))?,
@@ -44,7 +44,7 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
             verdict(answers)
         }
         ChaosCommand::Clear { id, connection } => {
-            let nodes = admin::all_nodes(&Endpoints::find(connection)?).await;
+            let nodes = Endpoints::find(connection)?.all_nodes().await;
             let answers = clear(&nodes, id.as_deref().unwrap_or_default()).await;
             style::print(report(&answers, "cleared"))?;
             verdict(answers)
@@ -60,7 +60,7 @@ pub async fn apply(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment)
         async move { client.apply_faults(request).await }
     };
     let answers = admin::ask_all(nodes, question).await;
-    let is_refusal = |failure: &Failure| failure.exit != Exit::Unavailable;
+    let is_refusal = |error: &admin::Error| Failure::from(error).exit != Exit::Unavailable;
     if answers.iter().any(|(_, answer)| answer.as_ref().is_err_and(is_refusal)) {
         clear(&admin::awake(&answers), &experiment.id).await;
         let told = report(&answers, "applied, and cleared again because another node refused");
@@ -172,7 +172,8 @@ pub fn read(file: &Path) -> Result<String, Failure> {
 /// Fails if a node did not do what it was asked.
 pub fn verdict<T>(answers: Vec<Answer<T>>) -> Result<(), Failure> {
     let asked = answers.len() as u64;
-    let failures: Vec<Failure> = answers.into_iter().filter_map(|(_, answer)| answer.err()).collect();
+    let failures: Vec<Failure> =
+        answers.into_iter().filter_map(|(_, answer)| answer.err()).map(Failure::from).collect();
     let Some(exit) = failures.iter().map(|failure| failure.exit).find(|exit| *exit != Exit::Unavailable) else {
         let nodes = count(asked, "node");
         return match failures.len() {
@@ -196,7 +197,8 @@ fn report<T>(answers: &[Answer<T>], done: &str) -> String {
     let width = answers.iter().map(|(node, _)| node.name.chars().count()).max().unwrap_or(0);
     let line = |(node, answer): &Answer<T>| match answer {
         Ok(_) => format!("  {:width$}  {done}\n", one_line(&node.name)),
-        Err(failure) => {
+        Err(error) => {
+            let failure = Failure::from(error);
             // The message begins with the node's name, which the line has already.
             let why =
                 failure.message.strip_prefix(&node.name).unwrap_or(&failure.message).trim_start_matches([':', ' ']);
@@ -210,15 +212,15 @@ fn report<T>(answers: &[Answer<T>], done: &str) -> String {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::{load, parse, report, show, survives, verdict};
-    use crate::endpoints::AdminEndpoint;
-    use crate::error::{Exit, Failure};
+    use crate::error::Exit;
     use crate::style::Paint;
+    use driftkv_admin::{AdminEndpoint, Error};
     use driftkv_proto::faults::Experiment;
     use driftkv_proto::v1::{ActiveExperiment, FaultCounters, FaultStatus};
     use std::path::Path;
 
     fn node(name: &str) -> AdminEndpoint {
-        AdminEndpoint { name: name.to_owned(), address: "a:1".to_owned() }
+        AdminEndpoint::new(&Default::default(), name, "a:1")
     }
 
     #[test]
@@ -265,10 +267,11 @@ mod tests {
 
     #[test]
     fn one_silent_node_is_unavailable_and_one_refusal_is_the_refusal() {
-        let silent = || (node("b"), Err(Failure::unavailable("gone")));
+        let silent = || (node("b"), Err(Error::Late { node: "b".to_owned(), address: "a:1".to_owned() }));
         assert_eq!(verdict(vec![(node("a"), Ok(()))]), Ok(()));
         assert_eq!(verdict(vec![(node("a"), Ok(())), silent()]).unwrap_err().exit, Exit::Unavailable);
-        let refused = (node("c"), Err(Failure::failed("no")));
+        let refused =
+            (node("c"), Err(Error::Call { node: "c".to_owned(), status: tonic::Status::failed_precondition("no") }));
         assert_eq!(verdict::<()>(vec![silent(), refused]).unwrap_err().exit, Exit::Failed);
     }
 

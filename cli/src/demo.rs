@@ -14,14 +14,15 @@ mod talk;
 use std::time::Duration;
 
 use bytes::Bytes;
+use driftkv_admin::ring::Place;
+use driftkv_admin::{self as admin, settle};
 use driftkv_proto::v1::{Layout, StatusReply};
 
 use crate::error::Failure;
-use crate::ring::{self, Place};
+use crate::ring;
+use crate::show;
+use crate::signals::Signals;
 use crate::style::{self, Paint};
-use crate::up::settle;
-use crate::up::signals::Signals;
-use crate::{admin, show};
 use stage::Stage;
 
 const BUCKET: &str = driftkv_proto::BUCKET_DEFAULT;

@@ -2,17 +2,19 @@
 //! wrote.
 //! A node is named by its client address. Its admin port is the client port + 2 unless --admin says
 //! otherwise.
-//! Not here: talking to the nodes (`kv`, `admin`).
+//! Not here: talking to the nodes (`kv`, `driftkv_admin`).
 
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
-use driftkv_proto::v1::Member;
+use driftkv_admin::AdminEndpoint;
+use driftkv_admin::view::View;
+use driftkv_client::{Client, Connector};
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 
-use crate::admin;
 use crate::args::Connection;
 use crate::cluster_file::ClusterFile;
+use crate::connector::connector;
 use crate::error::Failure;
 use crate::program;
 
@@ -22,6 +24,8 @@ pub const DATA_DEFAULT: &str = ".driftkv";
 /// The nodes a command may talk to. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoints {
+    /// How they are reached, and who asks.
+    pub connector: Connector,
     /// Client addresses, as `HOST:PORT`.
     pub client: Vec<String>,
     /// Admin addresses, with the nodes' names where they are known.
@@ -32,32 +36,16 @@ pub struct Endpoints {
     pub data: Option<PathBuf>,
 }
 
-/// The admin port of one node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AdminEndpoint {
-    /// The node's name, or its address until the node has told its name.
-    pub name: String,
-    /// `HOST:PORT`.
-    pub address: String,
-}
-
-impl From<&Member> for AdminEndpoint {
-    fn from(member: &Member) -> Self {
-        Self { name: member.name.clone(), address: member.admin_address.clone() }
-    }
-}
-
 impl Endpoints {
-    /// Finds the nodes by flags, else by `DRIFTKV_ENDPOINTS`, else in the data directory. Also sets
-    /// the token that their admin ports need.
+    /// Finds the nodes by flags, else by `DRIFTKV_ENDPOINTS`, else in the data directory.
     pub fn find(connection: &Connection) -> Result<Self, Failure> {
         program::reach(connection);
-        admin::speak(connection.admin_token_file.as_deref())?;
+        let connector = connector(connection.admin_token_file.as_deref())?;
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
-        Self::choose(connection, &environment)
+        Self::choose(connection, &environment, connector)
     }
 
-    fn choose(connection: &Connection, environment: &str) -> Result<Self, Failure> {
+    fn choose(connection: &Connection, environment: &str, connector: Connector) -> Result<Self, Failure> {
         let is_named = !connection.endpoint.is_empty() || !connection.admin.is_empty();
         let listed: Vec<&str> = match is_named {
             true => connection.endpoint.iter().flat_map(|word| several(word)).collect(),
@@ -65,7 +53,7 @@ impl Endpoints {
             false => several(environment).into_iter().filter(|text| !text.is_empty()).collect(),
         };
         if !is_named && listed.is_empty() {
-            return Self::from_data(&data_dir(connection.data.as_deref()));
+            return Self::from_data(&data_dir(connection.data.as_deref()), connector);
         }
         let client = listed.into_iter().map(|text| parse(text, CLIENT_PORT)).collect::<Result<Vec<_>, _>>()?;
         let admin = match connection.admin.is_empty() {
@@ -75,11 +63,12 @@ impl Endpoints {
                 listed.map(|text| parse(text, ADMIN_PORT)).collect::<Result<Vec<_>, _>>()?
             }
         };
-        let unnamed = |address: String| AdminEndpoint { name: address.clone(), address };
-        Ok(Self { client, admin: admin.into_iter().map(unnamed).collect(), file: None, data: None })
+        let unnamed = |address: &String| AdminEndpoint::new(&connector, address, address);
+        let admin = admin.iter().map(unnamed).collect();
+        Ok(Self { connector, client, admin, file: None, data: None })
     }
 
-    fn from_data(data: &Path) -> Result<Self, Failure> {
+    fn from_data(data: &Path, connector: Connector) -> Result<Self, Failure> {
         let Some(file) = ClusterFile::read(data)? else {
             let path = data.join(crate::cluster_file::NAME);
             return Err(Failure::usage(format!("no cluster: there is no {}", path.display())).hint(
@@ -88,9 +77,8 @@ impl Endpoints {
             ));
         };
         let client = file.nodes.iter().map(|node| node.client.clone()).collect();
-        let admin = file.nodes.iter().map(|node| (node.name.clone(), node.admin.clone()));
-        let admin = admin.map(|(name, address)| AdminEndpoint { name, address }).collect();
-        Ok(Self { client, admin, file: Some(file), data: Some(data.to_owned()) })
+        let admin = file.nodes.iter().map(|node| AdminEndpoint::new(&connector, &node.name, &node.admin)).collect();
+        Ok(Self { connector, client, admin, file: Some(file), data: Some(data.to_owned()) })
     }
 
     /// The client addresses.
@@ -102,6 +90,27 @@ impl Endpoints {
             false => Ok(&self.client),
         }
     }
+
+    /// A client of all these nodes.
+    pub fn connect(&self) -> Result<Client, Failure> {
+        self.connector.client(self.clients()?).map_err(|error| Failure::kv(&error))
+    }
+
+    /// All nodes of the cluster. Unless `up` has listed them, the nodes are asked for their names
+    /// and for further members.
+    pub async fn all_nodes(&self) -> Vec<AdminEndpoint> {
+        match self.file {
+            Some(_) => self.admin.clone(),
+            None => driftkv_admin::all_nodes(&self.connector, &self.admin).await,
+        }
+    }
+
+    /// Looks at the cluster before a change.
+    pub async fn view(&self) -> Result<View, Failure> {
+        // The addresses of pods mean nothing on the machine of the plugin.
+        let others = (!program::is_plugin()).then_some(&self.connector);
+        Ok(View::of(&self.admin, others).await?)
+    }
 }
 
 /// How the laboratory finds its nodes.
@@ -110,10 +119,10 @@ impl Endpoints {
     /// Like [`Self::find`], but returns `None` if no nodes were named and `up` left no cluster in
     /// the default directory.
     pub fn find_any(connection: &Connection) -> Result<Option<Self>, Failure> {
-        admin::speak(connection.admin_token_file.as_deref())?;
+        let connector = connector(connection.admin_token_file.as_deref())?;
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
         match Self::are_named(connection) || ClusterFile::read(&data_dir(None))?.is_some() {
-            true => Self::choose(connection, &environment).map(Some),
+            true => Self::choose(connection, &environment, connector).map(Some),
             false => Ok(None),
         }
     }
@@ -203,8 +212,12 @@ fn beside(client: &str) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Connection, Endpoints, parse};
-    use crate::error::Exit;
+    use super::{Connection, Connector, Endpoints, parse};
+    use crate::error::{Exit, Failure};
+
+    fn choose(connection: &Connection, environment: &str) -> Result<Endpoints, Failure> {
+        Endpoints::choose(connection, environment, Connector::default())
+    }
 
     #[test]
     fn an_endpoint_is_a_host_with_or_without_a_port() {
@@ -241,10 +254,10 @@ mod tests {
     #[test]
     fn flags_win_over_the_environment_and_the_admin_port_is_beside() {
         let flags = Connection { endpoint: vec!["a:1".to_owned()], ..Connection::default() };
-        let found = Endpoints::choose(&flags, "b:2").unwrap();
+        let found = choose(&flags, "b:2").unwrap();
         assert_eq!(found.client, ["a:1"]);
         assert_eq!(found.admin.first().unwrap().address, "a:3");
-        let found = Endpoints::choose(&Connection::default(), "b:2, c").unwrap();
+        let found = choose(&Connection::default(), "b:2, c").unwrap();
         assert_eq!(found.client, ["b:2", "c:7400"]);
     }
 
@@ -256,11 +269,11 @@ mod tests {
                 admin: vec!["x,y;z".to_owned()],
                 ..Connection::default()
             };
-            let found = Endpoints::choose(&flags, "").unwrap();
+            let found = choose(&flags, "").unwrap();
             assert_eq!(found.client, ["a:1", "b:2", "[::1]:3"], "{word:?}");
             let admin: Vec<&str> = found.admin.iter().map(|node| node.address.as_str()).collect();
             assert_eq!(admin, ["x:7402", "y:7402", "z:7402"]);
-            assert_eq!(Endpoints::choose(&Connection::default(), word).unwrap().client, ["a:1", "b:2"], "{word:?}");
+            assert_eq!(choose(&Connection::default(), word).unwrap().client, ["a:1", "b:2"], "{word:?}");
         }
     }
 
@@ -268,14 +281,14 @@ mod tests {
     fn an_empty_word_names_no_other_cluster() {
         for word in ["", " ", ","] {
             let flags = Connection { endpoint: vec![word.to_owned()], ..Connection::default() };
-            assert_eq!(Endpoints::choose(&flags, "b:2").unwrap_err().exit, Exit::Usage, "{word:?}");
+            assert_eq!(choose(&flags, "b:2").unwrap_err().exit, Exit::Usage, "{word:?}");
         }
     }
 
     #[test]
     fn without_any_the_failure_tells_all_three_ways() {
         let data = std::env::temp_dir().join("driftkv-no-such-directory");
-        let failure = Endpoints::choose(&Connection { data: Some(data), ..Connection::default() }, "b:2").unwrap_err();
+        let failure = choose(&Connection { data: Some(data), ..Connection::default() }, "b:2").unwrap_err();
         for way in ["driftkv up", "--endpoint", "DRIFTKV_ENDPOINTS"] {
             assert!(failure.hint.contains(way));
         }

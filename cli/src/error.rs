@@ -3,12 +3,14 @@
 //! Its words may quote anybody, but a terminal only shows them.
 //! Not here: the words of a node's refusal (`driftkv_proto::error`).
 
+mod admin;
+
 use std::io::ErrorKind;
 use std::process::ExitCode;
 
-use driftkv_proto::error::{KvError, from_status};
+use driftkv_proto::error::KvError;
 use driftkv_proto::v1::ErrorCode;
-use tonic::{Code, Status};
+use tonic::Code;
 
 use crate::program;
 use crate::style::lines;
@@ -104,39 +106,6 @@ impl Failure {
     pub fn kv(error: &KvError) -> Self {
         Self::new(exit_of(error), error.to_string()).hint(hint_of(error))
     }
-
-    /// A failed call to the admin port of `who`.
-    pub fn admin(who: &str, status: &Status) -> Self {
-        let error = from_status(status, false);
-        let refused = matches!(
-            error.grpc,
-            Code::InvalidArgument
-                | Code::FailedPrecondition
-                | Code::PermissionDenied
-                | Code::Unauthenticated
-                | Code::NotFound
-                | Code::ResourceExhausted
-                | Code::Aborted
-        );
-        // A full node has refused the request; it is not silent. The caller then takes the request
-        // back from the other nodes.
-        let is_full = error.code == ErrorCode::Unspecified && error.grpc == Code::ResourceExhausted;
-        let exit = match error.grpc {
-            _ if is_full => Exit::Failed,
-            // Another change of the layout came first.
-            Code::Aborted => Exit::Conflict,
-            _ => exit_of(&error),
-        };
-        match refused {
-            _ if error.grpc == Code::Unimplemented => {
-                Self::new(Exit::Failed, format!("{who} runs an older release, which does not know this command")).hint(
-                    "Upgrade it, and repeat this. If it is up to date, the address is not that of its admin port.",
-                )
-            }
-            true => Self::new(exit, format!("{who} refuses: {}", status.message())),
-            false => Self::new(exit, format!("{who}: {error}")),
-        }
-    }
 }
 
 impl From<Exit> for ExitCode {
@@ -214,9 +183,9 @@ fn hint_of(error: &KvError) -> String {
 #[cfg(test)]
 mod tests {
     use super::{Exit, Failure};
-    use driftkv_proto::error::{KvError, to_status};
+    use driftkv_proto::error::KvError;
     use driftkv_proto::v1::{self, ErrorCode};
-    use tonic::{Code, Status};
+    use tonic::Code;
 
     fn exit(code: ErrorCode) -> Exit {
         Failure::kv(&KvError::from(v1::Error { code: code.into(), ..v1::Error::default() })).exit
@@ -239,18 +208,9 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_full_refuses_and_is_not_silent() {
-        let full = Failure::admin("demo-0", &Status::resource_exhausted("8 experiments are active"));
-        assert_eq!((full.exit, full.message.as_str()), (Exit::Failed, "demo-0 refuses: 8 experiments are active"));
-        let overloaded = v1::Error { code: ErrorCode::Overloaded.into(), ..v1::Error::default() };
-        assert_eq!(Failure::admin("demo-0", &to_status(&overloaded)).exit, Exit::Unavailable, "later it may work");
-    }
-
-    #[test]
     fn nobody_answering_is_unavailable_with_advice() {
         let failure = Failure::kv(&KvError::no_answer(Code::Unavailable, "connection refused", false));
         assert_eq!(failure.exit, Exit::Unavailable);
         assert!(failure.hint.contains("driftkv up"), "{}", failure.hint);
-        assert_eq!(Failure::admin("demo-0", &Status::unimplemented("what")).exit, Exit::Failed);
     }
 }

@@ -13,6 +13,7 @@
 //! - `operator`: whether an operator acts
 //! - a file for each command
 
+use driftkv_client::Connector;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::error::Failure;
@@ -115,14 +116,12 @@ async fn reach_also(which: &Which, needs_token: bool, is_needed: impl Fn(&Pod) -
     let site = Site::open(which).await?;
     let cluster = Cluster::find(&site, which.cluster.as_deref()).await?;
     let pods = cluster.pods(&site).await?;
-    if needs_token {
-        token::present(&site, &cluster.name).await?;
-    }
+    let connector = if needs_token { token::connector(&site, &cluster.name).await? } else { Connector::default() };
     let pods = match pods.iter().any(&is_needed) {
         true => pods.into_iter().filter(|pod| cluster::is_ready(pod) || is_needed(pod)).collect(),
         false => cluster::ready(&cluster.name, &pods)?,
     };
-    Forwards::open(&site, &pods).await
+    Forwards::open(&site, &pods, connector).await
 }
 
 fn completion(shell: Shell) -> Result<(), Failure> {

@@ -8,8 +8,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
+use driftkv_client::{Client, GetOptions, PutOptions};
 use driftkv_proto::FRAME_BYTES_MAX;
-use driftkv_proto::client::{Client, GetOptions, PutOptions};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::Intent;
 
@@ -88,7 +88,7 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
 }
 
 fn client(key: &KeyArgs, endpoints: &Endpoints) -> Result<Client, Failure> {
-    let client = Client::connect(endpoints.clients()?.to_vec()).map_err(|error| Failure::kv(&error))?;
+    let client = endpoints.connect()?;
     if !key.trace {
         return Ok(client);
     }

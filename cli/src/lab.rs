@@ -33,6 +33,7 @@ use std::io::{BufWriter, ErrorKind, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use driftkv_admin as admin;
 use driftkv_load::client::{self, LoadError, Options, Quorums};
 use driftkv_load::plan::{Fingerprint, Plan, lines};
 use driftkv_load::results::Results;
@@ -40,13 +41,12 @@ use driftkv_load::run_dir::{FileError, RunDir};
 use driftkv_load::target::Target;
 use tokio::sync::oneshot;
 
-use crate::admin;
 use crate::args::{LabCommand, LoadArgs, Output};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::program;
+use crate::signals::Signals;
 use crate::style::{self, Paint};
-use crate::up::signals::Signals;
 use injection::{Chaos, Injection, alongside};
 use progress::Display;
 use target::KnownCluster;
@@ -98,7 +98,11 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
     let out = args.out.as_ref().map(|path| RunDir::create(path)).transpose().map_err(|error| out_failure(&error))?;
     let display = Display::new(&plan, clients.len());
     let (on_start, started) = oneshot::channel();
-    let options = Options { on_start: Some(on_start), ..options(quorums, out.clone(), Arc::clone(&stop), &display) };
+    let options = Options {
+        connector: endpoints.connector.clone(),
+        on_start: Some(on_start),
+        ..options(quorums, out.clone(), Arc::clone(&stop), &display)
+    };
     let running = alongside(client::run(&plan, &clients, options), chaos, started, out.clone(), &cluster, &display);
     let (outcome, injection) = tokio::select! {
         both = running => both,

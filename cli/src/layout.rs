@@ -9,18 +9,16 @@ pub mod order;
 pub mod preview;
 pub mod progress;
 mod replace;
-pub mod view;
 
+use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_proto::v1::{EditLayoutReply, Layout, LeadRequest, Member, SlotMove, StatusReply};
 use serde_json::{Value, json};
 
-use crate::admin;
 use crate::args::{LayoutCommand, Output};
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::leader;
 use crate::style::{self, Paint, hex, one_line};
-use view::View;
 
 /// Runs the command.
 pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoints) -> Result<(), Failure> {
@@ -53,13 +51,13 @@ pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoint
                 false => format!("{} led before, in version {}\n", one_line(&name), done.version),
             })
         }
-        LayoutCommand::Set { args, .. } => order::set(args, &View::of(endpoints).await?).await,
-        LayoutCommand::Add { args, .. } => join::add(args, View::of(endpoints).await?).await,
-        LayoutCommand::Remove { args, .. } => order::remove(args, &View::of(endpoints).await?).await,
-        LayoutCommand::Drain { args, .. } => order::drain(args, &View::of(endpoints).await?).await,
-        LayoutCommand::Replace { args, .. } => replace::run(args, endpoints, &View::of(endpoints).await?).await,
+        LayoutCommand::Set { args, .. } => order::set(args, &endpoints.view().await?).await,
+        LayoutCommand::Add { args, .. } => join::add(args, &endpoints.connector, endpoints.view().await?).await,
+        LayoutCommand::Remove { args, .. } => order::remove(args, &endpoints.view().await?).await,
+        LayoutCommand::Drain { args, .. } => order::drain(args, &endpoints.view().await?).await,
+        LayoutCommand::Replace { args, .. } => replace::run(args, endpoints, &endpoints.view().await?).await,
         LayoutCommand::Limit { bytes_per_second, .. } => {
-            order::limit(*bytes_per_second, &View::of(endpoints).await?).await
+            order::limit(*bytes_per_second, &endpoints.view().await?).await
         }
     }
 }
@@ -83,12 +81,7 @@ pub async fn lead(nodes: &[AdminEndpoint], layout: &Layout, name: &str) -> Resul
             .hint("A node must run, and be among those that the command asks, to take over."));
     };
     let request = LeadRequest { expected_version: layout.version };
-    admin::ask(node, |mut client| async move { client.lead(request).await }).await
-}
-
-/// Whether the node with this incarnation is a member.
-pub fn has(layout: &Layout, incarnation: u64) -> bool {
-    layout.members.iter().any(|member| member.incarnation == incarnation)
+    Ok(admin::ask(node, |mut client| async move { client.lead(request).await }).await?)
 }
 
 /// The member of this name.

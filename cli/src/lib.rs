@@ -10,12 +10,12 @@
 //! - `up/`: runs a manifest as local processes
 //! - `kubectl/`: finds a cluster through the API server, and reaches its nodes by port-forwards
 
-mod admin;
 mod args;
 mod backup;
 mod bootstrap;
 mod chaos;
 mod cluster_file;
+mod connector;
 mod context;
 mod demo;
 mod endpoints;
@@ -33,6 +33,7 @@ mod manual;
 mod program;
 mod ring;
 mod show;
+mod signals;
 mod status;
 mod style;
 mod token;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_proto::v1::{FaultStatus, Layout, StatusReply};
 use serde_json::{Value, json};
 
-use crate::admin::{self, Answer};
 use crate::args::{Output, StatusArgs};
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::layout::{named, progress};
 use crate::leader;
@@ -40,7 +40,7 @@ pub async fn run(args: &StatusArgs) -> Result<(), Failure> {
     if seen.answers.iter().any(|(_, answer)| answer.is_ok()) {
         return Ok(());
     }
-    Err(admin::nobody(seen.answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()))
+    Err(admin::Error::Nobody(seen.answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()).into())
 }
 
 /// One refresh of `--watch`; the text begins with the time. A cluster that does not answer is shown
@@ -72,10 +72,14 @@ pub type Silent = BTreeMap<String, FaultStatus>;
 
 impl Seen {
     async fn look(endpoints: &Endpoints) -> Seen {
-        let nodes = admin::all_nodes(endpoints).await;
+        let nodes = endpoints.all_nodes().await;
         let seen = Self::look_at(&nodes).await;
         // `layout add` may have brought members that `driftkv up` does not run.
-        let members = seen.layout.iter().flat_map(|layout| &layout.members).map(AdminEndpoint::from);
+        let members = seen
+            .layout
+            .iter()
+            .flat_map(|layout| &layout.members)
+            .map(|member| AdminEndpoint::of(&endpoints.connector, member));
         let is_new = |at: &AdminEndpoint| nodes.iter().all(|node| node.name != at.name && node.address != at.address);
         let more: Vec<AdminEndpoint> = members.filter(is_new).collect();
         if more.is_empty() { seen } else { Self::look_at(&[nodes, more].concat()).await }
@@ -187,7 +191,7 @@ pub fn text(paint: Paint, answers: &[Answer<StatusReply>]) -> String {
 fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> String {
     let (mut out, mut known) = (String::new(), known(answers));
     known.retain(|status| !members::is_apart(status));
-    for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()) {
+    for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).map(Failure::from) {
         out += &format!("{}\n", paint.red(&wrapped(&failure.message, width)));
     }
     for line in full(&known).into_iter().chain(away(&known)).chain(hints(&known)) {
@@ -307,8 +311,8 @@ fn faults(told: Option<&FaultStatus>) -> String {
 fn answer_json((node, answer): &Answer<StatusReply>, silent: &Silent) -> Value {
     match answer {
         Ok(status) => node_json(status),
-        Err(failure) => json!({
-            "name": node.name, "admin": node.address, "error": failure.message,
+        Err(error) => json!({
+            "name": node.name, "admin": node.address, "error": Failure::from(error).message,
             "faults": silent.get(&node.name).map(|told| faults(Some(told))),
         }),
     }
@@ -352,15 +356,14 @@ fn node_json(status: &StatusReply) -> Value {
 #[cfg(test)]
 mod tests {
     use super::{Paint, Seen, Silent, text};
-    use crate::endpoints::AdminEndpoint;
-    use crate::error::Failure;
+    use driftkv_admin::{AdminEndpoint, Error};
     use driftkv_proto::v1::{
         ActiveExperiment, DiskStatus, FaultCounters, FaultStatus, HintStatus, PeerStatus, StatusReply,
     };
 
     #[test]
     fn a_silent_node_has_its_line_and_waiting_hints_are_told() {
-        let node = |name: &str| AdminEndpoint { name: name.to_owned(), address: "a:1".to_owned() };
+        let node = |name: &str| AdminEndpoint::new(&Default::default(), name, "a:1");
         let peer = PeerStatus { name: "demo-1".to_owned(), rumour: "down".to_owned(), ..PeerStatus::default() };
         let hint = HintStatus { name: "demo-1".to_owned(), hints: 3, bytes: 2048, ..HintStatus::default() };
         let status = StatusReply {
@@ -370,11 +373,14 @@ mod tests {
             hints: vec![hint],
             ..StatusReply::default()
         };
-        let answers = [(node("demo-0"), Ok(status)), (node("demo-1"), Err(Failure::unavailable("demo-1: refused")))];
+        let answers = [
+            (node("demo-0"), Ok(status)),
+            (node("demo-1"), Err(Error::Call { node: "demo-1".to_owned(), status: tonic::Status::aborted("busy") })),
+        ];
         let text = text(Paint::off(), &answers);
         for line in [
             "demo-1  no answer",
-            "demo-1: refused",
+            "demo-1 refuses: busy",
             "demo-1 is not reached by demo-0",
             "3 hints (2.0 KiB) wait for demo-1: 3 at demo-0",
         ] {
@@ -391,7 +397,7 @@ mod tests {
             bytes_reserved: 1 << 30,
             is_full: true,
         };
-        let node = AdminEndpoint { name: "demo-1".to_owned(), address: "a:1".to_owned() };
+        let node = AdminEndpoint::new(&Default::default(), "demo-1", "a:1");
         let status = StatusReply { name: "demo-1".to_owned(), disk: Some(disk), ..StatusReply::default() };
         let seen = Seen { answers: vec![(node, Ok(status))], silent: Silent::new(), layout: None, divergence: None };
         let line = "demo-1 refuses puts: 512.0 MiB are left on the volume of /data/demo-1, and puts need 1.0 GiB\n";
@@ -410,9 +416,9 @@ mod tests {
             ..ActiveExperiment::default()
         };
         let faults = FaultStatus { is_allowed: true, experiments: vec![experiment] };
-        let node = AdminEndpoint { name: "demo-1".to_owned(), address: "a:1".to_owned() };
+        let node = AdminEndpoint::new(&Default::default(), "demo-1", "a:1");
         let seen = Seen {
-            answers: vec![(node, Err(Failure::unavailable("demo-1: no answer")))],
+            answers: vec![(node, Err(Error::Late { node: "demo-1".to_owned(), address: "a:1".to_owned() }))],
             silent: Silent::from([("demo-1".to_owned(), faults)]),
             layout: None,
             divergence: None,

@@ -10,17 +10,18 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
-use driftkv_proto::client::Client;
+use driftkv_admin as admin;
+use driftkv_client::Client;
 use driftkv_proto::v1::{ListRequest, ListedKey};
 
 use crate::args::Output;
 use crate::args::transfer::{ExportArgs, KeysArgs, ListArgs};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::input;
 use crate::key::Key;
+use crate::signals::Signals;
 use crate::style::{self, count, name};
-use crate::up::signals::Signals;
-use crate::{admin, input};
 use record::Record;
 
 /// `driftkv keys`.
@@ -103,7 +104,10 @@ impl Pages {
             this_node_only: args.node.is_some(),
             ..ListRequest::default()
         };
-        Ok(Pages { client: Client::connect(addresses).map_err(|error| Failure::kv(&error))?, request: Some(request) })
+        Ok(Pages {
+            client: endpoints.connector.client(addresses).map_err(|error| Failure::kv(&error))?,
+            request: Some(request),
+        })
     }
 
     async fn next(&mut self) -> Result<Option<Vec<ListedKey>>, Failure> {
@@ -138,7 +142,9 @@ async fn client_address(node: &str, endpoints: &Endpoints) -> Result<String, Fai
     if index.is_none() && endpoints.admin.iter().any(|at| at.name == at.address) {
         let answers = admin::statuses(&endpoints.admin).await;
         if admin::awake(&answers).is_empty() {
-            return Err(admin::nobody(answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()));
+            return Err(
+                admin::Error::Nobody(answers.into_iter().filter_map(|(_, answer)| answer.err()).collect()).into()
+            );
         }
         index = answers.iter().position(|(_, answer)| answer.as_ref().is_ok_and(|status| status.name == node));
     }

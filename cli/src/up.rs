@@ -2,7 +2,7 @@
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
 //! and the watch over the nodes.
-//! Not here: what each step does (`plan`, `data_dir`, `group`, `settle`, `resume`, `resize`).
+//! Not here: what each step does (`plan`, `data_dir`, `group`, `resume`, `resize`).
 
 pub mod data_dir;
 pub mod group;
@@ -10,8 +10,6 @@ pub mod plan;
 pub mod process;
 mod resize;
 mod resume;
-pub mod settle;
-pub mod signals;
 
 use std::path::Path;
 use std::pin::pin;
@@ -23,13 +21,13 @@ use crate::cluster_file::ClusterFile;
 use crate::endpoints;
 use crate::error::Failure;
 use crate::input;
+use crate::signals::Signals;
 use crate::style::{self, Paint, count, duration};
 use data_dir::DataDir;
 use group::{Event, Group};
 use plan::Plan;
 use process::End;
 use resume::Resumed;
-use signals::Signals;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
 

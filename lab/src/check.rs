@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use driftkv_client::Connector;
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::ReadMode;
 use serde::Serialize;
@@ -90,6 +91,8 @@ pub const SHOWN_MAX: usize = 20;
 /// How the keys are read.
 #[derive(Clone, Debug)]
 pub struct Reading {
+    /// How the nodes are reached.
+    pub connector: Connector,
     /// The addresses of the nodes' client ports.
     pub endpoints: Vec<String>,
     /// The number of replicas that must answer. 0 means the default of the cluster.

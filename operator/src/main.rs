@@ -6,6 +6,7 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use driftkv_client::Connector;
 use driftkv_operator::controller::args::{Args, Command, Selftest};
 use driftkv_operator::controller::election::{Election, Term, Times};
 use driftkv_operator::controller::fence;
@@ -81,7 +82,7 @@ async fn serve(args: Args) -> Result<(), Failure> {
     };
     let term = Term::default();
     let writer = if args.election { fence::client(client, term.clone()) } else { client };
-    let mut context = Context::new(writer, Arc::new(Grpc::default()), defaults);
+    let mut context = Context::new(writer, Arc::new(Grpc::new(Connector::default())), defaults);
     (context.metrics, context.traces, context.term) = (metrics, traces.clone(), term);
     context.allows_chaos = args.allow_chaos;
     // The election has connections of its own. If a request gets no answer, the next one opens a new

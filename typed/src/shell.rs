@@ -8,6 +8,11 @@ pub fn is_command(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
+/// Text for one line of a terminal.
+pub fn one_line(text: &str) -> String {
+    text.chars().flat_map(|c| if is_command(c) { c.escape_default().collect() } else { vec![c] }).collect()
+}
+
 /// Quotes a word so that a shell reads it back unchanged.
 ///
 /// What a terminal would obey, or what is not UTF-8, is written as `$'\033'`. Bash, zsh and ksh

@@ -2,16 +2,17 @@
 //! Invariant: only the nodes that were named are asked. The addresses in the copied layout belong to the
 //! original cluster, which may still run.
 
+use driftkv_admin::settle::{self, Candidate, SERVING_MAX};
+use driftkv_admin::view::has;
+use driftkv_admin::{self as admin, NodeState};
 use driftkv_proto::v1::{Layout, Member, RestoreRequest, RestoredMember, StatusReply};
 
-use crate::admin;
 use crate::args::backup::RestoreArgs;
 use crate::bootstrap::Remote;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
-use crate::layout::{has, join, named};
+use crate::layout::{join, named};
 use crate::style::{self, count, hex};
-use crate::up::settle::{self, Candidate, SERVING_MAX};
 
 const START: &str = "Start each node on its copy with --restore NAME, with a name that no earlier restore had.";
 
@@ -33,7 +34,8 @@ pub async fn restore<N: Candidate>(
 ) -> Result<String, Failure> {
     settle::common_cluster(nodes, statuses)?;
     let pairs = || nodes.iter().zip(statuses);
-    let copies = pairs().filter(|(_, status)| !["empty", "retiring", "retired"].contains(&status.state.as_str()));
+    let copies = pairs()
+        .filter(|(_, status)| !matches!(status.state(), NodeState::Empty | NodeState::Retiring | NodeState::Retired));
     let Some((newest, _)) = copies.max_by_key(|(_, status)| status.layout_version) else {
         return Err(Failure::usage("no node has a copy of a member's disk").hint(START));
     };
@@ -47,7 +49,7 @@ pub async fn restore<N: Candidate>(
     }
     let members = pairs().filter(|(_, status)| has(&layout, status.incarnation));
     let members: Vec<N> = members.map(|(node, _)| node.clone()).collect();
-    settle::wait_for(&members, SERVING_MAX, "serves", |status| status.state == "serving").await?;
+    settle::wait_for(&members, SERVING_MAX, "serves", |status| status.state() == NodeState::Serving).await?;
     let (id, size) = (hex(&layout.cluster_id), count(layout.members.len() as u64, "member"));
     Ok(match waits {
         true => format!("restored cluster {id} with {size}"),
@@ -64,13 +66,13 @@ fn members<N: Candidate>(
     let mut members = Vec::new();
     for (node, status) in nodes.iter().zip(statuses) {
         let StatusReply { ref name, restored_from, layout_version, .. } = *status;
-        let old = match status.state.as_str() {
-            "restoring" => layout.members.iter().find(|member| member.incarnation == restored_from),
-            "empty" => {
+        let old = match status.state() {
+            NodeState::Restoring => layout.members.iter().find(|member| member.incarnation == restored_from),
+            NodeState::Empty => {
                 join::check(layout, status)?;
                 named(layout, name).filter(|old| statuses.iter().all(|other| other.restored_from != old.incarnation))
             }
-            "retiring" | "retired" => None,
+            NodeState::Retiring | NodeState::Retired => None,
             state => return Err(Failure::usage(format!("{name} is {state}, and waits for no restore")).hint(START)),
         };
         let Some(old) = old else {

@@ -2,11 +2,11 @@
 //! has ended.
 //! Not here: asking the nodes (`chaos`).
 
+use driftkv_admin::{AdminEndpoint, Answer};
 use driftkv_proto::v1::{self, FaultStatus};
 use serde_json::{Value, json};
 
-use crate::admin::Answer;
-use crate::endpoints::AdminEndpoint;
+use crate::error::Failure;
 use crate::style::{self, Paint, count, duration, one_line};
 
 const HEADINGS: [&str; 10] =
@@ -21,8 +21,8 @@ pub fn text(paint: Paint, answers: &[Answer<FaultStatus>], is_all: bool) -> Stri
     for (node, answer) in answers {
         let status = match answer {
             Ok(status) => status,
-            Err(failure) => {
-                out += &format!("{}\n", paint.red(&one_line(&failure.message)));
+            Err(error) => {
+                out += &format!("{}\n", paint.red(&one_line(&Failure::from(error).message)));
                 continue;
             }
         };
@@ -127,7 +127,7 @@ pub fn json(answers: &[Answer<FaultStatus>]) -> Value {
             "name": node.name, "isAllowed": status.is_allowed,
             "experiments": status.experiments.iter().map(experiment).collect::<Vec<_>>(),
         }),
-        Err(failure) => json!({ "name": node.name, "error": failure.message }),
+        Err(error) => json!({ "name": node.name, "error": Failure::from(error).message }),
     };
     json!({ "nodes": answers.iter().map(node).collect::<Vec<_>>() })
 }

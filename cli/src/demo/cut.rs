@@ -3,16 +3,16 @@
 //! Follows Dynamo (SOSP 2007) 4.4 to 4.6: siblings, sloppy quorums and hints.
 
 use bytes::Bytes;
+use driftkv_admin::ring::{self, Place};
+use driftkv_admin::settle;
 use driftkv_proto::faults::Experiment;
 use driftkv_proto::v1::{Layout, StatusReply};
 
 use super::stage::Stage;
 use super::{BUCKET, CONVERGE_MAX, NOTICE_MAX, short, talk};
 use crate::error::Failure;
-use crate::ring::{self, Place};
 use crate::style::count;
 use crate::up::plan::NodePlan;
-use crate::up::settle;
 use crate::{chaos, show, token};
 
 /// How many nodes are cut off from the others, counted from the first.

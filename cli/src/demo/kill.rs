@@ -5,16 +5,16 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use driftkv_admin::ring::{self, Place};
+use driftkv_admin::{self as admin, NodeState, settle};
 use driftkv_proto::v1::{Layout, StatusReply};
 
 use super::stage::Stage;
 use super::{BUCKET, CONVERGE_MAX, NOTICE_MAX, talk};
 use crate::error::Failure;
-use crate::ring::{self, Place};
+use crate::status;
 use crate::style::{Paint, count};
 use crate::up::plan::NodePlan;
-use crate::up::settle;
-use crate::{admin, status};
 
 /// The index of the node that dies.
 const VICTIM: usize = 3;
@@ -82,7 +82,7 @@ pub async fn bring_back(stage: &mut Stage, orders: &[(String, Place)]) -> Result
     };
     talk::until(CONVERGE_MAX, "hints are left", nothing_waits).await?;
     let nodes = stage.plan.nodes.clone();
-    settle::wait_for(&nodes, NOTICE_MAX, "serves", |status| status.state == "serving").await?;
+    settle::wait_for(&nodes, NOTICE_MAX, "serves", |status| status.state() == NodeState::Serving).await?;
     for (_, place) in orders {
         let owners = talk::owners(&nodes, place);
         let partition = place.partition;

@@ -5,15 +5,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use driftkv_admin::settle::{self, poll_ticks};
 use tempfile::TempDir;
 use tokio::time::{Instant, timeout};
 
+use crate::bootstrap::sentence;
 use crate::error::Failure;
 use crate::style::{self, Paint};
 use crate::up::group::STOP_MAX;
 use crate::up::plan::{self, NodePlan, Plan};
 use crate::up::process::{self, NodeProcess, log_tail};
-use crate::up::settle::{self, poll_ticks};
 
 /// The processes, and how far the story is.
 #[derive(Debug)]
@@ -46,10 +47,10 @@ impl Stage {
             self.processes.push(Some(NodeProcess::start(&self.program, node)?));
         }
         let settled = tokio::select! {
-            settled = settle::settle(&self.plan.nodes, (&self.plan.spec).into()) => settled?,
+            settled = settle::settle(&self.plan.nodes, self.plan.fixed()) => settled?,
             failure = first_death(&self.plan.nodes, &mut self.processes) => return Err(failure),
         };
-        self.see(&settled.sentence())
+        self.see(&sentence(&settled, "nodes"))
     }
 
     /// The node at `index`.

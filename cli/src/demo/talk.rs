@@ -4,16 +4,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_proto::client::{Client, GetOptions, PutOptions};
+use driftkv_admin as admin;
+use driftkv_admin::ring::Place;
+use driftkv_admin::settle::{Candidate, poll_ticks};
+use driftkv_client::{Client, GetOptions, PutOptions};
 use driftkv_proto::{BUCKET_DEFAULT, v1};
 use tokio::time::{Instant, timeout_at};
 
-use crate::admin;
 use crate::error::Failure;
-use crate::ring::Place;
 use crate::style::{self, hex};
 use crate::up::plan::NodePlan;
-use crate::up::settle::{Candidate, poll_ticks};
 
 /// Puts through `node`.
 pub async fn put(node: &NodePlan, key: &str, value: &str, context: Bytes) -> Result<v1::PutReply, Failure> {
@@ -29,7 +29,7 @@ pub async fn get(node: &NodePlan, key: &str, r: u32) -> Result<v1::GetReply, Fai
 }
 
 fn client(node: &NodePlan) -> Result<Client, Failure> {
-    Client::connect(vec![node.client()]).map_err(|error| Failure::kv(&error))
+    node.connector.client([node.client()]).map_err(|error| Failure::kv(&error))
 }
 
 /// The values of all siblings.

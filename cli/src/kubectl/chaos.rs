@@ -22,9 +22,9 @@ use crate::args::Output;
 use crate::chaos::{load, survives};
 use crate::error::{Exit, Failure};
 use crate::program;
+use crate::signals::Signals;
 use crate::status::watch::time_of_day;
 use crate::style::{self, Paint, duration, one_line};
-use crate::up::signals::Signals;
 
 mod follow;
 pub mod steer;

@@ -8,6 +8,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use driftkv_admin::AdminEndpoint;
+use driftkv_client::Connector;
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
@@ -16,7 +18,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::site::{NOT_ALLOWED, RIGHTS, Site, call};
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 
 /// How many connections one port carries at a time.
@@ -35,6 +37,7 @@ type Troubles = Arc<Mutex<Vec<(String, String)>>>;
 
 /// Open port-forwards. Dropping this value closes them.
 pub struct Forwards {
+    connector: Connector,
     nodes: Vec<Node>,
     troubles: Troubles,
     /// Dropping it ends every task in it.
@@ -43,9 +46,10 @@ pub struct Forwards {
 
 impl Forwards {
     /// Opens local ports for `pods`. The API server is not asked before somebody connects.
-    pub async fn open(site: &Site, pods: &[Pod]) -> Result<Forwards, Failure> {
+    pub async fn open(site: &Site, pods: &[Pod], connector: Connector) -> Result<Forwards, Failure> {
         let api: Api<Pod> = Api::namespaced(site.client.clone(), &site.namespace);
-        let mut forwards = Forwards { nodes: Vec::new(), troubles: Troubles::default(), tasks: JoinSet::new() };
+        let mut forwards =
+            Forwards { connector, nodes: Vec::new(), troubles: Troubles::default(), tasks: JoinSet::new() };
         for pod in pods {
             let name = pod.name_any();
             let client = forwards.listen(&api, &name, CLIENT_PORT).await?;
@@ -66,9 +70,9 @@ impl Forwards {
 
     /// The local addresses of the client and admin ports.
     pub fn endpoints(&self) -> Endpoints {
-        let admin = |node: &Node| AdminEndpoint { name: node.name.clone(), address: node.admin.clone() };
+        let admin = |node: &Node| AdminEndpoint::new(&self.connector, &node.name, &node.admin);
         let (client, admin) = self.nodes.iter().map(|node| (node.client.clone(), admin(node))).unzip();
-        Endpoints { client, admin, file: None, data: None }
+        Endpoints { connector: self.connector.clone(), client, admin, file: None, data: None }
     }
 
     /// Why connections to pods failed, one line per pod.
@@ -152,7 +156,12 @@ mod tests {
 
     fn explained(troubles: &[(&str, &str)]) -> Failure {
         let troubles = troubles.iter().map(|(pod, why)| ((*pod).to_owned(), (*why).to_owned())).collect();
-        let forwards = Forwards { nodes: Vec::new(), troubles: Arc::new(Mutex::new(troubles)), tasks: JoinSet::new() };
+        let forwards = Forwards {
+            connector: Default::default(),
+            nodes: Vec::new(),
+            troubles: Arc::new(Mutex::new(troubles)),
+            tasks: JoinSet::new(),
+        };
         forwards.explain::<()>(Err(Failure::unavailable("no answer").hint("Is it up?"))).unwrap_err()
     }
 

@@ -18,8 +18,8 @@ use super::cluster::{self, Cluster};
 use super::site::Site;
 use crate::args::Output;
 use crate::error::{Exit, Failure};
+use crate::signals::Signals;
 use crate::style::{self, Paint};
-use crate::up::signals::Signals;
 
 pub mod lines;
 pub mod merge;

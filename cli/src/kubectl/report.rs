@@ -16,8 +16,8 @@ use super::status::Look;
 use super::token;
 use crate::args::Output;
 use crate::error::Failure;
+use crate::signals::Signals;
 use crate::style::{self, Paint, bytes, count};
-use crate::up::signals::Signals;
 
 mod bundle;
 mod nodes;
@@ -99,7 +99,9 @@ async fn fill(bundle: &mut Bundle, site: &Site, look: &Look, args: &ReportArgs) 
     tell("logs");
     nodes::logs(bundle, site, &look.pods).await?;
     tell("what the nodes say");
-    nodes::answers(bundle, site, &look.pods).await?;
+    // If the token cannot be read, the status has reported that as a gap already.
+    let connector = token::connector(site, &look.cluster.name).await.unwrap_or_default();
+    nodes::answers(bundle, site, &look.pods, connector).await?;
     tell("the operator");
     let pods = objects::of_operator(bundle, site, args.operator_namespace.as_deref()).await?;
     nodes::operator_logs(bundle, site, &pods).await?;

@@ -3,6 +3,7 @@
 //! Invariant: gaps in the picture are reported. The KVCluster is shown even if nobody else answers.
 //! Not here: the text (`status/show.rs`), the questions to the nodes (`crate::status`).
 
+use driftkv_client::Connector;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -105,10 +106,11 @@ async fn ask(site: &Site, cluster: &Cluster, pods: &[Pod], gaps: &mut Vec<String
     if running.is_empty() {
         return nothing;
     }
-    if let Err(failure) = token::present(site, &cluster.name).await {
+    let connector = token::connector(site, &cluster.name).await.unwrap_or_else(|failure| {
         gaps.push(failure.message);
-    }
-    let forwards = match Forwards::open(site, &running).await {
+        Connector::default()
+    });
+    let forwards = match Forwards::open(site, &running, connector).await {
         Ok(forwards) => forwards,
         Err(failure) => {
             gaps.push(failure.message);

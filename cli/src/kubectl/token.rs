@@ -5,19 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_proto::client::Caller;
+use driftkv_client::{Caller, Connector};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 
 use super::site::{Site, call_opt};
-use crate::admin;
 use crate::error::Failure;
 
-/// Sends the token of `cluster` with all later questions to its nodes, if it has one.
+/// A connector that sends the token of `cluster` to its admin ports, if it has one.
 ///
 /// Errors: the Secret may not be read, or holds no valid token.
-pub async fn present(site: &Site, cluster: &str) -> Result<(), Failure> {
+pub async fn connector(site: &Site, cluster: &str) -> Result<Connector, Failure> {
     let wrong = || Failure::failed(format!("the Secret {} holds no valid token", secret(cluster)));
     let caller = match read(site, cluster).await?.remove("token") {
         None => Caller::default(),
@@ -26,8 +25,7 @@ pub async fn present(site: &Site, cluster: &str) -> Result<(), Failure> {
             Caller::with_token(text.trim()).map_err(|_| wrong())?
         }
     };
-    admin::speak_as(caller);
-    Ok(())
+    Ok(Connector::default().with_caller(caller))
 }
 
 /// Every word in that Secret, so that none of them appears in a report.

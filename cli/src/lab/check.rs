@@ -37,9 +37,10 @@ pub async fn run(args: &CheckArgs) -> Result<(), Failure> {
 }
 
 async fn verdict(args: &CheckArgs) -> Result<WriteAudit, Failure> {
-    let endpoints = Endpoints::find(&args.connection)?.clients()?.to_vec();
+    let found = Endpoints::find(&args.connection)?;
+    let endpoints = found.clients()?.to_vec();
     let (timeout, settle) = (args.timeout.unwrap_or(TIMEOUT), args.settle.unwrap_or(SETTLE));
-    let reading = Reading { endpoints, r: args.r.unwrap_or_default(), timeout, settle };
+    let reading = Reading { connector: found.connector, endpoints, r: args.r.unwrap_or_default(), timeout, settle };
     check::acknowledged(&args.runs, &reading).await.map_err(|error| failure(&error))
 }
 

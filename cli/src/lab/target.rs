@@ -6,21 +6,23 @@
 use std::path::Path;
 use std::time::Duration;
 
+use driftkv_admin::{self as admin, AdminEndpoint};
+use driftkv_client::Connector;
 use driftkv_load::client::Quorums;
 use driftkv_load::faults::{Evidence, State};
 use driftkv_load::target::{Answers, Target, TargetNode};
 use driftkv_proto::v1;
 use tonic::{Code, Response, Status};
 
-use crate::admin;
 use crate::chaos;
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::up::plan::Plan;
 
 /// A running cluster.
 #[derive(Debug)]
 pub struct KnownCluster {
+    connector: Connector,
     nodes: Vec<TargetNode>,
     quorums: Quorums,
 }
@@ -29,7 +31,7 @@ impl KnownCluster {
     /// The cluster at `endpoints`. If `all` nodes are needed, the nodes that were not named are
     /// looked up too.
     pub async fn find(endpoints: &Endpoints, all: bool) -> Self {
-        let admin = if all { admin::all_nodes(endpoints).await } else { endpoints.admin.clone() };
+        let admin = if all { endpoints.all_nodes().await } else { endpoints.admin.clone() };
         // Client and admin ports were named in the same order, or not at all.
         let is_paired = endpoints.client.len() == endpoints.admin.len();
         let client = |node: &AdminEndpoint| {
@@ -46,13 +48,13 @@ impl KnownCluster {
             r: file.read_quorum,
             w: file.write_quorum,
         });
-        Self { nodes: nodes.collect(), quorums: quorums.unwrap_or_default() }
+        Self { connector: endpoints.connector.clone(), nodes: nodes.collect(), quorums: quorums.unwrap_or_default() }
     }
 
     /// A cluster whose nodes were found elsewhere.
     #[cfg(feature = "kubectl")]
-    pub fn new(nodes: Vec<TargetNode>, quorums: Quorums) -> Self {
-        Self { nodes, quorums }
+    pub fn new(connector: Connector, nodes: Vec<TargetNode>, quorums: Quorums) -> Self {
+        Self { connector, nodes, quorums }
     }
 
     /// A cluster of processes on this machine.
@@ -64,17 +66,21 @@ impl KnownCluster {
         });
         let [n, r, w] = plan.spec.quorums();
         let quorums = Quorums { n, r, w };
-        Self { nodes: nodes.collect(), quorums }
+        Self { connector: plan.connector.clone(), nodes: nodes.collect(), quorums }
     }
 
     pub(super) fn admin(&self) -> Vec<AdminEndpoint> {
-        let admin = |node: &TargetNode| AdminEndpoint { name: node.name.clone(), address: node.admin.clone() };
+        let admin = |node: &TargetNode| AdminEndpoint::new(&self.connector, &node.name, &node.admin);
         self.nodes.iter().map(admin).collect()
     }
 }
 
 impl Target for KnownCluster {
     type Error = Failure;
+
+    fn connector(&self) -> Connector {
+        self.connector.clone()
+    }
 
     fn nodes(&self) -> &[TargetNode] {
         &self.nodes
@@ -109,7 +115,7 @@ impl Target for KnownCluster {
         let answers = admin::ask_all(&self.admin(), question).await;
         let evidence = |(node, answer): admin::Answer<v1::FaultStatus>| match answer {
             Ok(status) => Evidence::from_status(&node.name, id, &status),
-            Err(failure) => Evidence::without_counters(&node.name, State::Unknown(failure.message)),
+            Err(error) => Evidence::without_counters(&node.name, State::Unknown(Failure::from(error).message)),
         };
         answers.into_iter().map(evidence).collect()
     }
@@ -148,5 +154,8 @@ impl Target for KnownCluster {
 }
 
 fn told<T>(answers: Vec<admin::Answer<T>>) -> Answers<T> {
-    answers.into_iter().map(|(node, answer)| (node.name, answer.map_err(|failure| failure.message))).collect()
+    answers
+        .into_iter()
+        .map(|(node, answer)| (node.name, answer.map_err(|error| Failure::from(error).message)))
+        .collect()
 }

@@ -1,12 +1,12 @@
 //! `layout history`: what people and elections have changed, from version to version.
 //! The nodes do not keep versions that only took steps of moves, so the numbers have gaps after such a change.
 
+use driftkv_admin::view::has;
+use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_proto::v1::{GetLayoutsRequest, Layout, Member};
 
 use super::progress::{copies, is_settled};
-use super::{duty, has, leader_of, named, time};
-use crate::admin;
-use crate::endpoints::AdminEndpoint;
+use super::{duty, leader_of, named, time};
 use crate::error::Failure;
 use crate::style::{bytes, count, one_line};
 
@@ -22,7 +22,7 @@ pub async fn read(nodes: &[AdminEndpoint]) -> Result<Vec<Layout>, Failure> {
     }
     layouts.sort_by_key(|layout| layout.version);
     layouts.dedup_by_key(|layout| layout.version);
-    if layouts.is_empty() { Err(admin::nobody(failures)) } else { Ok(layouts) }
+    if layouts.is_empty() { Err(admin::Error::Nobody(failures).into()) } else { Ok(layouts) }
 }
 
 /// One line for each change. What changed is unknown where no node remembers the version before.

@@ -4,30 +4,32 @@
 
 use std::time::Duration;
 
+use driftkv_admin::settle::Candidate;
+use driftkv_admin::view::{Node, View, has};
+use driftkv_admin::{self as admin, AdminEndpoint, NodeState};
+use driftkv_client::Connector;
 use driftkv_proto::ADMIN_PORT;
 use driftkv_proto::v1::{EditLayoutRequest, Layout, Member, StartAnewRequest, StatusReply, StatusRequest};
 use tokio::time::{Instant, sleep};
 
 use super::progress::POLL;
-use super::view::{Node, View};
-use super::{has, named, order};
+use super::{named, order};
 use crate::args::layout::AddArgs;
 use crate::bootstrap::Remote;
-use crate::endpoints::{self, AdminEndpoint};
+use crate::endpoints;
 use crate::error::Failure;
 use crate::style::{self, count, one_line, shell};
-use crate::up::settle::Candidate;
-use crate::{admin, leader, program};
+use crate::{leader, program};
 
 /// How long a node may take to start with an empty directory.
 const START_MAX: Duration = Duration::from_secs(30);
 
 /// `layout add`.
-pub async fn add(args: &AddArgs, mut view: View) -> Result<(), Failure> {
+pub async fn add(args: &AddArgs, connector: &Connector, mut view: View) -> Result<(), Failure> {
     order::refuse_on_kubernetes()?;
     let mut nodes: Vec<Node> = Vec::new();
     for word in &args.nodes {
-        let node = find(word, &view).await?;
+        let node = find(word, &view, connector).await?;
         if nodes.iter().all(|(_, known)| known.incarnation != node.1.incarnation) {
             nodes.push(node);
         }
@@ -59,13 +61,13 @@ pub async fn add(args: &AddArgs, mut view: View) -> Result<(), Failure> {
 }
 
 /// The node that has this name among those that were asked, or else this admin address.
-async fn find(word: &str, view: &View) -> Result<Node, Failure> {
+async fn find(word: &str, view: &View, connector: &Connector) -> Result<Node, Failure> {
     if let Some(node) = view.outsiders().chain(view.members()).find(|(_, status)| status.name == word) {
         return Ok(node.clone());
     }
     let at = match view.asked.iter().find(|at| at.name == word) {
         Some(at) => at.clone(),
-        None => AdminEndpoint { name: one_line(word), address: endpoints::parse(word, ADMIN_PORT)? },
+        None => AdminEndpoint::new(connector, one_line(word), endpoints::parse(word, ADMIN_PORT)?),
     };
     let hint = "Start the node first, and name its admin port, which is usually its client port + 2.";
     let status = status(&at).await.map_err(|failure| failure.hint(hint))?;
@@ -91,7 +93,7 @@ pub fn check(layout: &Layout, status: &StatusReply) -> Result<(), Failure> {
         format!("it runs release {}, whose members cannot change", status.version)
     } else if !status.cluster_id.is_empty() && status.cluster_id != layout.cluster_id {
         "it belongs to another cluster".to_owned()
-    } else if !["empty", "retired"].contains(&status.state.as_str()) {
+    } else if !matches!(status.state(), NodeState::Empty | NodeState::Retired) {
         format!("it is {}, and must be empty or retired", status.state)
     } else if has != needs {
         format!("it was started with {has}, and the cluster needs {needs}")
@@ -108,13 +110,13 @@ pub fn stand_in() -> u64 {
 
 /// The incarnation with which a node can join. A retired node starts anew for that.
 pub async fn emptied((at, status): &Node) -> Result<u64, Failure> {
-    if status.state == "empty" {
+    if status.state() == NodeState::Empty {
         return Ok(status.incarnation);
     }
     style::note(&format!("{} is retired; starting it anew", one_line(&status.name)));
     let request = StartAnewRequest { incarnation: status.incarnation };
     let asked = admin::ask(at, |mut client| async move { client.start_anew(request).await }).await;
-    match asked {
+    match asked.map_err(Failure::from) {
         // The node may restart before its answer has left.
         Err(failure) if failure.exit != crate::error::Exit::Unavailable => Err(failure),
         _ => wait_until_empty(at).await,
@@ -126,7 +128,7 @@ pub async fn wait_until_empty(at: &AdminEndpoint) -> Result<u64, Failure> {
     let deadline = Instant::now() + START_MAX;
     while Instant::now() < deadline {
         match status(at).await {
-            Ok(status) if status.state == "empty" => return Ok(status.incarnation),
+            Ok(status) if status.state() == NodeState::Empty => return Ok(status.incarnation),
             _ => sleep(POLL).await,
         }
     }
@@ -135,5 +137,5 @@ pub async fn wait_until_empty(at: &AdminEndpoint) -> Result<u64, Failure> {
 }
 
 async fn status(at: &AdminEndpoint) -> Result<StatusReply, Failure> {
-    admin::ask(at, |mut client| async move { client.status(StatusRequest {}).await }).await
+    Ok(admin::ask(at, |mut client| async move { client.status(StatusRequest {}).await }).await?)
 }

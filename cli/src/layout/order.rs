@@ -1,9 +1,9 @@
 //! `layout set`, `remove`, `drain` and `limit`, and what all changes share: a dry run, or a vote and the wait.
 //! Invariant: a command that is repeated changes nothing more, and waits for the same end.
 
+use driftkv_admin::view::{View, has};
 use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, MemberEdit};
 
-use super::view::View;
 use super::{member, named, names, preview, progress};
 use crate::args::layout::{DrainArgs, MoveArgs, RemoveArgs, SetArgs};
 use crate::error::Failure;
@@ -50,7 +50,7 @@ pub async fn remove(args: &RemoveArgs, view: &View) -> Result<(), Failure> {
         false => duties(&nodes, Duty::Leave),
     };
     let Some(end) = carry_out(view, request, args.moves).await? else { return Ok(()) };
-    if nodes.iter().any(|node| super::has(&end.layout, *node)) {
+    if nodes.iter().any(|node| has(&end.layout, *node)) {
         return Err(Failure::conflict(format!("another change has kept {}", names(&end.layout, &nodes))));
     }
     args.nodes.iter().try_for_each(|name| style::print_text(&format!("{name} has left, and may be switched off\n")))
@@ -119,6 +119,6 @@ fn duties(nodes: &[u64], new: Duty) -> EditLayoutRequest {
 fn print_version(done: &EditLayoutReply) -> Result<(), Failure> {
     style::print(match done.is_new {
         true => format!("the layout has version {} now\n", done.version),
-        false => format!("the layout said so before, in version {}\n", done.version),
+        false => format!("nothing to change (layout version {})\n", done.version),
     })
 }

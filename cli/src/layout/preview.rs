@@ -2,10 +2,10 @@
 //! The numbers of partitions are exact. Bytes come from samples, and the time assumes that disks and network
 //! keep up with the limit.
 
+use driftkv_admin::view::View;
 use driftkv_proto::v1::{Layout, Member};
 
 use super::progress::copies;
-use super::view::View;
 use crate::style::{self, Paint, bytes, duration};
 
 /// How many partitions move to one node at a time, as in the nodes: so many, or one part in so many.

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use driftkv_admin::view::View;
+use driftkv_admin::{AdminEndpoint, NodeState};
 use driftkv_proto::v1::{Layout, StatusReply};
 use tokio::time::{Instant, sleep};
 
-use super::view::View;
-use crate::endpoints::AdminEndpoint;
 use crate::error::Failure;
 use crate::program;
 use crate::style::{self, bytes, one_line};
@@ -55,7 +55,7 @@ pub async fn follow(
                 let Some(open) = open(&view, joiners, leavers) else { return Ok(view) };
                 open
             }
-            Err(failure) => failure.message,
+            Err(error) => Failure::from(error).message,
         };
         if heard.elapsed() >= SILENCE_MAX || limit.is_some_and(|limit| began.elapsed() >= limit) {
             return Err(Failure::unavailable(format!("stopped waiting: {open}")).hint(goes_on));
@@ -72,8 +72,10 @@ pub async fn follow(
 pub fn open(view: &View, joiners: &[u64], leavers: &[u64]) -> Option<String> {
     let members: Vec<&StatusReply> = view.members().map(|(_, status)| status).collect();
     line(&view.layout, &members).or_else(|| {
-        let joining = view.members().filter(|(_, s)| joiners.contains(&s.incarnation) && s.state != "serving");
-        let leaving = view.outsiders().filter(|(_, s)| leavers.contains(&s.incarnation) && s.state != "retired");
+        let joining =
+            view.members().filter(|(_, s)| joiners.contains(&s.incarnation) && s.state() != NodeState::Serving);
+        let leaving =
+            view.outsiders().filter(|(_, s)| leavers.contains(&s.incarnation) && s.state() != NodeState::Retired);
         let (node, status) = joining.chain(leaving).next()?;
         Some(format!("{} is still {}", node.name, one_line(&status.state)))
     })
@@ -107,7 +109,8 @@ pub fn line(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
 /// The members that moves wait for.
 pub fn blockers<'a>(members: &[&'a StatusReply]) -> Vec<&'a str> {
     // A node that is starting reaches nobody yet.
-    let moves = members.iter().filter(|status| status.state == "serving").filter_map(|status| status.moves.as_ref());
+    let moves =
+        members.iter().filter(|status| status.state() == NodeState::Serving).filter_map(|status| status.moves.as_ref());
     let names: BTreeSet<&str> = moves.flat_map(|moves| &moves.blocked_by).map(String::as_str).collect();
     names.into_iter().collect()
 }

@@ -5,20 +5,21 @@
 use std::fs;
 use std::path::PathBuf;
 
+use driftkv_admin::settle::Candidate;
+use driftkv_admin::view::{Node, View};
+use driftkv_admin::{AdminEndpoint, NodeState};
 use driftkv_proto::v1::{EditLayoutRequest, Member};
 use tempfile::TempPath;
 
-use super::view::{Node, View};
 use super::{join, member, order};
 use crate::args::layout::ReplaceArgs;
 use crate::bootstrap::Remote;
-use crate::endpoints::{AdminEndpoint, Endpoints};
+use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::program;
+use crate::signals::Signals;
 use crate::style::{self, lines};
 use crate::up::plan::{START_ANEW, node_data};
-use crate::up::settle::Candidate;
-use crate::up::signals::Signals;
 
 /// Where the new member comes from.
 enum Heir<'a> {
@@ -44,7 +45,10 @@ async fn replace(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Resu
     for name in &args.nodes {
         let old = member(&view.layout, name)?;
         // A member that is empty has just replaced another one.
-        if view.node(old.incarnation).is_some_and(|(_, status)| ["serving", "empty"].contains(&status.state.as_str())) {
+        if view
+            .node(old.incarnation)
+            .is_some_and(|(_, status)| matches!(status.state(), NodeState::Serving | NodeState::Empty))
+        {
             style::note(&lines(&format!("{name} runs on the directory that the layout names, so it is not replaced")));
         } else if !request.lost.contains(&old.incarnation) {
             let (heir, new) = find_heir(old, endpoints, view)?;
@@ -68,7 +72,7 @@ async fn replace(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Resu
 /// The node that takes the place of `old`, and its entry in the layout. It keeps zone and capacity.
 fn find_heir<'a>(old: &Member, endpoints: &Endpoints, view: &'a View) -> Result<(Heir<'a>, Member), Failure> {
     let namesakes = view.outsiders().filter(|(_, status)| status.name == old.name);
-    if let Some(node @ (at, status)) = namesakes.min_by_key(|(_, status)| status.state != "empty") {
+    if let Some(node @ (at, status)) = namesakes.min_by_key(|(_, status)| status.state() != NodeState::Empty) {
         join::check(&view.layout, status)?;
         let remote = Remote::of(at, status)?;
         let is_in_place = program::is_plugin() || (at.address == old.admin_address && !remote.knows_its_addresses());
@@ -80,7 +84,7 @@ fn find_heir<'a>(old: &Member, endpoints: &Endpoints, view: &'a View) -> Result<
         let [client_address, peer_address, admin_address] =
             [&entry.client, &entry.peer, &entry.admin].map(String::clone);
         let new = Member { client_address, peer_address, admin_address, ..old.clone() };
-        return Ok((Heir::Local((&new).into(), node_data(data, &old.name)), new));
+        return Ok((Heir::Local(AdminEndpoint::of(&endpoints.connector, &new), node_data(data, &old.name)), new));
     }
     let hint = match program::is_plugin() {
         true => "Delete its claim and its pod, so that it starts with an empty volume.",

@@ -4,11 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_proto::v1::{DigestsReply, DigestsRequest};
 use serde_json::{Value, json};
 
-use crate::admin::{self, Answer};
-use crate::endpoints::AdminEndpoint;
 use crate::style::{Paint, count};
 
 /// The result of a comparison.
@@ -89,8 +88,7 @@ mod tests {
     use driftkv_proto::v1::{DigestsReply, PartitionDigest};
 
     use super::{Answer, Divergence, Paint, compare};
-    use crate::endpoints::AdminEndpoint;
-    use crate::error::Failure;
+    use driftkv_admin::{AdminEndpoint, Error};
 
     /// A node that owns these partitions, each given as partition, root and keys. Root 0 means that
     /// the tree is not built.
@@ -102,11 +100,11 @@ mod tests {
             is_built: *root != 0,
         };
         let reply = DigestsReply { partitions: owned.iter().map(digest).collect() };
-        (AdminEndpoint { name: "n".to_owned(), address: "a:1".to_owned() }, Ok(reply))
+        (AdminEndpoint::new(&Default::default(), "n", "a:1"), Ok(reply))
     }
 
     fn silent() -> Answer<DigestsReply> {
-        (AdminEndpoint { name: "n".to_owned(), address: "a:1".to_owned() }, Err(Failure::unavailable("gone")))
+        (AdminEndpoint::new(&Default::default(), "n", "a:1"), Err(Error::BrokenOff { node: "n".to_owned() }))
     }
 
     #[test]

@@ -3,16 +3,18 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::NodeState;
+use driftkv_admin::view::has;
 use driftkv_proto::v1::{Layout, StatusReply};
 use serde_json::{Value, json};
 
-use crate::layout::{has, named, progress, time};
+use crate::layout::{named, progress, time};
 use crate::program;
 use crate::style::shell;
 
 /// Whether a node has a reason to talk to nobody. What it says about peers and hints then means nothing.
 pub fn is_apart(status: &StatusReply) -> bool {
-    ["retiring", "retired", "restoring"].contains(&status.state.as_str())
+    matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring)
 }
 
 /// The lines below the table.
@@ -47,16 +49,16 @@ fn members<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec<&'a StatusRepl
 }
 
 fn has_lost_its_data(layout: &Layout, status: &StatusReply) -> bool {
-    status.state == "empty" && !has(layout, status.incarnation) && named(layout, &status.name).is_some()
+    status.state() == NodeState::Empty && !has(layout, status.incarnation) && named(layout, &status.name).is_some()
 }
 
 fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<String> {
     let name = &status.name;
-    Some(match status.state.as_str() {
+    Some(match status.state() {
         _ if has(layout, status.incarnation) => return None,
-        "restoring" => format!("{name} runs on a copy from a backup, and waits for the restore"),
-        "retiring" => format!("{name} has left, and must run until most members know that"),
-        "retired" => format!("{name} has left, and may be switched off"),
+        NodeState::Restoring => format!("{name} runs on a copy from a backup, and waits for the restore"),
+        NodeState::Retiring => format!("{name} has left, and must run until most members know that"),
+        NodeState::Retired => format!("{name} has left, and may be switched off"),
         _ if has_lost_its_data(layout, status) && !can_vote => {
             format!("{name} has lost its data, and no majority is left to replace it; see `driftkv restore --help`")
         }
@@ -64,7 +66,7 @@ fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<Str
             let replace = program::command(&format!("layout replace {}", shell(name)));
             format!("{name} has lost its data; `{replace}` copies it from the others")
         }
-        "empty" => format!("{name} is no member yet"),
+        NodeState::Empty => format!("{name} is no member yet"),
         _ => return None,
     })
 }

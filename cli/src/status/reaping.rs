@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::{ReapBlocker, ReapStatus, StatusReply};
 use serde_json::{Value, json};
 
@@ -10,7 +11,9 @@ use crate::style::{duration, shell};
 
 /// The lines below the table; none if nothing waits.
 pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
-    let told = || known.iter().filter(|status| status.state == "serving").filter_map(|status| status.reaping.as_ref());
+    let told = || {
+        known.iter().filter(|status| status.state() == NodeState::Serving).filter_map(|status| status.reaping.as_ref())
+    };
     let more = if told().any(|node| node.has_more) { "at least " } else { "" };
     let waiting = match told().map(|node| node.keys_waiting).sum::<u64>() {
         0 => return Vec::new(),
@@ -29,7 +32,7 @@ pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
 
 fn advice(ReapBlocker { name, reason, for_ms }: &ReapBlocker, known: &[&StatusReply]) -> String {
     match reason.as_str() {
-        _ if known.iter().any(|status| status.name == *name && status.state == "empty") => {
+        _ if known.iter().any(|status| status.name == *name && status.state() == NodeState::Empty) => {
             format!("  {name} blocks that until it is replaced")
         }
         "old release" => format!("  {name} blocks that until it is upgraded"),

@@ -8,8 +8,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::sleep;
 
 use crate::error::Failure;
+use crate::signals::Signals;
 use crate::style;
-use crate::up::signals::Signals;
 
 /// Moves the cursor to the top. The new picture clears the rest of each line, and then all lines
 /// below.

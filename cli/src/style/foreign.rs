@@ -7,13 +7,9 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use driftkv_typed::shell::is_command;
+pub use driftkv_typed::shell::one_line;
 
 use super::{bytes as size, count};
-
-/// Text for one line of a terminal.
-pub fn one_line(text: &str) -> String {
-    text.chars().flat_map(|c| if is_command(c) { c.escape_default().collect() } else { vec![c] }).collect()
-}
 
 /// Text of several lines for a terminal. Tabs become spaces.
 pub fn lines(text: &str) -> String {

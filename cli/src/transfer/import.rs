@@ -6,7 +6,8 @@ use std::collections::HashMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use driftkv_proto::client::{Client, GetOptions, PutOptions};
+use driftkv_admin::ring;
+use driftkv_client::{Client, GetOptions, PutOptions};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{GetReply, Intent, ReadMode};
 use tokio::task::JoinSet;
@@ -14,11 +15,11 @@ use tokio::task::JoinSet;
 use super::record::Record;
 use super::source::Source;
 use crate::args::transfer::ImportArgs;
+use crate::context;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::key::Key;
 use crate::style::{self, count};
-use crate::{context, ring};
 
 /// How many keys are written at a time.
 const KEYS_IN_FLIGHT: usize = 32;
@@ -52,7 +53,7 @@ struct Tally {
 
 /// Runs the command.
 pub async fn run(args: &ImportArgs, endpoints: &Endpoints) -> Result<(), Failure> {
-    let client = Client::connect(endpoints.clients()?.to_vec()).map_err(|error| Failure::kv(&error))?;
+    let client = endpoints.connect()?;
     context::announce(&args.file, "export");
     let mut source = Source::open(&args.file)?;
     let keys = check(&mut source, &client).await.map_err(|failure| also(failure, "Nothing was written."))?;

@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 
 use super::plan::{NodePlan, Plan, START_ANEW};
 use super::process::{End, NodeProcess, log_tail};
-use super::signals::Signals;
 use crate::error::Failure;
+use crate::signals::Signals;
 
 /// How long a node may take to stop.
 pub const STOP_MAX: Duration = Duration::from_secs(10);

@@ -9,13 +9,15 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
+use driftkv_admin::AdminEndpoint;
+use driftkv_admin::settle::{Candidate, Fixed};
+use driftkv_client::Connector;
 use driftkv_operator::manifest::{Manifest, parse_manifest};
 use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
-use super::settle::Candidate;
 use crate::cluster_file::{ClusterFile, NodeEntry};
-use crate::endpoints::{AdminEndpoint, DATA_DEFAULT};
+use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
 use crate::style::{self, Paint, count, shell};
@@ -39,6 +41,8 @@ pub struct Plan {
     pub spec: KVClusterSpec,
     /// The nodes, in order. Those beyond `spec.replicas` run only until they have left.
     pub nodes: Vec<NodePlan>,
+    /// How the nodes are reached.
+    pub connector: Connector,
     data: PathBuf,
     base_port: u16,
 }
@@ -60,6 +64,8 @@ pub struct NodePlan {
     pub ports: [u16; 4],
     /// The arguments of the program.
     pub arguments: Vec<OsString>,
+    /// How the node is reached.
+    pub connector: Connector,
 }
 
 /// The manifest of five nodes that `driftkv up` runs without a file, and the demo too.
@@ -84,9 +90,11 @@ impl Plan {
     pub fn new(manifest: &Manifest, data: &Path, base_port: u16) -> Result<Self, Failure> {
         let name = manifest.metadata.name.clone();
         let spec = manifest.spec.clone();
-        let nodes = (0..spec.replicas).map(|index| NodePlan::new(&name, &spec, index, data, base_port));
+        // The nodes get no token file, so nobody needs a token.
+        let connector = Connector::default();
+        let nodes = (0..spec.replicas).map(|index| NodePlan::new(&name, &spec, index, data, base_port, &connector));
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
-        Ok(Self { name, spec, nodes, data: data.to_owned(), base_port })
+        Ok(Self { name, spec, nodes, connector, data: data.to_owned(), base_port })
     }
 
     /// Like [`Plan::new`], at ports that are free. This is for clusters that nobody has to find.
@@ -135,7 +143,7 @@ impl Plan {
     pub fn keep_surplus(&mut self, before: &ClusterFile) -> Result<(), Failure> {
         for (index, known) in (0..).zip(&before.nodes).skip(self.nodes.len()) {
             let spec = KVClusterSpec { zones: vec![known.zone.clone()], ..self.spec.clone() };
-            self.nodes.push(NodePlan::new(&self.name, &spec, index, &self.data, self.base_port)?);
+            self.nodes.push(NodePlan::new(&self.name, &spec, index, &self.data, self.base_port, &self.connector)?);
         }
         Ok(())
     }
@@ -228,6 +236,12 @@ impl Plan {
         }
     }
 
+    /// What the cluster keeps for its whole life.
+    pub fn fixed(&self) -> Fixed {
+        let KVClusterSpec { partitions, replication_factor, .. } = self.spec;
+        Fixed { mode: self.spec.wire_mode(), partitions, replication_factor }
+    }
+
     /// The admin ports of all nodes.
     pub fn admin_endpoints(&self) -> Vec<AdminEndpoint> {
         self.nodes.iter().map(NodePlan::admin_endpoint).collect()
@@ -285,7 +299,14 @@ impl Plan {
 }
 
 impl NodePlan {
-    fn new(cluster: &str, spec: &KVClusterSpec, index: u32, data: &Path, base_port: u16) -> Result<Self, Failure> {
+    fn new(
+        cluster: &str,
+        spec: &KVClusterSpec,
+        index: u32,
+        data: &Path,
+        base_port: u16,
+        connector: &Connector,
+    ) -> Result<Self, Failure> {
         let first = u32::from(base_port) + PORTS_STRIDE * index;
         let ports = [first, first + 1, first + 2, first + 3].map(u16::try_from);
         let [Ok(client), Ok(peer), Ok(admin), Ok(metrics)] = ports else {
@@ -303,6 +324,7 @@ impl NodePlan {
             name,
             zone,
             is_zone_new: false,
+            connector: connector.clone(),
         };
         node.arguments = arguments(spec, &node);
         Ok(node)
@@ -335,7 +357,7 @@ impl NodePlan {
 
 impl Candidate for NodePlan {
     fn admin_endpoint(&self) -> AdminEndpoint {
-        AdminEndpoint { name: self.name.clone(), address: self.admin() }
+        AdminEndpoint::new(&self.connector, &self.name, self.admin())
     }
 
     fn member(&self, incarnation: u64) -> Member {

@@ -7,18 +7,18 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use driftkv_admin::settle::{self, Candidate};
+use driftkv_admin::view::View;
+use driftkv_admin::{AdminEndpoint, NodeState};
 use driftkv_proto::v1::{Duty, EditLayoutRequest, Layout, MemberEdit, StatusReply};
 use tokio::time::sleep;
 
 use super::plan::{NodePlan, Plan};
 use super::say;
-use super::settle::{self, Candidate};
 use crate::cluster_file::ClusterFile;
-use crate::endpoints::AdminEndpoint;
 use crate::error::Failure;
 use crate::layout::preview::Pace;
 use crate::layout::progress::{self, POLL, Ticker};
-use crate::layout::view::View;
 use crate::layout::{join, named, order};
 use crate::style::count;
 
@@ -101,7 +101,8 @@ fn edits(plan: &Plan, view: &View) -> Vec<MemberEdit> {
 /// Tells former members where the others are. They must reach them to retire, and the ports may have changed.
 async fn guide_former(plan: &Plan, view: &View) -> Result<(), Failure> {
     let is_former = |node: &&NodePlan| {
-        view.outsiders().any(|(_, s)| s.name == node.name && ["fencing", "retiring"].contains(&s.state.as_str()))
+        view.outsiders()
+            .any(|(_, s)| s.name == node.name && matches!(s.state(), NodeState::Fencing | NodeState::Retiring))
     };
     let former: Vec<NodePlan> = plan.nodes.iter().filter(is_former).cloned().collect();
     let places = view.layout.members.iter().map(|member| MemberEdit {
@@ -109,7 +110,7 @@ async fn guide_former(plan: &Plan, view: &View) -> Result<(), Failure> {
         peer_address: Some(member.peer_address.clone()),
         ..MemberEdit::default()
     });
-    settle::meet(&former, &places.collect::<Vec<_>>()).await
+    Ok(settle::meet(&former, &places.collect::<Vec<_>>()).await?)
 }
 
 /// What `up` would do to the cluster `before`, if all nodes have equal shares. Running nodes say how much data
@@ -121,7 +122,7 @@ pub async fn preview(plan: &Plan, before: &ClusterFile) -> String {
     }
     let (partitions, changed) = (u64::from(before.partitions), old.abs_diff(new) as u64);
     let copies = (partitions * u64::from(before.replication_factor)).max(1);
-    let nodes = before.nodes.iter().map(|node| AdminEndpoint { name: node.name.clone(), address: node.admin.clone() });
+    let nodes = before.nodes.iter().map(|node| AdminEndpoint::new(&plan.connector, &node.name, &node.admin));
     let view = if plan.check_idle().is_ok() { None } else { View::look(&nodes.collect::<Vec<_>>()).await.ok() };
     let pace = view.as_ref().map(Pace::of).unwrap_or_else(|| {
         let bytes: u64 = plan.nodes.iter().take(old).map(|node| bytes_in(&node.data.join("db"))).sum();

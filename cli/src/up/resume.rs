@@ -5,16 +5,19 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::NodeState;
+use driftkv_admin::settle::{self, Candidate, LIVE_MAX};
+use driftkv_admin::view::{View, has};
 use driftkv_proto::v1::{Layout, StatusReply};
 
 use super::group::{Group, STOP_MAX};
 use super::plan::{NodePlan, Plan};
 use super::process::last_line;
 use super::resize;
-use super::settle::{self, Candidate, LIVE_MAX};
 use crate::backup::restore;
+use crate::bootstrap::sentence;
 use crate::error::Failure;
-use crate::layout::{self, view::View};
+use crate::layout;
 use crate::style::hex;
 
 /// The nodes that have ended while starting, by name, and why.
@@ -47,7 +50,7 @@ async fn among_survivors<T>(
             let outcome = work(&dead).await;
             if outcome.is_err() {
                 // A node closes its ports before it ends, so a question can fail before its death is known.
-                settle::gather(&survivors(plan, &dead), STOP_MAX, |status| status.state != "halted").await;
+                settle::gather(&survivors(plan, &dead), STOP_MAX, |status| status.state() != NodeState::Halted).await;
             }
             outcome
         };
@@ -76,16 +79,16 @@ async fn attempt(plan: &Plan, dead: &Dead, restore: Option<bool>) -> Result<Resu
         words = restore::restore(&live, &statuses, accepts_loss).await? + "\n";
         statuses = settle::wait_for(&live, LIVE_MAX, "answers", |_| true).await?;
     } else if is_new {
-        let settled = settle::settle(plan.wanted(), (&plan.spec).into()).await?;
-        return Ok(Resumed { words: settled.sentence(), needs_resize: !plan.surplus().is_empty() });
+        let settled = settle::settle(plan.wanted(), plan.fixed()).await?;
+        return Ok(Resumed { words: sentence(&settled, "nodes"), needs_resize: !plan.surplus().is_empty() });
     }
     let layout = View::look(&live.iter().map(NodePlan::admin_endpoint).collect::<Vec<_>>()).await?.layout;
     let (members, statuses): (Vec<NodePlan>, Vec<StatusReply>) =
-        live.into_iter().zip(statuses).filter(|(_, status)| layout::has(&layout, status.incarnation)).unzip();
+        live.into_iter().zip(statuses).filter(|(_, status)| has(&layout, status.incarnation)).unzip();
     let mut needs_resize = resize::is_needed(plan, &layout);
     if members.len() == layout.members.len() {
-        let settled = settle::settle(&members, (&plan.spec).into()).await?;
-        words += &settled.sentence_about(if members.len() == plan.nodes.len() { "nodes" } else { "members" });
+        let settled = settle::settle(&members, plan.fixed()).await?;
+        words += &sentence(&settled, if members.len() == plan.nodes.len() { "nodes" } else { "members" });
     } else {
         let serves = members.len() * 2 > layout.members.len() && settle::reunite(&members, &statuses).await?;
         needs_resize |= !settle::edits(&members, &statuses, &layout).is_empty();

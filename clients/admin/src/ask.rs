@@ -1,18 +1,14 @@
 //! Asks admin ports: one node, or all nodes at once, each with its own answer or failure.
 //! Invariant: a node that does not answer delays the others' answers by no more than `ANSWER_MAX`.
 
-use std::path::Path;
-use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
-use driftkv_proto::client::{self, AdminAs, Caller};
+use driftkv_client::{AdminAs, Connector};
 use driftkv_proto::v1;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Response, Status};
 
-use crate::endpoints::{AdminEndpoint, Endpoints};
-use crate::error::Failure;
-use crate::input;
+use crate::{AdminEndpoint, Error};
 
 /// The generated client of `Admin`. It tells the node who asks.
 pub type AdminClient = AdminAs;
@@ -20,54 +16,32 @@ pub type AdminClient = AdminAs;
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// How long to wait for more answers where one is enough.
 pub const GRACE: Duration = Duration::from_millis(300);
-/// The variable that holds the token if no file is named.
-const TOKEN_VARIABLE: &str = "DRIFTKV_ADMIN_TOKEN";
-const TOKEN_FILE_BYTES_MAX: usize = 64 << 10;
-/// The caller that all questions of this process name.
-static CALLER: RwLock<Option<Caller>> = RwLock::new(None);
-
-/// Sets the token for all later questions: the first line of `file`, else the one in the
-/// environment, else none.
-pub fn speak(file: Option<&Path>) -> Result<(), Failure> {
-    let (token, source) = match file {
-        Some(path) => {
-            let text = input::text(path, TOKEN_FILE_BYTES_MAX)?;
-            let first = text.lines().map(str::trim).find(|line| !line.is_empty());
-            (first.unwrap_or_default().to_owned(), format!("--admin-token-file {}", path.display()))
-        }
-        None => match std::env::var(TOKEN_VARIABLE) {
-            Ok(token) if !token.trim().is_empty() => (token.trim().to_owned(), TOKEN_VARIABLE.to_owned()),
-            _ => return Ok(()),
-        },
-    };
-    let caller = Caller::with_token(&token).map_err(|error| Failure::usage(format!("{source}: {}", error.message)))?;
-    speak_as(caller);
-    Ok(())
-}
-
-/// Makes all later questions name `caller`.
-pub fn speak_as(caller: Caller) {
-    *CALLER.write().unwrap_or_else(PoisonError::into_inner) = Some(caller);
-}
-
-fn caller() -> Caller {
-    CALLER.read().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default()
-}
 
 /// A node, with its answer or why there is none.
-pub type Answer<T> = (AdminEndpoint, Result<T, Failure>);
+pub type Answer<T> = (AdminEndpoint, Result<T, Error>);
 
-/// Asks one node; `who` names it in failures.
-pub async fn ask<T, F>(node: &AdminEndpoint, ask: impl FnOnce(AdminClient) -> F) -> Result<T, Failure>
+/// Asks one node, which has five seconds to answer.
+pub async fn ask<T, F>(node: &AdminEndpoint, question: impl FnOnce(AdminClient) -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<Response<T>, Status>>,
 {
-    let client = client::admin_as(&node.address, caller()).map_err(|error| Failure::kv(&error))?;
-    let answer = tokio::time::timeout(ANSWER_MAX, ask(client)).await;
-    match answer {
+    ask_within(node, ANSWER_MAX, question).await
+}
+
+/// Asks one node, which has `limit` to answer.
+pub async fn ask_within<T, F>(
+    node: &AdminEndpoint,
+    limit: Duration,
+    question: impl FnOnce(AdminClient) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<Response<T>, Status>>,
+{
+    let client = node.connector.admin(&node.address).map_err(Error::Address)?;
+    match timeout(limit, question(client)).await {
         Ok(Ok(reply)) => Ok(reply.into_inner()),
-        Ok(Err(status)) => Err(Failure::admin(&node.name, &status)),
-        Err(_) => Err(Failure::unavailable(format!("{}: no answer from {} in 5s", node.name, node.address))),
+        Ok(Err(status)) => Err(Error::Call { node: node.name.clone(), status }),
+        Err(_) => Err(Error::Silent { node: node.name.clone(), address: node.address.clone(), limit }),
     }
 }
 
@@ -88,7 +62,7 @@ where
     let tasks: Vec<_> = nodes.iter().map(ask_one).collect();
     let mut answers = Vec::with_capacity(tasks.len());
     for (task, node) in tasks.into_iter().zip(nodes) {
-        let failed = |error| (node.clone(), Err(Failure::failed(format!("{}: {error}", node.name))));
+        let failed = |_| (node.clone(), Err(Error::BrokenOff { node: node.name.clone() }));
         answers.push(task.await.unwrap_or_else(failed));
     }
     answers
@@ -106,8 +80,7 @@ where
         let question = question.clone();
         tasks.spawn(async move { (index, ask(&node, question).await) });
     }
-    let late =
-        |node: &AdminEndpoint| Failure::unavailable(format!("{}: no answer from {} yet", node.name, node.address));
+    let late = |node: &AdminEndpoint| Error::Late { node: node.name.clone(), address: node.address.clone() };
     let mut answers: Vec<Answer<T>> = nodes.iter().map(|node| (node.clone(), Err(late(node)))).collect();
     let mut until = Instant::now() + ANSWER_MAX + grace;
     while let Ok(Some(ended)) = timeout_at(until, tasks.join_next()).await {
@@ -144,58 +117,38 @@ pub fn awake<T>(answers: &[Answer<T>]) -> Vec<AdminEndpoint> {
 }
 
 /// The newest layout of those nodes that answer soon.
-pub async fn layout(nodes: &[AdminEndpoint]) -> Result<v1::Layout, Failure> {
+pub async fn layout(nodes: &[AdminEndpoint]) -> Result<v1::Layout, Error> {
     let answers =
         ask_soon(nodes, GRACE, |mut client| async move { client.get_layout(v1::GetLayoutRequest {}).await }).await;
-    let (mut newest, mut failures, mut is_any_empty) = (v1::Layout::default(), Vec::new(), false);
+    let (mut newest, mut failures) = (v1::Layout::default(), Vec::new());
     for (node, answer) in answers {
         match answer {
             Ok(layout) if layout.version > newest.version => newest = layout,
             Ok(layout) if layout.version > 0 => {}
-            Ok(_) => {
-                is_any_empty = true;
-                failures.push(Failure::unavailable(format!("{}: it has no layout yet", node.name)));
-            }
+            Ok(_) => failures.push(Error::NoLayout { node: node.name }),
             Err(failure) => failures.push(failure),
         }
     }
-    match newest.version {
-        0 if is_any_empty => Err(nobody(failures).hint("`driftkv bootstrap` joins empty nodes into a cluster.")),
-        0 => Err(nobody(failures)),
-        _ => Ok(newest),
-    }
+    if newest.version == 0 { Err(Error::Nobody(failures)) } else { Ok(newest) }
 }
 
-/// All nodes of the cluster: those in `endpoints`, under the names that they report, and those that
-/// only the layout names.
-pub async fn all_nodes(endpoints: &Endpoints) -> Vec<AdminEndpoint> {
-    if endpoints.file.is_some() {
-        return endpoints.admin.clone();
-    }
+/// All nodes of the cluster: the `named` ones, under the names that they report, and those that
+/// only the layout names. `connector` reaches the latter.
+pub async fn all_nodes(connector: &Connector, named: &[AdminEndpoint]) -> Vec<AdminEndpoint> {
     let mut nodes = Vec::new();
-    let answers = statuses(&endpoints.admin).await;
+    let answers = statuses(named).await;
     let awake = awake(&answers);
     for (node, answer) in answers {
         let name = answer.ok().map(|status| status.name).filter(|name| !name.is_empty());
-        nodes.push(AdminEndpoint { name: name.unwrap_or(node.name), address: node.address });
+        nodes.push(AdminEndpoint { name: name.unwrap_or(node.name), ..node });
     }
     let members = layout(&awake).await.map(|layout| layout.members).unwrap_or_default();
     for member in members {
         let is_known = |node: &AdminEndpoint| node.name == member.name || node.address == member.admin_address;
         if !nodes.iter().any(is_known) {
-            nodes.push(AdminEndpoint { name: member.name, address: member.admin_address });
+            nodes.push(AdminEndpoint::of(connector, &member));
         }
     }
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     nodes
-}
-
-/// One failure for all nodes together.
-pub fn nobody(failures: Vec<Failure>) -> Failure {
-    let lines: Vec<&str> = failures.iter().map(|failure| failure.message.as_str()).collect();
-    let exit = failures.first().map_or(crate::error::Exit::Unavailable, |failure| failure.exit);
-    // A node that refuses has said what to do. Only silence needs a guess.
-    let said = failures.first().filter(|failure| failure.exit != crate::error::Exit::Unavailable);
-    let hint = said.map_or_else(crate::program::is_it_up, |failure| failure.hint.clone());
-    Failure::new(exit, lines.join("\n  ")).hint(hint)
 }

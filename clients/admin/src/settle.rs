@@ -9,18 +9,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{
     BootstrapRequest, EditLayoutRequest, Layout, MeetRequest, Member, MemberEdit, Mode, PeerAddress, StatusReply,
 };
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
-use super::process::log_tail;
-use crate::admin;
-use crate::endpoints::AdminEndpoint;
-use crate::error::Failure;
-use crate::layout::view::View;
-use crate::style::{count, hex};
+use crate::view::View;
+use crate::{AdminClient, AdminEndpoint, Error, NodeState, ask};
 
 /// How long a node may take to answer after its start.
 pub const LIVE_MAX: Duration = Duration::from_secs(30);
@@ -56,25 +51,6 @@ pub enum Settled {
     Adopted(Bytes, Vec<MemberEdit>),
 }
 
-impl Settled {
-    /// What happened, for a person.
-    pub fn sentence(&self) -> String {
-        self.sentence_about("nodes")
-    }
-
-    /// The same with another word for those that serve.
-    pub fn sentence_about(&self, who: &str) -> String {
-        match self {
-            Self::Bootstrapped(id) => format!("all {who} serve; new cluster {}", hex(id)),
-            Self::Adopted(id, edits) if edits.is_empty() => format!("all {who} serve; cluster {}, as before", hex(id)),
-            Self::Adopted(id, edits) => {
-                let nodes = count(edits.len() as u64, "node");
-                format!("all {who} serve; cluster {}, and the layout has the new places of {nodes}", hex(id))
-            }
-        }
-    }
-}
-
 /// What a cluster keeps for its whole life.
 #[derive(Clone, Copy, Debug)]
 pub struct Fixed {
@@ -86,16 +62,9 @@ pub struct Fixed {
     pub replication_factor: u32,
 }
 
-impl From<&KVClusterSpec> for Fixed {
-    fn from(spec: &KVClusterSpec) -> Self {
-        let KVClusterSpec { partitions, replication_factor, .. } = *spec;
-        Self { mode: spec.wire_mode(), partitions, replication_factor }
-    }
-}
-
 /// Waits until all nodes are live, gives them their layout if they have none, and waits until all
 /// of them serve.
-pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, Failure> {
+pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, Error> {
     let statuses = wait_for(nodes, LIVE_MAX, "answers", |_| true).await?;
     let settled = match common_cluster(nodes, &statuses)? {
         None => {
@@ -108,7 +77,7 @@ pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, 
             Settled::Bootstrapped(id)
         }
         Some(id) => {
-            let layout = admin::layout(&admin_endpoints(nodes)).await?;
+            let layout = ask::layout(&admin_endpoints(nodes)).await?;
             check_members(nodes, &statuses, &layout)?;
             let edits = edits(nodes, &statuses, &layout);
             meet(nodes, &edits).await?;
@@ -124,7 +93,7 @@ pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, 
             Settled::Adopted(id, edits)
         }
     };
-    wait_for(nodes, SERVING_MAX, "serves", |status| status.state == "serving").await?;
+    wait_for(nodes, SERVING_MAX, "serves", |status| status.state() == NodeState::Serving).await?;
     Ok(settled)
 }
 
@@ -150,7 +119,7 @@ pub fn edits<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layou
 }
 
 /// Tells all nodes where those are that have moved. Until then nobody can dial them.
-pub async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(), Failure> {
+pub async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(), Error> {
     let address = |edit: &MemberEdit| {
         Some(PeerAddress { incarnation: edit.incarnation, peer_address: edit.peer_address.clone()? })
     };
@@ -158,20 +127,20 @@ pub async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(),
     if peers.is_empty() {
         return Ok(());
     }
-    let question = move |mut client: admin::AdminClient| {
+    let question = move |mut client: AdminClient| {
         let request = MeetRequest { peers: peers.clone() };
         async move { client.meet(request).await }
     };
-    for (_, answer) in admin::ask_all(&admin_endpoints(nodes), question).await {
+    for (_, answer) in ask::ask_all(&admin_endpoints(nodes), question).await {
         answer?;
     }
     Ok(())
 }
 
 /// Has the members agree on where all nodes are now.
-async fn update<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<(), Failure> {
+async fn update<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<(), Error> {
     let is_linked = |status: &StatusReply| status.peers.iter().all(|peer| peer.is_connected);
-    let may_propose = |status: &StatusReply| status.state == "serving" && is_linked(status);
+    let may_propose = |status: &StatusReply| status.state() == NodeState::Serving && is_linked(status);
     wait_for(nodes, SERVING_MAX, "is connected to all others", may_propose).await?;
     let view = View::look(&admin_endpoints(nodes)).await?;
     view.propose(EditLayoutRequest { edits: edits(nodes, statuses, &view.layout), ..Default::default() }).await?;
@@ -180,27 +149,27 @@ async fn update<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<(
 
 /// Tells the nodes that answer where those are that have moved, while others are away. Returns whether all
 /// that answer serve with that.
-pub async fn reunite<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<bool, Failure> {
+pub async fn reunite<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<bool, Error> {
     if common_cluster(nodes, statuses)?.is_none() {
         return Ok(false);
     }
-    let layout = admin::layout(&admin_endpoints(nodes)).await?;
+    let layout = ask::layout(&admin_endpoints(nodes)).await?;
     check_members(nodes, statuses, &layout)?;
     meet(nodes, &edits(nodes, statuses, &layout)).await?;
-    Ok(wait_for(nodes, SERVING_MAX, "serves", |status| status.state == "serving").await.is_ok())
+    Ok(wait_for(nodes, SERVING_MAX, "serves", |status| status.state() == NodeState::Serving).await.is_ok())
 }
 
 /// Polls until every node's status passes, and returns the statuses in the nodes' order.
 pub async fn wait_for<N: Candidate>(
     nodes: &[N],
     limit: Duration,
-    what: &str,
+    what: &'static str,
     passes: impl Fn(&StatusReply) -> bool,
-) -> Result<Vec<StatusReply>, Failure> {
+) -> Result<Vec<StatusReply>, Error> {
     let passed = gather(nodes, limit, passes).await;
     match nodes.iter().zip(&passed).find(|(_, status)| status.is_none()) {
         None => Ok(passed.into_iter().flatten().collect()),
-        Some((node, _)) => Err(late_failure(node, limit, what)),
+        Some((node, _)) => Err(overdue(node, limit, what)),
     }
 }
 
@@ -219,7 +188,7 @@ pub async fn gather<N: Candidate>(
     loop {
         ticks.tick().await;
         // Of the last look, which the deadline may cut off, only whole answers count.
-        if let Ok(answers) = timeout_at(deadline, admin::statuses_soon(&endpoints, patience)).await {
+        if let Ok(answers) = timeout_at(deadline, ask::statuses_soon(&endpoints, patience)).await {
             passed = answers.into_iter().map(|(_, answer)| answer.ok().filter(|status| passes(status))).collect();
         }
         if passed.iter().all(Option::is_some) || Instant::now() >= deadline {
@@ -228,16 +197,9 @@ pub async fn gather<N: Candidate>(
     }
 }
 
-/// The failure because `node` did not do `what` in time.
-pub fn late_failure<N: Candidate>(node: &N, limit: Duration, what: &str) -> Failure {
-    let (name, seconds) = (node.admin_endpoint().name, limit.as_secs());
-    match node.log() {
-        Some(log) => {
-            Failure::unavailable(format!("{name}: waited {seconds} s in vain until it {what}")).hint(log_tail(log))
-        }
-        None => Failure::unavailable(format!("{name}: waited {seconds} s in vain until it {what}"))
-            .hint("Does it run, and can its admin port be reached from here? Its log may say more."),
-    }
+/// The error because `node` did not do `what` in time.
+pub fn overdue<N: Candidate>(node: &N, limit: Duration, what: &'static str) -> Error {
+    Error::Overdue { node: node.admin_endpoint().name, what, limit, log: node.log().map(Path::to_owned) }
 }
 
 fn admin_endpoints<N: Candidate>(nodes: &[N]) -> Vec<AdminEndpoint> {
@@ -252,7 +214,7 @@ pub fn poll_ticks() -> tokio::time::Interval {
 }
 
 /// The cluster that the nodes belong to; `None` if all are empty.
-pub fn common_cluster<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<Option<Bytes>, Failure> {
+pub fn common_cluster<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<Option<Bytes>, Error> {
     let mut ids: Vec<&Bytes> = statuses.iter().map(|status| &status.cluster_id).filter(|id| !id.is_empty()).collect();
     ids.sort();
     ids.dedup();
@@ -260,61 +222,47 @@ pub fn common_cluster<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Re
         [] => Ok(None),
         [one] => Ok(Some((*one).clone())),
         _ => {
-            let lines = nodes.iter().zip(statuses);
-            let lines = lines.map(|(node, status)| format!("\n  {}: {}", node.place(), hex(&status.cluster_id)));
-            let message = format!("the data directories belong to different clusters:{}", lines.collect::<String>());
-            Err(Failure::failed(message)
-                .hint("Put back the directories that belong together, or begin with empty ones."))
+            let places = nodes.iter().zip(statuses).map(|(node, status)| (node.place(), status.cluster_id.clone()));
+            Err(Error::MixedDirectories { places: places.collect() })
         }
     }
 }
 
 /// Refuses nodes whose data directory is not the one that the layout names.
-fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -> Result<(), Failure> {
+fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -> Result<(), Error> {
     for (node, status) in nodes.iter().zip(statuses) {
         let now = node.member(status.incarnation);
         let Some(expected) = layout.members.iter().find(|member| member.name == now.name) else {
-            return Err(Failure::failed(format!("the layout has no member {}", now.name))
-                .hint("`driftkv layout add` makes a node a member."));
+            return Err(Error::NoMember { node: now.name });
         };
         if expected.incarnation != status.incarnation {
-            let (name, path) = (&now.name, node.place());
-            let message = match status.cluster_id.is_empty() {
-                true => format!("{name}: {path} is empty, but the cluster knows another directory by that name"),
-                false => format!("{name}: {path} is not the directory that the cluster knows by that name"),
-            };
-            let hint =
-                format!("Put the directory back. If it is lost, `driftkv layout replace {name}` copies its data.");
-            return Err(Failure::failed(message).hint(hint));
+            return Err(match status.cluster_id.is_empty() {
+                true => Error::EmptiedDirectory { node: now.name, place: node.place() },
+                false => Error::SwappedDirectory { node: now.name, place: node.place() },
+            });
         }
         if expected.peer_address != now.peer_address && !node.knows_its_addresses() {
-            let (name, known, now) = (&now.name, &expected.peer_address, &now.peer_address);
-            let message = format!("{name}: the cluster knows it at {known}, and here it is reached at {now}");
-            return Err(Failure::failed(message).hint(
-                "Start it with the addresses at which others reach it (--advertise-peer), and repeat this. \
-                 If it has not moved, name it as the cluster knows it.",
-            ));
+            return Err(Error::Moved { node: now.name, known: expected.peer_address.clone(), now: now.peer_address });
         }
     }
     Ok(())
 }
 
-async fn bootstrap<N: Candidate>(nodes: &[N], request: &BootstrapRequest) -> Result<(), Failure> {
+async fn bootstrap<N: Candidate>(nodes: &[N], request: &BootstrapRequest) -> Result<(), Error> {
     let endpoints = admin_endpoints(nodes);
     let request = request.clone();
-    let question = move |mut client: admin::AdminClient| {
+    let question = move |mut client: AdminClient| {
         let request = request.clone();
         async move { client.bootstrap(request).await }
     };
     let mut hashes = Vec::new();
-    for (_, answer) in admin::ask_all(&endpoints, question).await {
+    for (_, answer) in ask::ask_all(&endpoints, question).await {
         hashes.push(answer?.layout_hash);
     }
     hashes.dedup();
     match hashes.len() {
         0 | 1 => Ok(()),
-        _ => Err(Failure::failed("the nodes made different layouts from the same bootstrap")
-            .hint("Are all nodes of the same version?")),
+        _ => Err(Error::DifferentLayouts),
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use driftkv_client::Connector;
 use driftkv_judge::history;
 use driftkv_proto::error::KvError;
 use tokio::sync::oneshot;
@@ -49,6 +50,8 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 /// The options of a run that do not change its operations or requests.
 #[derive(Default)]
 pub struct Options {
+    /// How the nodes are reached.
+    pub connector: Connector,
     /// Names the run in its values. Each run against the same data needs a different number.
     pub run: u64,
     /// The quorums of the cluster, for the history.
@@ -191,7 +194,7 @@ impl Run {
             started: Instant::now(),
             targets: endpoints.to_vec(),
             history: None,
-            links: links.map(|endpoint| Link::open(endpoint.clone(), in_flight)).collect(),
+            links: links.map(|endpoint| Link::open(options.connector.clone(), endpoint.clone(), in_flight)).collect(),
             sessions,
             filler: Filler::new(options.run, plan.seed, plan.workload.value_bytes),
             meter: Meter::new(longest),

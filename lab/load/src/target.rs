@@ -9,6 +9,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use driftkv_client::Connector;
 use driftkv_proto::v1;
 
 use crate::client::Quorums;
@@ -33,6 +34,9 @@ pub type Answers<T> = Vec<(String, Result<T, String>)>;
 pub trait Target: Sync {
     /// Why the cluster did not do what it was asked.
     type Error: Display + Send;
+
+    /// How its nodes are reached.
+    fn connector(&self) -> Connector;
 
     /// All nodes that faults can reach.
     fn nodes(&self) -> &[TargetNode];

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use driftkv_client::GetOptions;
 use driftkv_load::plan::{Filler, ValueId};
-use driftkv_proto::client::{Client, GetOptions};
 use driftkv_proto::v1::ReadMode;
 use tokio::task::JoinSet;
 
@@ -31,7 +31,7 @@ pub(super) async fn all(
         let mut endpoints = reading.endpoints.clone();
         let count = endpoints.len().max(1);
         endpoints.rotate_left(number % count);
-        let client = Client::connect(endpoints).map_err(CheckError::Endpoint)?;
+        let client = reading.connector.client(endpoints).map_err(CheckError::Endpoint)?;
         let (left, bucket, fillers) = (Arc::clone(&left), written.bucket.clone(), written.fillers.clone());
         let options = GetOptions { mode, r: reading.r, timeout: Some(reading.timeout) };
         readers.spawn(async move {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use driftkv_client::Connector;
 use driftkv_load::client::{self, LoadError, LoadSummary, OnProgress, Options, Progress};
 use driftkv_load::faults::{FaultRecord, nanos};
 use driftkv_load::plan::Plan;
@@ -87,6 +88,13 @@ pub enum PerformError {
     Visibility(#[from] ProbeError),
 }
 
+/// The client ports that take the load, and how they are reached.
+#[derive(Clone)]
+struct Clients {
+    connector: Connector,
+    endpoints: Vec<String>,
+}
+
 /// Runs `spec` on `target`. An error means that the run did not take place. Failures of the store
 /// are part of the outcome.
 pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_>) -> Result<Performed, PerformError> {
@@ -96,7 +104,8 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
     plan.workload.bucket = format!("lab-{name}");
     let windows =
         schedule::windows(spec, setting.seed, &name).map_err(|refused| PerformError::Settings(refused.why))?;
-    let clients: Vec<String> = target.nodes().iter().filter_map(|node| node.client.clone()).collect();
+    let endpoints = target.nodes().iter().filter_map(|node| node.client.clone()).collect();
+    let clients = Clients { connector: target.connector(), endpoints };
     let probing = match &spec.measure.visibility {
         Some(wanted) => {
             (setting.say)("measuring how long messages and disks take without faults");
@@ -109,6 +118,7 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
     let open = inject::Open::default();
     let (on_start, started) = oneshot::channel();
     let options = Options {
+        connector: clients.connector.clone(),
         run: setting.run,
         cluster: schedule::quorums(spec),
         out: Some(setting.dir.clone()),
@@ -119,7 +129,7 @@ pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_
     };
     let shared = inject::Shared { dir: setting.dir, say: setting.say, stop: &setting.stop, open: &open };
     let (outcome, ((injected, live), led), probed) = {
-        let load = client::run(&plan, &clients, options);
+        let load = client::run(&plan, &clients.endpoints, options);
         let beside = async {
             let nothing = || (((inject::Injected::default(), None), Vec::new()), None);
             let Ok(started) = started.await else { return nothing() };
@@ -213,7 +223,7 @@ fn with_faults(mut on_progress: OnProgress, open: inject::Open) -> OnProgress {
 async fn afterwards<T: Target>(
     spec: &Spec,
     target: &T,
-    clients: &[String],
+    clients: &Clients,
     setting: &Setting<'_>,
     performed: &mut Performed,
 ) -> Result<(), FileError> {
@@ -243,7 +253,8 @@ async fn afterwards<T: Target>(
         performed.convergence = Some(convergence);
     }
     if let Some(settle) = measure.lost_writes {
-        let reading = Reading { endpoints: clients.to_vec(), r: 0, timeout: READ_MAX, settle };
+        let Clients { connector, endpoints } = clients.clone();
+        let reading = Reading { connector, endpoints, r: 0, timeout: READ_MAX, settle };
         match check::acknowledged(&[setting.dir.path().to_owned()], &reading).await {
             Ok(verdict) => {
                 setting.dir.write_json("written.json", &verdict)?;

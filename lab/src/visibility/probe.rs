@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use driftkv_client::{Connector, GetOptions, PutOptions};
 use driftkv_load::client::Link;
-use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{GetReply, Intent, PutReply};
 use tokio::task::JoinSet;
@@ -49,12 +49,13 @@ pub enum ProbeError {
 /// of the store are counted in the result.
 pub async fn probe(
     spec: &VisibilitySpec,
+    connector: &Connector,
     endpoints: &[String],
     stop: &Arc<AtomicBool>,
 ) -> Result<Visibility, ProbeError> {
     check(spec, endpoints)?;
     let in_flight = spec.writers as usize;
-    let links = endpoints.iter().map(|endpoint| Link::open(endpoint.clone(), in_flight)).collect();
+    let links = endpoints.iter().map(|endpoint| Link::open(connector.clone(), endpoint.clone(), in_flight)).collect();
     let prober = Arc::new(Prober { spec: spec.clone(), links, nonce: rand::random(), stop: Arc::clone(stop) });
     let planned = probes(spec, endpoints.len());
     let mut writers = JoinSet::new();
@@ -168,7 +169,7 @@ impl Prober {
         reply
     }
 
-    async fn session(&self, node: usize) -> Result<(&Link, driftkv_proto::client::Session), KvError> {
+    async fn session(&self, node: usize) -> Result<(&Link, driftkv_client::Session), KvError> {
         let link = self.links.get(node).ok_or_else(|| KvError::invalid_argument("the plan names no such node"))?;
         Ok((link, link.session(tokio::time::Instant::now() + self.spec.timeout).await?))
     }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use driftkv_client::Connector;
 use driftkv_proto::faults::Law;
 use driftkv_proto::v1::kv_server::{Kv, KvServer};
 use driftkv_proto::v1::{
@@ -131,7 +132,7 @@ fn go_on() -> Arc<AtomicBool> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_see_a_write_when_it_has_come_to_the_other_node() {
     let (addresses, intents) = nodes([false; 2]).await;
-    let seen = probe(&spec(), &addresses, &go_on()).await.unwrap();
+    let seen = probe(&spec(), &Connector::default(), &addresses, &go_on()).await.unwrap();
     assert_eq!((seen.samples.len(), seen.failed_writes, seen.failed_reads), (80, 0, 0));
     assert!(seen.samples.iter().all(|sample| sample.t_ms >= sample.planned_ms && sample.writer != sample.reader));
     // The lag counts from when the node took the write. If the machine paused in between, a read
@@ -152,7 +153,7 @@ async fn reads_see_a_write_when_it_has_come_to_the_other_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn probes_that_fail_are_counted_and_left_out() {
     let (addresses, _) = nodes([false, true]).await;
-    let seen = probe(&spec(), &addresses, &go_on()).await.unwrap();
+    let seen = probe(&spec(), &Connector::default(), &addresses, &go_on()).await.unwrap();
     assert!(seen.samples.is_empty(), "one of two always refuses");
     assert_eq!(seen.failed_writes + seen.failed_reads, 80);
     assert!(seen.failed_writes > 0 && seen.failed_reads > 0);
@@ -169,10 +170,10 @@ async fn probes_that_fail_are_counted_and_left_out() {
 async fn what_cannot_be_probed_is_refused_and_a_stop_ends_it() {
     let two = vec!["127.0.0.1:1".to_owned(), "127.0.0.1:2".to_owned()];
     let stop = Arc::new(AtomicBool::new(true));
-    let nothing = probe(&spec(), &two, &stop).await.unwrap();
+    let nothing = probe(&spec(), &Connector::default(), &two, &stop).await.unwrap();
     assert!(nothing.samples.is_empty() && measure(&nothing).warnings[0].contains("ended early"));
     let refused = async |spec: VisibilitySpec, endpoints: &[String]| {
-        matches!(probe(&spec, endpoints, &go_on()).await, Err(ProbeError::Spec(_)))
+        matches!(probe(&spec, &Connector::default(), endpoints, &go_on()).await, Err(ProbeError::Spec(_)))
     };
     assert!(refused(spec(), &two[..1]).await);
     assert!(refused(VisibilitySpec { samples: 0, ..spec() }, &two).await);

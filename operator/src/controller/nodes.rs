@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use driftkv_proto::client::{self, AdminAs, Caller, TERM_METADATA};
+use driftkv_admin::{AdminEndpoint, Error, ask_within};
+use driftkv_client::{AdminAs, Caller, Connector, TERM_METADATA};
 use driftkv_proto::v1::{
     ApplyFaultsRequest, BootstrapReply, BootstrapRequest, ClearFaultsRequest, EditLayoutReply, EditLayoutRequest,
     FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, RestoreRequest,
     StartAnewRequest, StatusReply, StatusRequest,
 };
-use tokio::time::timeout;
 use tonic::{Code, Response, Status};
 
 use super::election::Term;
@@ -103,27 +103,40 @@ pub trait NodeAdmin: Send + Sync {
 }
 
 /// The admin ports of real nodes, over gRPC.
-#[derive(Clone, Debug, Default)]
-pub struct Grpc(Speaker);
+#[derive(Clone, Debug)]
+pub struct Grpc {
+    connector: Connector,
+    speaker: Speaker,
+}
 
 impl Grpc {
+    /// Reaches nodes through `connector`. Its caller is replaced by that of a [`Speaker`].
+    pub fn new(connector: Connector) -> Grpc {
+        Grpc { connector, speaker: Speaker::default() }
+    }
+
     /// Asks with each known token, the newest first, until the node accepts one.
     async fn ask<T, F>(&self, address: &str, term: Option<u64>, ask: impl Fn(AdminAs) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
         let mut refused = None;
-        for (age, caller) in self.0.callers().into_iter().enumerate() {
-            let admin =
-                client::admin_as(address, caller.in_term(term)).map_err(|error| Failure::bad(error.to_string()))?;
-            match timeout(ANSWER_MAX, ask(admin)).await {
-                Ok(Err(status)) if status.code() == Code::Unauthenticated => refused = Some(status),
-                Ok(answer) => {
-                    self.0.needed_older.fetch_or(age > 0, Ordering::Relaxed);
-                    return answer.map(Response::into_inner).map_err(|status| self.failure(address, status));
+        for (age, caller) in self.speaker.callers().into_iter().enumerate() {
+            let node = AdminEndpoint::new(&self.connector.clone().with_caller(caller.in_term(term)), address, address);
+            let answer = match ask_within(&node, ANSWER_MAX, &ask).await {
+                Ok(reply) => Ok(reply),
+                Err(Error::Call { status, .. }) if status.code() == Code::Unauthenticated => {
+                    refused = Some(status);
+                    continue;
                 }
-                Err(_) => return Err(Failure::bad(format!("{address}: no answer in {} s", ANSWER_MAX.as_secs()))),
-            }
+                Err(Error::Call { status, .. }) => Err(self.failure(address, status)),
+                Err(Error::Silent { limit, .. }) => {
+                    return Err(Failure::bad(format!("{address}: no answer in {} s", limit.as_secs())));
+                }
+                Err(error) => return Err(Failure::bad(error.to_string())),
+            };
+            self.speaker.needed_older.fetch_or(age > 0, Ordering::Relaxed);
+            return answer;
         }
         Err(refused.map_or_else(
             || Failure::bad(format!("{address}: nothing was asked")),
@@ -134,7 +147,7 @@ impl Grpc {
     fn failure(&self, address: &str, status: Status) -> Failure {
         let newest = status.metadata().get(TERM_METADATA).and_then(|term| term.to_str().ok()?.parse().ok());
         if let Some(newest) = newest {
-            self.0.term.raise(newest);
+            self.speaker.term.raise(newest);
         }
         Failure { words: format!("{address}: {}", status.message()), code: status.code(), is_fenced: newest.is_some() }
     }
@@ -173,7 +186,7 @@ impl From<Failure> for FaultsError {
 #[tonic::async_trait]
 impl NodeAdmin for Grpc {
     fn spoken_to_by(&self, speaker: &Speaker) -> Arc<dyn NodeAdmin> {
-        Arc::new(Grpc(speaker.clone()))
+        Arc::new(Grpc { connector: self.connector.clone(), speaker: speaker.clone() })
     }
 
     async fn status(&self, address: &str) -> Result<StatusReply, NodeError> {
@@ -189,7 +202,7 @@ impl NodeAdmin for Grpc {
             let request = request.clone();
             async move { admin.bootstrap(request).await }
         };
-        Ok(self.ask(address, self.0.term.get(), ask).await?)
+        Ok(self.ask(address, self.speaker.term.get(), ask).await?)
     }
 
     async fn edit_layout(&self, address: &str, request: EditLayoutRequest) -> Result<EditLayoutReply, NodeError> {
@@ -197,21 +210,21 @@ impl NodeAdmin for Grpc {
             let request = request.clone();
             async move { admin.edit_layout(request).await }
         };
-        Ok(self.ask(address, self.0.term.get(), ask).await?)
+        Ok(self.ask(address, self.speaker.term.get(), ask).await?)
     }
 
     async fn lead(&self, address: &str, request: LeadRequest) -> Result<EditLayoutReply, NodeError> {
-        Ok(self.ask(address, self.0.term.get(), |mut admin| async move { admin.lead(request).await }).await?)
+        Ok(self.ask(address, self.speaker.term.get(), |mut admin| async move { admin.lead(request).await }).await?)
     }
 
     async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {
         let ask = |mut admin: AdminAs| async move { admin.start_anew(StartAnewRequest { incarnation }).await };
-        Ok(self.ask(address, self.0.term.get(), ask).await.map(drop)?)
+        Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
     }
 
     async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError> {
         let ask = |mut admin: AdminAs| async move { admin.hold(request).await };
-        Ok(self.ask(address, self.0.term.get(), ask).await.map(drop)?)
+        Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
     }
 
     async fn restore(&self, address: &str, request: RestoreRequest) -> Result<(), NodeError> {
@@ -219,7 +232,7 @@ impl NodeAdmin for Grpc {
             let request = request.clone();
             async move { admin.restore(request).await }
         };
-        Ok(self.ask(address, self.0.term.get(), ask).await.map(drop)?)
+        Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
     }
 
     async fn faults(&self, address: &str) -> Result<FaultStatus, FaultsError> {
@@ -231,7 +244,7 @@ impl NodeAdmin for Grpc {
             let request = ApplyFaultsRequest { experiment: text.to_owned(), left_ms };
             async move { admin.apply_faults(request).await }
         };
-        Ok(self.ask(address, self.0.term.get(), ask).await?)
+        Ok(self.ask(address, self.speaker.term.get(), ask).await?)
     }
 
     async fn clear_faults(&self, address: &str, id: &str) -> Result<(), FaultsError> {
@@ -239,7 +252,7 @@ impl NodeAdmin for Grpc {
             let request = ClearFaultsRequest { id: id.to_owned() };
             async move { admin.clear_faults(request).await }
         };
-        match self.ask(address, self.0.term.get(), ask).await {
+        match self.ask(address, self.speaker.term.get(), ask).await {
             Err(failure) if failure.code == Code::NotFound => Ok(()),
             answer => Ok(answer.map(drop)?),
         }

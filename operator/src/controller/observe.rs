@@ -13,6 +13,7 @@ mod volumes;
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::NodeState;
 use driftkv_proto::ADMIN_PORT;
 use driftkv_proto::v1::{Layout, StatusReply};
 use futures_util::future::{join_all, try_join_all};
@@ -156,7 +157,8 @@ pub async fn observe(
     observe_nodes(client, admin, names, &mut observed).await?;
     observed.layout = newest_layout(admin, cluster, &observed).await;
     observed.absent = absent::absent(client, names, &observed).await?;
-    let has_newcomers = observed.nodes.values().any(|node| node.layout_version == 0 || node.state == "restoring");
+    let has_newcomers =
+        observed.nodes.values().any(|node| node.layout_version == 0 || node.state() == NodeState::Restoring);
     if !known.volumes || has_newcomers {
         observed.volumes = volumes::volumes(client, names, &observed.pods, &cluster.spec.storage.size).await?;
     }
@@ -247,7 +249,7 @@ async fn newest_layout(admin: &dyn NodeAdmin, cluster: &KVCluster, observed: &Ob
     let id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
     let holders = observed.nodes.iter().rev().filter(|(_, node)| {
         let is_ours = id.is_none_or(|id| *id == hex(&node.cluster_id));
-        is_ours && node.layout_version > 0 && !matches!(node.state.as_str(), "retired" | "restoring")
+        is_ours && node.layout_version > 0 && !matches!(node.state(), NodeState::Retired | NodeState::Restoring)
     });
     let (ordinal, _) = holders.max_by_key(|(_, node)| node.layout_version)?;
     let address = at(observed.pods.get(ordinal)?.ip.as_ref()?, ADMIN_PORT);

@@ -13,6 +13,7 @@
 
 use std::time::Duration;
 
+use driftkv_client::Connector;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, ListParams, PostParams, Preconditions};
 use kube::{Client, ResourceExt};
@@ -116,7 +117,7 @@ impl Site<'_> {
         say(format!("Ready after {:.1} s", began.elapsed().as_secs_f64()));
         let address = self.names.endpoints(NODES).client;
         let left = deadline.saturating_duration_since(Instant::now());
-        requests::through_quorums(&address, left).await.map_err(Failure::Request)?;
+        requests::through_quorums(&Connector::default(), &address, left).await.map_err(Failure::Request)?;
         say(format!("{address} took writes with W=2 and answered reads with R=2"));
         Ok(())
     }

@@ -61,7 +61,7 @@ fn a_node_joins_drains_leaves_and_joins_again() {
     site.driftkv(&format!("{add} --dry-run")).ended(0).shows(&["12 copies of partitions would move", "32.0 MiB/s"]);
     site.driftkv("layout show").shows(&["layout 1\n"]);
     site.driftkv(&add).ended(0).shows(&["version 2 now", "n3 owns 12 partitions"]);
-    site.driftkv(&add).ended(0).shows(&["said so before"]);
+    site.driftkv(&add).ended(0).shows(&["nothing to change (layout version "]);
     site.driftkv("layout set n3 --capacity 3 --dry-run").ended(0).shows(&["copies of partitions would move"]);
 
     site.driftkv("layout drain n3").ended(0).shows(&["n3 owns 0 partitions"]);

@@ -2,6 +2,8 @@
 //! Invariants: each part has a size limit and a deadline. A part that was cut off says so at its
 //! beginning.
 
+use driftkv_admin as admin;
+use driftkv_client::Connector;
 use driftkv_proto::METRICS_PORT;
 use driftkv_proto::v1::GetFaultsRequest;
 use futures_util::{AsyncRead, AsyncReadExt as _};
@@ -18,7 +20,7 @@ use crate::kubectl::cluster;
 use crate::kubectl::forward::Forwards;
 use crate::kubectl::logs::{self, CONTAINER};
 use crate::kubectl::site::{CALL_MAX, Site, call};
-use crate::{admin, chaos, ring, style};
+use crate::{chaos, ring, style};
 
 /// How many of the newest lines of a log are read.
 const LINES_MAX: i64 = 10_000;
@@ -81,15 +83,15 @@ async fn whole(from: impl AsyncRead + Unpin, what: &str) -> Result<String, Failu
 }
 
 /// Adds what running nodes report: the layout, the injected faults, and the metrics of each node.
-pub async fn answers(bundle: &mut Bundle, site: &Site, pods: &[Pod]) -> Result<(), Failure> {
+pub async fn answers(bundle: &mut Bundle, site: &Site, pods: &[Pod], connector: Connector) -> Result<(), Failure> {
     let running: Vec<Pod> = pods.iter().filter(|pod| cluster::is_running(pod)).cloned().collect();
     if running.is_empty() {
         bundle.gap("nodes: none is running".to_owned());
         return Ok(());
     }
-    let forwards = Forwards::open(site, &running).await?;
+    let forwards = Forwards::open(site, &running, connector).await?;
     let nodes = forwards.endpoints().admin;
-    let layout = forwards.explain(admin::layout(&nodes).await);
+    let layout = forwards.explain(admin::layout(&nodes).await.map_err(Failure::from));
     let layout = layout.and_then(|layout| style::for_programs(Output::Json, &ring::json(&layout, None)));
     bundle.add_or_tell("nodes/layout.json", layout)?;
     let ask = |mut client: admin::AdminClient| async move { client.get_faults(GetFaultsRequest {}).await };

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::ring;
 use driftkv_operator::crd::NodeStatus;
 use driftkv_proto::v1::StatusReply;
 use k8s_openapi::api::core::v1::Pod;
@@ -12,7 +13,6 @@ use kube::ResourceExt;
 
 use super::{Look, Operator, chaos, cluster};
 use crate::leader;
-use crate::ring;
 use crate::style::{self, Paint, count, one_line, shorten};
 
 const NODES: [&str; 12] = [

@@ -7,6 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
+use driftkv_admin::settle;
 use driftkv_lab::experiment::{self, Experiment, Refused, Spec, schedule};
 use driftkv_load::target::Target;
 use driftkv_operator::manifest::{Manifest, ManifestError, TEXT_BYTES_MAX, parse_manifest};
@@ -25,12 +26,11 @@ use super::place::{self, KUBERNETES, Place};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::input;
+use crate::signals::Signals;
 use crate::style;
 use crate::up::group::{Event, Group};
 use crate::up::plan::Plan;
 use crate::up::process::find_program;
-use crate::up::settle;
-use crate::up::signals::Signals;
 
 /// Fields of `cluster` that a KVCluster's `spec` does not have.
 pub const NAME: &str = "name";
@@ -259,7 +259,7 @@ async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Runnin
     let guard = Guard::start(directory.path())?;
     let mut group = Group::start(&plan, program);
     let settled = tokio::select! {
-        settled = settle::settle(&plan.nodes, (&plan.spec).into()) => settled.map(|_| ()),
+        settled = settle::settle(&plan.nodes, plan.fixed()) => settled.map(drop).map_err(Failure::from),
         (_, failure) = group.next_death(&plan, |_| true) => Err(failure),
     };
     let (stop, stopped) = oneshot::channel();

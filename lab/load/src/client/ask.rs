@@ -6,8 +6,8 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use driftkv_client::{GetOptions, PutOptions, Session};
 use driftkv_judge::history::Op;
-use driftkv_proto::client::{GetOptions, PutOptions, Session};
 use driftkv_proto::error::KvError;
 
 use super::failure::Failed;

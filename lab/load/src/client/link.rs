@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use driftkv_proto::client::Session;
+use driftkv_client::{Connector, Session};
 use driftkv_proto::error::KvError;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -24,6 +24,7 @@ pub struct Link {
 
 #[derive(Debug)]
 struct Shared {
+    connector: Connector,
     endpoint: String,
     in_flight: usize,
     lost: Notify,
@@ -33,8 +34,9 @@ struct Shared {
 
 impl Link {
     /// Starts to connect to `endpoint` in the background.
-    pub fn open(endpoint: String, in_flight: usize) -> Self {
-        let shared = Arc::new(Shared { endpoint, in_flight, lost: Notify::new(), failure: Mutex::default() });
+    pub fn open(connector: Connector, endpoint: String, in_flight: usize) -> Self {
+        let shared =
+            Arc::new(Shared { connector, endpoint, in_flight, lost: Notify::new(), failure: Mutex::default() });
         let (sender, current) = watch::channel(None);
         let keeper = tokio::spawn(keep(Arc::clone(&shared), sender));
         Self { shared, current, keeper }
@@ -73,8 +75,9 @@ impl Drop for Link {
 async fn keep(link: Arc<Shared>, current: watch::Sender<Option<Session>>) {
     let mut back_off = BACK_OFF_FIRST;
     loop {
+        let opened = link.connector.session(&link.endpoint, link.in_flight).await;
         // A value that expired by the default of the cluster would be judged as lost.
-        match Session::connect(&link.endpoint, link.in_flight).await.map(|session| session.with_ttl(Duration::ZERO)) {
+        match opened.map(|session| session.with_ttl(Duration::ZERO)) {
             Ok(session) => {
                 back_off = BACK_OFF_FIRST;
                 current.send_replace(Some(session.clone()));

@@ -5,8 +5,8 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use driftkv_client::{GetOptions, PutOptions};
 use driftkv_judge::history::Op;
-use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_proto::v1::{Achieved, Answerer, GetReply, Intent, PutReply, Sibling};
 
 use super::Run;

@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use driftkv_client::{GetOptions, NodeState};
 use driftkv_load::faults::nanos;
 use driftkv_load::plan::Plan;
 use driftkv_load::target::Target;
-use driftkv_proto::client::{Client, GetOptions};
 use driftkv_proto::v1::ReadMode;
 
+use super::Clients;
 use crate::convergence::{Counters, PartitionDigest, Poll, agrees};
 
 /// Time limit for the nodes to reach each other again.
@@ -57,7 +58,7 @@ fn ill(node: &str, answer: Result<driftkv_proto::v1::StatusReply, String>) -> Op
         Ok(status) => status,
         Err(why) => return Some(format!("{node} does not answer: {why}")),
     };
-    if status.state != "serving" {
+    if status.state() != NodeState::Serving {
         return Some(format!("{node} is {}", status.state));
     }
     let gone: Vec<&str> =
@@ -109,8 +110,8 @@ async fn owes_hints<T: Target>(target: &T) -> bool {
 }
 
 /// Reads every key of `plan` once from all `n` replicas. Returns why a key could not be read.
-pub(super) async fn read_all(plan: &Plan, clients: &[String], n: u32) -> Option<String> {
-    let client = match Client::connect(clients.to_vec()) {
+pub(super) async fn read_all(plan: &Plan, clients: &Clients, n: u32) -> Option<String> {
+    let client = match clients.connector.client(&clients.endpoints) {
         Ok(client) => client,
         Err(error) => return Some(format!("keys were not read at R=N: {error}")),
     };

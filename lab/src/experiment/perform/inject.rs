@@ -238,6 +238,10 @@ mod tests {
     impl Target for Observant {
         type Error = String;
 
+        fn connector(&self) -> driftkv_client::Connector {
+            Default::default()
+        }
+
         fn nodes(&self) -> &[TargetNode] {
             &[]
         }

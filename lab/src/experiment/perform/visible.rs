@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use driftkv_load::faults::FaultRecord;
 use driftkv_proto::faults::{EVERY_NODE, Fault, Law, Links};
 
-use super::Setting;
+use super::{Clients, Setting};
 use crate::experiment::schedule::{self, Window};
 use crate::experiment::spec::{Spec, VisibilitySpec as Wanted};
 use crate::visibility::{Legs, ProbeError, Store, Visibility, VisibilitySpec, probe};
@@ -38,7 +38,7 @@ pub(super) struct Calibrated {
 /// Measures the times of messages, disks and clients, and how late timers fire.
 pub(super) async fn calibrate(
     spec: &Spec,
-    clients: &[String],
+    clients: &Clients,
     seed: u64,
     run: u64,
     stop: &Arc<AtomicBool>,
@@ -54,8 +54,8 @@ pub(super) async fn calibrate(
         seed,
         key_prefix: format!("{name}-"),
     };
-    let one = probe(&of(1, "one"), clients, stop).await?;
-    let all = probe(&of(schedule::quorums(spec).n, "all"), clients, stop).await?;
+    let one = probe(&of(1, "one"), &clients.connector, &clients.endpoints, stop).await?;
+    let all = probe(&of(schedule::quorums(spec).n, "all"), &clients.connector, &clients.endpoints, stop).await?;
     let client_trip = median(one.samples.iter().map(|sample| sample.read_ms));
     let syncs = one.samples.iter().map(|sample| (sample.write_ms - client_trip).max(0.0));
     let messages = median(all.samples.iter().map(|sample| sample.write_ms))
@@ -87,7 +87,7 @@ pub(super) async fn during(
     wanted: &Wanted,
     calibrated: Calibrated,
     windows: &[Window],
-    clients: &[String],
+    clients: &Clients,
     setting: &Setting<'_>,
     started: Instant,
 ) -> Result<Visibility, ProbeError> {
@@ -114,10 +114,10 @@ pub(super) async fn during(
         }
         over.store(true, Ordering::Relaxed);
     };
-    let (seen, ()) = tokio::join!(probe(&probes, clients, &over), end);
+    let (seen, ()) = tokio::join!(probe(&probes, &clients.connector, &clients.endpoints, &over), end);
     let mut seen = seen?;
     let [n, r, w] = [quorums.n, quorums.r, quorums.w].map(|count| count as usize);
-    let store = |legs| Some(Store { nodes: clients.len(), n, r, w, legs });
+    let store = |legs| Some(Store { nodes: clients.endpoints.len(), n, r, w, legs });
     // Without faults, we predict from the calibrated times. With a single law of delays on every
     // link, we add these delays. For any other faults there is no prediction.
     seen.model = match law {

@@ -12,6 +12,7 @@
 //! make the same cluster.
 
 use bytes::Bytes;
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::{BootstrapRequest, Layout, Member, Mode, RestoreRequest, RestoredMember, StatusReply};
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
@@ -41,7 +42,9 @@ pub(super) fn form(inputs: &Inputs<'_>) -> Formation {
     ids.dedup();
     let has_data = nodes.values().any(|node| !node.cluster_id.is_empty());
     match (ids.as_slice(), has_data) {
-        ([] | [_], _) if nodes.values().any(|node| node.state == "restoring") => Formation::Restoring(restore(inputs)),
+        ([] | [_], _) if nodes.values().any(|node| node.state() == NodeState::Restoring) => {
+            Formation::Restoring(restore(inputs))
+        }
         ([], _) => first(inputs),
         ([_], true) => match &inputs.observed.layout {
             Some(layout) => adopt(inputs, layout),
@@ -109,7 +112,10 @@ fn restore(inputs: &Inputs<'_>) -> Step {
         layout_version: node.layout_version,
     });
     let request = Request::Restore(RestoreRequest { members: members.collect(), accept_loss: false });
-    let newest = nodes.iter().max_by_key(|(_, node)| node.layout_version).filter(|(_, node)| node.state == "restoring");
+    let newest = nodes
+        .iter()
+        .max_by_key(|(_, node)| node.layout_version)
+        .filter(|(_, node)| node.state() == NodeState::Restoring);
     let request = newest.and_then(|(ordinal, _)| inputs.ip(*ordinal)).map(|ip| (ip, request));
     Step { reason: Reason::Restoring, words: "The copies of the backup become a cluster.".to_owned(), request }
 }

@@ -3,6 +3,7 @@
 //! directory on the same claim may be a disk that is not mounted, and its data may come back.
 //! Invariant: the operator suggests giving up a volume only while all other members serve.
 
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::{Layout, Member, StatusReply};
 
 use super::Inputs;
@@ -74,7 +75,10 @@ pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
 fn unknown(inputs: &Inputs<'_>, layout: &Layout) -> Option<u32> {
     let is_known = |ordinal: u32, node: &StatusReply| match inputs.member(ordinal) {
         Some(member) => member.incarnation == node.incarnation,
-        None => node.state == "retired" || layout.former.iter().any(|former| former.incarnation == node.incarnation),
+        None => {
+            node.state() == NodeState::Retired
+                || layout.former.iter().any(|former| former.incarnation == node.incarnation)
+        }
     };
     let mut nodes = inputs.observed.nodes.iter();
     nodes.find(|(ordinal, node)| !node.cluster_id.is_empty() && !is_known(**ordinal, node)).map(|(ordinal, _)| *ordinal)

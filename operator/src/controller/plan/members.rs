@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::{Duty, EditLayoutRequest, Layout, Member, MemberEdit, RestoreRequest, StatusReply};
 
 use super::formation::member;
@@ -67,7 +68,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
 /// Why the members must not change now.
 fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
     let nodes = || inputs.observed.nodes.values();
-    if let Some(old) = nodes().find(|node| node.moves.is_none() && node.state == "serving") {
+    if let Some(old) = nodes().find(|node| node.moves.is_none() && node.state() == NodeState::Serving) {
         return Some(format!("{} runs a release whose members cannot change. Update spec.image first", old.name));
     }
     if let Some(held) = nodes().find(|node| inputs.hold_of(node).is_some()) {
@@ -80,7 +81,8 @@ fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
 pub(super) fn serving<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &'a StatusReply)> {
     let nodes = inputs.observed.nodes.iter().map(|(ordinal, node)| (*ordinal, node));
     nodes.filter(|(ordinal, node)| {
-        node.state == "serving" && inputs.member(*ordinal).is_some_and(|member| member.incarnation == node.incarnation)
+        node.state() == NodeState::Serving
+            && inputs.member(*ordinal).is_some_and(|member| member.incarnation == node.incarnation)
     })
 }
 
@@ -130,14 +132,14 @@ fn outsiders(inputs: &Inputs<'_>) -> Vec<u32> {
 }
 
 /// The node of a pod that is there to stay, if it is in this state.
-fn in_state<'a>(inputs: &Inputs<'a>, ordinal: u32, state: &str) -> Option<&'a StatusReply> {
+fn in_state<'a>(inputs: &Inputs<'a>, ordinal: u32, state: NodeState) -> Option<&'a StatusReply> {
     inputs.observed.pods.get(&ordinal).filter(|pod| !pod.is_deleting)?;
-    inputs.observed.nodes.get(&ordinal).filter(|node| node.state == state)
+    inputs.observed.nodes.get(&ordinal).filter(|node| node.state() == state)
 }
 
 fn start_anew(inputs: &Inputs<'_>) -> Option<Step> {
     outsiders(inputs).into_iter().find_map(|ordinal| {
-        let node = in_state(inputs, ordinal, "retired")?;
+        let node = in_state(inputs, ordinal, NodeState::Retired)?;
         let words = format!("{} was removed earlier, and starts anew in order to join.", node.name);
         let request = Some((inputs.ip(ordinal)?, Request::StartAnew(node.incarnation)));
         Some(Step { reason: Reason::Scaling, words, request })
@@ -147,7 +149,7 @@ fn start_anew(inputs: &Inputs<'_>) -> Option<Step> {
 fn add(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     let (mut newcomers, mut awaited) = (Vec::new(), Vec::new());
     for ordinal in outsiders(inputs) {
-        match in_state(inputs, ordinal, "empty") {
+        match in_state(inputs, ordinal, NodeState::Empty) {
             Some(node) => newcomers.push(member(inputs, ordinal, node)),
             None => awaited.push(ordinal),
         }

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::NodeState;
+
 use super::{Inputs, lost};
 use crate::controller::reason::Reason;
 
@@ -11,7 +13,7 @@ use crate::controller::reason::Reason;
 const PATIENCE_MS: u64 = 30_000;
 
 pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
-    let serving = || inputs.observed.nodes.values().filter(|node| node.state == "serving");
+    let serving = || inputs.observed.nodes.values().filter(|node| node.state() == NodeState::Serving);
     let told = || serving().filter_map(|node| node.reaping.as_ref());
     let least = 10u64.pow(told().map(|node| node.keys_waiting).sum::<u64>().checked_ilog10()?);
     let most = if told().any(|node| node.has_more) {

@@ -13,6 +13,7 @@
 //!
 //! Invariant: what is not known about another node counts as unhealthy.
 
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::{Layout, StatusReply};
 
 use super::handover::{self, HandOver};
@@ -100,7 +101,7 @@ fn replace(pod: &PodView, why: String) -> Rollout {
 /// Whether the pod cannot start, or is unready and not known to serve. Replacing it takes nothing
 /// from clients.
 fn is_sick(inputs: &Inputs<'_>, pod: &PodView) -> bool {
-    let serves = inputs.observed.nodes.get(&pod.ordinal).is_some_and(|node| node.state == "serving");
+    let serves = inputs.observed.nodes.get(&pod.ordinal).is_some_and(|node| node.state() == NodeState::Serving);
     pod.stuck.is_some() || (!pod.is_ready && !serves)
 }
 
@@ -150,8 +151,8 @@ fn is_well<'a>(inputs: &Inputs<'a>, ordinal: u32) -> Result<&'a StatusReply, Str
     if moves.any(|slot| slot.from == 0 && slot.to == status.incarnation) {
         return Err(format!("{name} still copies the data of a lost volume"));
     }
-    match status.state.as_str() {
-        "serving" => Ok(status),
+    match status.state() {
+        NodeState::Serving => Ok(status),
         state => Err(format!("{name} is {state}")),
     }
 }

@@ -4,6 +4,7 @@
 //! - A pod that runs goes only after its node has reported that it holds nothing.
 //! - Another number of replicas does not change the pod template, so it restarts no pod.
 
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::Layout;
 use serde_json::Value;
 
@@ -53,7 +54,7 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
 /// Whether the cluster can do without this pod, provided that it is no member.
 fn holds_nothing(observed: &Observed, layout: &Layout, ordinal: u32) -> bool {
     if let Some(node) = observed.nodes.get(&ordinal) {
-        return node.state == "retired" || node.cluster_id != layout.cluster_id;
+        return node.state() == NodeState::Retired || node.cluster_id != layout.cluster_id;
     }
     // A pod that cannot run reports nothing. Members remove a node only when it holds nothing, and it is
     // needed only until a majority of them knows that.

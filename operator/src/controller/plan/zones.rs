@@ -7,6 +7,7 @@
 //!
 //! Not here: partitions. The nodes move them, so that their copies are in different zones again.
 
+use driftkv_admin::NodeState;
 use driftkv_proto::v1::{EditLayoutRequest, Member, MemberEdit};
 
 use super::{Formation, Inputs, Rollout};
@@ -38,7 +39,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
     };
     let word = |(member, zone): &(&Member, &str)| format!("{} moved from {} to {zone}", member.name, member.zone);
     let observed = inputs.observed;
-    let serving = observed.nodes.iter().filter(|(_, node)| node.state == "serving");
+    let serving = observed.nodes.iter().filter(|(_, node)| node.state() == NodeState::Serving);
     (!moved.is_empty()).then(|| Rezoning {
         request: EditLayoutRequest {
             expected_version: layout.version,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use driftkv_proto::client::{Client, GetOptions, PutOptions};
+use driftkv_client::{Client, Connector, GetOptions, PutOptions};
 use driftkv_proto::v1::GetReply;
 
 const BUCKET: &str = "selftest";
@@ -17,8 +17,8 @@ const QUORUM: u32 = 2;
 ///
 /// `within`: the time for each request, with its attempts at other nodes.
 /// Errors: the first request that failed, or returned something else than was written.
-pub(super) async fn through_quorums(address: &str, within: Duration) -> Result<(), String> {
-    let client = Client::connect(vec![address.to_owned()]).map_err(|error| format!("{address}: {error}"))?;
+pub(super) async fn through_quorums(connector: &Connector, address: &str, within: Duration) -> Result<(), String> {
+    let client = connector.client([address]).map_err(|error| format!("{address}: {error}"))?;
     for number in 0..KEYS {
         one(&client, &format!("key-{number}"), within).await?;
     }

@@ -82,7 +82,7 @@ pub async fn judge(path: PathBuf) -> RunVerdict {
 
 /// Compares the values that are there with the histories of all runs that wrote them.
 pub async fn audit(runs: &[PathBuf], endpoints: Vec<String>) -> check::WriteAudit {
-    let reading = Reading { endpoints, r: 2, timeout: READ_TIMEOUT, settle: SETTLE };
+    let reading = Reading { connector: Default::default(), endpoints, r: 2, timeout: READ_TIMEOUT, settle: SETTLE };
     check::acknowledged(runs, &reading).await.unwrap()
 }
 

@@ -6,9 +6,8 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::super::{Cluster, Look, Operator, Seen, Silent};
-use crate::endpoints::AdminEndpoint;
-use crate::error::Failure;
 use crate::style::Paint;
+use driftkv_admin::{AdminEndpoint, Error};
 
 fn node(index: u64) -> Value {
     json!({"name": format!("demo-{index}"), "state": "serving", "ready": true, "incarnation": format!("{index:016x}"),
@@ -39,7 +38,7 @@ fn look(answers: bool) -> Look {
             "spec": {"nodeName": "machine-1.of.a.very.long.domain", "containers": []}, "status": {"phase": "Running"}})
     });
     let pods = pods.map(|pod| serde_json::from_value(pod).unwrap()).collect();
-    let endpoint = |name: &str| AdminEndpoint { name: name.to_owned(), address: "a:1".to_owned() };
+    let endpoint = |name: &str| AdminEndpoint::new(&Default::default(), name, "a:1");
     let status = StatusReply {
         name: "demo-0".to_owned(),
         state: "stopping".to_owned(),
@@ -49,7 +48,10 @@ fn look(answers: bool) -> Look {
         partitions_built: 60,
         ..StatusReply::default()
     };
-    let said = vec![(endpoint("demo-0"), Ok(status)), (endpoint("demo-1"), Err(Failure::unavailable("demo-1: gone")))];
+    let said = vec![
+        (endpoint("demo-0"), Ok(status)),
+        (endpoint("demo-1"), Err(Error::Late { node: "demo-1".to_owned(), address: "a:1".to_owned() })),
+    ];
     let member = |name: &str| Member { name: name.to_owned(), ..Member::default() };
     let layout = Layout {
         version: 1,

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use driftkv_admin as admin;
+use driftkv_client::Connector;
 use driftkv_lab::experiment::perform::{Setting, perform};
 use driftkv_lab::experiment::read::{Changes, TEXT_BYTES_MAX};
 use driftkv_lab::experiment::record::RunRecord;
@@ -24,9 +26,9 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::lines::Told;
-use crate::admin;
 use crate::args::lab::{JobArgs, PackArgs};
 use crate::chaos;
+use crate::connector::connector;
 use crate::error::Failure;
 use crate::input;
 use crate::kubectl::Which;
@@ -36,7 +38,7 @@ use crate::kubectl::site::Site;
 use crate::lab::run::folder;
 use crate::lab::run::local;
 use crate::lab::target::KnownCluster;
-use crate::up::signals::Signals;
+use crate::signals::Signals;
 
 /// The time between two reports that the run is over.
 const AGAIN: Duration = Duration::from_secs(5);
@@ -77,11 +79,11 @@ async fn over(signals: &mut Signals) {
 }
 
 async fn run(args: &JobArgs, stop: &Arc<AtomicBool>) -> Result<(), Failure> {
-    admin::speak(None)?;
+    let connector = connector(None)?;
     let experiment = read(&args.spec)?;
     let cell = experiment.grid.cells.iter().find(|cell| cell.name == args.cell);
     let cell = cell.ok_or_else(|| Failure::usage(format!("the experiment has no cell {}", args.cell)))?;
-    let target = InPod::find(&args.cluster, schedule::quorums(&cell.spec)).await?;
+    let target = InPod::find(connector, &args.cluster, schedule::quorums(&cell.spec)).await?;
     let dir = RunDir::create(&args.out).map_err(|error| Failure::failed(error.to_string()))?;
     // If nobody follows the output any more, the run still goes on.
     let say = |sentence: &str| drop(Told::Say(sentence.to_owned()).print());
@@ -132,7 +134,7 @@ struct InPod {
 }
 
 impl InPod {
-    async fn find(name: &str, quorums: Quorums) -> Result<Self, Failure> {
+    async fn find(connector: Connector, name: &str, quorums: Quorums) -> Result<Self, Failure> {
         let site = Site::open(&Which::default()).await?;
         let cluster = Cluster::find(&site, Some(name)).await?;
         // The operator lists the addresses of its nodes in the order of their numbers.
@@ -145,13 +147,17 @@ impl InPod {
                 "the status of the KVCluster {name} does not have the addresses of all nodes yet"
             )));
         }
-        let known = KnownCluster::new(nodes, quorums);
+        let known = KnownCluster::new(connector, nodes, quorums);
         Ok(Self { known, site, name: name.to_owned() })
     }
 }
 
 impl Target for InPod {
     type Error = Failure;
+
+    fn connector(&self) -> Connector {
+        self.known.connector()
+    }
 
     fn nodes(&self) -> &[TargetNode] {
         self.known.nodes()
@@ -172,7 +178,9 @@ impl Target for InPod {
         let evidence = |(node, answer): admin::Answer<v1::FaultStatus>| match (answer, &ended) {
             (Ok(status), _) => Evidence::from_status(&node.name, id, &status),
             (Err(_), Err(failure)) => Evidence::without_counters(&node.name, State::Unknown(failure.message.clone())),
-            (Err(failure), Ok(())) => Evidence::without_counters(&node.name, State::Unknown(failure.message)),
+            (Err(error), Ok(())) => {
+                Evidence::without_counters(&node.name, State::Unknown(Failure::from(error).message))
+            }
         };
         answers.into_iter().map(evidence).collect()
     }

@@ -1,0 +1,26 @@
+//! Asks, views and forms a cluster through the admin ports of its nodes. The command and the
+//! operator share it. Its API may change in any release.
+//!
+//! Reading order:
+//! - [`AdminEndpoint`]: one node, and the connector that reaches it
+//! - [`ask()`] and [`ask_all`]: questions with a deadline
+//! - [`view`]: one look at the layout and its members, and changes of the layout
+//! - [`settle`]: turns processes into a cluster
+//! - [`ring`]: where a key lives
+//!
+//! Invariants: nothing here prints, and no token lives in a global.
+//! Not here: finding the nodes, and advice for people (`cli`).
+
+mod ask;
+mod endpoint;
+mod error;
+pub mod ring;
+pub mod settle;
+pub mod view;
+
+pub use ask::{
+    AdminClient, Answer, GRACE, all_nodes, ask, ask_all, ask_within, awake, faults, layout, statuses, statuses_soon,
+};
+pub use driftkv_client::NodeState;
+pub use endpoint::AdminEndpoint;
+pub use error::Error;

@@ -1,0 +1,38 @@
+//! The Rust client of driftkv. This is the only crate whose API is kept for other programs.
+//!
+//! ```no_run
+//! use driftkv_client::{Connector, GetOptions, KvError, UpdateOptions, update};
+//!
+//! # async fn example() -> Result<(), KvError> {
+//! let client = Connector::default().client(["127.0.0.1:7400", "127.0.0.1:7410"])?;
+//! let greet = |_: &[_]| Ok::<_, KvError>("hello");
+//! update(&client, "default", "greeting", UpdateOptions::default(), greet).await?;
+//! let reply = client.get("default", "greeting", GetOptions::default()).await?;
+//! assert_eq!(reply.siblings[0].value, "hello");
+//! # Ok(()) }
+//! ```
+//!
+//! - A [`Connector`] says how nodes are reached, and makes clients.
+//! - A [`Client`] sends single requests, and turns to other nodes while that may help.
+//! - A [`Session`] has many requests in flight on one stream, and repeats none.
+//! - [`update`] reads a key, lets you merge its siblings, and writes the result in their place. A
+//!   plain put without a context adds a sibling. `examples/cart.rs` shows both.
+//! - A [`KvError`] says whether a failed write may have been applied all the same.
+//!
+//! All of `driftkv_proto::client` is here under the same names, and that path keeps working.
+//!
+//! The types in [`v1`] are generated from the gRPC contract. They may gain fields and variants in
+//! any release, as is usual with protobuf. Build them with `..Default::default()`, and give each
+//! `match` on them a last arm.
+
+mod update;
+
+pub use bytes::Bytes;
+pub use driftkv_proto::client::{
+    AdminAs, Caller, Client, Connector, GetOptions, PutOptions, Session, TERM_METADATA, TIMEOUT_DEFAULT, admin,
+    admin_as,
+};
+pub use driftkv_proto::error::KvError;
+pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NodeState, REQUEST_ID_BYTES, v1};
+pub use tonic::Code;
+pub use update::{UpdateOptions, update};
