@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::placement::membership::{Membership, PeerIdentity, SwimConfig};
 use crate::placement::ring::Ring;
-use crate::shared::effect::{AdminReply, Effect, Event, Status};
+use crate::shared::effect::{AdminReply, Effect, Event, NodeState, Status};
 use crate::shared::outbox::Hold;
 use crate::shared::rows::Rows;
 
@@ -153,14 +153,14 @@ impl Node {
     pub(crate) fn status(&self) -> Status {
         let owned = self.ring.as_ref().map_or(0, |ring| ring.owned_by(self.me()).len() as u32);
         let state = match (&self.layout, self.not_ready()) {
-            _ if self.fence.halted.is_some() => "halted",
-            (None, _) => "empty",
-            _ if self.is_stopping => "stopping",
-            _ if self.restoring().is_some() => "restoring",
-            _ if self.is_retired() => "retired",
-            _ if self.is_former() => "retiring",
-            (_, Some(_)) => "fencing",
-            (_, None) => "serving",
+            _ if self.fence.halted.is_some() => NodeState::Halted,
+            (None, _) => NodeState::Empty,
+            _ if self.is_stopping => NodeState::Stopping,
+            _ if self.restoring().is_some() => NodeState::Restoring,
+            _ if self.is_retired() => NodeState::Retired,
+            _ if self.is_former() => NodeState::Retiring,
+            (_, Some(_)) => NodeState::Fencing,
+            (_, None) => NodeState::Serving,
         };
         Status {
             boot: self.minting.boot,

@@ -352,7 +352,28 @@ pub struct PeerStatus {
     pub boot: u32,
 }
 
-/// The state of one node.
+/// What a node does for its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeState {
+    /// It has no layout yet.
+    Empty,
+    /// It waits for its peers to confirm that its disk is current.
+    Fencing,
+    /// It takes requests.
+    Serving,
+    /// It was asked to stop.
+    Stopping,
+    /// It has found that it must not run on its data, and ends.
+    Halted,
+    /// It runs on a copy from a backup, and waits for the restore.
+    Restoring,
+    /// It was removed, but must run until enough members know that.
+    Retiring,
+    /// It was removed, and may be switched off.
+    Retired,
+}
+
+/// All that a node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub struct Status {
@@ -369,7 +390,7 @@ pub struct Status {
     /// What is stored here misses nothing that was acknowledged longer ago than this. `None`: nobody knows,
     /// or there is no leader.
     pub age_ms: Option<u64>,
-    pub state: &'static str,
+    pub state: NodeState,
     pub peers: Vec<PeerStatus>,
     /// The hints held for each target: `(target, hints, bytes)`.
     pub hints: Vec<(Incarnation, u64, u64)>,

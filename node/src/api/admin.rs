@@ -15,9 +15,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driftkv_core::effect::{AdminReply, AdminRequest};
+use driftkv_core::effect::{AdminReply, AdminRequest, NodeState};
 use driftkv_core::id::{Incarnation, PartitionId};
-use driftkv_proto::NodeState;
 use driftkv_proto::v1::admin_server::{Admin, AdminServer};
 use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use tonic::{Request, Response, Status};
@@ -165,9 +164,9 @@ impl Admin for AdminApi {
         else {
             return Err(wrong_kind());
         };
-        if me != meant || NodeState::from(status.state) != NodeState::Retired {
-            let why =
-                format!("this node is {me} and {}; only {meant} may start anew, once it is retired", status.state);
+        if me != meant || status.state != NodeState::Retired {
+            let state = admin::state(status.state);
+            let why = format!("this node is {me} and {state}; only {meant} may start anew, once it is retired");
             return Err(Status::failed_precondition(why));
         }
         let has_handed_over = layout.is_some_and(|layout| layout.former(me).is_some_and(|former| !former.is_lost));

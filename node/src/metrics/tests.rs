@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use driftkv_core::effect::{Achieved, Event, Failure, PeerStatus, Reply, Status};
+use driftkv_core::effect::{Achieved, Event, Failure, NodeState, PeerStatus, Reply, Status};
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::Leader;
 
@@ -44,7 +44,7 @@ fn status() -> Status {
         cluster: None,
         layout_version: 1,
         zone: None,
-        state: "serving",
+        state: NodeState::Serving,
         peers: vec![peer],
         hints: vec![(PEER, 4, 400)],
         partitions_owned: 8,

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use driftkv_core::config::{KEY_BYTES_CEILING, Mode};
-use driftkv_core::effect::{AdminRequest, BackupHold, PartitionDigest, Peeked, PeerStatus, Status};
+use driftkv_core::effect::{AdminRequest, BackupHold, NodeState, PartitionDigest, Peeked, PeerStatus, Status};
 use driftkv_core::id::{ClusterId, Incarnation, Key, PartitionId};
 use driftkv_core::layout::{Duty, Edit, Former, Layout, Member, Order, Restored, Slot};
 use driftkv_proto::v1;
@@ -127,6 +127,21 @@ pub fn check_address(field: &str, address: &str) -> Result<(), String> {
     if is_whole { Ok(()) } else { Err(format!("{field} {address:?} is no address; write HOST:PORT")) }
 }
 
+/// A node's state as the contract has it.
+pub fn state(state: NodeState) -> driftkv_proto::NodeState {
+    use driftkv_proto::NodeState as Wire;
+    match state {
+        NodeState::Empty => Wire::Empty,
+        NodeState::Fencing => Wire::Fencing,
+        NodeState::Serving => Wire::Serving,
+        NodeState::Stopping => Wire::Stopping,
+        NodeState::Halted => Wire::Halted,
+        NodeState::Restoring => Wire::Restoring,
+        NodeState::Retiring => Wire::Retiring,
+        NodeState::Retired => Wire::Retired,
+    }
+}
+
 /// The edits that an operator asks for, at the time `at_ms`.
 ///
 /// Errors: a sentence for the operator, if an address is none. Nothing has changed.
@@ -240,7 +255,7 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
         synced_commit: status.synced.0,
         cluster_id: status.cluster.map(cluster_id_bytes).unwrap_or_default(),
         layout_version: status.layout_version,
-        state: status.state.to_owned(),
+        state: state(status.state).to_string(),
         hints: status.hints.iter().map(hint).collect(),
         partitions_owned: status.partitions_owned,
         partitions_built: status.partitions_built,

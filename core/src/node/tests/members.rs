@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::placement::layout::{Duty, Edit, Order, Restored};
-use crate::shared::effect::List;
+use crate::shared::effect::{List, NodeState};
 
 fn filled(count: usize) -> Net {
     let mut net = Net::new(count, ClusterConfig { replicas: count as u32, partitions: 16, ..ClusterConfig::default() });
@@ -76,7 +76,7 @@ fn a_member_that_has_left_holds_nothing_and_never_returns_but_its_contexts_stay_
     let newcomers = vec![net.start(None)];
     net.order(Order { newcomers, ..duty(2, Duty::Leave) });
     net.pass(5_000);
-    assert_eq!((net.keys(), net.nodes[2].status().state), (vec![101, 101, 0, 101], "retired"));
+    assert_eq!((net.keys(), net.nodes[2].status().state), (vec![101, 101, 0, 101], NodeState::Retired));
     net.put(3, 3, Put { context, ..put_of("new", 3) });
     assert_eq!(net.get(0, 4, false).0, [value("new")]);
     assert!(refusal(net.order(Order { newcomers: vec![member(2)], ..Order::default() })).contains("for good"));
@@ -157,7 +157,7 @@ fn a_cluster_restarts_without_another_member_as_soon_as_a_replacement_is_complet
         net.restart(node, net.stores[node].clone());
     }
     net.pass(12_000);
-    assert_eq!([0, 3].map(|node| net.nodes[node].status().state), ["serving"; 2]);
+    assert_eq!([0, 3].map(|node| net.nodes[node].status().state), [NodeState::Serving; 2]);
 }
 
 #[test]

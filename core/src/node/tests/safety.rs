@@ -8,7 +8,7 @@ use crate::base::time::Time;
 use crate::data::causality::{Actor, Context, Epoch, State};
 use crate::node::{Node, Settings};
 use crate::placement::layout::{Layout, Member};
-use crate::shared::effect::{Effect, Failure, Input, Intent, Put, Reply};
+use crate::shared::effect::{Effect, Failure, Input, Intent, NodeState, Put, Reply};
 use crate::shared::message::{BootMark, Message, Purpose, Refusal, Replicate};
 
 #[test]
@@ -315,5 +315,5 @@ fn a_rollback_is_found_although_the_peers_were_stopped_right_after_the_write_tha
     net.cut.clear();
     net.halts.insert(2, None);
     net.restart(2, older);
-    assert_eq!(net.nodes[2].status().state, "halted");
+    assert_eq!(net.nodes[2].status().state, NodeState::Halted);
 }

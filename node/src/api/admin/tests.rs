@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use driftkv_core::effect::{AdminReply, AdminRequest, PartitionDigest, Peeked, Status as CoreStatus};
+use driftkv_core::effect::{AdminReply, AdminRequest, NodeState, PartitionDigest, Peeked, Status as CoreStatus};
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId};
 use driftkv_proto::client::Caller;
 use driftkv_proto::v1::admin_client::AdminClient;
@@ -173,7 +173,7 @@ async fn status_layout_and_digest_come_from_the_engine() {
             cluster: None,
             layout_version: 0,
             zone: None,
-            state: "empty",
+            state: NodeState::Empty,
             peers: vec![],
             hints: vec![],
             partitions_owned: 0,

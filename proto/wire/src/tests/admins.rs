@@ -1,6 +1,6 @@
 //! Tests the requests of operators and the answers to them.
 
-use driftkv_core::effect::{PeerStatus, Status};
+use driftkv_core::effect::{NodeState, PeerStatus, Status};
 use driftkv_core::id::{ClusterId, CommitNo, Incarnation, PartitionId};
 use driftkv_proto::v1;
 
@@ -91,7 +91,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             cluster: Some(ClusterId(7)),
             layout_version: 1,
             zone: None,
-            state: "serving",
+            state: NodeState::Serving,
             peers: vec![peer],
             hints: vec![(Incarnation(2), 8, 9), (Incarnation(99), 1, 2)],
             partitions_owned: 10,
