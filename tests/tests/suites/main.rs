@@ -6,6 +6,7 @@
 
 mod browser;
 mod chart;
+mod clients;
 mod cluster;
 mod config;
 mod connections;
