@@ -1,13 +1,13 @@
 //! The picture of a cluster, compared as a whole text.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+use driftkv_admin::{AdminEndpoint, Error};
 use driftkv_proto::v1::{Layout, Member, StatusReply};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::super::{Cluster, Look, Operator, Seen, Silent};
 use crate::style::Paint;
-use driftkv_admin::{AdminEndpoint, Error};
 
 fn node(index: u64) -> Value {
     json!({"name": format!("demo-{index}"), "state": "serving", "ready": true, "incarnation": format!("{index:016x}"),
