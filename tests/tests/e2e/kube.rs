@@ -2,15 +2,25 @@
 
 use std::io::Write;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tokio::runtime::Runtime;
+use tonic::codegen::http::Request;
 
 /// How much of the last look an error shows.
 const SEEN_CHARS_MAX: usize = 2_000;
 /// How often a look is tried if kubectl fails.
 const LOOKS: u32 = 3;
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
+
+/// A connection to the API server that stays open.
+static API: LazyLock<(Runtime, ::kube::Client)> = LazyLock::new(|| {
+    let runtime = Runtime::new().expect("a runtime");
+    let client = runtime.block_on(::kube::Client::try_default()).expect("a kubeconfig");
+    (runtime, client)
+});
 
 /// The result of a command.
 #[derive(Debug)]
@@ -75,6 +85,22 @@ pub fn get(words: &[&str]) -> Option<Value> {
 /// The items of a list.
 pub fn list(words: &[&str]) -> Vec<Value> {
     get(words).map(|list| list["items"].as_array().cloned().unwrap_or_default()).unwrap_or_default()
+}
+
+/// Like [`get`], for a path of the API. Use it for what is asked again and again, because each
+/// start of kubectl takes processor time from the cluster under test.
+pub fn look(path: &str) -> Option<Value> {
+    let (runtime, client) = &*API;
+    let ask = || match runtime.block_on(client.request(Request::get(path).body(Vec::new()).expect("a path"))) {
+        Err(::kube::Error::Api(refusal)) if refusal.code == 404 => Ok(None),
+        answer => answer.map(Some),
+    };
+    (1..LOOKS).fold(ask(), |answer, _| answer.or_else(|_| ask())).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+/// Like [`list`], for a path of the API.
+pub fn items(path: &str) -> Vec<Value> {
+    look(path).and_then(|list| list["items"].as_array().cloned()).unwrap_or_default()
 }
 
 /// Looks until `look` succeeds. Returns what it found, and how long that took.

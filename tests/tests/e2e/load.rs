@@ -1,5 +1,5 @@
-//! The clients of a scenario: a Job that first loads the cluster (`driftkv lab load`), and then
-//! accounts for every acknowledged write (`driftkv lab check`).
+//! The clients of a scenario: a pod that loads the cluster (`driftkv lab load`) until the scenario is
+//! done, and then one that accounts for every acknowledged write (`driftkv lab check`).
 //! The history is on a volume, so that it can be checked again later.
 //! An operation counts as failed if the client returned an error. Before that, the client has tried
 //! other nodes with the same id for 2 s.
@@ -8,16 +8,18 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kube::{apply, eventually, get, kubectl};
+use crate::kube::{apply, eventually, kubectl};
+use crate::pod::command_pod;
 use crate::report::say;
-use crate::site::{PATIENCE, Site, image};
+use crate::site::{PATIENCE, Site};
+
+/// The length of a load that its scenario never ends, because it has failed.
+const SECONDS_MAX: u64 = 1_800;
 
 /// A load that is running.
 pub struct Load<'a> {
     site: &'a Site,
     name: String,
-    /// Additional flags of the load.
-    flags: String,
 }
 
 /// The result of a load.
@@ -75,20 +77,57 @@ impl Outcome {
 }
 
 impl<'a> Load<'a> {
-    /// Starts a load of `seconds`, and waits until it runs.
-    pub fn start(site: &'a Site, name: &str, seconds: u64) -> Load<'a> {
-        Load::start_with(site, name, seconds, "")
+    /// Starts a load that goes on until [`Load::finish`], and waits until it runs.
+    pub fn start(site: &'a Site, name: &str) -> Load<'a> {
+        Load::start_with(site, name, "")
     }
 
     /// Like [`Load::start`], with additional flags.
-    pub fn start_with(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Load<'a> {
-        let load = Load { site, name: name.to_owned(), flags: flags.to_owned() };
-        apply(&site.namespace, &load.claim().to_string());
-        apply(&site.namespace, &load.job(&load.name, Some(seconds)).to_string());
+    pub fn start_with(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
+        let load = Load::begin(site, name, SECONDS_MAX, flags);
         eventually("the load runs", PATIENCE, || {
-            let state = load.state("initContainerStatuses");
+            let state = load.state(name);
             if state["running"].is_object() { Ok(()) } else { Err(state.to_string()) }
         });
+        load
+    }
+
+    /// Waits until the load has run for some seconds, and so has written enough for a check.
+    pub fn warm_up(&self) {
+        eventually("the load reports its progress", PATIENCE, || {
+            let log = kubectl(&["logs", "-n", &self.site.namespace, &self.name]);
+            if log.contains(" s: ") { Ok(()) } else { Err(log) }
+        });
+    }
+
+    /// Loads the cluster for `seconds`. Fails the scenario if an acknowledged write is lost.
+    pub fn run_for(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Outcome {
+        Load::begin(site, name, seconds, flags).checked()
+    }
+
+    /// Ends the load, which must have lasted until now. Fails the scenario if an acknowledged write
+    /// is lost.
+    pub fn finish(self) -> Outcome {
+        let state = self.state(&self.name);
+        assert!(state["running"].is_object(), "the load ended before its scenario did: {state}");
+        // Kubernetes sends SIGTERM to a pod whose deadline has passed, and keeps its log.
+        let patch = r#"{"spec": {"activeDeadlineSeconds": 1}}"#;
+        kubectl(&["patch", "pod", &self.name, "-n", &self.site.namespace, "-p", patch]);
+        self.checked()
+    }
+
+    /// Checks once more what the finished load `name` wrote.
+    pub fn check_again(site: &'a Site, name: &str) {
+        Load { site, name: name.to_owned() }.check("again");
+    }
+
+    fn begin(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Load<'a> {
+        let load = Load { site, name: name.to_owned() };
+        let words = format!(
+            "lab load --rate 150 --duration {seconds}s --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
+             --timeout 500ms --retry 2s --in-flight 2000 --out /run/load -o json {flags}"
+        );
+        apply(&site.namespace, &format!("{}\n{}", load.claim(), load.pod(name, &words)));
         load
     }
 
@@ -99,119 +138,53 @@ impl<'a> Load<'a> {
         })
     }
 
-    /// The Job. With `seconds`, it loads for that long before the check. Without, it only checks.
-    fn job(&self, name: &str, seconds: Option<u64>) -> Value {
-        let endpoints: Vec<String> =
-            self.site.endpoints().iter().map(|address| format!("--endpoint={address}")).collect();
-        let words = |text: &str| -> Vec<String> {
-            text.split_whitespace().map(str::to_owned).chain(endpoints.iter().cloned()).collect()
-        };
-        let load = format!(
-            "lab load --rate 150 --duration {}s --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
-             --timeout 500ms --retry 2s --in-flight 2000 --out /run/load -o json {}",
-            seconds.unwrap_or_default(),
-            self.flags
-        );
-        let container = |name: &str, arguments: Vec<String>| {
-            json!({
-                "name": name, "image": image(), "imagePullPolicy": "IfNotPresent", "command": ["/usr/local/bin/driftkv"],
-                "args": arguments, "volumeMounts": [{"name": "run", "mountPath": "/run"}],
-                "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
-                    "readOnlyRootFilesystem": true},
-            })
-        };
-        let loads: Vec<Value> = seconds.iter().map(|_| container("load", words(&load))).collect();
-        json!({
-            "apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name},
-            "spec": {"backoffLimit": 0, "template": {"metadata": {"labels": {"e2e": name}}, "spec": {
-                "restartPolicy": "Never", "automountServiceAccountToken": false, "terminationGracePeriodSeconds": 5,
-                "securityContext": {"runAsNonRoot": true, "runAsUser": 65532, "runAsGroup": 65532, "fsGroup": 65532,
-                    "seccompProfile": {"type": "RuntimeDefault"}},
-                "initContainers": loads,
-                "containers": [container("check", words("lab check /run/load -o json --timeout 20s"))],
-                "volumes": [{"name": "run", "persistentVolumeClaim": {"claimName": self.name}}],
-            }}},
-        })
+    /// A pod that runs `driftkv` with these words, and has the volume of the load.
+    fn pod(&self, name: &str, words: &str) -> Value {
+        let mut pod = command_pod(name, words, &self.site.endpoints());
+        pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "run", "mountPath": "/run"}]);
+        pod["spec"]["volumes"] = json!([{"name": "run", "persistentVolumeClaim": {"claimName": self.name}}]);
+        pod
     }
 
-    /// Checks once more what the finished load `name` wrote.
-    pub fn check_again(site: &'a Site, name: &str) {
-        let of = Load { site, name: name.to_owned(), flags: String::new() };
-        let again = Load { site, name: format!("{name}-again"), flags: String::new() };
-        apply(&site.namespace, &of.job(&again.name, None).to_string());
-        let (state, _) = eventually("the check is over", PATIENCE, || again.checked());
-        again.verdict(&state);
+    fn state(&self, pod: &str) -> Value {
+        self.site.pod(pod)["status"]["containerStatuses"][0]["state"].clone()
     }
 
-    fn checked(&self) -> Result<Value, String> {
-        let check = self.state("containerStatuses");
-        if check["terminated"].is_object() { Ok(check["terminated"].clone()) } else { Err(check.to_string()) }
+    /// Waits until the load is over, and checks what it wrote.
+    fn checked(&self) -> Outcome {
+        exit_code(self.site, &self.name);
+        let outcome = self.outcome();
+        self.check("check");
+        outcome
     }
 
     /// Fails the scenario if an acknowledged write is lost.
-    fn verdict(&self, state: &Value) {
-        let verdict = self.output("check");
+    fn check(&self, suffix: &str) {
+        let name = format!("{}-{suffix}", self.name);
+        apply(&self.site.namespace, &self.pod(&name, "lab check /run/load -o json --timeout 20s").to_string());
+        let (code, verdict) = (exit_code(self.site, &name), self.output(&name));
         say(format!(
             "{} writes acknowledged, {} lost, {} values wrong",
             verdict["acknowledged"], verdict["lost_count"], verdict["wrong_count"]
         ));
         assert!(verdict["acknowledged"].as_u64() > Some(100), "hardly anything was written: {verdict}");
-        assert_eq!(state["exitCode"], 0, "acknowledged writes are lost: {verdict}");
+        assert_eq!(code, 0, "acknowledged writes are lost: {verdict}");
     }
 
-    fn pod(&self) -> Option<Value> {
-        let label = format!("e2e={}", self.name);
-        get(&["pods", "-n", &self.site.namespace, "-l", &label])?["items"].get(0).cloned()
-    }
-
-    fn state(&self, containers: &str) -> Value {
-        self.pod().map(|pod| pod["status"][containers][0]["state"].clone()).unwrap_or_default()
-    }
-
-    /// Whether the load is still sending.
-    pub fn is_running(&self) -> bool {
-        self.state("initContainerStatuses")["running"].is_object()
-    }
-
-    fn output(&self, container: &str) -> Value {
-        let job = format!("job/{}", self.name);
-        let text = kubectl(&["logs", "-n", &self.site.namespace, &job, "-c", container]);
+    fn output(&self, pod: &str) -> Value {
+        let text = kubectl(&["logs", "-n", &self.site.namespace, pod]);
         // The log mixes both output streams. The result is one JSON object, and the lines for
         // people must be removed.
         let is_progress =
             |line: &str| line.trim_start().starts_with(|c: char| c.is_ascii_digit()) && line.contains(": ");
         let is_json = |line: &&str| line.starts_with([' ', '{', '}']) && !is_progress(line);
         let json: String = text.lines().filter(is_json).flat_map(|line| [line, "\n"]).collect();
-        serde_json::from_str(&json)
-            .unwrap_or_else(|error| panic!("{container} of {} ({error}) printed: {text}", self.name))
+        serde_json::from_str(&json).unwrap_or_else(|error| panic!("{pod} ({error}) printed: {text}"))
     }
 
-    /// Waits until load and check are over, and prints what failed. Fails the scenario if an
-    /// acknowledged write is lost.
-    pub fn finish(self, seconds: u64) -> Outcome {
-        let (outcome, check) = self.wait(seconds);
-        self.verdict(&check);
-        outcome
-    }
-
-    /// Like [`Load::finish`], for a cluster that was healed during the load or after it. The first
-    /// check may have run before that, when no node could show everything. So another one counts.
-    pub fn finish_healed(self, seconds: u64) {
-        self.wait(seconds);
-        Load::check_again(self.site, &self.name);
-    }
-
-    /// Waits until load and check are over. Returns what the load did, and how the check ended.
-    fn wait(&self, seconds: u64) -> (Outcome, Value) {
-        let within = Duration::from_secs(seconds) + PATIENCE;
-        let (state, _) = eventually("load and check are over", within, || {
-            let load = self.state("initContainerStatuses");
-            if load["terminated"]["exitCode"].as_i64().is_some_and(|code| code != 0) {
-                return Ok(load["terminated"].clone());
-            }
-            self.checked()
-        });
-        let results = self.output("load");
+    /// What the load did.
+    fn outcome(&self) -> Outcome {
+        let results = self.output(&self.name);
         let count = |field: &str| results[field].as_u64().unwrap_or_default();
         let first: Vec<String> = names(&results["retried"]);
         let late = ["timeout", "deadline_exceeded"].map(|name| results["retried"][name]["count"].as_u64().unwrap_or(0));
@@ -224,8 +197,17 @@ impl<'a> Load<'a> {
             if outcome.failed == 0 { String::new() } else { format!(" ({})", names(&results["errors"]).join(", ")) },
             if first.is_empty() { "none".to_owned() } else { first.join(", ") },
         ));
-        (outcome, state)
+        outcome
     }
+}
+
+/// Waits until the container of `pod` has ended. Returns its exit code.
+fn exit_code(site: &Site, pod: &str) -> i64 {
+    let look = || {
+        let status = site.pod(pod)["status"].clone();
+        status["containerStatuses"][0]["state"]["terminated"]["exitCode"].as_i64().ok_or_else(|| status.to_string())
+    };
+    eventually(&format!("{pod} has ended"), PATIENCE, look).0
 }
 
 /// Each kind of failure, as `name count`.

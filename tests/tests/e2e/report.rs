@@ -1,11 +1,33 @@
 //! The table at the end: which scenarios ran, how long they took, what was measured, and what
-//! failed.
+//! was skipped or failed.
+//! A scenario has its thread to itself, so what it says is collected by thread.
 
+use std::cell::RefCell;
 use std::fmt::Write;
 use std::sync::Mutex;
 use std::time::Duration;
 
-static NOTES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+thread_local! {
+    static NOTES: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static SKIPPED: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+static ROWS: Mutex<Vec<Row>> = Mutex::new(Vec::new());
+
+/// How a scenario ended.
+#[derive(Clone)]
+pub enum Verdict {
+    Ok,
+    Skipped(String),
+    Failed(String),
+}
+
+struct Row {
+    name: &'static str,
+    took: Duration,
+    notes: Vec<String>,
+    verdict: Verdict,
+}
 
 /// Adds a time to the table, beside the wanted one.
 pub fn note(what: &str, took: Duration, wanted: Duration) {
@@ -14,57 +36,48 @@ pub fn note(what: &str, took: Duration, wanted: Duration) {
 
 /// Adds a line to the table.
 pub fn say(line: String) {
-    println!("   {line}");
-    NOTES.lock().unwrap().push(line);
+    NOTES.with_borrow_mut(|notes| notes.push(line));
 }
 
-/// The results of all scenarios.
-#[derive(Default)]
-pub struct Report {
-    rows: Vec<Row>,
+/// Says that this Kubernetes cannot show the subject of the scenario. The scenario may go on with
+/// the rest, but it no longer counts as passed.
+pub fn skip(why: &str) {
+    SKIPPED.set(Some(why.to_owned()));
 }
 
-struct Row {
-    name: &'static str,
-    took: Duration,
-    notes: Vec<String>,
-    why: Option<String>,
+/// Adds the scenario of this thread to the table. With REQUIRE_ALL, one that was skipped has failed.
+pub fn end(name: &'static str, took: Duration, failure: Option<String>) -> Verdict {
+    let is_required = std::env::var_os("REQUIRE_ALL").is_some_and(|value| !value.is_empty());
+    let verdict = match (failure, SKIPPED.take()) {
+        (Some(why), _) => Verdict::Failed(why),
+        (None, Some(why)) if is_required => Verdict::Failed(format!("skipped, although REQUIRE_ALL is set: {why}")),
+        (None, Some(why)) => Verdict::Skipped(why),
+        (None, None) => Verdict::Ok,
+    };
+    ROWS.lock().unwrap().push(Row { name, took, notes: NOTES.take(), verdict: verdict.clone() });
+    verdict
 }
 
-impl Report {
-    /// Adds a finished scenario. `why`: the reason if it failed.
-    pub fn add(&mut self, name: &'static str, took: Duration, why: Option<String>) {
-        if let Some(why) = &why {
-            println!("   FAILED: {why}");
+/// Prints the table, and writes it to the file that E2E_SUMMARY names, if it is set.
+pub fn print() {
+    let rows = ROWS.lock().unwrap();
+    let mut text = format!("{:<66}    TIME  RESULT\n", "SCENARIO");
+    for row in rows.iter() {
+        let (result, why) = match &row.verdict {
+            Verdict::Ok => ("ok", None),
+            Verdict::Skipped(why) => ("skipped", Some(why)),
+            Verdict::Failed(why) => ("FAILED", Some(why)),
+        };
+        let _ = writeln!(text, "{:<66}{:>6.1} s  {result}", row.name, row.took.as_secs_f64());
+        for line in row.notes.iter().chain(why) {
+            let _ = writeln!(text, "    {line}");
         }
-        let notes = std::mem::take(&mut *NOTES.lock().unwrap());
-        self.rows.push(Row { name, took, notes, why });
     }
-
-    /// Whether at least one scenario ran, and none failed.
-    pub fn is_green(&self) -> bool {
-        !self.rows.is_empty() && self.rows.iter().all(|row| row.why.is_none())
-    }
-
-    /// The table as text.
-    pub fn text(&self) -> String {
-        let mut text = "\nSCENARIO                                            TIME  RESULT\n".to_owned();
-        for row in &self.rows {
-            let result = if row.why.is_some() { "FAILED" } else { "ok" };
-            let _ = writeln!(text, "{:<48}{:>6.1} s  {result}", row.name, row.took.as_secs_f64());
-            for line in row.notes.iter().chain(&row.why) {
-                let _ = writeln!(text, "    {line}");
-            }
-        }
-        let failed = self.rows.iter().filter(|row| row.why.is_some()).count();
-        let _ = writeln!(text, "{} scenarios, {failed} failed", self.rows.len());
-        text
-    }
-
-    /// Writes the table to the file that E2E_SUMMARY names, if it is set.
-    pub fn keep(&self) {
-        if let Ok(path) = std::env::var("E2E_SUMMARY") {
-            std::fs::write(path, self.text()).expect("the summary is written");
-        }
+    let failed = rows.iter().filter(|row| matches!(row.verdict, Verdict::Failed(_))).count();
+    let skipped = rows.iter().filter(|row| matches!(row.verdict, Verdict::Skipped(_))).count();
+    let _ = writeln!(text, "{} scenarios, {failed} failed, {skipped} skipped", rows.len());
+    print!("{text}");
+    if let Ok(path) = std::env::var("E2E_SUMMARY") {
+        std::fs::write(path, text).expect("the summary is written");
     }
 }

@@ -1,7 +1,6 @@
-//! All scenarios, in the order in which they run. The scenarios of the chart come last, because
-//! they install the operator anew.
+//! All scenarios, in the order in which they begin.
 
-use crate::site::Operator;
+use crate::operator::Operator;
 
 mod backup;
 mod changes;
@@ -14,40 +13,54 @@ mod life;
 mod members;
 mod plugin;
 mod reaping;
+pub mod released;
 
 /// A scenario. It panics if it fails.
 pub type Scenario = fn(&Operator);
 
-/// The scenarios with their names.
-pub const ALL: &[(&str, Scenario)] = &[
-    ("apply to ready", life::apply_to_ready),
+/// The scenarios that run alone, because they change the operator or a machine, count all writes, or
+/// compare latencies. Each leaves the operator as it found it.
+pub const ALONE: &[(&str, Scenario)] = &[
     ("a settled cluster costs no write", life::settled),
-    ("two clusters in one namespace", life::two_clusters),
-    ("drift is reverted", life::drift),
-    ("a killed pod", failures::killed_pod),
-    ("all pods killed at once", failures::all_killed),
-    ("a drained machine", failures::drained),
-    ("members: scaling up and down under load", members::scaling),
-    ("members: lost volumes are replaced", members::lost_volumes),
-    ("a backup under load, restored", backup::restored),
-    ("expired keys wait for a node that is down", reaping::blocked_and_removed),
-    ("rolling update and new settings under load", changes::rolling_update),
-    ("rolling update of a cluster with a leader", changes::rolling_update_with_leader),
-    ("resources changed while a node is in a crash loop", changes::crash_loop),
-    ("a broken image and its repair", changes::broken_image),
-    ("operator killed in the middle of a rollout", changes::operator_killed),
-    ("chaos: every consent, the vocabulary, the token", consents::refusals),
-    ("chaos: delay and slow disk in latencies, drops in counters", chaos::timing_and_drops),
-    ("chaos: a 2-3 partition in siblings, a pause in hints", chaos::partition_and_pause),
-    ("chaos: a kill in a restart, once; ids are used up", chaos::kill_and_ids),
-    ("chaos: removed heals; operator dead ends by itself; rollouts wait", chaos::ends),
-    ("kubectl driftkv: the plugin", plugin::plugin_commands),
-    ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
-    ("deleted and applied again", life::delete_and_reapply),
     ("deleted with the operator down", life::deleted_without_operator),
-    ("a namespace deleted", life::namespace_deleted),
-    ("helm test", chart::helm_test),
-    ("examples", chart::examples),
-    ("upgrade of the chart", chart::upgrade),
+    ("chaos: every consent, the vocabulary, the token", consents::refusals),
+    ("chaos: nodes end a fault while the operator is dead", chaos::without_operator),
+    ("operator killed in the middle of a rollout", changes::operator_killed),
+    ("upgrade of the chart, with Helm 3", chart::upgrade),
     ("another release takes ownership", chart::another_release),
+    ("a drained machine that has the volume", failures::drained_with_volume),
+    ("a drained machine whose pod can move", failures::drained_and_moved),
+    ("chaos: delay and slow disk in latencies, drops in counters", chaos::timing_and_drops),
+    ("rolling update of a cluster with a leader", changes::rolling_update_with_leader),
+];
+
+/// The scenarios that need the programs of an earlier release. They run alone, too.
+pub const RELEASED: &[(&str, Scenario)] = &[("upgrade from the released operator and chart", released::upgrade)];
+
+/// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
+/// about the same time.
+pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
+    ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
+    ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
+    ("members: scaling up and down under load", members::scaling),
+    ("rolling update and new settings under load", changes::rolling_update),
+    ("a broken image and its repair", changes::broken_image),
+    ("resources changed while a node is in a crash loop", changes::crash_loop),
+    ("a backup under load, restored", backup::restored),
+    ("members: lost volumes are replaced", members::lost_volumes),
+    ("members: a machine is gone with its volume", members::lost_machine),
+    ("chaos: a kill in a restart, once; ids are used up", chaos::kill_and_ids),
+    ("chaos: removed heals; rollouts wait", chaos::ends),
+    ("kubectl driftkv: the plugin", plugin::plugin_commands),
+    ("examples", chart::examples),
+    ("expired keys wait for a node that is down", reaping::blocked_and_removed),
+    ("deleted and applied again", life::delete_and_reapply),
+    ("all pods killed at once", failures::all_killed),
+    ("a killed pod", failures::killed_pod),
+    ("the NetworkPolicy keeps strangers from the admin port", consents::strangers),
+    ("helm test", chart::helm_test),
+    ("two clusters in one namespace", life::two_clusters),
+    ("apply to ready", life::apply_to_ready),
+    ("a namespace deleted", life::namespace_deleted),
+    ("drift is reverted", life::drift),
 ];

@@ -1,24 +1,19 @@
-//! The place of a scenario: the operator as a person installs it, and a namespace with a cluster.
+//! The place of a scenario: a namespace with a cluster.
 
-use std::path::PathBuf;
-use std::sync::Mutex;
+use std::cell::RefCell;
 use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::kube::{self, Said, apply, condition, eventually, get, helm, kubectl, list};
+use crate::kube::{self, apply, condition, eventually, get, items, kubectl, list, look};
 
-/// The namespaces of the current scenario.
-static OPEN: Mutex<Vec<String>> = Mutex::new(Vec::new());
+thread_local! {
+    /// The namespaces of the scenario that runs on this thread.
+    static OPEN: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
 
-/// The name of the Helm release, and its namespace.
-pub const RELEASE: &str = "driftkv";
-pub const HOME: &str = "driftkv-system";
-/// The name and the namespace of another release, which some scenarios install instead.
-pub const OTHER: &str = "e2e-other";
-const DEPLOYMENT: &str = "deployment/driftkv-operator";
-/// How many operators the chart installs by default: one acts, and one waits.
-const OPERATORS: u32 = 2;
+/// The StorageClass of the project's own cluster whose volumes every machine can use.
+const ROAMING: &str = "roaming";
 /// How long anything may take that has no wanted time.
 pub const PATIENCE: Duration = Duration::from_secs(180);
 
@@ -30,106 +25,6 @@ pub fn image() -> String {
 /// The image that clusters are updated to.
 pub fn next_image() -> String {
     std::env::var("E2E_IMAGE_NEXT").expect("E2E_IMAGE_NEXT: tests/e2e/run sets it")
-}
-
-/// The installed operator.
-pub struct Operator;
-
-impl Operator {
-    /// Installs the chart, and waits until the operators are available.
-    pub fn install() -> Operator {
-        let operator = Operator;
-        operator.reinstall();
-        operator
-    }
-
-    /// Sets whether experiments are allowed, and waits until the operators run with that setting.
-    pub fn allow_chaos(&self, is_allowed: bool) {
-        let chart = chart();
-        let value = format!("chaos.enabled={is_allowed}");
-        helm(&["upgrade", RELEASE, &chart, "-n", HOME, "--reuse-values", "--set", &value, "--wait", "--timeout", "2m"]);
-    }
-
-    /// Installs this version of the chart, whether or not another version is installed.
-    pub fn reinstall(&self) {
-        println!("{}", install(RELEASE, HOME, &chart(), &["--take-ownership"]));
-    }
-
-    /// Brings the installation back to its first state after a failed scenario.
-    pub fn restore(&self) {
-        kube::run("helm", &["uninstall", OTHER, "-n", OTHER, "--ignore-not-found", "--wait", "--timeout", "2m"], "");
-        kubectl(&["delete", "namespace", OTHER, "--ignore-not-found", "--wait=false"]);
-        self.reinstall();
-        self.resume();
-    }
-
-    /// Starts as many operators as the chart installs.
-    pub fn resume(&self) {
-        self.scale(OPERATORS);
-    }
-
-    /// Changes the number of operators, and waits until they run.
-    pub fn scale(&self, replicas: u32) {
-        kubectl(&["scale", "-n", HOME, DEPLOYMENT, &format!("--replicas={replicas}")]);
-        eventually("the operators are as many as asked for", PATIENCE, || {
-            let pods = self.pods();
-            if pods.len() == replicas as usize { Ok(()) } else { Err(format!("{} pods", pods.len())) }
-        });
-        kubectl(&["rollout", "status", "-n", HOME, DEPLOYMENT, "--timeout=2m"]);
-    }
-
-    /// The names of the operators' pods.
-    pub fn pods(&self) -> Vec<String> {
-        let pods = list(&["pods", "-n", HOME, "-l", "app.kubernetes.io/name=driftkv-operator"]);
-        pods.iter().map(name).collect()
-    }
-
-    /// Kills the operator in the pod `name`. Returns whether its process ran on this machine.
-    ///
-    /// If so, the operator had no chance to give its lease back. Otherwise Kubernetes ends the pod.
-    pub fn kill(&self, name: &str) -> bool {
-        let is_killed = signalled("-9", &format!("DRIFTKV_OPERATOR_IDENTITY={name}"));
-        // Delete the pod at once, before its process is started again under the same name.
-        kubectl(&["delete", "pod", name, "-n", HOME, "--force", "--grace-period=0"]);
-        is_killed
-    }
-
-    /// How many passes all operators have made.
-    pub fn passes(&self) -> u64 {
-        let page = |pod: &String| {
-            let path = format!("/api/v1/namespaces/{HOME}/pods/{pod}:8080/proxy/metrics");
-            kube::counted(&kubectl(&["get", "--raw", &path]), "driftkv_operator_passes_total ", "")
-        };
-        self.pods().iter().map(page).sum()
-    }
-
-    /// The last log lines of the operators.
-    pub fn log(&self) -> String {
-        let words = ["logs", "-n", HOME, "-l", "app.kubernetes.io/name=driftkv-operator", "--tail=20"];
-        kube::try_kubectl(&words).out
-    }
-}
-
-/// The path of the chart.
-pub fn chart() -> String {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../charts/driftkv").display().to_string()
-}
-
-/// Installs or upgrades a release, which must succeed. Returns what helm printed.
-pub fn install(release: &str, namespace: &str, chart: &str, flags: &[&str]) -> String {
-    let said = try_install(release, namespace, chart, flags);
-    assert!(said.is_ok, "helm upgrade --install {release} {chart}: {}", said.error);
-    said.out
-}
-
-/// Like [`install`], but may fail.
-pub fn try_install(release: &str, namespace: &str, chart: &str, flags: &[&str]) -> Said {
-    let image = image();
-    let (repository, tag) = image.rsplit_once(':').expect("E2E_IMAGE has a tag");
-    let (repository, tag) = (format!("image.repository={repository}"), format!("image.tag={tag}"));
-    restricted(namespace);
-    let words = ["upgrade", "--install", release, chart, "-n", namespace, "--set", &repository, "--set", &tag];
-    kube::run("helm", &[&words[..], &["--wait", "--timeout", "2m"], flags].concat(), "")
 }
 
 /// Signals all processes on this machine that have `variable` in their environment. Returns whether
@@ -145,15 +40,8 @@ pub fn signalled(signal: &str, variable: &str) -> bool {
     ours.iter().all(|pid| kube::run("kill", &[signal, pid], "").is_ok) && !ours.is_empty()
 }
 
-/// Deletes the namespaces that scenarios left open.
-pub fn close() {
-    for namespace in std::mem::take(&mut *OPEN.lock().unwrap()) {
-        kube::try_kubectl(&["delete", "namespace", &namespace, "--wait=false"]);
-    }
-}
-
 /// Makes a namespace that enforces the pod security level `restricted`.
-fn restricted(namespace: &str) {
+pub fn restricted(namespace: &str) {
     let yaml = format!(
         "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {namespace}\n  labels: {{pod-security.kubernetes.io/enforce: restricted}}\n"
     );
@@ -165,10 +53,11 @@ pub fn name(object: &Value) -> String {
     object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
 }
 
-/// Prints the state of a failed scenario's namespaces, and deletes them unless E2E_KEEP is set.
-pub fn look_back() {
-    for namespace in std::mem::take(&mut *OPEN.lock().unwrap()) {
-        println!("--- {namespace}");
+/// Describes the namespaces of a failed scenario, and deletes them unless E2E_KEEP is set.
+pub fn look_back() -> String {
+    let mut parts = Vec::new();
+    for namespace in OPEN.take() {
+        parts.push(format!("--- {namespace}"));
         for words in [
             "get kvclusters,statefulsets,pods,pvc,pdb -o wide",
             "get kvclusters -o jsonpath={.items[*].status}",
@@ -178,12 +67,13 @@ pub fn look_back() {
             "logs -l app.kubernetes.io/name=driftkv --tail=12 --previous",
         ] {
             let words: Vec<&str> = words.split(' ').chain(["-n", namespace.as_str()]).collect();
-            println!("{}", kube::try_kubectl(&words).out);
+            parts.push(kube::try_kubectl(&words).out);
         }
         if std::env::var_os("E2E_KEEP").is_none() {
             kube::try_kubectl(&["delete", "namespace", &namespace, "--wait=false"]);
         }
     }
+    parts.join("\n")
 }
 
 /// A namespace with a KVCluster. It is deleted when the scenario is over.
@@ -200,16 +90,8 @@ impl Site {
         // An interrupted run may have left this namespace behind.
         kubectl(&["delete", "namespace", &namespace, "--ignore-not-found", "--timeout=2m"]);
         restricted(&namespace);
-        OPEN.lock().unwrap().push(namespace.clone());
+        OPEN.with_borrow_mut(|open| open.push(namespace.clone()));
         Site { namespace, cluster: "demo".to_owned(), replicas: 3 }
-    }
-
-    /// The site of an earlier scenario, if it still exists with its cluster.
-    pub fn left(namespace: &str, replicas: u32) -> Option<Site> {
-        let namespace = format!("e2e-{namespace}");
-        let is_open = OPEN.lock().unwrap().contains(&namespace);
-        let site = Site { namespace, cluster: "demo".to_owned(), replicas };
-        (is_open && site.get().is_some()).then_some(site)
     }
 
     /// Makes the namespace with a cluster that is Ready.
@@ -220,19 +102,36 @@ impl Site {
         site
     }
 
+    /// Like [`Site::with_cluster`], with volumes that every machine can use. If this Kubernetes has
+    /// none, the scenario is skipped.
+    pub fn with_roaming_cluster(namespace: &str) -> Option<Site> {
+        if get(&["storageclass", ROAMING]).is_none() {
+            crate::report::skip(&format!("there is no StorageClass `{ROAMING}`, whose volumes every machine can use"));
+            return None;
+        }
+        let site = Site::new(namespace);
+        site.apply_with_storage(&image(), &format!("{{size: 1Gi, className: {ROAMING}}}"), "");
+        site.ready(PATIENCE);
+        Some(site)
+    }
+
     /// Applies the KVCluster, with additional lines in its spec.
     pub fn apply(&self, image: &str, spec: &str) {
+        self.apply_with_storage(image, "{size: 1Gi}", spec);
+    }
+
+    fn apply_with_storage(&self, image: &str, storage: &str, spec: &str) {
         let (cluster, replicas, spec) = (&self.cluster, self.replicas, spec.replace('\n', "\n  "));
         let yaml = format!(
             "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {{name: {cluster}}}\nspec:\n  replicas: {replicas}\n  partitions: 64\n  \
-             image: {image}\n  storage: {{size: 1Gi}}\n  {spec}\n"
+             image: {image}\n  storage: {storage}\n  {spec}\n"
         );
         apply(&self.namespace, &yaml);
     }
 
     /// The KVCluster. `None`: it does not exist.
     pub fn get(&self) -> Option<Value> {
-        get(&["kvcluster", &self.cluster, "-n", &self.namespace])
+        look(&format!("/apis/driftkv.io/v1alpha1/namespaces/{}/kvclusters/{}", self.namespace, self.cluster))
     }
 
     /// The KVCluster, which must exist.
@@ -264,8 +163,15 @@ impl Site {
 
     /// The pods of the cluster.
     pub fn pods(&self) -> Vec<Value> {
-        let label = format!("driftkv.io/cluster={}", self.cluster);
-        list(&["pods", "-n", &self.namespace, "-l", &label])
+        items(&format!(
+            "/api/v1/namespaces/{}/pods?labelSelector=driftkv.io/cluster%3D{}",
+            self.namespace, self.cluster
+        ))
+    }
+
+    /// Any pod of the namespace, or null.
+    pub fn pod(&self, name: &str) -> Value {
+        look(&format!("/api/v1/namespaces/{}/pods/{name}", self.namespace)).unwrap_or_default()
     }
 
     /// The number of volumes of the cluster.
@@ -312,15 +218,17 @@ impl Site {
     /// Deletes the namespace, without waiting.
     pub fn end(&self) {
         kubectl(&["delete", "namespace", &self.namespace, "--wait=false"]);
-        OPEN.lock().unwrap().retain(|open| *open != self.namespace);
+        OPEN.with_borrow_mut(|open| open.retain(|open| *open != self.namespace));
     }
 
     /// Deletes the namespace. Returns how long it took until it was gone.
     pub fn gone(&self) -> Duration {
         self.end();
-        let (_, took) = eventually("the namespace is gone", PATIENCE, || match get(&["namespace", &self.namespace]) {
-            None => Ok(()),
-            Some(namespace) => Err(namespace["status"].to_string()),
+        let (_, took) = eventually("the namespace is gone", PATIENCE, || {
+            match look(&format!("/api/v1/namespaces/{}", self.namespace)) {
+                None => Ok(()),
+                Some(namespace) => Err(namespace["status"].to_string()),
+            }
         });
         took
     }

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 
 use crate::kube::{apply, eventually, get, kubectl, run};
 use crate::load::Load;
-use crate::report::say;
-use crate::site::{Operator, PATIENCE, Site, image, signalled};
+use crate::operator::Operator;
+use crate::report::skip;
+use crate::site::{PATIENCE, Site, image, signalled};
 use crate::wanted;
 
 /// The time between two snapshots, in which the nodes go on writing.
@@ -21,18 +22,18 @@ pub fn restored(_: &Operator) {
     let site = Site::with_cluster("backup");
     let directory = |ordinal| site.volume(ordinal)["spec"]["hostPath"]["path"].as_str().unwrap_or_default().to_owned();
     if !Path::new(&directory(0)).exists() {
-        say("left out, because the volumes are no directories of this machine".to_owned());
+        skip("the volumes are not directories of this machine, so they cannot be copied");
         return site.end();
     }
     if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
         apply("default", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
     }
-    Load::start_with(&site, "before", 5, "--bucket before").finish(5);
-    let load = Load::start(&site, "load", 15);
+    Load::run_for(&site, "before", 5, "--bucket before");
+    let load = Load::start(&site, "load");
     kubectl(&["annotate", "kvcluster", &site.cluster, "-n", &site.namespace, "driftkv.io/backup=monday"]);
     let copies = [0, 1, 2].map(|ordinal| take(&site, ordinal, &directory(ordinal)));
     assert_eq!(site.says("BackedUp", "True", PATIENCE), "BackupDone");
-    load.finish(15);
+    load.finish();
 
     let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
     let storage = json!({"size": "1Gi", "className": "played"});

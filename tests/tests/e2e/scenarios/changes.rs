@@ -5,21 +5,17 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::plugin::plugin;
-use crate::kube::{eventually, get, kubectl};
+use crate::kube::{eventually, items, kubectl};
 use crate::load::Load;
+use crate::operator::{HOME, Operator};
 use crate::report;
-use crate::site::{Operator, PATIENCE, Site, image, name, next_image};
-use crate::standstill::Standstill;
+use crate::site::{PATIENCE, Site, image, name, next_image};
 use crate::wanted;
 
 /// How long it should take to replace three nodes, one after the other.
 const ROLLOUT: Duration = Duration::from_secs(60);
 const REPAIR: Duration = Duration::from_secs(30);
 const TAKEOVER: Duration = Duration::from_secs(20);
-/// Covers both rollouts, with time to spare.
-const LOAD_S: u64 = 200;
-/// Covers one rollout with a takeover.
-const TAKEOVER_LOAD_S: u64 = 120;
 
 fn images(site: &Site) -> Vec<String> {
     let image = |pod: &Value| pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default().to_owned();
@@ -47,7 +43,7 @@ fn rolled(site: &Site, before: &[(String, String)]) -> Duration {
 
 pub fn rolling_update(_: &Operator) {
     let site = Site::with_cluster("rollout");
-    let load = Load::start(&site, "load", LOAD_S);
+    let load = Load::start(&site, "load");
     let before = site.uids();
     site.apply(&next_image(), "");
     wanted("another image on three nodes", rolled(&site, &before), ROLLOUT);
@@ -55,16 +51,13 @@ pub fn rolling_update(_: &Operator) {
     let before = site.uids();
     site.apply(&next_image(), "limits: {siblingsMax: 32}");
     wanted("other settings on three nodes", rolled(&site, &before), ROLLOUT);
-    let is_covered = load.is_running();
-    let outcome = load.finish(LOAD_S);
-    assert!(is_covered, "the load ended before the rollouts did");
+    let outcome = load.finish();
     outcome.must_not_fail("the rollouts cost requests");
     site.end();
 }
 
 /// How long writes may pause while the leader changes and the pods are replaced.
 const HANDOVER: Duration = Duration::from_secs(1);
-const LED_LOAD_S: u64 = 100;
 
 /// The name of the node that leads, as the nodes say.
 fn leader(site: &Site) -> String {
@@ -80,8 +73,13 @@ pub fn rolling_update_with_leader(_: &Operator) {
     assert_eq!(first, "demo-0", "the first node leads at first");
     // A node in the middle must be left out, and so must the last one.
     plugin(&site, &["layout", "lead", "demo-2"]);
-    let standstill = Standstill::watch();
-    let load = Load::start_with(&site, "load", LED_LOAD_S, "--read-mode linearizable");
+    // The pods may share one disk with Kubernetes, and starting a container can stop it for seconds. No
+    // store can answer a write then. A single node, to which nothing happens, shows how long that was.
+    let witness = Site { namespace: site.namespace.clone(), cluster: "witness".to_owned(), replicas: 1 };
+    witness.apply(&image(), "replicationFactor: 1\nreadQuorum: 1\nwriteQuorum: 1");
+    witness.ready(PATIENCE);
+    let calm = Load::start(&witness, "calm");
+    let load = Load::start_with(&site, "load", "--read-mode linearizable");
     let before = site.uids();
     site.apply(&next_image(), "mode: Leader");
     let (last, _) = eventually("only the leader is left to replace", PATIENCE, || {
@@ -91,8 +89,8 @@ pub fn rolling_update_with_leader(_: &Operator) {
     assert_eq!(last, "demo-2", "the leader is replaced last");
     wanted("another image on three nodes, one of which leads", rolled(&site, &before), ROLLOUT);
     assert_ne!(leader(&site), "demo-2", "it has handed over");
-    let outcome = load.finish(LED_LOAD_S);
-    let (slowest, stood) = (outcome.slowest("put"), standstill.longest());
+    let outcome = load.finish();
+    let (slowest, stood) = (outcome.slowest("put"), calm.finish().slowest("put"));
     report::note("the slowest write, while the leader changed", slowest, HANDOVER);
     report::say(format!("the machine itself held up a synced write for {:.1} s", stood.as_secs_f64()));
     assert!(slowest < HANDOVER + stood, "writes paused for {slowest:?}, and the machine only for {stood:?}");
@@ -101,8 +99,9 @@ pub fn rolling_update_with_leader(_: &Operator) {
     site.end();
 }
 
-/// The first memory limit kills a node as soon as it starts. With the second one it runs.
-const STARVED: &str = "resources: {requests: {memory: 1Mi}, limits: {memory: 4Mi}}";
+/// With this template, a node ends as soon as it starts. A low memory limit would not end every build.
+const FAILING: &str =
+    "templates: {pod: {spec: {containers: [{name: node, env: [{name: DRIFTKV_REAP_AFTER, value: soon}]}]}}}";
 const FED: &str = "resources: {requests: {memory: 32Mi}, limits: {memory: 1Gi}}";
 
 /// Why the pod's container is waiting, and why it ended the last time. Empty if it never restarted.
@@ -116,8 +115,8 @@ fn trouble(pod: &Value) -> String {
 
 pub fn crash_loop(_: &Operator) {
     let site = Site::with_cluster("crash-loop");
-    let (load, before) = (Load::start(&site, "load", 60), site.uids());
-    site.apply(&image(), STARVED);
+    let (load, before) = (Load::start(&site, "load"), site.uids());
+    site.apply(&image(), FAILING);
     let (sick, _) = eventually("a pod is in a crash loop", PATIENCE, || {
         let pods = site.pods();
         let sick = pods.iter().find(|pod| !trouble(pod).is_empty());
@@ -130,7 +129,7 @@ pub fn crash_loop(_: &Operator) {
     assert_eq!(kept, 2, "the others keep what they have");
     site.apply(&image(), FED);
     wanted("repaired by the spec alone, all nodes replaced", rolled(&site, &before), ROLLOUT);
-    let outcome = load.finish(60);
+    let outcome = load.finish();
     outcome.must_not_fail("two nodes serve W=2");
     site.end();
 }
@@ -153,7 +152,7 @@ pub fn without_image(site: &Site, expected: usize) {
 
 pub fn broken_image(_: &Operator) {
     let site = Site::with_cluster("broken");
-    let load = Load::start(&site, "load", 45);
+    let load = Load::start(&site, "load");
     site.apply(BROKEN, "");
     without_image(&site, 1);
     site.says("Degraded", "True", PATIENCE);
@@ -161,7 +160,7 @@ pub fn broken_image(_: &Operator) {
     site.apply(&image(), "");
     wanted("a broken image repaired by the spec alone", site.ready(PATIENCE), REPAIR);
     assert!(run_by(&site, &image()));
-    load.finish(45).must_not_fail("two nodes serve W=2");
+    load.finish().must_not_fail("two nodes serve W=2");
     // Two nodes that do not serve must not wait for each other.
     site.apply(BROKEN, "");
     without_image(&site, 1);
@@ -176,31 +175,31 @@ pub fn broken_image(_: &Operator) {
 
 pub fn operator_killed(operator: &Operator) {
     let site = Site::with_cluster("takeover");
-    let load = Load::start(&site, "load", TAKEOVER_LOAD_S);
+    let load = Load::start(&site, "load");
     let before = site.uids();
     site.apply(&next_image(), "");
     eventually("the first pod is replaced", PATIENCE, || {
         if site.uids() == before { Err("none is".to_owned()) } else { Ok(()) }
     });
     let holder = lease_holder();
-    let how = if operator.kill(&holder) { "killed" } else { "ended by Kubernetes: its machine is another one" };
+    if !operator.kill(&holder) {
+        report::skip("the operator is no process that this user can kill, so it could give its lease back");
+    }
     let (next, took) = eventually("another operator holds the lease", PATIENCE, || match lease_holder() {
         next if next != holder && !next.is_empty() => Ok(next),
         same => Err(same),
     });
     wanted("takeover", took, TAKEOVER);
-    report::say(format!("{holder} was {how}; {next} went on"));
+    report::say(format!("{next} took over from {holder}"));
     rolled(&site, &before);
     assert!(run_by(&site, &next_image()));
-    let is_covered = load.is_running();
-    let outcome = load.finish(TAKEOVER_LOAD_S);
-    assert!(is_covered, "the load ended before the rollout did");
+    let outcome = load.finish();
     outcome.must_not_fail("a rollout with a takeover cost requests");
     site.end();
 }
 
 fn lease_holder() -> String {
-    let leases = get(&["leases", "-n", "driftkv-system"]).unwrap_or_default();
-    let ours = leases["items"].as_array().into_iter().flatten().find(|lease| name(lease).contains("driftkv"));
+    let leases = items(&format!("/apis/coordination.k8s.io/v1/namespaces/{HOME}/leases"));
+    let ours = leases.iter().find(|lease| name(lease).contains("driftkv"));
     ours.and_then(|lease| lease["spec"]["holderIdentity"].as_str().map(str::to_owned)).unwrap_or_default()
 }

@@ -8,12 +8,13 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
 
-use super::consents::{annotate, remove, rotated, says, stage};
+use super::consents::{annotate, remove, rotate, rotated, says, stage};
 use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
+use crate::operator::Operator;
 use crate::probe::Probe;
 use crate::report;
-use crate::site::{Operator, PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, Site, image, name};
 use crate::wanted;
 
 /// The length of each measured load in seconds.
@@ -42,17 +43,17 @@ fn counted(site: &Site, field: &str) -> u64 {
     targets.iter().filter_map(|target| target[field].as_u64()).sum()
 }
 
-pub fn timing_and_drops(operator: &Operator) {
-    let site = stage(operator);
-    let before = Load::start(&site, "before", LOAD_S).finish(LOAD_S).p50_ms("put");
+pub fn timing_and_drops(_: &Operator) {
+    let site = stage("timing");
+    let before = Load::run_for(&site, "before", LOAD_S, "").p50_ms("put");
     begin(&site, "{id: delayed, for: 120s, seed: 7, faults: [{kind: delay, from: '*', to: '*', mean: 20ms}]}");
-    let during = Load::start(&site, "delayed", LOAD_S).finish(LOAD_S).p50_ms("put");
+    let during = Load::run_for(&site, "delayed", LOAD_S, "").p50_ms("put");
     end(&site);
     report::say(format!("delay 20 ms on all links: p50 of a put {before:.1} ms before, {during:.1} ms during"));
     assert!(during >= before + 20.0 && counted(&site, "delayed") > 100, "the delay does not show");
     slow_disk(&site);
     begin(&site, "{id: lossy, for: 120s, seed: 7, faults: [{kind: drop, between: [demo-0, demo-1], rate: 5%}]}");
-    Load::start(&site, "lossy", LOAD_S).finish(LOAD_S);
+    Load::run_for(&site, "lossy", LOAD_S, "");
     end(&site);
     let (seen, dropped) = (counted(&site, "seen") as f64, counted(&site, "dropped") as f64);
     let (mean, sigma) = (seen * 0.05, (seen * 0.05 * 0.95).sqrt());
@@ -62,6 +63,7 @@ pub fn timing_and_drops(operator: &Operator) {
         mean + 3.0 * sigma
     ));
     assert!(seen > 200.0 && (dropped - mean).abs() <= 3.0 * sigma, "{dropped} of {seen}");
+    site.end();
 }
 
 /// The total time and the number of a node's disk syncs.
@@ -80,7 +82,7 @@ fn slow_disk(site: &Site) {
     let mean_ms = |(s, n): (f64, f64), (s2, n2): (f64, f64)| 1_000.0 * (s2 - s) / (n2 - n).max(1.0);
     begin(site, "{id: slow-disk, for: 120s, seed: 7, faults: [{kind: slow-disk, node: demo-2, mean: 50ms}]}");
     let before = [1, 2].map(|node| syncs(site, node));
-    let outcome = Load::start_with(site, "slow-disk", LOAD_S, "-w 3").finish(LOAD_S);
+    let outcome = Load::run_for(site, "slow-disk", LOAD_S, "-w 3");
     let after = [1, 2].map(|node| syncs(site, node));
     end(site);
     let [other, slow] = [0, 1].map(|index| mean_ms(before[index], after[index]));
@@ -105,9 +107,9 @@ fn siblings(site: &Site, node: u32, key: &str) -> usize {
     value["siblings"].as_array().map_or(0, Vec::len)
 }
 
-pub fn partition_and_pause(operator: &Operator) {
-    let site = stage(operator);
-    let load = Load::start(&site, "cut", 20);
+pub fn partition_and_pause(_: &Operator) {
+    let site = stage("cut");
+    let (token, load) = (rotate(&site), Load::start(&site, "cut"));
     let cut = "{id: cut, for: 120s, allowQuorumLoss: true, faults: [{kind: partition, groups: [[demo-0, demo-1], [demo-2, demo-3, demo-4]]}]}";
     begin(&site, cut);
     let keys: Vec<String> = (0..8).map(|index| format!("both-{index}")).collect();
@@ -132,8 +134,10 @@ pub fn partition_and_pause(operator: &Operator) {
         0 => Ok(()),
         left => Err(format!("{left} hints")),
     });
-    load.finish_healed(20);
+    load.finish();
     pause(&site);
+    rotated(&site, &token);
+    site.end();
 }
 
 /// How many hints others hold for the node, according to the status.
@@ -143,7 +147,7 @@ fn owed(site: &Site, node: u32) -> u64 {
 
 fn pause(site: &Site) {
     // The operator asks a silent node for a while, so its status may show the hints only after some seconds.
-    let load = Load::start(site, "pause", 25);
+    let load = Load::start(site, "pause");
     annotate(site, "{id: asleep, for: 22s, faults: [{kind: pause, node: demo-3, down: 20s}]}");
     let (hints, _) = eventually("hints are kept for the sleeper", PATIENCE, || match owed(site, 3) {
         0 => Err("none".to_owned()),
@@ -155,12 +159,12 @@ fn pause(site: &Site) {
         left => Err(format!("{left} hints")),
     });
     report::say(format!("pause 20 s: {hints} hints for demo-3, none {:.1} s after the end", took.as_secs_f64()));
-    load.finish_healed(25);
+    load.finish();
 }
 
-pub fn kill_and_ids(operator: &Operator) {
-    let site = stage(operator);
-    let load = Load::start(&site, "kill", 20);
+pub fn kill_and_ids(_: &Operator) {
+    let site = stage("crash");
+    let load = Load::start(&site, "kill");
     let before = site.uids();
     let text = "{id: kill-once, for: 15s, faults: [{kind: crash, node: demo-1, after: 1s}]}";
     annotate(&site, text);
@@ -174,7 +178,7 @@ pub fn kill_and_ids(operator: &Operator) {
     });
     report::say(format!("kill: demo-1 is another pod and Ready after {:.1} s", took.as_secs_f64()));
     says(&site, "ChaosEnded", PATIENCE);
-    load.finish(20);
+    load.finish();
     let killed = site.uids();
     assert_eq!(killed.iter().filter(|pod| !before.contains(pod)).count(), 1, "one pod, once");
     remove(&site);
@@ -183,7 +187,7 @@ pub fn kill_and_ids(operator: &Operator) {
     let (words, _) = says(&site, "ChaosIdUsed", PATIENCE);
     report::say(format!("the same id again: {words}"));
     assert_eq!(site.uids(), killed, "nothing was killed again");
-    remove(&site);
+    site.end();
 }
 
 /// When the experiment ends, according to the status.
@@ -193,13 +197,14 @@ fn ends_at(site: &Site) -> SystemTime {
     time.into()
 }
 
-pub fn ends(operator: &Operator) {
-    let site = stage(operator);
-    rotated(&site);
+/// An experiment that harms nothing.
+fn delay(id: &str, seconds: u32) -> String {
+    format!("{{id: {id}, for: {seconds}s, faults: [{{kind: delay, from: '*', to: '*', mean: 5ms}}]}}")
+}
+
+pub fn ends(_: &Operator) {
+    let site = stage("ends");
     let probes = [0, 3].map(|node| Probe::new(&site, node));
-    let delay = |id: &str, seconds: u32| {
-        format!("{{id: {id}, for: {seconds}s, faults: [{{kind: delay, from: '*', to: '*', mean: 5ms}}]}}")
-    };
     begin(&site, &delay("removed", 300));
     remove(&site);
     let (_, took) = eventually("the nodes say that it was cleared", PATIENCE, || {
@@ -208,18 +213,20 @@ pub fn ends(operator: &Operator) {
     });
     wanted("healed after the annotation was removed", took, SOON);
     says(&site, "ChaosCleared", PATIENCE);
-    without_operator(operator, &site, &probes, &delay("alone", 20));
     rollout_waits(&site, &delay("busy", 20));
     site.end();
 }
 
 /// Without an operator, the nodes must end the experiment themselves.
-fn without_operator(operator: &Operator, site: &Site, probes: &[Probe], text: &str) {
-    begin(site, text);
-    let until = ends_at(site);
+pub fn without_operator(operator: &Operator) {
+    let site = stage("alone");
+    let probes = [0, 3].map(|node| Probe::new(&site, node));
+    begin(&site, &delay("alone", 15));
+    let until = ends_at(&site);
     operator.scale(0);
+    assert!(SystemTime::now() < until, "the experiment ended before the operator did");
     let mut latest = Duration::ZERO;
-    for probe in probes {
+    for probe in &probes {
         let (at, _) = eventually("the node ended it", PATIENCE, || match probe.state("alone") {
             (state, at) if state == "expired" => Ok(at),
             (state, at) => {
@@ -233,7 +240,8 @@ fn without_operator(operator: &Operator, site: &Site, probes: &[Probe], text: &s
     wanted("ended by the nodes after endsAt, with the operator dead", latest, EXPIRY);
     assert!(latest <= EXPIRY, "ended {latest:?} after endsAt");
     operator.resume();
-    says(site, "ChaosEnded", PATIENCE);
+    says(&site, "ChaosEnded", PATIENCE);
+    site.end();
 }
 
 fn rollout_waits(site: &Site, text: &str) {

@@ -1,17 +1,20 @@
 //! Tries the chart as its users do: `helm test`, the examples, an upgrade from an earlier version,
 //! and a release under another name.
-//! The last two replace the installed operator, so they run last. `Operator::restore` repairs what
+//! The last two replace the installed operator, so they run alone. `Operator::restore` repairs what
 //! they leave behind.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::kube::{apply, eventually, get, helm, kubectl, list, run};
+use crate::kube::{apply, eventually, get, helm, kubectl, list};
 use crate::load::Load;
+use crate::operator::{self, HOME, OTHER, Operator, RELEASE};
+use crate::pod::Terminal;
 use crate::report;
-use crate::site::{self, Operator, PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, Site, image, name};
 use crate::wanted;
 
 const TESTED: Duration = Duration::from_secs(60);
@@ -25,11 +28,11 @@ fn root() -> PathBuf {
 
 pub fn helm_test(_: &Operator) {
     let began = std::time::Instant::now();
-    let said = helm(&["test", site::RELEASE, "-n", site::HOME, "--logs", "--timeout", "5m"]);
+    let said = helm(&["test", RELEASE, "-n", HOME, "--logs", "--timeout", "5m"]);
     assert!(said.contains("answered reads with R=2") && said.contains("passed"), "{said}");
     assert_eq!(said.matches("answered reads with R=2").count(), 1, "each log is printed once: {said}");
     wanted("helm test", began.elapsed(), TESTED);
-    let left = list(&["kvclusters,pvc", "-n", site::HOME]);
+    let left = list(&["kvclusters,pvc", "-n", HOME]);
     let left: Vec<String> = left.iter().map(name).filter(|name| name.contains("test")).collect();
     assert!(left.is_empty(), "it leaves {left:?}");
 }
@@ -65,45 +68,6 @@ fn experiments() -> Vec<String> {
     files
 }
 
-/// A Pod that starts each experiment, and clears it before the next one.
-fn experimenter(site: &Site, files: &[String]) -> Value {
-    let endpoints: Vec<String> =
-        (0..5).map(|node| format!("--endpoint={0}-{node}.{0}-nodes.{1}.svc", site.cluster, site.namespace)).collect();
-    // The nodes ask for this token.
-    let token = json!({"name": "DRIFTKV_ADMIN_TOKEN", "valueFrom": {"secretKeyRef": {
-        "name": format!("{}-admin", site.cluster), "key": "token", "optional": true}}});
-    let container = |name: String, words: Vec<String>| {
-        let arguments: Vec<String> = words.into_iter().chain(endpoints.iter().cloned()).collect();
-        json!({
-            "name": name, "image": image(), "imagePullPolicy": "IfNotPresent", "command": ["/usr/local/bin/driftkv"],
-            "args": arguments,
-            "env": [token], "volumeMounts": [{"name": "examples", "mountPath": "/examples"}],
-            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
-                "readOnlyRootFilesystem": true},
-        })
-    };
-    let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
-    let both = |file: &String| {
-        let stem = file.trim_end_matches(".yaml");
-        let apply = container(format!("apply-{stem}"), words(&format!("chaos apply -f /examples/{file}")));
-        [apply, container(format!("clear-{stem}"), words("chaos clear"))]
-    };
-    let mut steps: Vec<Value> = files.iter().flat_map(both).collect();
-    // The last experiment is not cleared, because it crashes a node.
-    steps.pop();
-    let last = steps.pop();
-    json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "experimenter"},
-        "spec": {
-            "restartPolicy": "Never", "automountServiceAccountToken": false,
-            "securityContext": {"runAsNonRoot": true, "runAsUser": 65532, "runAsGroup": 65532,
-                "seccompProfile": {"type": "RuntimeDefault"}},
-            "initContainers": steps, "containers": [last],
-            "volumes": [{"name": "examples", "configMap": {"name": "examples"}}],
-        },
-    })
-}
-
 pub fn examples(_: &Operator) {
     let directory = root().join("examples").display().to_string();
     let small = Site::new("example");
@@ -115,51 +79,45 @@ pub fn examples(_: &Operator) {
     site.ready(PATIENCE);
     let files = experiments();
     assert!(files.len() >= 8, "{files:?}");
-    kubectl(&["create", "configmap", "examples", "-n", &site.namespace, &format!("--from-file={directory}")]);
-    apply(&site.namespace, &experimenter(&site, &files).to_string());
-    let (pod, _) = eventually("every experiment was taken", PATIENCE, || {
-        let pod = get(&["pod", "experimenter", "-n", &site.namespace]).expect("the pod is there");
-        match pod["status"]["phase"].as_str() {
-            Some("Succeeded" | "Failed") => Ok(pod),
-            _ => Err(pod["status"].to_string()),
+    let terminal = Terminal::of_laboratory(&site);
+    for file in &files {
+        let text = std::fs::read_to_string(root().join("examples").join(file)).expect("an example");
+        for (words, input) in [("chaos clear", ""), ("chaos apply -f -", text.as_str())] {
+            let (code, said) = terminal.driftkv(words, input);
+            assert_eq!(code, 0, "{words}, for {file}: {said:?}");
         }
-    });
-    if pod["status"]["phase"] != "Succeeded" {
-        panic!("an experiment was refused: {}", failed_steps(&site, &pod));
     }
     report::say(format!("2 manifests Ready; {} experiments taken by five nodes: {}", files.len(), files.join(", ")));
     site.end();
 }
 
-/// The output of the steps that failed. Later steps never ran, so they have none.
-fn failed_steps(site: &Site, pod: &Value) -> String {
-    let of = |kind: &str| pod["status"][kind].as_array().cloned().unwrap_or_default();
-    let all = [of("initContainerStatuses"), of("containerStatuses")].concat();
-    let failed =
-        all.iter().filter(|step| step["state"]["terminated"]["exitCode"].as_i64().is_some_and(|code| code != 0));
-    let told = |step: &Value| {
-        let name = step["name"].as_str().unwrap_or_default();
-        let said = run("kubectl", &["logs", "experimenter", "-n", &site.namespace, "-c", name], "");
-        format!("{name}: {}{}", said.out, said.error)
-    };
-    failed.map(told).collect()
+/// The program of Helm 3. If there is none, the scenario is skipped, but goes on with `helm`.
+fn helm3() -> &'static str {
+    let version = |program: &str| Command::new(program).args(["version", "--short"]).output();
+    let is_3 = |program: &&str| version(program).is_ok_and(|said| said.stdout.starts_with(b"v3."));
+    ["helm3", "helm"].into_iter().find(is_3).unwrap_or_else(|| {
+        report::skip("neither `helm` nor `helm3` is Helm 3");
+        "helm"
+    })
 }
 
 pub fn upgrade(operator: &Operator) {
-    helm(&["uninstall", site::RELEASE, "-n", site::HOME, "--wait", "--timeout", "2m"]);
+    let helm3 = helm3();
+    operator.uninstall();
     apply("default", SINCE);
-    site::install(site::RELEASE, site::HOME, &root().join(BEFORE).display().to_string(), &["--take-ownership"]);
+    operator::install(helm3, RELEASE, HOME, &root().join(BEFORE).display().to_string(), &["--take-ownership"]);
     let site = Site::with_cluster("upgrade");
-    let load = Load::start(&site, "load", 30);
+    let load = Load::start(&site, "load");
+    load.warm_up();
     let before = (site.uids(), site.ring(), revision(&site));
     let began = std::time::Instant::now();
     kubectl(&["delete", "clusterrole,clusterrolebinding", "e2e-since"]);
-    operator.reinstall();
+    operator.install_with(helm3);
     site.ready(PATIENCE);
     wanted("the chart upgraded, and the cluster Ready", began.elapsed(), UPGRADED);
-    let charts = helm(&["list", "-n", site::HOME, "-o", "json"]);
+    let charts = helm(&["list", "-n", HOME, "-o", "json"]);
     assert!(!charts.contains("driftkv-0.1.0"), "{charts}");
-    load.finish(30).must_not_fail("an upgrade of the operator must not cost requests");
+    load.finish().must_not_fail("an upgrade of the operator must not cost requests");
     let is_same = revision(&site) == before.2;
     if is_same {
         assert_eq!(site.uids(), before.0, "the template is the same, and so are the pods");
@@ -177,15 +135,14 @@ fn revision(site: &Site) -> Value {
 
 pub fn another_release(operator: &Operator) {
     let site = Site::with_cluster("other-release");
-    let load = Load::start(&site, "load", 5);
-    load.finish(5);
+    Load::run_for(&site, "load", 5, "");
     let before = (site.uids(), site.ring());
-    helm(&["uninstall", site::RELEASE, "-n", site::HOME, "--wait", "--timeout", "2m"]);
+    operator.uninstall();
     assert_eq!(site.uids(), before.0, "clusters stay when the operator goes");
-    let chart = site::chart();
-    let refused = site::try_install(site::OTHER, site::OTHER, &chart, &[]);
+    let chart = operator::chart();
+    let refused = operator::try_install("helm", OTHER, OTHER, &chart, &[]);
     assert!(!refused.is_ok && refused.error.contains("ownership"), "the CRD is another release's: {refused:?}");
-    site::install(site::OTHER, site::OTHER, &chart, &["--take-ownership"]);
+    operator::install("helm", OTHER, OTHER, &chart, &["--take-ownership"]);
     site.apply(&image(), "limits: {siblingsMax: 33}");
     eventually("the other release's operator acts", PATIENCE, || {
         let now = site.uids();
@@ -194,7 +151,7 @@ pub fn another_release(operator: &Operator) {
     site.ready(PATIENCE);
     assert_eq!(site.ring(), before.1, "the same nodes and data");
     Load::check_again(&site, "load");
-    report::say(format!("release {} took over from {}", site::OTHER, site::RELEASE));
+    report::say(format!("release {} took over from {}", OTHER, RELEASE));
     operator.restore();
     site.end();
 }

@@ -1,64 +1,60 @@
 //! Checks who may start an experiment. It needs three consents, a text without mistakes, a token,
 //! and permission by the chart's admission policy if that is installed.
-//! Also provides the site of all experiments: five nodes that allow faults. Scenarios share it.
+//! Also provides the site of all experiments: five nodes that allow faults.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::Value;
 use tonic::Code;
 
 use crate::kube::{apply, condition, eventually, get, kubectl, try_kubectl};
+use crate::operator::Operator;
+use crate::pod::Terminal;
 use crate::probe::{Probe, token};
 use crate::report;
-use crate::site::{Operator, PATIENCE, Site, image};
+use crate::site::{PATIENCE, Site, image};
 
 const KEY: &str = "chaos.driftkv.io/experiment";
 const LABEL: &str = "chaos.driftkv.io/allowed";
 const NODES: u32 = 5;
 
-/// The site of all experiments, with every consent given.
-pub fn stage(operator: &Operator) -> Site {
-    if let Some(site) = Site::left("chaos", NODES) {
-        site.ready(PATIENCE);
-        return site;
-    }
-    let site = begin();
-    operator.allow_chaos(true);
+/// A site for experiments, with every consent given.
+pub fn stage(namespace: &str) -> Site {
+    let site = begin(namespace);
     allow(&site);
     site
 }
 
-fn begin() -> Site {
-    let site = Site { replicas: NODES, ..Site::new("chaos") };
+fn begin(namespace: &str) -> Site {
+    let site = Site { replicas: NODES, ..Site::new(namespace) };
     site.apply(&image(), "allowFaults: true");
     site.ready(PATIENCE);
-    // Kubernetes needs some time to bring the new token to the nodes. `rotated` checks it at the
-    // end.
-    *FIRST_TOKEN.lock().unwrap() = token(&site);
-    let secret = format!("{}-admin", site.cluster);
-    kubectl(&["annotate", "secret", &secret, "-n", &site.namespace, "driftkv.io/rotate=e2e"]);
     site
 }
 
-/// The first token of the site.
-static FIRST_TOKEN: Mutex<String> = Mutex::new(String::new());
+/// Asks for a new token. Returns the old one. Kubernetes needs some time to bring the new token to
+/// the nodes, so a scenario does other things before it calls [`rotated`].
+pub fn rotate(site: &Site) -> String {
+    let (first, secret) = (token(site), format!("{}-admin", site.cluster));
+    kubectl(&["annotate", "secret", &secret, "-n", &site.namespace, "driftkv.io/rotate=e2e"]);
+    first
+}
 
 /// Waits until the nodes accept only the new token.
-pub fn rotated(site: &Site) {
-    let (first, secret) = (FIRST_TOKEN.lock().unwrap().clone(), format!("{}-admin", site.cluster));
+pub fn rotated(site: &Site, first: &str) {
+    let secret = format!("{}-admin", site.cluster);
     let template = "go-template={{.data.accepted | base64decode}}";
     let words = ["get", "secret", &secret, "-n", &site.namespace, "-o", template];
     eventually("only the new token is accepted", PATIENCE, || {
         let accepted = kubectl(&words);
-        if accepted.lines().count() == 1 && !accepted.contains(&first) {
+        if accepted.lines().count() == 1 && !accepted.contains(first) {
             Ok(())
         } else {
             Err("the old token is still accepted".to_owned())
         }
     });
     let probe = Probe::new(site, 0);
-    let (_, took) = eventually("the nodes refuse the old token", PATIENCE, || match probe.faults_as(Some(&first)) {
+    let (_, took) = eventually("the nodes refuse the old token", PATIENCE, || match probe.faults_as(Some(first)) {
         Err(refused) if refused.code() == Code::Unauthenticated => Ok(()),
         other => Err(format!("{other:?}")),
     });
@@ -110,7 +106,7 @@ const PAUSE: &str = "{id: refused, for: 10s, faults: [{kind: pause, node: demo-0
 
 pub fn refusals(operator: &Operator) {
     operator.allow_chaos(false);
-    let site = begin();
+    let site = begin("consents");
     annotate(&site, PAUSE);
     let (words, _) = says(&site, "ChaosNotPermitted", PATIENCE);
     assert!(words.contains("--allow-chaos") && words.contains(LABEL), "both are named: {words}");
@@ -134,6 +130,24 @@ pub fn refusals(operator: &Operator) {
     assert!(!events.trim().is_empty(), "each refusal is a Warning event");
     forged(&site);
     policy(&site);
+    site.end();
+}
+
+/// Any pod may use the client port. A pod without the labels of the laboratory does not reach the
+/// admin port, even with the token.
+pub fn strangers(_: &Operator) {
+    let site = Site::new("strangers");
+    site.apply(&image(), "allowFaults: true");
+    site.ready(PATIENCE);
+    let (stranger, laboratory) = (Terminal::of_stranger(&site), Terminal::of_laboratory(&site));
+    for (code, said) in [stranger.driftkv("put k v", ""), laboratory.driftkv("chaos status", "")] {
+        assert_eq!(code, 0, "{said:?}");
+    }
+    match stranger.driftkv("chaos status", "") {
+        (0, _) => report::skip("a stranger reached the admin port, so this Kubernetes enforces no NetworkPolicy"),
+        (code, said) => assert!(code == 4 && said.error.contains("3 of 3 nodes did not answer"), "{code} {said:?}"),
+    }
+    site.end();
 }
 
 /// A small cluster whose spec does not allow faults, in a namespace that does not allow them
@@ -196,5 +210,9 @@ fn policy(site: &Site) {
     assert!(said.is_ok, "the group in the policy may write it: {}", said.error);
     kubectl(&["annotate", "kvcluster", &site.cluster, "-n", &site.namespace, "of=somebody-else"]);
     crate::kube::run("kubectl", &["delete", "-f", "-"], &yaml);
+    eventually("the policy is gone", PATIENCE, || {
+        let said = try_kubectl(&dry);
+        if said.is_ok { Ok(()) } else { Err(said.error) }
+    });
     assert!(get(&["kvcluster", &site.cluster, "-n", &site.namespace]).is_some());
 }

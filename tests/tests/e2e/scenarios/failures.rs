@@ -1,12 +1,15 @@
 //! Takes pods and machines away under load.
 
+use std::panic::{UnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::kube::{eventually, get, kubectl};
+use crate::kube::{condition, eventually, get, kubectl};
 use crate::load::Load;
-use crate::site::{Operator, PATIENCE, Site, name};
+use crate::operator::Operator;
+use crate::report::skip;
+use crate::site::{PATIENCE, Site, name};
 use crate::wanted;
 
 const AGAIN: Duration = Duration::from_secs(15);
@@ -21,7 +24,7 @@ fn replaced(site: &Site, pod: &str, uid: &str) -> Duration {
         let pods = site.pods();
         let found = pods.iter().find(|candidate| name(candidate) == pod).ok_or("there is no such pod")?;
         let is_new = found["metadata"]["uid"] != uid;
-        let ready = crate::kube::condition(found, "Ready").is_some_and(|(status, _)| status == "True");
+        let ready = condition(found, "Ready").is_some_and(|(status, _)| status == "True");
         if is_new && ready { Ok(()) } else { Err(found["status"]["phase"].to_string()) }
     });
     took
@@ -29,19 +32,20 @@ fn replaced(site: &Site, pod: &str, uid: &str) -> Duration {
 
 pub fn killed_pod(_: &Operator) {
     let site = Site::with_cluster("kill");
-    let load = Load::start(&site, "load", 25);
+    let load = Load::start(&site, "load");
     let (pod, uid) = site.uids()[1].clone();
     kubectl(&["delete", "pod", &pod, "-n", &site.namespace, KILL, "--wait=false"]);
     wanted("a killed pod is Ready again", replaced(&site, &pod, &uid), AGAIN);
     site.ready(PATIENCE);
-    load.finish(25);
+    load.finish();
     site.end();
 }
 
 pub fn all_killed(_: &Operator) {
     let site = Site::with_cluster("kill-all");
     let ring = site.ring();
-    let load = Load::start(&site, "load", 10);
+    let load = Load::start(&site, "load");
+    load.warm_up();
     let before = site.uids();
     let mut words = vec!["delete", "pods", "-n", &site.namespace, KILL, "--wait=false"];
     words.extend(before.iter().map(|(pod, _)| pod.as_str()));
@@ -53,31 +57,56 @@ pub fn all_killed(_: &Operator) {
     site.ready(PATIENCE);
     wanted("all pods killed at once, Ready again", began.elapsed(), 2 * AGAIN);
     assert_eq!(site.ring(), ring, "one ring, the same one");
-    load.finish(10);
+    load.finish();
     site.end();
 }
 
-pub fn drained(_: &Operator) {
-    let site = Site::with_cluster("drain");
+/// Drains the machine of the first pod. `meanwhile` gets the name and the UID of that pod, and runs
+/// before the machine takes pods again.
+fn drain(site: &Site, meanwhile: impl FnOnce(&str, &str) + UnwindSafe) {
     let pod = site.pods()[0].clone();
     let (host, uid) = (pod["spec"]["nodeName"].as_str().unwrap(), pod["metadata"]["uid"].as_str().unwrap());
-    let load = Load::start(&site, "load", 40);
-    // The machine also runs Jobs and pods of other clusters. Drain only the pods of this cluster.
+    // The machine also runs the operator and the load. Drain only the pods of this cluster.
     let selector = format!("--pod-selector=driftkv.io/cluster={}", site.cluster);
-    let began = Instant::now();
-    let drained = std::panic::catch_unwind(|| {
-        kubectl(&["drain", host, &selector, "--delete-emptydir-data", "--ignore-daemonsets", "--timeout=90s"])
+    let outcome = catch_unwind(|| {
+        kubectl(&["drain", host, &selector, "--delete-emptydir-data", "--ignore-daemonsets", "--timeout=90s"]);
+        meanwhile(&name(&pod), uid);
     });
-    let back = drained.and_then(|_| std::panic::catch_unwind(|| replaced(&site, &name(&pod), uid)));
     kubectl(&["uncordon", host]);
-    if let Err(panic) = back {
-        std::panic::resume_unwind(panic);
+    outcome.unwrap_or_else(|panic| resume_unwind(panic));
+}
+
+pub fn drained_with_volume(_: &Operator) {
+    let site = Site::with_cluster("drain");
+    let machine = || site.pods()[0]["spec"]["nodeName"].clone();
+    if !site.volume(0)["spec"]["nodeAffinity"].to_string().contains("kubernetes.io/hostname") {
+        skip("the default StorageClass does not bind volumes to a machine");
+        return site.end();
     }
+    let (load, before) = (Load::start(&site, "load"), machine());
+    drain(&site, |pod, _| {
+        eventually("the pod waits for its machine", PATIENCE, || match condition(&site.pod(pod), "PodScheduled") {
+            Some((_, reason)) if reason == "Unschedulable" => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+        site.says("Ready", "False", PATIENCE);
+        site.says("Available", "True", PATIENCE);
+    });
+    wanted("Ready after the machine came back", site.ready(PATIENCE), 2 * AGAIN);
+    load.finish().must_not_fail("a drain cost requests");
+    assert_eq!(machine(), before, "the pod stays with its volume");
+    assert_eq!(site.seen()["status"]["layoutVersion"], 1, "nothing has moved");
+    site.end();
+}
+
+pub fn drained_and_moved(_: &Operator) {
+    let Some(site) = Site::with_roaming_cluster("move") else { return };
+    let (load, began) = (Load::start(&site, "load"), Instant::now());
+    drain(&site, |pod, uid| {
+        replaced(&site, pod, uid);
+    });
     wanted("drained, and Ready on another machine", began.elapsed(), 2 * AGAIN);
     site.ready(PATIENCE);
-    assert!(load.is_running(), "the load ended before the drain did");
-    let outcome = load.finish(40);
-    outcome.must_not_fail("a drain cost requests");
     let (version, took) = eventually("the layout has the zones of the machines", PATIENCE, || {
         let status = site.seen()["status"].clone();
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
@@ -86,6 +115,7 @@ pub fn drained(_: &Operator) {
     });
     assert_eq!(version, 2, "the move is one change of the layout");
     wanted("the layout has the zone of the new machine", took, AGAIN);
+    load.finish().must_not_fail("a drain cost requests");
     site.end();
 }
 

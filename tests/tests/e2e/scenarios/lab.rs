@@ -12,8 +12,9 @@ use tempfile::TempDir;
 
 use super::consents::allow;
 use crate::kube::{self, Said, eventually, get, list};
+use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{Operator, PATIENCE, Site, image};
+use crate::site::{PATIENCE, Site, image};
 
 const EXPERIMENT: &str = "\
 name: cut
@@ -79,8 +80,7 @@ fn faults(out: &Path) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-pub fn experiments(operator: &Operator) {
-    operator.allow_chaos(true);
+pub fn experiments(_: &Operator) {
     let (site, home) = (Site::new("lab"), TempDir::new().unwrap());
     allow(&site);
     made(&site, home.path());

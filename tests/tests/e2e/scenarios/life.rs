@@ -8,8 +8,9 @@ use serde_json::Value;
 
 use crate::kube::{counted, eventually, get, kubectl, list};
 use crate::load::Load;
+use crate::operator::Operator;
 use crate::report;
-use crate::site::{Operator, PATIENCE, Site, image, name};
+use crate::site::{PATIENCE, Site, image, name};
 use crate::wanted;
 
 const READY: Duration = Duration::from_secs(20);
@@ -25,9 +26,7 @@ pub fn apply_to_ready(_: &Operator) {
     let nodes = status["nodes"].as_array().unwrap();
     let zones: std::collections::BTreeSet<&str> = nodes.iter().filter_map(|node| node["zone"].as_str()).collect();
     assert_eq!((nodes.len(), zones.len()), (3, 3), "a node in each zone: {status}");
-    let load = Load::start(&site, "first", 5);
-    let outcome = load.finish(5);
-    outcome.must_not_fail("nothing happens to the cluster");
+    Load::run_for(&site, "first", 5, "").must_not_fail("nothing happens to the cluster");
     println!("{}", kubectl(&["get", "kvcluster,statefulset,pods,services,pdb,networkpolicies", "-n", &site.namespace]));
     site.end();
 }
@@ -121,8 +120,7 @@ pub fn drift(_: &Operator) {
 
 pub fn delete_and_reapply(_: &Operator) {
     let site = Site::with_cluster("again");
-    let load = Load::start(&site, "before", 5);
-    load.finish(5);
+    Load::run_for(&site, "before", 5, "");
     let ring = site.ring();
     assert!(!ring.1.is_empty() && ring.1.iter().all(Value::is_string), "{ring:?}");
     kubectl(&["delete", "kvcluster", &site.cluster, "-n", &site.namespace, "--timeout=60s"]);

@@ -6,15 +6,14 @@ use serde_json::{Value, json};
 
 use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
+use crate::operator::Operator;
 use crate::report::say;
-use crate::site::{Operator, PATIENCE, Site};
+use crate::site::{PATIENCE, Site};
 use crate::wanted;
 
 /// How long a change of members should take, with the little data of a test.
 const CHANGE: Duration = Duration::from_secs(45);
 const BEFORE_S: u64 = 10;
-const SCALING_S: u64 = 100;
-const HEALING_S: u64 = 30;
 
 fn scale(site: &Site, replicas: u32) {
     kubectl(&["scale", "kvcluster", &site.cluster, "-n", &site.namespace, &format!("--replicas={replicas}")]);
@@ -36,8 +35,8 @@ fn scaled(site: &Site, replicas: u32) -> Duration {
 pub fn scaling(_: &Operator) {
     let site = Site::with_cluster("scale");
     let founders = site.uids();
-    let before = Load::start_with(&site, "before", BEFORE_S, "--bucket before").finish(BEFORE_S);
-    let load = Load::start(&site, "load", SCALING_S);
+    let before = Load::run_for(&site, "before", BEFORE_S, "--bucket before");
+    let load = Load::start(&site, "load");
     wanted("from 3 nodes to 5", scaled(&site, 5), CHANGE);
     let version = site.seen()["status"]["layoutVersion"].as_u64().unwrap();
     scale(&site, 3);
@@ -47,12 +46,10 @@ pub fn scaling(_: &Operator) {
     });
     say(format!("5 nodes are asked for again while Progressing is {:?}", progress.unwrap_or_default()));
     wanted("back to 5 on the way to 3", scaled(&site, 5), CHANGE);
-    assert!(load.is_running(), "the load ended before the change of mind did");
     wanted("from 5 nodes to 3", scaled(&site, 3), CHANGE);
     assert_eq!(site.claims(), 5, "the claims of removed nodes stay");
     wanted("to 5 again, on the claims that were kept", scaled(&site, 5), CHANGE);
-    say(if load.is_running() { "the load outlasted all changes" } else { "the load ended first" }.to_owned());
-    let during = load.finish(SCALING_S);
+    let during = load.finish();
     for op in ["get", "put"] {
         say(format!("p99 of {op}: {:.1} ms before, {:.1} ms during", before.p99_ms(op), during.p99_ms(op)));
     }
@@ -79,20 +76,25 @@ fn replaced(site: &Site, ordinal: usize, commands: &str) -> Duration {
 /// Two of three volumes are lost in turn, so most reads in the end rest on copies.
 pub fn lost_volumes(_: &Operator) {
     let site = Site::with_cluster("lost");
-    let (load, namespace) = (Load::start(&site, "load", HEALING_S), &site.namespace);
-    let commands = format!(
-        "kubectl -n {namespace} delete pvc data-demo-1 --wait=false && kubectl -n {namespace} delete pod demo-1"
-    );
-    wanted("claim and volume deleted, the node replaced", replaced(&site, 1, &commands), CHANGE);
-    let volume = site.volume(2);
-    if volume["spec"]["nodeAffinity"].is_null() {
-        let commands = lose_machine(&site, &volume);
-        wanted("a machine gone with its volume, the node replaced", replaced(&site, 2, &commands), CHANGE);
-    } else {
-        say("left out: a machine that is gone, because these volumes cannot be tied to another one".to_owned());
+    let (load, namespace) = (Load::start(&site, "load"), &site.namespace);
+    load.warm_up();
+    for ordinal in [1, 2] {
+        let commands = format!(
+            "kubectl -n {namespace} delete pvc data-demo-{ordinal} --wait=false && kubectl -n {namespace} delete pod demo-{ordinal}"
+        );
+        wanted("claim and volume deleted, the node replaced", replaced(&site, ordinal, &commands), CHANGE);
     }
-    load.finish(HEALING_S).must_not_fail("two nodes serve W=2");
-    Load::check_again(&site, "load");
+    load.finish().must_not_fail("two nodes serve W=2");
+    site.end();
+}
+
+/// The machine of a bound volume cannot be changed, so this scenario binds one that was not bound.
+pub fn lost_machine(_: &Operator) {
+    let Some(site) = Site::with_roaming_cluster("machine") else { return };
+    let load = Load::start(&site, "load");
+    let commands = lose_machine(&site, &site.volume(2));
+    wanted("a machine gone with its volume, the node replaced", replaced(&site, 2, &commands), CHANGE);
+    load.finish().must_not_fail("two nodes serve W=2");
     site.end();
 }
 

@@ -12,9 +12,10 @@ use serde_json::Value;
 
 use super::consents::{allow, says};
 use crate::kube::{self, Said, apply, kubectl};
+use crate::operator::Operator;
 use crate::probe::token;
 use crate::report;
-use crate::site::{Operator, PATIENCE, Site, image};
+use crate::site::{PATIENCE, Site, image};
 use crate::wanted;
 
 /// A value and a key that are stored, and must not appear in reports.
@@ -54,8 +55,7 @@ fn json(site: &Site, words: &[&str]) -> Value {
     serde_json::from_str(&plugin(site, &[words, &["-o", "json"]].concat())).expect("JSON of kubectl driftkv")
 }
 
-pub fn plugin_commands(operator: &Operator) {
-    operator.allow_chaos(true);
+pub fn plugin_commands(_: &Operator) {
     let site = Site::new("plugin");
     site.apply(&image(), "allowFaults: true");
     site.ready(PATIENCE);
@@ -95,13 +95,18 @@ fn status(site: &Site) {
     assert!(yaml.contains("\nname: demo\n") || yaml.starts_with("name: demo\n"), "{yaml}");
     let lines = first_lines(&mut command(site, &["status", "-W=200ms", "-o", "json"]), |lines| lines.len() == 2);
     assert!(lines.iter().all(|line| serde_json::from_str::<Value>(line).is_ok()), "a look is a line");
-    let watched = format!("timeout 20 kubectl driftkv -n {} status --watch=200ms | head -1", site.namespace);
-    let mut shell = Command::new("bash");
-    let shell = shell.env("PATH", path_of(site)).args(["-o", "pipefail", "-c", &watched]);
-    assert_eq!(kube::run_command(shell, "").0, 0, "it ends with its reader");
+    ends_with_its_reader(site);
     let words =
         kube::run_command(Command::new("kubectl").env("PATH", path_of(site)).args(["__complete", "driftkv", "st"]), "");
     assert!(words.1.out.starts_with("status\t"), "kubectl completes: {words:?}");
+}
+
+fn ends_with_its_reader(site: &Site) {
+    let mut watch = command(site, &["status", "--watch=200ms"]).stdout(Stdio::piped()).spawn().expect("kubectl");
+    BufReader::new(watch.stdout.take().unwrap()).read_line(&mut String::new()).expect("a first line");
+    let look = || watch.try_wait().expect("a child").ok_or_else(|| "it still runs".to_owned());
+    let (status, _) = kube::eventually("the watch ends with its reader", 4 * SOON, look);
+    assert!(status.success(), "{status}");
 }
 
 fn path_of(site: &Site) -> String {

@@ -3,7 +3,8 @@
 use super::changes::{BROKEN, without_image};
 use super::plugin::plugin;
 use crate::kube::{condition, eventually};
-use crate::site::{Operator, PATIENCE, Site, image};
+use crate::operator::Operator;
+use crate::site::{PATIENCE, Site, image};
 
 const SPEC: &str = "defaultTtl: 1s\nreapAfter: 2s";
 

@@ -1,0 +1,53 @@
+//! Upgrades a serving cluster from the real operator, chart and nodes of the last release, with the
+//! command of the manual.
+//! `tests/e2e/run --released` builds that release, and loads its image under the name that its chart expects.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use crate::kube::{apply, eventually, helm};
+use crate::load::Load;
+use crate::operator::{self, HOME, Operator, RELEASE};
+use crate::report::say;
+use crate::site::{PATIENCE, Site};
+
+/// The version that the programs of the release report.
+const RELEASED: &str = "0.1.0";
+const CURRENT: &str = env!("CARGO_PKG_VERSION");
+/// It names no image, so its nodes follow the operator.
+const CLUSTER: &str =
+    "{apiVersion: driftkv.io/v1alpha1, kind: KVCluster, metadata: {name: demo}, spec: {replicas: 3, partitions: 64}}";
+
+/// The folder that `tests/released/build` made, if the run asks for these scenarios.
+pub fn folder() -> Option<PathBuf> {
+    std::env::var_os("E2E_RELEASED").map(PathBuf::from)
+}
+
+pub fn upgrade(operator: &Operator) {
+    let chart = folder().expect("E2E_RELEASED").join("source/charts/driftkv").display().to_string();
+    operator.uninstall();
+    helm(&["install", RELEASE, &chart, "-n", HOME, "--take-ownership", "--wait"]);
+    let site = Site::new("released");
+    apply(&site.namespace, CLUSTER);
+    run_by(&site, RELEASED);
+    let (ring, pods, load) = (site.ring(), site.uids(), Load::start(&site, "load"));
+    helm(&["upgrade", RELEASE, &operator::chart(), "-n", HOME, "--reset-then-reuse-values", "--wait"]);
+    run_by(&site, CURRENT);
+    assert!(site.uids().iter().all(|pod| !pods.contains(pod)), "every pod was replaced");
+    assert_eq!(site.ring(), ring, "the same nodes and data");
+    assert_eq!(load.finish().failed, 0, "the upgrade cost requests");
+    say(format!("three nodes went from {RELEASED} to {CURRENT}"));
+    site.end();
+    operator.install();
+}
+
+/// Waits until the cluster is Ready, and all nodes report `version`.
+fn run_by(site: &Site, version: &str) {
+    eventually(&format!("all nodes run {version}"), PATIENCE, || {
+        let nodes = site.seen()["status"]["nodes"].as_array().cloned().unwrap_or_default();
+        let is_done = nodes.len() == 3 && nodes.iter().all(|node| node["version"] == version);
+        if is_done { Ok(()) } else { Err(Value::from(nodes).to_string()) }
+    });
+    site.ready(PATIENCE);
+}
