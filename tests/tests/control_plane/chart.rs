@@ -71,11 +71,15 @@ const REFUSED: &[(&str, &str)] = &[
     ("tracing.otlpEndpoint=collector:4317", "otlpEndpoint"),
 ];
 
-/// Tries all installations and all wrong values. Returns a summary.
-pub fn all(plane: &Plane) -> String {
+/// Installs stand-ins for the kinds of the Prometheus operator.
+pub fn install_monitoring(plane: &Plane) {
     for kind in ["servicemonitor", "prometheusrule"] {
         stand_in(plane, kind);
     }
+}
+
+/// Tries all installations and all wrong values. Returns a summary.
+pub fn all(plane: &Plane) -> String {
     for namespace in [NAMESPACE, "one", "two", "true"] {
         taken(&plane.kubectl().args(["create", "namespace", namespace]).output().expect("kubectl"), namespace);
     }

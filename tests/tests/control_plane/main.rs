@@ -1,7 +1,6 @@
 //! Tries the operator on a real API server and controller-manager, without kubelets.
 //! Run it with `make e2e`, or with `cargo test --workspace --features driftkv-tests/e2e --test
-//! control_plane`. The words selftest, kept, storage, refused, templates, members, succession and trials
-//! choose single parts.
+//! control_plane`. The name of a part, such as `trials`, chooses it.
 //!
 //! Reading order:
 //! - `plane` starts the programs of Kubernetes.
@@ -18,6 +17,12 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 use std::process::ExitCode;
+use std::sync::Arc;
+
+use libtest_mimic::{Arguments, Trial};
+use tokio::runtime::Runtime;
+
+use plane::Plane;
 
 mod audit;
 mod chart;
@@ -40,6 +45,22 @@ mod verdict;
 mod whole;
 mod wire;
 
+/// A part of the suite. It panics if it fails, and else returns what it has shown.
+type Part = fn(&Runtime, &Plane) -> String;
+
+const PARTS: &[(&str, Part)] = &[
+    ("refusals", |_, plane| refusals::all(plane)),
+    ("chart", |_, plane| chart::all(plane)),
+    ("selftest", |runtime, plane| runtime.block_on(selftest::all(plane))),
+    ("kept", |_, plane| kept::all(plane)),
+    ("storage", |runtime, plane| runtime.block_on(storage::all(plane))),
+    ("refused", |runtime, plane| runtime.block_on(refused::all(plane))),
+    ("templates", |runtime, plane| runtime.block_on(templates::all(plane))),
+    ("members", |runtime, plane| runtime.block_on(members::all(plane))),
+    ("succession", |runtime, plane| runtime.block_on(succession::all(plane))),
+    ("trials", |runtime, plane| runtime.block_on(faults_at_calls(plane))),
+];
+
 fn main() -> ExitCode {
     let programs = match plane::programs() {
         Ok(programs) => programs,
@@ -48,60 +69,40 @@ fn main() -> ExitCode {
             return if std::env::var_os("REQUIRE_ALL").is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS };
         }
     };
-    // Ignore the flags that Cargo passes.
-    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    runtime.block_on(all(programs, &|part| words.is_empty() || words.iter().any(|word| word == part)))
+    // Several parts keep the API server busy, and others measure how long a takeover takes.
+    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
+    let runtime = Runtime::new().expect("a runtime");
+    let plane = runtime.block_on(start(programs));
+    let shared = Arc::new((runtime, plane));
+    let trial = |&(name, part): &(&str, Part)| {
+        let shared = Arc::clone(&shared);
+        Trial::test(name, move || {
+            let began = std::time::Instant::now();
+            println!("{}\n{:.0} s", part(&shared.0, &shared.1), began.elapsed().as_secs_f64());
+            Ok(())
+        })
+    };
+    libtest_mimic::run(&arguments, PARTS.iter().map(trial).collect()).exit_code()
 }
 
-async fn all(programs: std::path::PathBuf, is_chosen: &dyn Fn(&str) -> bool) -> ExitCode {
-    let mut plane = plane::Plane::start(programs).await;
+async fn start(programs: std::path::PathBuf) -> Plane {
+    let mut plane = Plane::start(programs).await;
     plane.install();
+    chart::install_monitoring(&plane);
     plane.start_controllers();
-    println!("{}", refusals::all(&plane));
-    println!("{}", chart::all(&plane));
-    if is_chosen("selftest") {
-        println!("{}", selftest::all(&plane).await);
-    }
-    if is_chosen("kept") {
-        println!("{}", kept::all(&plane));
-    }
     let client = plane.client().await;
-    if ["storage", "refused", "templates", "members", "trials"].into_iter().any(is_chosen) {
-        machines::make(&client).await;
-        machines::collector_knows_monitors(&client).await;
+    machines::make(&client).await;
+    machines::collector_knows_monitors(&client).await;
+    plane
+}
+
+async fn faults_at_calls(plane: &Plane) -> String {
+    let client = plane.client().await;
+    let (references, calls) = trials::references(&client).await.unwrap_or_else(|why| panic!("{why}"));
+    let references = Arc::new(references);
+    let trials = trials::all(&client, Arc::clone(&references), &calls);
+    match tokio::join!(trials, whole::all(&client, &references)) {
+        (Ok(trials), Ok(whole)) => format!("{trials}\n{whole}"),
+        (Ok(trials) | Err(trials), Ok(whole) | Err(whole)) => panic!("{trials}\n{whole}"),
     }
-    if is_chosen("storage") {
-        println!("{}", storage::all(&plane).await);
-    }
-    if is_chosen("refused") {
-        println!("{}", refused::all(&plane).await);
-    }
-    if is_chosen("templates") {
-        println!("{}", templates::all(&plane).await);
-    }
-    if is_chosen("members") {
-        println!("{}", members::all(&plane).await);
-    }
-    if is_chosen("succession") {
-        println!("{}", succession::all(&plane).await);
-    }
-    if !is_chosen("trials") {
-        return ExitCode::SUCCESS;
-    }
-    let (references, calls) = match trials::references(&client).await {
-        Ok(known) => known,
-        Err(why) => {
-            println!("{why}");
-            return ExitCode::FAILURE;
-        }
-    };
-    let references = std::sync::Arc::new(references);
-    let trials = trials::all(&client, std::sync::Arc::clone(&references), &calls);
-    let (trials, whole) = tokio::join!(trials, whole::all(&client, &references));
-    for outcome in [&trials, &whole] {
-        let (Ok(words) | Err(words)) = outcome;
-        println!("{words}");
-    }
-    if trials.is_ok() && whole.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
