@@ -164,6 +164,8 @@ impl Plane {
         let log = File::create(self.path(&format!("{name}.log"))).expect("a log");
         let child = Command::new(program)
             .args(flags)
+            // Go's programs need less processor time if they collect garbage less often.
+            .env("GOGC", "400")
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a log"))
             .stderr(log)

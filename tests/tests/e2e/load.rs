@@ -15,6 +15,9 @@ use crate::site::{PATIENCE, Site};
 
 /// The length of a load that its scenario never ends, because it has failed.
 const SECONDS_MAX: u64 = 1_800;
+/// Requests a second. A load that accompanies a scenario shares the processors with other scenarios.
+const RATE_ACCOMPANYING: u64 = 75;
+const RATE_TIMED: u64 = 150;
 
 /// A load that is running.
 pub struct Load<'a> {
@@ -84,7 +87,7 @@ impl<'a> Load<'a> {
 
     /// Like [`Load::start`], with additional flags.
     pub fn start_with(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
-        let load = Load::begin(site, name, SECONDS_MAX, flags);
+        let load = Load::begin(site, name, &format!("--rate {RATE_ACCOMPANYING} --duration {SECONDS_MAX}s {flags}"));
         eventually("the load runs", PATIENCE, || {
             let state = load.state(name);
             if state["running"].is_object() { Ok(()) } else { Err(state.to_string()) }
@@ -102,7 +105,7 @@ impl<'a> Load<'a> {
 
     /// Loads the cluster for `seconds`. Fails the scenario if an acknowledged write is lost.
     pub fn run_for(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Outcome {
-        Load::begin(site, name, seconds, flags).checked()
+        Load::begin(site, name, &format!("--rate {RATE_TIMED} --duration {seconds}s {flags}")).checked()
     }
 
     /// Ends the load, which must have lasted until now. Fails the scenario if an acknowledged write
@@ -121,10 +124,10 @@ impl<'a> Load<'a> {
         Load { site, name: name.to_owned() }.check("again");
     }
 
-    fn begin(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Load<'a> {
+    fn begin(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
         let load = Load { site, name: name.to_owned() };
         let words = format!(
-            "lab load --rate 150 --duration {seconds}s --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
+            "lab load --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
              --timeout 500ms --retry 2s --in-flight 2000 --out /run/load -o json {flags}"
         );
         apply(&site.namespace, &format!("{}\n{}", load.claim(), load.pod(name, &words)));

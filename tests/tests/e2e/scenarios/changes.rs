@@ -66,6 +66,10 @@ fn leader(site: &Site) -> String {
 }
 
 pub fn rolling_update_with_leader(_: &Operator) {
+    // The pods may share one disk with Kubernetes, and starting a container can stop it for seconds. No
+    // store can answer a write then. A single node, to which nothing happens, shows how long that was.
+    let witness = Site { replicas: 1, ..Site::new("witness") };
+    witness.apply(&image(), "replicationFactor: 1\nreadQuorum: 1\nwriteQuorum: 1");
     let site = Site::new("leader");
     site.apply(&image(), "mode: Leader");
     site.ready(PATIENCE);
@@ -73,12 +77,8 @@ pub fn rolling_update_with_leader(_: &Operator) {
     assert_eq!(first, "demo-0", "the first node leads at first");
     // A node in the middle must be left out, and so must the last one.
     plugin(&site, &["layout", "lead", "demo-2"]);
-    // The pods may share one disk with Kubernetes, and starting a container can stop it for seconds. No
-    // store can answer a write then. A single node, to which nothing happens, shows how long that was.
-    let witness = Site { namespace: site.namespace.clone(), cluster: "witness".to_owned(), replicas: 1 };
-    witness.apply(&image(), "replicationFactor: 1\nreadQuorum: 1\nwriteQuorum: 1");
     witness.ready(PATIENCE);
-    let calm = Load::start(&witness, "calm");
+    let calm = Load::start(&witness, "load");
     let load = Load::start_with(&site, "load", "--read-mode linearizable");
     let before = site.uids();
     site.apply(&next_image(), "mode: Leader");
@@ -96,6 +96,7 @@ pub fn rolling_update_with_leader(_: &Operator) {
     assert!(slowest < HANDOVER + stood, "writes paused for {slowest:?}, and the machine only for {stood:?}");
     // The load tries a request for two seconds.
     assert!(outcome.failed == 0 || stood > HANDOVER, "{} requests failed", outcome.failed);
+    witness.end();
     site.end();
 }
 

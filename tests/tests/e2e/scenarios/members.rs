@@ -13,7 +13,6 @@ use crate::wanted;
 
 /// How long a change of members should take, with the little data of a test.
 const CHANGE: Duration = Duration::from_secs(45);
-const BEFORE_S: u64 = 10;
 
 fn scale(site: &Site, replicas: u32) {
     kubectl(&["scale", "kvcluster", &site.cluster, "-n", &site.namespace, &format!("--replicas={replicas}")]);
@@ -35,7 +34,9 @@ fn scaled(site: &Site, replicas: u32) -> Duration {
 pub fn scaling(_: &Operator) {
     let site = Site::with_cluster("scale");
     let founders = site.uids();
-    let before = Load::run_for(&site, "before", BEFORE_S, "--bucket before");
+    let before = Load::start_with(&site, "before", "--bucket before");
+    before.warm_up();
+    let before = before.finish();
     let load = Load::start(&site, "load");
     wanted("from 3 nodes to 5", scaled(&site, 5), CHANGE);
     let version = site.seen()["status"]["layoutVersion"].as_u64().unwrap();
