@@ -1,11 +1,5 @@
 # Every command of the project; `make` lists them.
 .DEFAULT_GOAL := help
-CRD := crds/driftkv.io_kvclusters.yaml
-# Built with the features of the whole workspace, as the tests are: tokio, kube and what needs them would be compiled twice else.
-CRDGEN = "$${CARGO_TARGET_DIR:-target}/debug/crdgen"
-# Helm reads no file outside of its chart.
-CHART_CRD := charts/driftkv/files/kvclusters.yaml
-RESULTS_SCHEMA := lab/schema/results-v1.json
 .PHONY: help demo up check fix test test-long sim planted bench race package e2e e2e-kind
 
 help: ## this list
@@ -20,24 +14,18 @@ up: ## builds with the laboratory, then runs FILE (default: examples/local.yaml)
 	cargo build --quiet --locked --no-default-features --features driftkv/lab -p driftkv -p driftkv-node --bins
 	@exec "$${CARGO_TARGET_DIR:-target}/debug/driftkv" up -f $(or $(FILE),examples/local.yaml)
 
-check: ## format, clippy, docs and the generated CRD, with warnings denied; changes nothing
+check: ## format, clippy and docs, with warnings denied; changes nothing
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --features driftkv-tests/e2e --locked -- -D warnings
 	cargo clippy -p driftkv-sim --bins --features planted --locked -- -D warnings
 	cargo clippy -p driftkv --no-default-features --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet
-	@cargo build --quiet --locked --workspace --bin crdgen
-	@$(CRDGEN) | diff -u $(CRD) - || { echo '$(CRD) is stale: make fix writes it anew'; exit 1; }
-	@cmp $(CRD) $(CHART_CRD) || { echo '$(CHART_CRD) is stale: make fix writes it anew'; exit 1; }
 
-fix: ## format, apply what clippy can, write all generated files anew
-	cargo fmt --all
+fix: ## write all generated files anew, apply what clippy can, format
+	DRIFTKV_WRITE=1 cargo test --quiet -p driftkv-proto --test generated
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
-	cargo build --quiet --locked --workspace --bin crdgen
-	$(CRDGEN) > $(CRD).new && mv $(CRD).new $(CRD)
-	cp $(CRD) $(CHART_CRD)
-	DRIFTKV_WRITE=1 cargo test --quiet --locked -p driftkv-proto --test generated
-	cargo run --quiet --locked -p driftkv-lab --example results_schema > $(RESULTS_SCHEMA).new && mv $(RESULTS_SCHEMA).new $(RESULTS_SCHEMA)
+	cargo fmt --all
+	DRIFTKV_WRITE=1 cargo test --quiet --locked --workspace --test generated
 
 test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
 	@tests/run '$(T)'

@@ -62,6 +62,13 @@ pub fn kubectl_driftkv() -> ExitCode {
     start(kubectl::run)
 }
 
+/// The commands and flags of `driftkv` and of `kubectl driftkv`, from which their reference is written.
+#[cfg(feature = "kubectl")]
+pub fn command_lines() -> [clap::Command; 2] {
+    use clap::CommandFactory;
+    [Args::command(), kubectl::Args::command()]
+}
+
 /// Reads the command line and runs what it says.
 fn start<A: Parser, F: Future<Output = Result<(), Failure>>>(run: impl FnOnce(A) -> F) -> ExitCode {
     let args = match args::mistakes::parse::<A>() {

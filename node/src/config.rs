@@ -37,6 +37,11 @@ pub use traces::Traces;
 /// The exit code for a configuration that cannot be used.
 pub const EXIT_USAGE: i32 = 2;
 
+/// The flags of `driftkv-node`, from which their reference is written.
+pub fn command_line() -> clap::Command {
+    Flags::command()
+}
+
 /// Everything that a node is configured with. Times are in milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {

@@ -5,8 +5,8 @@
 //! - `spec`: the fields that describe a cluster.
 //! - `manifest`: reads a manifest strictly. `driftkv up` needs only these two modules, so it does
 //!   not depend on Kubernetes.
-//! - `crd` (feature `crd`): the CustomResourceDefinition and the status. The program `crdgen`
-//!   prints `crds/driftkv.io_kvclusters.yaml`.
+//! - `crd` (feature `crd`): the CustomResourceDefinition and the status. `make fix`
+//!   writes it to `crds/driftkv.io_kvclusters.yaml`.
 //! - `controller` (feature `controller`): the operator.
 
 mod amount;

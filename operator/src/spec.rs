@@ -186,14 +186,14 @@ pub struct KVClusterSpec {
     /// The default is false. Leave it off where data matters.
     #[serde(default)]
     pub allow_faults: bool,
-    /// The container image of the nodes, such as registry.example/driftkv:0.1.0.
+    /// The container image of the nodes, such as registry.example/driftkv:1.2.3.
     /// The default is the image that the operator was started with (`--image`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(
         feature = "crd",
         schemars(length(min = 1, max = 1024)),
         x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9[][^[:space:]]*$')")
-            .message("image must be a reference such as registry.example/driftkv:0.1.0, without spaces"))
+            .message("image must be a reference such as registry.example/driftkv:1.2.3, without spaces"))
     )]
     pub image: Option<String>,
     /// The CPU and memory that each node's container requests, and its limits.

@@ -161,13 +161,7 @@ pub fn schema_text() -> String {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{ResultsDocument, schema_text};
-
-    #[test]
-    fn the_published_schema_is_that_of_the_types() {
-        let published = include_str!("../../schema/results-v1.json");
-        assert!(published == schema_text(), "lab/schema/results-v1.json is out of date: `make fix` writes it");
-    }
+    use super::ResultsDocument;
 
     #[test]
     fn another_version_is_refused_by_its_number_whatever_else_is_in_it() {

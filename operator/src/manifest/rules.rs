@@ -37,7 +37,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     problems.storage(spec);
     problems.reserved(spec.limits.disk_bytes_reserved);
     problems.zones(&spec.zones);
-    let image = "a reference such as registry.example/driftkv:0.1.0, without spaces, 1 to 1024 characters";
+    let image = "a reference such as registry.example/driftkv:1.2.3, without spaces, 1 to 1024 characters";
     problems.text("spec.image", spec.image.as_deref(), 1024, is_image, image);
     problems.resources(spec.resources.as_ref());
     problems.pods(&spec.pods);

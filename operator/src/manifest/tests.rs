@@ -248,16 +248,6 @@ fn amounts_may_be_numbers() {
 }
 
 #[test]
-fn the_crd_in_the_repository_is_the_generated_one() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../crds/driftkv.io_kvclusters.yaml");
-    let stored = std::fs::read_to_string(path).unwrap();
-    assert!(
-        stored == crd_yaml().unwrap(),
-        "stale: cargo run -p driftkv-operator --bin crdgen > crds/driftkv.io_kvclusters.yaml"
-    );
-}
-
-#[test]
 fn every_yaml_document_is_free_of_keys_that_are_booleans() {
     fn check(value: &serde_json::Value) {
         match value {

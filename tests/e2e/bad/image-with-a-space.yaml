@@ -1,4 +1,4 @@
-# refused: image must be a reference such as registry.example/driftkv:0.1.0, without spaces
+# refused: image must be a reference such as registry.example/driftkv:1.2.3, without spaces
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
 metadata:

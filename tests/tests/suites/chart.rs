@@ -59,6 +59,17 @@ fn is_label(value: &str) -> bool {
 }
 
 #[test]
+fn operator_and_nodes_run_the_image_of_this_version_by_default() {
+    let Some(objects) = rendered("kv", &chart(), &[]) else { return };
+    let operator = objects.iter().find(|object| object["kind"] == "Deployment").unwrap();
+    let container = &operator["spec"]["template"]["spec"]["containers"][0];
+    let image = concat!("driftkv:", env!("CARGO_PKG_VERSION"));
+    assert_eq!(container["image"], image);
+    let for_nodes = container["env"].as_array().unwrap().iter().find(|it| it["name"] == "DRIFTKV_OPERATOR_IMAGE");
+    assert_eq!(for_nodes.unwrap()["value"], image);
+}
+
+#[test]
 fn versions_as_flux_and_pipelines_make_them_are_taken() {
     let long = format!("0.1.0+{}-", "build.".repeat(12));
     for (version, app) in [("0.2.0+1", "0.1.0+sha.5"), ("0.2.0-rc.1+3f2a", long.as_str())] {
