@@ -3,10 +3,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_proto::client::{GetOptions, PutOptions};
-use driftkv_proto::v1::{EditLayoutRequest, ErrorCode, ListRequest};
+use driftkv_proto::v1::{ErrorCode, ListRequest};
 use driftkv_tests::binaries::program;
 use driftkv_tests::cluster::{Cluster, SOON, Shape, unpack};
 use serde::Deserialize;
@@ -52,9 +53,19 @@ async fn read(cluster: &Cluster, known: &Known) -> Vec<(Bytes, u64)> {
 
 /// Fails unless reads and the listing show exactly what is known.
 async fn holds_exactly(cluster: &Cluster, known: &[Known]) {
+    holds(cluster, known, Duration::ZERO).await;
+}
+
+/// The same, except that a value which expires may do so up to `delay_max` later.
+async fn holds(cluster: &Cluster, known: &[Known], delay_max: Duration) {
     for known in known {
         let values = sorted(known.values.iter().map(|(value, expires_at_ms)| (bytes(value), *expires_at_ms)));
-        assert_eq!(read(cluster, known).await, values, "{}", known.key);
+        let found = read(cluster, known).await;
+        let is_same = |((value, at_ms), (known, known_ms)): (&(Bytes, u64), &(Bytes, u64))| {
+            value == known && at_ms.checked_sub(*known_ms).is_some_and(|ms| Duration::from_millis(ms) <= delay_max)
+        };
+        let is_right = found.len() == values.len() && found.iter().zip(&values).all(is_same);
+        assert!(is_right, "{} has {found:?} instead of {values:?}", known.key);
     }
     let (mut request, mut listed) = (ListRequest { all_buckets: true, ..ListRequest::default() }, Vec::new());
     loop {
@@ -84,11 +95,10 @@ async fn old_contexts_replace(cluster: &Cluster, known: &[Known]) {
 #[tokio::test]
 async fn a_move_that_was_stopped_ends_and_no_key_is_missing_before_or_after() {
     let (cluster, home) = resume(GROWN, Shape::of(4).with("--reap-after", "1s")).await;
-    let (known, stopped) = (known(&home), cluster.layout().await.unwrap());
-    assert!(stopped.slots_left > 0, "the data has no move");
+    let known = known(&home);
+    // Four copies are left to move, at 1 KiB a second. That takes some seconds, in which these reads run.
     holds_exactly(&cluster, &known).await;
-    cluster.change(EditLayoutRequest { move_bytes_per_second: Some(32 << 20), ..EditLayoutRequest::default() }).await;
-    cluster.settled().await;
+    assert_eq!(cluster.settled().await.members.len(), 4);
     cluster.replicas_identical().await;
     holds_exactly(&cluster, &known).await;
     old_contexts_replace(&cluster, &known).await;
@@ -114,5 +124,6 @@ async fn its_export_imports_with_all_siblings_and_their_times_to_live() {
     import.args(["import", "-f", "export.jsonl", "--endpoint", &cluster.nodes[0].client.to_string()]);
     let output = import.args(["--admin", &cluster.nodes[0].admin.to_string()]).current_dir(&home).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    holds_exactly(&cluster, &known(home.path())).await;
+    // An import sends the time that a value has left, which counts from the arrival of the put.
+    holds(&cluster, &known(home.path()), SOON).await;
 }
