@@ -47,7 +47,7 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 
 test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrade from the last release, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
-	tests/run released
+	tests/run rolling
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::tests::damage -- --nocapture

@@ -18,7 +18,7 @@ mod members;
 mod monitoring;
 mod operator;
 mod reaping;
-mod released;
+mod rolling;
 mod seen;
 mod storm;
 mod upgrade;

@@ -1,7 +1,7 @@
 //! Proves that today's programs open what earlier releases stored, miss nothing of it, and still
 //! offer what those releases offered. `tests/fixtures/README.md` says what the data holds.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=upgrade`.
-//! Not here: the upgrade of a cluster that serves (`released`).
+//! Not here: the upgrade of a cluster that serves (`rolling`).
 
 mod from_0_1_0;
 mod from_0_2_0;

@@ -2,7 +2,7 @@
 //! No request fails, no acknowledged write is lost, and the old command works with the new nodes.
 //! Quorums are strict, so every read must see every write.
 //! It starts `driftkv-node` processes on loopback. `make test-long` runs it, and so does
-//! `make test T=released`. Both first build that release with `tests/released/build`.
+//! `make test T=rolling`. Both first build that release with `tests/released/build`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,13 +20,13 @@ const NEW: &str = env!("CARGO_PKG_VERSION");
 const WRITES: usize = 300;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of release 0.2.0: make test T=released"]
+#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
 async fn a_leaderless_cluster_is_upgraded_under_load() {
     upgrade(Shape::of(3)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of release 0.2.0: make test T=released"]
+#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
 async fn a_cluster_with_a_leader_is_upgraded_under_load() {
     upgrade(Shape::led(3)).await;
 }
@@ -97,6 +97,6 @@ fn run(command: &Path, cluster: &Cluster, words: &[&str]) -> String {
 }
 
 fn released(program: &str) -> PathBuf {
-    let folder = std::env::var_os("DRIFTKV_RELEASED").expect("`make test T=released` sets DRIFTKV_RELEASED");
+    let folder = std::env::var_os("DRIFTKV_RELEASED").expect("`make test T=rolling` sets DRIFTKV_RELEASED");
     Path::new(&folder).join("bin").join(program)
 }
