@@ -1,18 +1,19 @@
 //! Answers operators.
 //! Not here: what each answer rests on.
 
+use bytes::Bytes;
+
 use crate::base::store::{Store, StoreError};
 use crate::cluster::change::Ask;
+use crate::data::part::read_part;
 use crate::node::Node;
-use crate::shared::effect::{AdminReply, AdminRequest, Effect, PartitionDigest};
+use crate::shared::effect::{AdminReply, AdminRequest, Effect, NodeState, PartitionDigest, Status};
 use crate::shared::outbox::Hold;
 
-impl Node {
-    /// The digests of the partitions that this node reads. A copy that is under way differs from all others.
-    pub(crate) fn digests(&self) -> impl Iterator<Item = PartitionDigest> {
-        self.antientropy.trees.digests().filter(|digest| self.is_primary(digest.partition, self.me()))
-    }
+/// How much is read to estimate the size of a record.
+const SAMPLE_BYTES: u32 = 32 << 10;
 
+impl Node {
     pub(crate) fn on_admin(
         &mut self,
         store: &mut dyn Store,
@@ -21,26 +22,28 @@ impl Node {
     ) -> Result<(), StoreError> {
         let reply = match request {
             AdminRequest::Bootstrap(layout) => self.bootstrap(store, layout)?,
-            AdminRequest::GetLayout => AdminReply::Layout(self.layout.clone()),
+            AdminRequest::GetLayout => AdminReply::Layout(self.shared.layout.clone()),
             AdminRequest::GetLayouts => AdminReply::Layouts(self.layouts(store)?),
             AdminRequest::Propose { expected_version, order, at_ms } => {
-                let ask = Ask::new(token, expected_version, order, at_ms, self.now());
+                let ask = Ask::new(token, expected_version, order, at_ms, self.shared.now());
                 // Without an answer, the members have to decide first.
                 let Some(reply) = self.propose(store, ask) else { return Ok(()) };
                 reply
             }
             AdminRequest::Preview(order) => {
-                let wish = self.layout.as_ref().map(|layout| self.wish(layout, &order, self.wall_ms()));
+                let wish = self.shared.layout.as_ref().map(|layout| self.wish(layout, &order, self.shared.wall_ms()));
                 wish.transpose().map_or_else(AdminReply::Refused, AdminReply::Layout)
             }
-            AdminRequest::Lead { .. } if self.leader().is_none() => {
+            AdminRequest::Lead { .. } if self.shared.leader().is_none() => {
                 AdminReply::Refused("this cluster has no leader".to_owned())
             }
-            AdminRequest::Lead { .. } if self.leader().is_some_and(|leader| leader.is_unsafe) => AdminReply::Refused(
-                "the nodes of this cluster do not vote; each follows the first one that it reaches".to_owned(),
-            ),
+            AdminRequest::Lead { .. } if self.shared.leader().is_some_and(|leader| leader.is_unsafe) => {
+                AdminReply::Refused(
+                    "the nodes of this cluster do not vote; each follows the first one that it reaches".to_owned(),
+                )
+            }
             AdminRequest::Lead { expected_version } => {
-                let ask = Ask::to_lead(Some(token), expected_version, self.now());
+                let ask = Ask::to_lead(Some(token), expected_version, self.shared.now());
                 let Some(reply) = self.propose(store, ask) else { return Ok(()) };
                 reply
             }
@@ -56,7 +59,58 @@ impl Node {
             AdminRequest::Digests => AdminReply::Digests(self.digests().collect()),
             AdminRequest::Peek(keys) => AdminReply::Peeked(self.peek(store, &keys)?),
         };
-        self.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+        self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
         Ok(())
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        let owned = self.shared.ring.as_ref().map_or(0, |ring| ring.owned_by(self.shared.me()).len() as u32);
+        let state = match (&self.shared.layout, self.shared.not_ready()) {
+            _ if self.shared.halted.is_some() => NodeState::Halted,
+            (None, _) => NodeState::Empty,
+            _ if self.is_stopping => NodeState::Stopping,
+            _ if self.shared.restoring().is_some() => NodeState::Restoring,
+            _ if self.is_retired() => NodeState::Retired,
+            _ if self.shared.is_former() => NodeState::Retiring,
+            (_, Some(_)) => NodeState::Fencing,
+            (_, None) => NodeState::Serving,
+        };
+        Status {
+            boot: self.minting.boot,
+            synced: self.shared.outbox.synced,
+            cluster: self.shared.layout.as_ref().map(|l| l.cluster_id),
+            layout_version: self.shared.outbox.layout_version,
+            zone: self.shared.layout.as_ref().and_then(|layout| Some(layout.member(self.shared.me())?.zone.clone())),
+            leader: self.shared.leader(),
+            leads: self.leads(),
+            age_ms: self.age_ms(),
+            state,
+            peers: self.shared.peers.statuses(self.shared.layout.as_ref(), self.antientropy.completed()),
+            hints: self.hints.iter().collect(),
+            partitions_owned: owned,
+            partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
+            moves: self.move_status(),
+            reaping: self.reap_status(),
+            hold: self.hold,
+            restoring: self.shared.restoring(),
+            partitions_dirty: self.antientropy.count_dirty(),
+            keys: self.antientropy.trees.keys(),
+            in_flight: self.in_flight() as u64,
+            counters: self.shared.outbox.counters.iter().map(|(name, count)| (*name, *count)).collect(),
+        }
+    }
+
+    /// Estimates the size of all records from the first few of one partition. Keys lie in random order.
+    fn bytes_stored(&self, store: &dyn Store) -> Result<u64, StoreError> {
+        let Some(digest) = self.digests().max_by_key(|digest| digest.keys) else { return Ok(0) };
+        let (sample, _) =
+            read_part(store, digest.partition, self.shared.settings.cluster.partitions, Bytes::new(), SAMPLE_BYTES)?;
+        let bytes: usize = sample.iter().map(|(key, record)| key.len() + record.len()).sum();
+        Ok((bytes / sample.len().max(1)) as u64 * self.antientropy.trees.keys())
+    }
+
+    /// The digests of the partitions that this node reads. A copy that is under way differs from all others.
+    fn digests(&self) -> impl Iterator<Item = PartitionDigest> {
+        self.antientropy.trees.digests().filter(|digest| self.shared.is_primary(digest.partition, self.shared.me()))
     }
 }

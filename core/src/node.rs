@@ -13,12 +13,15 @@
 //!
 //! Nothing at all leaves before the commit with this boot's count is synced.
 //!
-//! This file has this rule and the dispatch, with `node/inbound` for messages. `peers`, `hints` and
-//! `antientropy` own their state and send through the `outbox`. `coordinator`, `replica`, `fence` and
-//! `bootstrap` work on many parts at once, so they are methods of `Node` in files of their own. See
-//! `docs/design.md`, Durability.
+//! This file has this rule and the loop. `node/inbound` hands each message to its protocol, and
+//! `node/operations` each timer, sync and answer to its operation. See `docs/design.md`, Durability.
+//!
+//! `hints`, `antientropy`, `peers` and `room` own their state, and borrow what they need from `shared`. A
+//! new protocol does the same. The older ones are methods of `Node` in files of their own: `coordinator`,
+//! `lead`, `listing`, `replica`, `reap`, `admin`, and all of `cluster`.
 
 mod inbound;
+mod operations;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -28,7 +31,6 @@ use crate::base::recent::Recent;
 pub use crate::base::settings::Settings;
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::base::timers::Timers;
 use crate::cluster::change::Chain;
 use crate::cluster::fence::RollbackFence;
 use crate::cluster::moves::Moves;
@@ -36,7 +38,6 @@ use crate::data::applied::Covered;
 use crate::data::minting::Minting;
 use crate::placement::layout::Layout;
 use crate::placement::membership::Membership;
-use crate::placement::ring::Ring;
 use crate::repair::antientropy::AntiEntropy;
 use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
@@ -45,33 +46,26 @@ use crate::serve::lead::Lead;
 use crate::serve::listing::ListOp;
 use crate::serve::pace::Pace;
 use crate::serve::room::Room;
-use crate::shared::effect::{BackupHold, Effect, Failure, Input, Origin, Request};
+use crate::shared::Shared;
+use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
+use crate::shared::operation::Operation;
 use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
 
-/// The limit on all operations, as a multiple of the limit on those whose client still waits.
-const ANSWERED_FACTOR: usize = 4;
-
 /// One node's protocol state. Drive it with [`Node::run_batch`] and [`Node::synced`].
 pub struct Node {
-    pub(crate) settings: Settings,
-    pub(crate) outbox: Outbox,
+    pub(crate) shared: Shared,
     /// The newest commit at the start of this boot.
     pub(crate) commit_at_boot: CommitNo,
-    /// The commit that holds the boot count. Nothing leaves before it is synced.
-    pub(crate) boot_commit: CommitNo,
     pub(crate) fence: RollbackFence,
     pub(crate) minting: Minting,
     pub(crate) covered: Covered,
-    pub(crate) layout: Option<Layout>,
-    pub(crate) ring: Option<Ring>,
     pub(crate) chain: Chain,
     pub(crate) lead: Lead,
     pub(crate) moves: Moves,
     pub(crate) reaping: Reaping,
     pub(crate) hold: Option<BackupHold>,
     pub(crate) lists: BTreeMap<u64, ListOp>,
-    pub(crate) peers: Peers,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
     pub(crate) fetches: BTreeMap<u64, FetchOp>,
@@ -79,18 +73,16 @@ pub struct Node {
     pub(crate) forwards: BTreeMap<u64, ForwardOp>,
     /// The newest forwards that arrived here, to recognise one that the network doubled.
     pub(crate) forwarded_here: Recent<(Incarnation, u64)>,
-    pub(crate) timers: Timers,
     /// Operations whose client has its answer, and which go on until every replica has the write or
     /// the repair.
     pub(crate) answered: BTreeSet<u64>,
     pub(crate) is_stopping: bool,
     pub(crate) pace: Pace,
     pub(crate) room: Room,
-    /// Operations that read or wrote the store in this batch. They must not answer before the
-    /// commit of the batch is synced.
-    opened: Vec<u64>,
-    local_acks: VecDeque<(CommitNo, u64)>,
-    held: Vec<(CommitNo, Effect)>,
+    /// The operations that wait for the sync of a commit.
+    pub(crate) local_acks: VecDeque<(CommitNo, Operation)>,
+    /// The effects that wait for the sync of a commit.
+    pub(crate) held: Vec<(CommitNo, Effect)>,
 }
 
 impl Node {
@@ -106,17 +98,12 @@ impl Node {
         let mut node = Node {
             covered: Covered::open(store, &settings, now)?,
             hints: Hints::open(store, &settings)?,
-            peers: Peers::open(store)?,
             antientropy: AntiEntropy::new(&settings),
-            outbox: Outbox::new(minting.boot, commit_at_boot, now),
             reaping: Reaping::new(&settings, now),
+            shared: Shared::new(settings, Outbox::new(minting.boot, commit_at_boot, now), Peers::open(store)?),
             minting,
-            settings,
             commit_at_boot,
-            boot_commit: CommitNo(u64::MAX),
             fence,
-            layout: None,
-            ring: None,
             chain: Chain::default(),
             lead: Lead::default(),
             moves: Moves::default(),
@@ -126,23 +113,24 @@ impl Node {
             puts: BTreeMap::new(),
             forwards: BTreeMap::new(),
             forwarded_here: Recent::default(),
-            timers: Timers::default(),
             answered: BTreeSet::new(),
             is_stopping: false,
             pace: Pace::default(),
             room: Room::default(),
-            opened: Vec::new(),
             local_acks: VecDeque::new(),
             held: Vec::new(),
         };
+        node.shared.halted = RollbackFence::why_halted(store)?;
         node.load_mark(store)?;
         node.load_layout(store)?;
-        if node.restoring().is_some() {
+        node.load_moves(store)?;
+        node.load_chain(store)?;
+        if node.shared.restoring().is_some() {
             node.forget_halt(store);
         }
-        node.boot_commit = store.commit()?;
-        if let Some(why) = node.fence.halted.clone() {
-            node.outbox.push(Hold::Now, Effect::Halt(why));
+        node.shared.boot_commit = store.commit()?;
+        if let Some(why) = node.shared.halted.clone() {
+            node.shared.outbox.push(Hold::Now, Effect::Halt(why));
         }
         Ok(node)
     }
@@ -158,8 +146,8 @@ impl Node {
         now: Time,
         inputs: impl IntoIterator<Item = Input>,
     ) -> Result<(Vec<Effect>, CommitNo), StoreError> {
-        self.outbox.now = self.now().max(now);
-        self.reaping.backlog.look_at_clocks(self.now(), self.wall_ms());
+        self.shared.outbox.now = self.shared.now().max(now);
+        self.reaping.backlog.look_at_clocks(self.shared.now(), self.shared.wall_ms());
         for input in inputs {
             self.step(store, input)?;
             for early in self.take_early() {
@@ -167,12 +155,12 @@ impl Node {
             }
         }
         let commit = store.commit()?;
-        for op in std::mem::take(&mut self.opened) {
+        for op in std::mem::take(&mut self.shared.opened) {
             self.set_gate(op, commit);
             self.local_acks.push_back((commit, op));
         }
         let mut leaving = self.release(commit);
-        if commit <= self.outbox.synced {
+        if commit <= self.shared.outbox.synced {
             self.count_local_acks();
             leaving.extend(self.release(commit));
         }
@@ -182,10 +170,10 @@ impl Node {
     /// Notes that `commit` and all commits before it are durable. Returns the effects that waited
     /// for this.
     pub fn synced(&mut self, commit: CommitNo) -> Vec<Effect> {
-        self.outbox.synced = self.outbox.synced.max(commit);
-        let synced = self.outbox.synced;
+        self.shared.outbox.synced = self.shared.outbox.synced.max(commit);
+        let synced = self.shared.outbox.synced;
         let due = self.held.extract_if(.., |(at, _)| *at <= synced).map(|(_, effect)| effect);
-        let is_halted = self.fence.halted.is_some();
+        let is_halted = self.shared.halted.is_some();
         let mut leaving: Vec<Effect> = due.filter(|effect| !is_halted || may_leave_halted(effect)).collect();
         if planted(Bug::StampedWhenSent) {
             self.stamp_anew(&mut leaving);
@@ -197,9 +185,12 @@ impl Node {
 
     /// The latest time at which the node wants its next `Tick`.
     pub fn next_wake(&self) -> Time {
-        let operation = self.timers.next();
-        let housekeeping = self.antientropy.next_wake(self.now()).min(self.now().plus(self.settings.probe_interval_ms));
-        let swim = self.peers.membership.as_ref().and_then(Membership::next_timer);
+        let operation = self.shared.timers.next();
+        let housekeeping = self
+            .antientropy
+            .next_wake(self.shared.now())
+            .min(self.shared.now().plus(self.shared.settings.probe_interval_ms));
+        let swim = self.shared.peers.membership.as_ref().and_then(Membership::next_timer);
         [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake(), self.reap_wake()]
             .into_iter()
             .flatten()
@@ -209,7 +200,7 @@ impl Node {
     /// Follows the wall clock, which may be set while the driver's time goes on evenly. See
     /// [`Settings::wall_at_zero_ms`].
     pub fn set_wall_at_zero(&mut self, wall_ms: u64) {
-        self.settings.wall_at_zero_ms = wall_ms;
+        self.shared.settings.wall_at_zero_ms = wall_ms;
     }
 
     /// The count of this boot. The first boot of a data directory is 1.
@@ -219,18 +210,28 @@ impl Node {
 
     /// The layout this node uses, if it has one.
     pub fn layout(&self) -> Option<&Layout> {
-        self.layout.as_ref()
+        self.shared.layout.as_ref()
+    }
+
+    /// What this node knows of the room on disks.
+    pub fn room(&self) -> &Room {
+        &self.room
+    }
+
+    /// Notes how many bytes are free on the volume now, and how many must stay free.
+    pub fn look_at_disk(&mut self, free: u64, limit: u64) {
+        self.room.look(free, limit);
     }
 
     /// Whether the node takes client requests: it has a layout that names it, has passed the
     /// rollback fence, and is not stopping.
     pub fn is_serving(&self) -> bool {
-        !self.is_stopping && self.not_ready().is_none()
+        !self.is_stopping && self.shared.not_ready().is_none()
     }
 
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
     pub fn is_spent(&self) -> bool {
-        self.fence.halted.is_some() || self.is_retired()
+        self.shared.halted.is_some() || self.is_retired()
     }
 
     /// Stops taking client requests. Operations under way go on until [`Node::is_idle`]; then call
@@ -249,13 +250,13 @@ impl Node {
     /// Writes the clean-stop marker as the last commit, so that epochs stay valid over the restart.
     /// That commit also has what was last seen of the peers. Nothing may be stepped afterwards.
     pub fn finish(&mut self, store: &mut dyn Store) -> Result<CommitNo, StoreError> {
-        self.peers.save(store);
+        self.shared.peers.save(store);
         self.minting.mark_clean_stop(store);
         store.commit()
     }
 
     fn count_local_acks(&mut self) {
-        while self.local_acks.front().is_some_and(|(commit, _)| *commit <= self.outbox.synced) {
+        while self.local_acks.front().is_some_and(|(commit, _)| *commit <= self.shared.outbox.synced) {
             if let Some((_, op)) = self.local_acks.pop_front() {
                 self.on_local_ack(op);
             }
@@ -265,16 +266,16 @@ impl Node {
     /// Returns the new effects that may leave now, and holds back the others.
     fn release(&mut self, newest: CommitNo) -> Vec<Effect> {
         let mut leaving = Vec::new();
-        for (hold, effect) in self.outbox.take() {
+        for (hold, effect) in self.shared.outbox.take() {
             let gate = match hold {
-                Hold::Now => self.outbox.synced,
+                Hold::Now => self.shared.outbox.synced,
                 Hold::Batch => newest,
             };
-            if self.fence.halted.is_some() && !may_leave_halted(&effect) {
+            if self.shared.halted.is_some() && !may_leave_halted(&effect) {
                 continue;
             }
-            let gate = gate.max(self.boot_commit);
-            if gate <= self.outbox.synced || planted(Bug::EffectBeforeSync) {
+            let gate = gate.max(self.shared.boot_commit);
+            if gate <= self.shared.outbox.synced || planted(Bug::EffectBeforeSync) {
                 leaving.push(effect);
             } else {
                 self.held.push((gate, effect));
@@ -296,17 +297,17 @@ impl Node {
 
     fn on_client(&mut self, store: &mut dyn Store, token: u64, at: Time, request: Request) -> Result<(), StoreError> {
         if self.is_stopping {
-            self.outbox.reply(Hold::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
-        } else if let Some(why) = self.not_ready() {
-            self.outbox.reply(Hold::Now, token, Err(Failure::NotReady(why.to_owned())));
+            self.shared.outbox.reply(Hold::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
+        } else if let Some(why) = self.shared.not_ready() {
+            self.shared.outbox.reply(Hold::Now, token, Err(Failure::NotReady(why.to_owned())));
         } else if self.is_overloaded() {
-            let in_flight = self.settings.in_flight_max;
-            self.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
+            let in_flight = self.shared.settings.in_flight_max;
+            self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
         } else if let Some(failure) = self.expired(at, &request) {
-            self.outbox.reply(Hold::Now, token, Err(failure));
+            self.shared.outbox.reply(Hold::Now, token, Err(failure));
         } else if self.is_hopeless(at, &request) {
             let in_flight = self.in_flight() as u32;
-            self.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
+            self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
         } else {
             return match request {
                 Request::Get(get) => self.start_get(store, token, at, get),
@@ -317,110 +318,50 @@ impl Node {
     }
 
     fn on_tick(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if self.fence.halted.is_some() || self.restoring().is_some() {
+        if self.shared.halted.is_some() || self.shared.restoring().is_some() {
             return Ok(());
         }
         self.tick_hold(store);
-        self.tick_stamps(store);
-        while let Some(op) = self.timers.pop(self.now()) {
+        for (op, to) in self.tick_stamps(store) {
+            self.repeat_request(op, to);
+        }
+        while let Some(op) = self.shared.timers.pop(self.shared.now()) {
             self.on_timer(store, op)?;
         }
-        self.peers.tick(store, &mut self.outbox);
+        self.shared.peers.tick(store, &mut self.shared.outbox);
         self.tick_lead(store)?;
         self.tick_chain(store)?;
-        self.covered.tick(store, self.outbox.now)?;
+        self.covered.tick(store, self.shared.outbox.now)?;
         self.tick_farewell(store);
-        if !self.is_former() {
+        if !self.shared.is_former() {
             self.tick_fence();
         }
-        if self.not_ready().is_none()
-            && let Some(ring) = &self.ring
+        if self.shared.not_ready().is_none()
+            && let Some(ring) = &self.shared.ring
         {
             if self.hold.is_none() {
-                self.hints.tick(store, &mut self.outbox, (&self.peers, ring))?;
+                self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring))?;
             }
             let mut found = |place: &[u8], record: &_| self.reaping.backlog.find(place, record);
-            self.antientropy.tick(store, &mut self.outbox, &self.peers, ring, &mut found)?;
+            self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring, &mut found)?;
             self.take_own_handoffs(store)?;
             self.tick_moves(store)?;
             self.tick_reaping(store)?;
         } else if planted(Bug::LostNodeHandsOver)
-            && self.is_former()
-            && let Some(ring) = &self.ring
+            && self.shared.is_former()
+            && let Some(ring) = &self.shared.ring
         {
-            self.hints.tick(store, &mut self.outbox, (&self.peers, ring))?;
+            self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring))?;
         }
         Ok(())
     }
 
-    // What the protocols use.
-
-    pub(crate) fn me(&self) -> Incarnation {
-        self.settings.incarnation
-    }
-
-    /// Why this node takes no requests; `None` if it does.
-    pub(crate) fn not_ready(&self) -> Option<&'static str> {
-        if self.fence.halted.is_some() {
-            return Some(
-                "its disk was rolled back, and it must not serve again; keep the other nodes running (its log says more)",
-            );
-        }
-        if self.outbox.synced < self.boot_commit {
-            return Some("its boot count is not on disk yet");
-        }
-        if self.layout.is_none() {
-            return Some("it has no layout yet; bootstrap the cluster");
-        }
-        if self.restoring().is_some() {
-            return Some("it runs on a copy of a disk, and waits for `driftkv restore`");
-        }
-        if self.is_former() {
-            return Some("it has left its cluster; ask another node");
-        }
-        (!self.fence.has_passed).then_some("it is asking a majority whether its disk is the newest they know of it")
-    }
-
-    /// The time of the running step.
-    pub(crate) fn now(&self) -> Time {
-        self.outbox.now
-    }
-
-    /// The number of operations whose client still waits.
-    pub(crate) fn in_flight(&self) -> usize {
-        self.operations().saturating_sub(self.answered.len())
-    }
-
-    fn operations(&self) -> usize {
-        self.fetches.len() + self.puts.len() + self.forwards.len() + self.lead.in_flight()
-    }
-
-    /// Whether the node takes no further request: too many clients wait, or far too many operations
-    /// go on for the sake of a slow replica.
-    pub(crate) fn is_overloaded(&self) -> bool {
-        let most = self.settings.in_flight_max as usize;
-        self.in_flight() >= most || self.operations() >= most.saturating_mul(ANSWERED_FACTOR)
-    }
-
-    /// Notes that `op` read or wrote the store in this batch. Its answer and its local
-    /// acknowledgement then wait for the commit of the batch.
-    pub(crate) fn opened_in_batch(&mut self, op: u64) {
-        self.opened.push(op);
-    }
-
-    /// Reports that the messages of `op` serve `origin`, if tracing is on.
-    pub(crate) fn runs(&mut self, origin: Origin, op: u64) {
-        if self.settings.is_traced && origin != Origin::Own {
-            self.outbox.push(Hold::Now, Effect::Runs { origin, op });
-        }
-    }
-
     /// Whether the request could not end in its time because too many others are under way.
     fn is_hopeless(&mut self, at: Time, request: &Request) -> bool {
-        let timeout_ms = at.until(self.deadline(at, request.timeout_ms()));
+        let timeout_ms = at.until(self.shared.deadline(at, request.timeout_ms()));
         // While there is no leader, nothing can end. That says nothing about how much this node can do.
         let in_flight = self.in_flight().saturating_sub(self.lead.parked_count());
-        self.pace.is_hopeless(self.now(), at, timeout_ms, in_flight)
+        self.pace.is_hopeless(self.shared.now(), at, timeout_ms, in_flight)
     }
 }
 

@@ -1,14 +1,133 @@
-//! What all protocols share.
+//! What all protocols of a node share, and the general questions that they ask of it. A protocol that
+//! borrows [`Shared`] needs no `Node`, so it can own its state.
 //!
 //! - `message`: each protocol, with arrows
 //! - `effect`: every input and every effect
-//! - `outbox`: what every protocol sends and reports through
-//! - `peers`: who is reachable
+//! - `outbox`, `operation`: what every protocol sends and reports through, and whose each operation is
+//! - `standing`, `members`, `partitions`, `peers`: whether this node may serve, who else is there, who owns
+//!   what, and who is reachable
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
+//!
+//! Invariant: nothing here calls a protocol.
 
 pub mod effect;
 pub(crate) mod forwarded;
+mod members;
 pub mod message;
+pub(crate) mod operation;
 pub(crate) mod outbox;
+mod partitions;
 pub(crate) mod peers;
 pub(crate) mod rows;
+mod standing;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::base::id::{CommitNo, Incarnation, PartitionId};
+use crate::base::planted::{Bug, planted};
+use crate::base::settings::Settings;
+use crate::base::time::Time;
+use crate::base::timers::Timers;
+use crate::placement::layout::{Layout, Leader};
+use crate::placement::ring::Ring;
+use effect::{Effect, Origin};
+use operation::Operation;
+use outbox::{Hold, Outbox};
+use peers::Peers;
+
+/// The part of a node that belongs to no single protocol.
+pub(crate) struct Shared {
+    pub(crate) settings: Settings,
+    pub(crate) outbox: Outbox,
+    pub(crate) peers: Peers,
+    pub(crate) layout: Option<Layout>,
+    pub(crate) ring: Option<Ring>,
+    pub(crate) timers: Timers<Operation>,
+    /// Operations that read or wrote the store in this batch. They must not answer before the
+    /// commit of the batch is synced.
+    pub(crate) opened: Vec<Operation>,
+    /// The commit that holds the boot count. Nothing leaves before it is synced.
+    pub(crate) boot_commit: CommitNo,
+    pub(crate) has_passed_fence: bool,
+    /// Why this incarnation must not serve again (`fence`).
+    pub(crate) halted: Option<String>,
+    /// The leader that this node has chosen without a vote (`lead/unvoted`).
+    pub(crate) unvoted: Option<Leader>,
+    /// The partitions to delete, each with the key at which that goes on (`moves/sweep`).
+    pub(crate) leftovers: BTreeMap<PartitionId, Bytes>,
+}
+
+impl Shared {
+    /// The state at the start of a boot, before the layout is read.
+    pub(crate) fn new(settings: Settings, outbox: Outbox, peers: Peers) -> Shared {
+        Shared {
+            settings,
+            outbox,
+            peers,
+            layout: None,
+            ring: None,
+            timers: Timers::default(),
+            opened: Vec::new(),
+            boot_commit: CommitNo(u64::MAX),
+            has_passed_fence: false,
+            halted: None,
+            unvoted: None,
+            leftovers: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn me(&self) -> Incarnation {
+        self.settings.incarnation
+    }
+
+    /// The time of the running step.
+    pub(crate) fn now(&self) -> Time {
+        self.outbox.now
+    }
+
+    /// The wall clock, in milliseconds since 1970. Values expire by it, and no other promise rests on it.
+    pub(crate) fn wall_ms(&self) -> u64 {
+        self.settings.wall_at_zero_ms.saturating_add(self.now().0)
+    }
+
+    pub(crate) fn deadline(&self, at: Time, timeout_ms: u32) -> Time {
+        let timeout = if timeout_ms == 0 { self.settings.timeout_ms } else { timeout_ms };
+        at.plus(u64::from(timeout.min(self.settings.timeout_ms_max)))
+    }
+
+    /// The time left for a message, in milliseconds. It is at least 1, because 0 means no limit.
+    pub(crate) fn remaining(&self, deadline: Time) -> u32 {
+        u32::try_from(self.now().until(deadline)).unwrap_or(u32::MAX).max(1)
+    }
+
+    pub(crate) fn is_expired(&self, at: Time, remaining_ms: u32) -> bool {
+        remaining_ms > 0 && at.plus(u64::from(remaining_ms)) < self.now()
+    }
+
+    /// A number that differs from node to node, from boot to boot, and with `number`.
+    pub(crate) fn mixed(&self, number: u64) -> u64 {
+        let bytes = [(self.settings.seed ^ self.me().0).to_be_bytes(), number.to_be_bytes()].concat();
+        twox_hash::XxHash3_64::oneshot(&bytes)
+    }
+
+    /// Notes that `op` read or wrote the store in this batch. Its answer and its local
+    /// acknowledgement then wait for the commit of the batch.
+    pub(crate) fn opened_in_batch(&mut self, op: Operation) {
+        self.opened.push(op);
+    }
+
+    /// Whether the commit that an operation read from, or wrote in, is synced. Only then may it
+    /// answer. So an operation on a disk that stalls fails at its deadline.
+    pub(crate) fn is_synced(&self, gate: Option<CommitNo>) -> bool {
+        gate.is_some_and(|gate| gate <= self.outbox.synced || planted(Bug::EffectBeforeSync))
+    }
+
+    /// Reports that the messages of `op` serve `origin`, if tracing is on.
+    pub(crate) fn runs(&mut self, origin: Origin, op: u64) {
+        if self.settings.is_traced && origin != Origin::Own {
+            self.outbox.push(Hold::Now, Effect::Runs { origin, op });
+        }
+    }
+}

@@ -6,29 +6,35 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::time::Time;
 
-/// When each operation must look at the clock.
-#[derive(Debug, Default)]
-pub(crate) struct Timers {
-    due: BTreeSet<(Time, u64)>,
-    of: BTreeMap<u64, Time>,
+/// When each key is due. Keys that are due at the same time come in their order.
+#[derive(Debug)]
+pub(crate) struct Timers<K> {
+    due: BTreeSet<(Time, K)>,
+    of: BTreeMap<K, Time>,
 }
 
-impl Timers {
-    pub(crate) fn set(&mut self, op: u64, at: Time) {
-        if let Some(old) = self.of.insert(op, at) {
-            self.due.remove(&(old, op));
+impl<K> Default for Timers<K> {
+    fn default() -> Self {
+        Timers { due: BTreeSet::new(), of: BTreeMap::new() }
+    }
+}
+
+impl<K: Copy + Ord> Timers<K> {
+    pub(crate) fn set(&mut self, key: K, at: Time) {
+        if let Some(old) = self.of.insert(key, at) {
+            self.due.remove(&(old, key));
         }
-        self.due.insert((at, op));
+        self.due.insert((at, key));
     }
 
-    pub(crate) fn remove(&mut self, op: u64) {
-        if let Some(old) = self.of.remove(&op) {
-            self.due.remove(&(old, op));
+    pub(crate) fn remove(&mut self, key: K) {
+        if let Some(old) = self.of.remove(&key) {
+            self.due.remove(&(old, key));
         }
     }
 
-    pub(crate) fn has(&self, op: u64) -> bool {
-        self.of.contains_key(&op)
+    pub(crate) fn has(&self, key: K) -> bool {
+        self.of.contains_key(&key)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -36,21 +42,21 @@ impl Timers {
     }
 
     /// Removes and returns the timer that is due last, if there are more than `most`.
-    pub(crate) fn shed(&mut self, most: usize) -> Option<(Time, u64)> {
-        let (at, op) = self.due.last().copied().filter(|_| self.len() > most)?;
-        self.remove(op);
-        Some((at, op))
+    pub(crate) fn shed(&mut self, most: usize) -> Option<(Time, K)> {
+        let (at, key) = self.due.last().copied().filter(|_| self.len() > most)?;
+        self.remove(key);
+        Some((at, key))
     }
 
     pub(crate) fn next(&self) -> Option<Time> {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Removes and returns one operation that is due.
-    pub(crate) fn pop(&mut self, now: Time) -> Option<u64> {
-        let (_, op) = self.due.first().copied().filter(|(at, _)| *at <= now)?;
-        self.remove(op);
-        Some(op)
+    /// Removes and returns one key that is due.
+    pub(crate) fn pop(&mut self, now: Time) -> Option<K> {
+        let (_, key) = self.due.first().copied().filter(|(at, _)| *at <= now)?;
+        self.remove(key);
+        Some(key)
     }
 }
 

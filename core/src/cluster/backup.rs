@@ -32,27 +32,27 @@ impl BackupHold {
 impl Node {
     /// Begins, prolongs or ends a hold.
     pub(crate) fn on_hold(&mut self, store: &mut dyn Store, id: u64, for_ms: u64) -> AdminReply {
-        if let Some(why) = self.not_ready() {
+        if let Some(why) = self.shared.not_ready() {
             return AdminReply::Refused(format!("this node cannot hold: {why}"));
         }
         if id == 0 || for_ms > HOLD_MS_MAX {
             return AdminReply::Refused("a hold needs an id other than 0, and lasts for a day at most".to_owned());
         }
         if let Some(other) = self.hold.filter(|hold| hold.id != id) {
-            let seconds = other.until_ms.saturating_sub(self.wall_ms()).div_ceil(1_000);
+            let seconds = other.until_ms.saturating_sub(self.shared.wall_ms()).div_ceil(1_000);
             return AdminReply::Refused(format!(
                 "hold {:016x} lasts for {seconds} s more; wait, or release it",
                 other.id
             ));
         }
-        self.set_hold(store, (for_ms > 0).then(|| BackupHold { id, until_ms: self.wall_ms() + for_ms }));
+        self.set_hold(store, (for_ms > 0).then(|| BackupHold { id, until_ms: self.shared.wall_ms() + for_ms }));
         AdminReply::Held(self.hold)
     }
 
     /// Order: the note goes before anything else is deleted. So a copy that shows it lacks nothing, whatever
     /// the clock did.
     pub(crate) fn tick_hold(&mut self, store: &mut dyn Store) {
-        if self.hold.is_some_and(|hold| hold.until_ms <= self.wall_ms()) {
+        if self.hold.is_some_and(|hold| hold.until_ms <= self.shared.wall_ms()) {
             self.set_hold(store, None);
         }
     }
@@ -66,15 +66,6 @@ impl Node {
         self.hold = hold;
     }
 
-    /// The member whose disk this is a copy of, while the cluster is not restored yet.
-    pub(crate) fn restoring(&self) -> Option<Incarnation> {
-        self.settings
-            .restored_from
-            .iter()
-            .copied()
-            .find(|old| self.layout.as_ref().is_some_and(|layout| layout.member(*old).is_some()))
-    }
-
     pub(crate) fn on_restore(
         &mut self,
         store: &mut dyn Store,
@@ -82,18 +73,20 @@ impl Node {
         accepts_loss: bool,
     ) -> Result<AdminReply, StoreError> {
         let refused = |why: &str| Ok(AdminReply::Refused(why.to_owned()));
-        let Some(layout) = self.layout.as_ref().filter(|_| !self.settings.restored_from.is_empty()) else {
+        let Some(layout) = self.shared.layout.as_ref().filter(|_| !self.shared.settings.restored_from.is_empty())
+        else {
             return refused("this node has no copy to restore; start it with --restore on a copy of a data directory");
         };
         let done =
             |layout: &Layout, is_new| AdminReply::Proposed { version: layout.version, hash: layout.hash(), is_new };
-        if nodes.iter().all(|node| layout.member(node.member.incarnation).is_some()) && self.restoring().is_none() {
+        if nodes.iter().all(|node| layout.member(node.member.incarnation).is_some())
+            && self.shared.restoring().is_none()
+        {
             return Ok(done(layout, false));
         }
-        if !nodes
-            .iter()
-            .any(|node| node.member.incarnation == self.me() && node.from.is_some() && node.from == self.restoring())
-        {
+        if !nodes.iter().any(|node| {
+            node.member.incarnation == self.shared.me() && node.from.is_some() && node.from == self.shared.restoring()
+        }) {
             return refused("this node is not among those to restore, or was restored with other nodes before");
         }
         match layout.restored(nodes, accepts_loss) {
@@ -115,7 +108,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         match envelope.message {
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
-            Message::FenceAsk { .. } => self.outbox.send(Hold::Now, from, Message::LayoutAsk),
+            Message::FenceAsk { .. } => self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk),
             _ => {}
         }
         Ok(())

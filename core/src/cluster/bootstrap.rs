@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::placement::membership::{Membership, PeerIdentity, SwimConfig};
 use crate::placement::ring::Ring;
-use crate::shared::effect::{AdminReply, Effect, Event, NodeState, Status};
+use crate::shared::effect::{AdminReply, Effect, Event};
 use crate::shared::outbox::Hold;
 use crate::shared::rows::Rows;
 
@@ -28,17 +28,16 @@ impl Node {
     pub(crate) fn load_layout(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         if let Some(bytes) = store.get(Space::Meta, LAYOUT)? {
             let layout = Layout::decode(bytes).map_err(|e| StoreError(format!("damaged layout: {}", e.0)))?;
-            self.outbox.layout_version = layout.version;
+            self.shared.outbox.layout_version = layout.version;
             self.use_layout(layout);
         }
-        self.load_moves(store)?;
-        self.load_chain(store)
+        Ok(())
     }
 
     /// Writes the newest layout, and keeps the one before for people who ask what has changed. Steps of
     /// moves are not kept, because they would crowd out the decisions.
     pub(crate) fn save_layout(&mut self, store: &mut dyn Store, layout: &Layout) -> Result<(), StoreError> {
-        if let Some(before) = self.layout.as_ref().filter(|before| before.decided == before.version) {
+        if let Some(before) = self.shared.layout.as_ref().filter(|before| before.decided == before.version) {
             let key = [HISTORY, &before.version.to_be_bytes()].concat();
             store.put(Space::Meta, Bytes::from(key), before.encode());
             let kept = store.scan(Space::Meta, HISTORY, Some(HISTORY_END), HISTORY_MAX + 1)?;
@@ -55,46 +54,46 @@ impl Node {
         let earlier = kept.into_iter().map(|(_, bytes)| Layout::decode(bytes));
         let earlier: Result<Vec<Layout>, _> = earlier.collect();
         let earlier = earlier.map_err(|e| StoreError(format!("damaged earlier layout: {}", e.0)))?;
-        Ok(earlier.into_iter().chain(self.layout.clone()).collect())
+        Ok(earlier.into_iter().chain(self.shared.layout.clone()).collect())
     }
 
     /// Goes by `layout` from now on, and returns the one before.
     pub(crate) fn use_layout(&mut self, layout: Layout) -> Option<Layout> {
-        let (me, now) = (self.me(), self.now());
+        let (me, now) = (self.shared.me(), self.shared.now());
         // Most changes move nothing. With many partitions, a new ring is work that requests would wait for.
         let rows = Rows::new(&layout);
         let nodes = |layout: &Layout| {
             layout.members.iter().map(|m| (m.incarnation, layout.duty(m.incarnation))).collect::<Vec<_>>()
         };
-        let has_same_members = self.layout.as_ref().is_some_and(|old| nodes(old) == nodes(&layout));
-        if !has_same_members || rows != self.outbox.rows {
-            let ring = self.ring.insert(Ring::new(&layout));
+        let has_same_members = self.shared.layout.as_ref().is_some_and(|old| nodes(old) == nodes(&layout));
+        if !has_same_members || rows != self.shared.outbox.rows {
+            let ring = self.shared.ring.insert(Ring::new(&layout));
             let first = ring.owned_by(me).iter().filter(|partition| ring.primaries(**partition).first() == Some(&me));
             self.reaping.backlog.first = first.copied().collect();
         }
-        self.peers.set_members(&layout, me);
+        self.shared.peers.set_members(&layout, me);
         // SWIM goes on through a change. It knows members by their incarnations, not by addresses.
         if let Some(member) = layout.member(me).filter(|_| !has_same_members) {
             let identity = PeerIdentity::new(me, self.minting.boot, member.peer_address.clone());
             let others = layout.members.iter().filter(|m| m.incarnation != me);
             let others: Vec<PeerIdentity> =
                 others.map(|m| PeerIdentity::new(m.incarnation, 0, m.peer_address.clone())).collect();
-            let first = || Membership::new(identity, self.settings.seed, SwimConfig::default());
-            self.peers.membership.get_or_insert_with(first).start(now, &others);
+            let first = || Membership::new(identity, self.shared.settings.seed, SwimConfig::default());
+            self.shared.peers.membership.get_or_insert_with(first).start(now, &others);
         }
-        self.outbox.rows = rows;
+        self.shared.outbox.rows = rows;
         // A copy of a disk must not call the cluster that it was taken from.
-        if self.settings.restored_from.iter().all(|old| layout.member(*old).is_none()) {
-            self.outbox.push(Hold::Batch, Effect::Connect(layout.clone()));
+        if self.shared.settings.restored_from.iter().all(|old| layout.member(*old).is_none()) {
+            self.shared.outbox.push(Hold::Batch, Effect::Connect(layout.clone()));
         }
-        let (leader, before) = (self.leader(), self.layout.replace(layout));
+        let (leader, before) = (self.shared.leader(), self.shared.layout.replace(layout));
         self.begin_term(leader);
         before
     }
 
     pub(crate) fn bootstrap(&mut self, store: &mut dyn Store, layout: Layout) -> Result<AdminReply, StoreError> {
         let (version, hash) = (layout.version, layout.hash());
-        if self.layout.is_some() {
+        if self.shared.layout.is_some() {
             // The bootstrap can be repeated after the layout has changed.
             if self.layouts(store)?.first().is_some_and(|first| first.hash() == hash) {
                 return Ok(AdminReply::Bootstrapped { version, hash, was_adopted: false });
@@ -105,11 +104,14 @@ impl Node {
         if version != 1 {
             return Ok(AdminReply::Refused(format!("a bootstrap is version 1, not {version}")));
         }
-        if layout.member(self.me()).is_none() {
-            return Ok(AdminReply::Refused(format!("the layout does not name this node, incarnation {}", self.me())));
+        if layout.member(self.shared.me()).is_none() {
+            return Ok(AdminReply::Refused(format!(
+                "the layout does not name this node, incarnation {}",
+                self.shared.me()
+            )));
         }
-        let cluster = &self.settings.cluster;
-        if !self.fits_settings(&layout) {
+        let cluster = &self.shared.settings.cluster;
+        if !self.shared.fits_settings(&layout) {
             return Ok(AdminReply::Refused(format!(
                 "the layout is {}, with {} partitions and {} replicas of each key; this node is configured for {}, {} and {}",
                 layout.mode().name(),
@@ -124,12 +126,6 @@ impl Node {
         Ok(AdminReply::Bootstrapped { version, hash, was_adopted: true })
     }
 
-    pub(crate) fn fits_settings(&self, layout: &Layout) -> bool {
-        let cluster = &self.settings.cluster;
-        (layout.mode(), layout.partitions, layout.replication_factor)
-            == (cluster.mode, cluster.partitions, cluster.replication_factor)
-    }
-
     /// Takes a layout from a member if this node is new, or missed the bootstrap or a change. If it has
     /// none yet, the layout must name both nodes. It must always fit the settings of this one.
     pub(crate) fn on_layout_give(
@@ -138,52 +134,17 @@ impl Node {
         from: Incarnation,
         bytes: Bytes,
     ) -> Result<(), StoreError> {
-        let names_both = |layout: &Layout| [self.me(), from].iter().all(|node| layout.member(*node).is_some());
+        let names_both = |layout: &Layout| [self.shared.me(), from].iter().all(|node| layout.member(*node).is_some());
         match Layout::decode(bytes) {
-            Ok(layout) if layout.version == 1 && self.peers.seen(from).is_none() => Ok(()),
-            Ok(layout) if self.fits_settings(&layout) && self.layout.is_some() => self.take_newer(store, from, layout),
-            Ok(layout) if self.fits_settings(&layout) && names_both(&layout) => self.adopt(store, layout),
+            Ok(layout) if layout.version == 1 && self.shared.peers.seen(from).is_none() => Ok(()),
+            Ok(layout) if self.shared.fits_settings(&layout) && self.shared.layout.is_some() => {
+                self.take_newer(store, from, layout)
+            }
+            Ok(layout) if self.shared.fits_settings(&layout) && names_both(&layout) => self.adopt(store, layout),
             _ => {
-                self.outbox.observe(Event::MalformedMessage(from));
+                self.shared.outbox.observe(Event::MalformedMessage(from));
                 Ok(())
             }
-        }
-    }
-
-    pub(crate) fn status(&self) -> Status {
-        let owned = self.ring.as_ref().map_or(0, |ring| ring.owned_by(self.me()).len() as u32);
-        let state = match (&self.layout, self.not_ready()) {
-            _ if self.fence.halted.is_some() => NodeState::Halted,
-            (None, _) => NodeState::Empty,
-            _ if self.is_stopping => NodeState::Stopping,
-            _ if self.restoring().is_some() => NodeState::Restoring,
-            _ if self.is_retired() => NodeState::Retired,
-            _ if self.is_former() => NodeState::Retiring,
-            (_, Some(_)) => NodeState::Fencing,
-            (_, None) => NodeState::Serving,
-        };
-        Status {
-            boot: self.minting.boot,
-            synced: self.outbox.synced,
-            cluster: self.layout.as_ref().map(|l| l.cluster_id),
-            layout_version: self.outbox.layout_version,
-            zone: self.layout.as_ref().and_then(|layout| Some(layout.member(self.me())?.zone.clone())),
-            leader: self.leader(),
-            leads: self.leads(),
-            age_ms: self.age_ms(),
-            state,
-            peers: self.peers.statuses(self.layout.as_ref(), self.antientropy.completed()),
-            hints: self.hints.iter().collect(),
-            partitions_owned: owned,
-            partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
-            moves: self.move_status(),
-            reaping: self.reap_status(),
-            hold: self.hold,
-            restoring: self.restoring(),
-            partitions_dirty: self.antientropy.count_dirty(),
-            keys: self.antientropy.trees.keys(),
-            in_flight: self.in_flight() as u64,
-            counters: self.outbox.counters.iter().map(|(name, count)| (*name, *count)).collect(),
         }
     }
 }

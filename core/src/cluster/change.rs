@@ -25,6 +25,7 @@ use crate::placement::chain::{Acceptor, Ballot, LAYOUT_LEVEL, Proposer, Vote};
 use crate::placement::layout::{Layout, Order};
 use crate::shared::effect::{AdminReply, Effect, Event};
 use crate::shared::message::Message;
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 const RECORD: &[u8] = b"chain";
@@ -149,7 +150,7 @@ impl Node {
     }
 
     fn next_version(&self) -> u64 {
-        self.layout.as_ref().map_or(0, |layout| layout.version.saturating_add(1))
+        self.shared.layout.as_ref().map_or(0, |layout| layout.version.saturating_add(1))
     }
 
     fn save_chain(&self, store: &mut dyn Store) {
@@ -159,7 +160,7 @@ impl Node {
     /// Begins a change of the layout. Returns the answer if it is known at once.
     pub(crate) fn propose(&mut self, store: &mut dyn Store, ask: Ask) -> Option<AdminReply> {
         let refused = |why: &str| Some(AdminReply::Refused(why.to_owned()));
-        if let Some(why) = self.not_ready() {
+        if let Some(why) = self.shared.not_ready() {
             return refused(&format!("this node cannot propose a layout: {why}"));
         }
         if self.chain.change.is_some() {
@@ -169,12 +170,12 @@ impl Node {
             self.chain.waiting.push_back(ask);
             return None;
         }
-        let layout = self.layout.as_ref()?;
+        let layout = self.shared.layout.as_ref()?;
         let wish = match &ask.wants {
             Wants::Order(order, at_ms) => self.wish(layout, order, *at_ms),
-            Wants::Lead => {
-                self.may_lead().and_then(|()| layout.led_by(self.me(), self.wall_ms()).map_err(|e| e.to_string()))
-            }
+            Wants::Lead => self
+                .may_lead()
+                .and_then(|()| layout.led_by(self.shared.me(), self.shared.wall_ms()).map_err(|e| e.to_string())),
         };
         let wish = match wish {
             Ok(wish) => wish,
@@ -188,7 +189,7 @@ impl Node {
         if is_new && let Some(why) = self.who_cannot_follow(&wish) {
             return refused(&why);
         }
-        let now = self.now();
+        let now = self.shared.now();
         // Without a change, the layout may still be missing on most disks.
         let (wish, step) = match is_new {
             true => (wish, Step::Pausing),
@@ -206,13 +207,13 @@ impl Node {
 
     /// Proposes this node as the leader. Nobody waits for the outcome.
     pub(crate) fn propose_to_lead(&mut self, store: &mut dyn Store) {
-        let version = self.layout.as_ref().map_or(0, |layout| layout.version);
-        let _ = self.propose(store, Ask::to_lead(None, version, self.now()));
+        let version = self.shared.layout.as_ref().map_or(0, |layout| layout.version);
+        let _ = self.propose(store, Ask::to_lead(None, version, self.shared.now()));
     }
 
     /// Proposes the next steps of moves. Nobody waits for the outcome.
     pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, wish: Layout) {
-        let (at, until) = (self.now(), self.now().plus(CHANGE_MS));
+        let (at, until) = (self.shared.now(), self.shared.now().plus(CHANGE_MS));
         self.chain.change =
             Some(Change { token: None, wish, again: None, is_new: true, until, at, step: Step::Pausing });
         self.begin_round(store);
@@ -221,15 +222,16 @@ impl Node {
     /// Names the members that keep the layout from changing. From version 2 on, a node that cannot change
     /// the layout cannot read it either.
     fn who_cannot_follow(&self, wish: &Layout) -> Option<String> {
-        let layout = self.layout.as_ref().filter(|layout| layout.version == 1 && !planted(Bug::OldMembersIgnored))?;
+        let layout =
+            self.shared.layout.as_ref().filter(|layout| layout.version == 1 && !planted(Bug::OldMembersIgnored))?;
         // No old release can have joined a cluster with a leader.
         if layout.leader.is_some() {
             return None;
         }
-        let stays = |node| node != self.me() && wish.member(node).is_some();
+        let stays = |node| node != self.shared.me() && wish.member(node).is_some();
         let others = || layout.members.iter().filter(|member| stays(member.incarnation));
         let named = |is_it: &dyn Fn(Option<u32>) -> bool| {
-            let names = others().filter(|member| is_it(self.peers.level(member.incarnation)));
+            let names = others().filter(|member| is_it(self.shared.peers.level(member.incarnation)));
             names.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
         };
         let old = named(&|level| level.is_some_and(|level| level < LAYOUT_LEVEL));
@@ -247,18 +249,18 @@ impl Node {
 
     /// Asks all members to promise a new ballot, this node included.
     fn begin_round(&mut self, store: &mut dyn Store) {
-        let (me, version, now) = (self.me(), self.next_version(), self.now());
-        let Some(layout) = &self.layout else { return };
+        let (me, version, now) = (self.shared.me(), self.next_version(), self.shared.now());
+        let Some(layout) = &self.shared.layout else { return };
         let voters: BTreeSet<Incarnation> = layout.members.iter().map(|member| member.incarnation).collect();
         let round = self.chain.acceptor.promised().round.max(self.chain.last_round).saturating_add(1);
         self.chain.last_round = round;
-        let ballot = Ballot { round, nonce: self.settings.seed, proposer: me };
+        let ballot = Ballot { round, nonce: self.shared.settings.seed, proposer: me };
         let Some(wish) = self.chain.change.as_ref().map(|change| change.wish.encode()) else { return };
         let Ok(accepted) = self.chain.acceptor.prepare(ballot) else { return };
         self.save_chain(store);
         let own = self.own_answer(false, accepted);
         voters.iter().filter(|to| **to != me).for_each(|to| {
-            self.outbox.send(Hold::Now, *to, Message::Prepare { version, ballot });
+            self.shared.outbox.send(Hold::Now, *to, Message::Prepare { version, ballot });
         });
         if let Some(change) = &mut self.chain.change {
             change.step = Step::Voting { proposer: Proposer::new(ballot, wish, voters), own };
@@ -267,9 +269,9 @@ impl Node {
     }
 
     fn own_answer(&mut self, is_vote: bool, accepted: Option<Vote>) -> OwnAnswer {
-        let op = self.outbox.new_op();
-        self.opened_in_batch(op);
-        OwnAnswer { op, is_synced: false, is_vote, accepted }
+        let op = self.shared.outbox.new_op(Owner::Change);
+        self.shared.opened_in_batch(op);
+        OwnAnswer { op: op.number, is_synced: false, is_vote, accepted }
     }
 
     /// Whether this member may vote on `version`. If not, tells `from` or asks it what is newer.
@@ -278,10 +280,10 @@ impl Node {
         if version < next && next > 0 {
             self.give_layout(from);
         } else if version > next {
-            self.outbox.send(Hold::Now, from, Message::LayoutAsk);
+            self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
         }
-        let is_member = self.layout.as_ref().is_some_and(|layout| layout.member(from).is_some());
-        let is_ready = self.not_ready().is_none() || planted(Bug::VoteBeforeFence);
+        let is_member = self.shared.layout.as_ref().is_some_and(|layout| layout.member(from).is_some());
+        let is_ready = self.shared.not_ready().is_none() || planted(Bug::VoteBeforeFence);
         is_ready && is_member && (version == next || planted(Bug::VoteForOtherVersion))
     }
 
@@ -303,7 +305,7 @@ impl Node {
         layout: Bytes,
     ) {
         if !self.is_next(&layout) {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
         } else if self.may_vote(from, version) {
             let vote = self.chain.acceptor.accept(ballot, layout).map(|()| Message::Accepted { version, ballot });
             self.send_vote(store, from, version, ballot, vote);
@@ -324,13 +326,13 @@ impl Node {
             self.save_chain(store);
         }
         let answer = vote.unwrap_or_else(|promised| Message::Outvoted { version, ballot, promised });
-        self.outbox.send(if planted(Bug::VoteBeforeSync) { Hold::Now } else { Hold::Batch }, to, answer);
+        self.shared.outbox.send(if planted(Bug::VoteBeforeSync) { Hold::Now } else { Hold::Batch }, to, answer);
     }
 
     /// Whether these bytes are a layout of this cluster. What is chosen must be one for every member.
     fn is_next(&self, layout: &Bytes) -> bool {
         let decoded = Layout::decode(layout.clone());
-        decoded.is_ok_and(|layout| layout.cluster_id == self.cluster_id() && self.fits_settings(&layout))
+        decoded.is_ok_and(|layout| layout.cluster_id == self.shared.cluster_id() && self.shared.fits_settings(&layout))
     }
 
     pub(crate) fn on_promise(
@@ -345,7 +347,7 @@ impl Node {
             return;
         }
         if accepted.as_ref().is_some_and(|(_, layout)| !self.is_next(layout)) {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
             return;
         }
         let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.chain.change else { return };
@@ -361,8 +363,8 @@ impl Node {
         if let Some(Change { step: Step::Voting { own: place, .. }, .. }) = &mut self.chain.change {
             own.into_iter().for_each(|own| *place = own);
         }
-        for to in self.other_members() {
-            self.outbox.send(Hold::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
+        for to in self.shared.other_members() {
+            self.shared.outbox.send(Hold::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
         }
     }
 
@@ -386,7 +388,7 @@ impl Node {
     pub(crate) fn on_outvoted(&mut self, version: u64, ballot: Ballot, promised: Ballot) {
         self.chain.last_round = self.chain.last_round.max(promised.round);
         let is_ours = |proposer: &Proposer| proposer.ballot() == ballot;
-        let at = self.now().plus(self.pause_ms());
+        let at = self.shared.now().plus(self.pause_ms());
         if version == self.next_version()
             && let Some(change) = &mut self.chain.change
             && matches!(&change.step, Step::Voting { proposer, .. } if is_ours(proposer))
@@ -397,13 +399,7 @@ impl Node {
 
     /// A random time that differs from node to node and from round to round.
     fn pause_ms(&self) -> u64 {
-        PAUSE_MS.0 + self.mixed(self.chain.last_round) % PAUSE_MS.1
-    }
-
-    /// A number that differs from node to node, from boot to boot, and with `number`.
-    pub(crate) fn mixed(&self, number: u64) -> u64 {
-        let bytes = [(self.settings.seed ^ self.me().0).to_be_bytes(), number.to_be_bytes()].concat();
-        twox_hash::XxHash3_64::oneshot(&bytes)
+        PAUSE_MS.0 + self.shared.mixed(self.chain.last_round) % PAUSE_MS.1
     }
 
     /// The commit of `op` is on disk. It may have held this node's own answer, or a new layout.
@@ -422,7 +418,7 @@ impl Node {
     /// Takes the next step of a change if one is due.
     pub(crate) fn tick_chain(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         self.count_own_answer(store)?;
-        let now = self.now();
+        let now = self.shared.now();
         if self.chain.change.is_none()
             && let Some(ask) = self.chain.waiting.pop_front()
         {
@@ -431,7 +427,7 @@ impl Node {
             let busy = || AdminReply::Refused("other changes of the layout took too long; try again".to_owned());
             let reply = if is_late { Some(busy()) } else { self.propose(store, ask) };
             for (token, reply) in token.into_iter().zip(reply) {
-                self.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+                self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
             }
         }
         let Some(change) = self.chain.change.as_ref().filter(|change| now >= change.at.min(change.until)) else {
@@ -451,9 +447,9 @@ impl Node {
 
     /// When the next step of a change is due, if one is under way.
     pub(crate) fn chain_wake(&self) -> Option<Time> {
-        let Some(change) = &self.chain.change else { return self.chain.waiting.front().map(|_| self.now()) };
+        let Some(change) = &self.chain.change else { return self.chain.waiting.front().map(|_| self.shared.now()) };
         let is_synced = matches!(&change.step, Step::Voting { own, .. } if own.is_synced);
-        Some(if is_synced { self.now() } else { change.at.min(change.until) })
+        Some(if is_synced { self.shared.now() } else { change.at.min(change.until) })
     }
 
     fn count_own_answer(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
@@ -462,7 +458,7 @@ impl Node {
             return Ok(());
         }
         let (ballot, accepted, is_vote) = (proposer.ballot(), own.accepted.take(), own.is_vote);
-        let (me, version) = (self.me(), self.next_version());
+        let (me, version) = (self.shared.me(), self.next_version());
         if is_vote {
             return self.on_accepted(store, me, version, ballot);
         }
@@ -472,7 +468,7 @@ impl Node {
 
     fn end_change(&mut self, reply: AdminReply) {
         if let Some(token) = self.chain.change.take().and_then(|change| change.token) {
-            self.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+            self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
         }
     }
 }

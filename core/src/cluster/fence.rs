@@ -46,9 +46,6 @@ const BOOTS_KEPT: usize = 16;
 pub(crate) struct RollbackFence {
     marks: Vec<BootMark>,
     pub(crate) answered: BTreeSet<Incarnation>,
-    pub(crate) has_passed: bool,
-    /// Why this incarnation must not serve again.
-    pub(crate) halted: Option<String>,
     probe_at: Time,
     /// When a majority had answered.
     majority_at: Option<Time>,
@@ -71,8 +68,12 @@ impl RollbackFence {
         marks.push(BootMark { boot, nonce, end: CommitNo(0) });
         marks.drain(..marks.len().saturating_sub(BOOTS_KEPT));
         store.put(Space::Meta, Bytes::from_static(BOOTS), write_marks(&marks));
-        let halted = store.get(Space::Meta, HALTED)?.map(|why| String::from_utf8_lossy(&why).into_owned());
-        Ok(RollbackFence { marks, halted, novice: novice::Novice::open(store)?, ..RollbackFence::default() })
+        Ok(RollbackFence { marks, novice: novice::Novice::open(store)?, ..RollbackFence::default() })
+    }
+
+    /// Why an earlier boot has halted this incarnation, if one has.
+    pub(crate) fn why_halted(store: &dyn Store) -> Result<Option<String>, StoreError> {
+        Ok(store.get(Space::Meta, HALTED)?.map(|why| String::from_utf8_lossy(&why).into_owned()))
     }
 }
 
@@ -83,11 +84,11 @@ impl Node {
     /// Members are asked until all have answered, even after a majority has. Any of them may be the
     /// one that has seen more.
     pub(crate) fn tick_fence(&mut self) {
-        if self.now() < self.fence.probe_at {
+        if self.shared.now() < self.fence.probe_at {
             return;
         }
-        self.fence.probe_at = self.now().plus(self.settings.probe_interval_ms);
-        for peer in self.peers.to_probe(&self.fence.answered) {
+        self.fence.probe_at = self.shared.now().plus(self.shared.settings.probe_interval_ms);
+        for peer in self.shared.peers.to_probe(&self.fence.answered) {
             self.ask_fence(peer);
         }
         self.ask_for_memories();
@@ -96,26 +97,26 @@ impl Node {
 
     pub(crate) fn ask_fence(&mut self, peer: Incarnation) {
         let boots = self.fence.marks.clone();
-        self.outbox.send(Hold::Now, peer, Message::FenceAsk { boots });
+        self.shared.outbox.send(Hold::Now, peer, Message::FenceAsk { boots });
     }
 
     pub(crate) fn on_fence_ask(&mut self, from: Incarnation, boot: u32, synced: CommitNo, boots: &[BootMark]) {
         let last = boots.last().copied().filter(|last| last.boot == boot && boots.len() <= BOOTS_KEPT);
         let Some(last) = last else {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
             return;
         };
-        let Some(seen) = self.peers.seen(from) else { return };
+        let Some(seen) = self.shared.peers.seen(from) else { return };
         let is_behind = has_lost(boots, seen);
         if !is_behind && !self.may_vouch_for(from) {
             return;
         }
         if !is_behind && seen.boot < boot {
-            self.peers.see(from, Seen { boot, nonce: last.nonce, commit: synced });
+            self.shared.peers.see(from, Seen { boot, nonce: last.nonce, commit: synced });
         }
         let answer =
             Message::FenceAnswer { asked_boot: boot, is_behind, seen_boot: seen.boot, seen_commit: seen.commit };
-        self.outbox.send(Hold::Now, from, answer);
+        self.shared.outbox.send(Hold::Now, from, answer);
     }
 
     pub(crate) fn on_fence_answer(
@@ -127,7 +128,7 @@ impl Node {
         seen: (u32, CommitNo),
     ) {
         let boot = self.minting.boot;
-        if asked_boot != boot || self.peers.seen(from).is_none() {
+        if asked_boot != boot || self.shared.peers.seen(from).is_none() {
             return;
         }
         if is_behind {
@@ -148,29 +149,29 @@ impl Node {
     /// get ahead of what the peers remember. Nothing that waits for a sync leaves any more.
     pub(crate) fn halt(&mut self, store: &mut dyn Store, why: String) {
         store.put(Space::Meta, Bytes::from_static(HALTED), Bytes::from(why.clone().into_bytes()));
-        self.outbox.push(Hold::Batch, Effect::Halt(why.clone()));
-        self.fence.halted = Some(why);
+        self.shared.outbox.push(Hold::Batch, Effect::Halt(why.clone()));
+        self.shared.halted = Some(why);
     }
 
     /// Forgets that the fence has halted the incarnation of which this disk is a copy.
     pub(crate) fn forget_halt(&mut self, store: &mut dyn Store) {
         store.delete(Space::Meta, Bytes::from_static(HALTED));
-        self.fence.halted = None;
+        self.shared.halted = None;
     }
 
     pub(crate) fn pass_fence_by_majority(&mut self) {
-        let Some(layout) = &self.layout else { return };
+        let Some(layout) = &self.shared.layout else { return };
         let members = layout.members.len();
         let answers = 1 + self.fence.answered.iter().filter(|n| layout.member(**n).is_some()).count();
-        if self.fence.has_passed || answers <= members / 2 {
+        if self.shared.has_passed_fence || answers <= members / 2 {
             return;
         }
-        let now = self.now();
-        let are_late = now >= self.fence.majority_at.get_or_insert(now).plus(self.settings.replica_timeout_ms);
-        let is_awaited = |node: &Incarnation| self.peers.is_linked(*node) && !self.fence.answered.contains(node);
-        if are_late || !self.other_members().iter().any(is_awaited) {
-            self.fence.has_passed = true;
-            self.outbox.observe(Event::FencePassed);
+        let now = self.shared.now();
+        let are_late = now >= self.fence.majority_at.get_or_insert(now).plus(self.shared.settings.replica_timeout_ms);
+        let is_awaited = |node: &Incarnation| self.shared.peers.is_linked(*node) && !self.fence.answered.contains(node);
+        if are_late || !self.shared.other_members().iter().any(is_awaited) {
+            self.shared.has_passed_fence = true;
+            self.shared.outbox.observe(Event::FencePassed);
         }
     }
 }

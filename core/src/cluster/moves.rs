@@ -24,21 +24,18 @@ use bytes::Bytes;
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::part::read_part;
 use crate::node::Node;
 use crate::placement::layout::{Duty, Layout};
 use crate::shared::effect::MoveStatus;
 use crate::shared::message::Move;
 use crate::shared::peers::Peers;
 
-/// How much is read to estimate the size of a record.
-const SAMPLE_BYTES: u32 = 32 << 10;
-
 /// This node's progress in copying and deleting partitions.
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
     copies: copy::Copies,
-    sweeps: sweep::Sweeps,
+    /// When the next part of a partition may be deleted.
+    sweep_at: Time,
     steward: steward::Steward,
     early: requests::Early,
     farewell: former::Farewell,
@@ -55,7 +52,7 @@ impl Node {
     /// Does what follows from a new layout, in the batch that adopts it.
     pub(crate) fn follow_layout(&mut self, store: &mut dyn Store, before: Option<&Layout>) -> Result<(), StoreError> {
         self.moves.steward.begin_version();
-        let (Some(before), Some(layout)) = (before, &self.layout) else {
+        let (Some(before), Some(layout)) = (before, &self.shared.layout) else {
             self.plan_trees();
             return self.plan_copies(store);
         };
@@ -66,7 +63,7 @@ impl Node {
         let changed: BTreeSet<PartitionId> = partitions.filter(|p| layout.since(*p) != before.since(*p)).collect();
         let members = before.members.iter().map(|member| member.incarnation);
         let gone: Vec<Incarnation> = members.filter(|member| layout.member(*member).is_none()).collect();
-        if gone.contains(&self.me()) {
+        if gone.contains(&self.shared.me()) {
             return self.retire(store);
         }
         if !changed.is_empty() {
@@ -115,45 +112,36 @@ impl Node {
 
     /// When the moves want their next tick, if there are any.
     pub(crate) fn moves_wake(&self) -> Option<Time> {
-        let layout = self.layout.as_ref().filter(|_| self.not_ready().is_none() && self.hold.is_none())?;
+        let layout =
+            self.shared.layout.as_ref().filter(|_| self.shared.not_ready().is_none() && self.hold.is_none())?;
         let steward = (!layout.is_settled()).then_some(self.moves.steward.due);
-        [steward, self.moves.sweeps.wake(), self.moves.copies.wake(self.now())].into_iter().flatten().min()
+        let sweep = (!self.shared.leftovers.is_empty()).then_some(self.moves.sweep_at);
+        [steward, sweep, self.moves.copies.wake(self.shared.now())].into_iter().flatten().min()
     }
 
     pub(crate) fn move_status(&self) -> MoveStatus {
         let (mut slots_left, mut needed) = (0, BTreeSet::new());
-        if let Some(layout) = self.layout.as_ref().filter(|layout| !layout.is_settled() && !self.is_former()) {
+        if let Some(layout) =
+            self.shared.layout.as_ref().filter(|layout| !layout.is_settled() && !self.shared.is_former())
+        {
             for (partition, row) in layout.rows().filter(|(partition, _)| layout.unsettled_slots(*partition) > 0) {
                 slots_left += layout.unsettled_slots(partition) as u32;
                 needed
                     .extend(row.iter().flat_map(|slot| slot.nodes()).chain(layout.goal_of(partition).iter().copied()));
             }
-            needed.extend(self.other_members().into_iter().filter(|member| layout.duty(*member) == Duty::Leave));
+            needed.extend(self.shared.other_members().into_iter().filter(|member| layout.duty(*member) == Duty::Leave));
             // A member can neither take a partition nor leave before its hints are delivered.
             needed
                 .extend(self.hints.iter().map(|(target, ..)| target).filter(|target| layout.member(*target).is_some()));
         }
         MoveStatus {
             slots_left,
-            blocked_by: needed.into_iter().filter(|node| !self.reaches(*node)).collect(),
+            blocked_by: needed.into_iter().filter(|node| !self.shared.reaches(*node)).collect(),
             copying: self.moves.copies.count_open(),
-            sweeping: self.moves.sweeps.count(),
+            sweeping: self.shared.leftovers.len() as u32,
             bytes_copied: self.moves.copies.bytes,
             bytes_stored: 0,
         }
-    }
-
-    /// Estimates the size of all records from the first few of one partition. Keys lie in random order.
-    pub(crate) fn bytes_stored(&self, store: &dyn Store) -> Result<u64, StoreError> {
-        let Some(digest) = self.digests().max_by_key(|digest| digest.keys) else { return Ok(0) };
-        let (sample, _) =
-            read_part(store, digest.partition, self.settings.cluster.partitions, Bytes::new(), SAMPLE_BYTES)?;
-        let bytes: usize = sample.iter().map(|(key, record)| key.len() + record.len()).sum();
-        Ok((bytes / sample.len().max(1)) as u64 * self.antientropy.trees.keys())
-    }
-
-    fn reaches(&self, node: Incarnation) -> bool {
-        node == self.me() || self.peers.is_reachable(node)
     }
 }
 

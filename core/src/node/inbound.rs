@@ -16,19 +16,19 @@ impl Node {
         at: Time,
         envelope: Envelope,
     ) -> Result<(), StoreError> {
-        if self.fence.halted.is_some() {
+        if self.shared.halted.is_some() {
             return Ok(());
         }
-        if self.restoring().is_some() {
+        if self.shared.restoring().is_some() {
             return self.on_peer_while_restoring(store, from, envelope);
         }
-        if self.has_left(from) || self.is_former() {
+        if self.shared.has_left(from) || self.shared.is_former() {
             return self.on_farewell(store, from, envelope);
         }
         self.ask_stranger(from, &envelope);
-        self.peers.hear(from, envelope.boot, envelope.synced);
+        self.shared.peers.hear(from, envelope.boot, envelope.synced);
         if envelope.message.is_answer() {
-            self.peers.hear_answer(from, self.now());
+            self.shared.peers.hear_answer(from, self.shared.now());
         }
         self.compare_layouts(from, envelope.layout_version);
         if self.refuses_stamp(from, &envelope) {
@@ -44,7 +44,8 @@ impl Node {
         at: Time,
         envelope: Envelope,
     ) -> Result<(), StoreError> {
-        let is_same_row = (envelope.row == self.outbox.rows.of(&envelope.message) && envelope.layout_version > 0)
+        let is_same_row = (envelope.row == self.shared.outbox.rows.of(&envelope.message)
+            && envelope.layout_version > 0)
             || planted(Bug::OldLeaderObeyed)
             || planted(Bug::RowsNotCompared);
         match envelope.message {
@@ -52,7 +53,7 @@ impl Node {
             Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit } => {
                 self.on_fence_answer(store, from, asked_boot, is_behind, (seen_boot, seen_commit));
             }
-            Message::Swim(data) => self.peers.on_swim(&mut self.outbox, from, data),
+            Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, data),
             Message::LayoutAsk => self.give_layout(from),
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
             // The envelope has said it all.
@@ -62,13 +63,14 @@ impl Node {
             Message::Accept { version, ballot, layout } => self.on_accept(store, from, version, ballot, layout),
             Message::Accepted { version, ballot } => self.on_accepted(store, from, version, ballot)?,
             Message::Outvoted { version, ballot, promised } => self.on_outvoted(version, ballot, promised),
-            _ if self.layout.is_none() => self.outbox.send(Hold::Now, from, Message::LayoutAsk),
+            _ if self.shared.layout.is_none() => self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk),
             // Answers are never refused, because they say what was done under the row of the question.
             Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),
             Message::ReplicateAck { op, state_hash } => self.on_replicate_ack(store, from, op, state_hash)?,
-            Message::ReplicateRefused { op, reason } => self.on_replicate_refused(store, from, op, reason)?,
             Message::FetchReply(reply) => self.on_fetch_reply(store, from, reply)?,
-            Message::FetchRefused { op, reason } => self.on_fetch_refused(store, from, op, reason)?,
+            Message::ReplicateRefused { op, reason } | Message::FetchRefused { op, reason } => {
+                self.on_refused(store, from, op, reason)?
+            }
             Message::Move(message)
                 if is_same_row || !matches!(message, Move::CopyAsk { .. }) || planted(Bug::CopiedBeforeAdoption) =>
             {
@@ -86,11 +88,11 @@ impl Node {
             Message::Replicate(replicate) => self.on_replicate(store, from, at, replicate)?,
             Message::Fetch(fetch) => self.on_fetch(store, from, at, fetch)?,
             tree => {
-                if self.not_ready().is_none()
-                    && self.may_compare()
-                    && let Some(ring) = &self.ring
+                if self.shared.not_ready().is_none()
+                    && self.room.may_compare()
+                    && let Some(ring) = &self.shared.ring
                 {
-                    self.antientropy.on_message(store, &mut self.outbox, ring, from, tree)?;
+                    self.antientropy.on_message(store, &mut self.shared.outbox, ring, from, tree)?;
                 }
             }
         }
@@ -105,21 +107,21 @@ impl Node {
         synced: CommitNo,
         level: u32,
     ) -> Result<(), StoreError> {
-        if self.has_left(peer) || !self.peers.link_up(peer, level, self.now()) {
+        if self.shared.has_left(peer) || !self.shared.peers.link_up(peer, level, self.shared.now()) {
             return Ok(());
         }
-        self.peers.hear(peer, boot, synced);
+        self.shared.peers.hear(peer, boot, synced);
         self.ask_fence(peer);
-        if self.not_ready().is_none()
-            && let Some(ring) = &self.ring
+        if self.shared.not_ready().is_none()
+            && let Some(ring) = &self.shared.ring
         {
-            self.hints.drain(store, &mut self.outbox, (&self.peers, ring), peer)?;
+            self.hints.drain(store, &mut self.shared.outbox, (&self.shared.peers, ring), peer)?;
         }
         Ok(())
     }
 
     pub(super) fn on_link_down(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
-        self.peers.link_down(peer);
+        self.shared.peers.link_down(peer);
         self.hints.lose(peer);
         self.on_peer_lost(store, peer)
     }

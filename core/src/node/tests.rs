@@ -127,7 +127,7 @@ impl Net {
 
     /// Opens node `i` on `store`, as the next boot of that disk, and links it up again.
     fn restart(&mut self, i: usize, store: MemStore) {
-        let mut settings = self.nodes[i].settings.clone();
+        let mut settings = self.nodes[i].shared.settings.clone();
         settings.seed += 1;
         self.stores[i] = store;
         self.nodes[i] = Node::open(settings, &mut self.stores[i], self.now).unwrap();
@@ -197,9 +197,9 @@ impl Net {
     }
 
     fn owners(&self) -> (Vec<usize>, Vec<usize>) {
-        let partition = self.nodes[0].partition_of(&key());
+        let partition = self.nodes[0].shared.partition_of(&key());
         let index = |n: Vec<Incarnation>| n.iter().map(|n| n.0 as usize - 1).collect();
-        (index(self.nodes[0].primaries(partition)), index(self.nodes[0].fallbacks(partition)))
+        (index(self.nodes[0].shared.primaries(partition)), index(self.nodes[0].shared.fallbacks(partition)))
     }
 }
 

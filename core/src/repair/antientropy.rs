@@ -31,6 +31,7 @@ use crate::data::tree::{FANOUT, LEAVES, PrefixRange, Tree};
 use crate::placement::ring::Ring;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
 
@@ -199,7 +200,7 @@ impl AntiEntropy {
     fn begin_round(&mut self, outbox: &mut Outbox, peers: &Peers, ring: &Ring) {
         let Some((partition, peer)) = self.next_pair(peers, ring) else { return };
         let Some(root) = self.trees.ready(partition).map(Tree::root) else { return };
-        let round = outbox.new_op();
+        let round = outbox.new_op(Owner::Comparison).number;
         self.exchanges.insert(round, Exchange { partition, peer, since: outbox.now });
         outbox.send(Hold::Batch, peer, Message::TreeRoot { partition, round, root });
     }

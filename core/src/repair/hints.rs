@@ -32,6 +32,7 @@ use crate::data::tree::partition_range;
 use crate::placement::ring::Ring;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Refusal, Replicate};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
 
@@ -280,6 +281,11 @@ impl Hints {
         self.end(op);
     }
 
+    /// Whether `op` is a handoff that is under way.
+    pub(crate) fn is_handing_over(&self, op: u64) -> bool {
+        self.in_flight.contains_key(&op)
+    }
+
     /// Gives up the handoffs to `target`, whose link is gone. The pass on its next link must not
     /// wait for them.
     pub(crate) fn lose(&mut self, target: Incarnation) {
@@ -332,7 +338,7 @@ impl Hints {
             return Err(StoreError(format!("damaged hint key for {target}")));
         };
         let state = Stored::read(&hint_key(target, &storage_key), value.clone())?.state;
-        let op = outbox.new_op();
+        let op = outbox.new_op(Owner::Handoff).number;
         let (hash, bytes) = (Record::hash_of(&value), value.len() as u64);
         let partition = ring.partition_of(&key);
         let mut heirs = ring.heirs(partition, target);

@@ -73,7 +73,7 @@ impl Node {
         from: Incarnation,
         message: Reap,
     ) -> Result<(), StoreError> {
-        if self.not_ready().is_some() || !self.is_member(from) {
+        if self.shared.not_ready().is_some() || !self.shared.is_member(from) {
             return Ok(());
         }
         match message {
@@ -87,10 +87,10 @@ impl Node {
     }
 
     pub(crate) fn tick_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if self.now() < self.reaping.tick_at {
+        if self.shared.now() < self.reaping.tick_at {
             return Ok(());
         }
-        self.reaping.tick_at = self.now().plus(self.settings.reap_interval_ms);
+        self.reaping.tick_at = self.shared.now().plus(self.shared.settings.reap_interval_ms);
         self.reaping.backlog.expire();
         if self.antientropy.trees.next_pending().is_none()
             && let Some(partition) = self.reaping.backlog.take_missed()
@@ -106,22 +106,18 @@ impl Node {
 
     /// When reaping wants its next tick, if it has work.
     pub(crate) fn reap_wake(&self) -> Option<Time> {
-        self.not_ready().is_none().then_some(())?;
+        self.shared.not_ready().is_none().then_some(())?;
         let has_work = self.may_offer() || self.reaping.rounds.has_offers();
         has_work.then_some(self.reaping.tick_at).into_iter().chain(self.stamps_wake()).min()
     }
 
     fn may_offer(&self) -> bool {
-        self.now() >= self.reaping.offer_at && self.reaping.backlog.has_due() && self.may_reap()
-    }
-
-    fn is_member(&self, node: Incarnation) -> bool {
-        self.layout.as_ref().is_some_and(|layout| layout.member(node).is_some())
+        self.shared.now() >= self.reaping.offer_at && self.reaping.backlog.has_due() && self.may_reap()
     }
 
     /// Nothing can be reaped without this member anyway, so it needs no election.
     fn first_member(&self) -> Option<Incarnation> {
-        Some(self.layout.as_ref()?.members.first()?.incarnation)
+        Some(self.shared.layout.as_ref()?.members.first()?.incarnation)
     }
 
     /// Offers the keys that have been unchanged for long enough. They stay in the backlog until they are reaped.
@@ -145,10 +141,12 @@ impl Node {
             }
         }
         if !self.reaping.backlog.has_due() {
-            self.reaping.offer_at = self.now().plus(self.settings.reap_after_ms / GATHER_SHARE);
+            self.reaping.offer_at = self.shared.now().plus(self.shared.settings.reap_after_ms / GATHER_SHARE);
         }
         match self.first_member().filter(|_| !keys.is_empty()) {
-            Some(first) if first != self.me() => self.outbox.send(Hold::Batch, first, Message::Reap(Reap::Offer(keys))),
+            Some(first) if first != self.shared.me() => {
+                self.shared.outbox.send(Hold::Batch, first, Message::Reap(Reap::Offer(keys)))
+            }
             _ => self.reaping.rounds.take_offer(keys),
         }
         Ok(())
@@ -158,15 +156,15 @@ impl Node {
     fn candidate(&mut self, store: &mut dyn Store, key: Key, stored: Stored) -> Result<Option<Candidate>, StoreError> {
         let (hash, state) = (stored.hash, stored.record()?.state);
         if !self.reaping.backlog.put_back(&key.storage_key(), &state)
-            || !self.is_primary(self.partition_of(&key), self.me())
+            || !self.shared.is_primary(self.shared.partition_of(&key), self.shared.me())
         {
             return Ok(None);
         }
-        if self.leader().is_some() && self.tombstone_for(&state).is_some() {
+        if self.shared.leader().is_some() && self.tombstone_for(&state).is_some() {
             return self.bury(store, key).map(|()| None);
         }
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
-        let expires_ms = deaths.filter(|dies_ms| *dies_ms <= self.wall_ms()).max().unwrap_or(0);
+        let expires_ms = deaths.filter(|dies_ms| *dies_ms <= self.shared.wall_ms()).max().unwrap_or(0);
         let candidate = Candidate { key, hash, expires_ms };
         if planted(Bug::ExpiredDroppedAlone) && expires_ms > 0 {
             self.drop_dead_writers(store, vec![candidate.clone()])?;
@@ -178,7 +176,8 @@ impl Node {
     /// doubled or missed: anti-entropy gives the dead writers back, and they are reaped again.
     fn drop_dead_writers(&mut self, store: &mut dyn Store, keys: Vec<Candidate>) -> Result<(), StoreError> {
         for Candidate { key, hash, expires_ms } in keys {
-            let may_drop = self.hold.is_none() && self.is_primary(self.partition_of(&key), self.me());
+            let may_drop =
+                self.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
             let Some(stored) = self.stored(store, &key)?.filter(|stored| may_drop && stored.hash == hash) else {
                 continue;
             };
@@ -194,7 +193,8 @@ impl Node {
                 state.forget(writer);
                 // The counters of the epoch would begin again, below the floors in the contexts of clients.
                 own_epoch.take_if(|epoch| {
-                    (self.me(), *epoch) == (writer.incarnation, writer.epoch) && !planted(Bug::OwnEpochOutlivesReap)
+                    (self.shared.me(), *epoch) == (writer.incarnation, writer.epoch)
+                        && !planted(Bug::OwnEpochOutlivesReap)
                 });
             }
             self.save(store, &key, hash, &Record { own_epoch, state });

@@ -10,18 +10,17 @@
 //! Invariant: every operation has a deadline, and its client has an answer by then.
 
 use crate::base::config::TTL_MS_MAX;
-use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId};
+use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::{Context, Payload};
 use crate::data::minting::COUNTER_MAX;
 use crate::node::Node;
-use crate::placement::layout::Slot;
 use crate::serve::quorum::Quorum;
 use crate::shared::effect::{Failure, Intent, Origin, Put, Reply, Request};
 use crate::shared::forwarded::encode_outcome;
-use crate::shared::message::{Message, Refusal};
+use crate::shared::message::Message;
 use crate::shared::outbox::Hold;
 
 mod forward;
@@ -32,6 +31,9 @@ pub(crate) use forward::ForwardOp;
 pub(crate) use get::FetchOp;
 pub(crate) use put::PutOp;
 pub(crate) use waiting::Waiting;
+
+/// The limit on all operations, as a multiple of the limit on those whose client still waits.
+const ANSWERED_FACTOR: usize = 4;
 
 /// The role in which this node coordinates a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,79 +51,39 @@ pub(crate) enum Route {
 }
 
 impl Node {
-    pub(crate) fn partition_of(&self, key: &Key) -> PartitionId {
-        self.ring.as_ref().map_or(PartitionId(0), |ring| ring.partition_of(key))
-    }
-
-    pub(crate) fn primaries(&self, partition: PartitionId) -> Vec<Incarnation> {
-        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.primaries(partition).to_vec())
-    }
-
-    /// The nodes that get the writes of a partition.
-    pub(crate) fn named(&self, partition: PartitionId) -> Vec<Incarnation> {
-        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.named(partition).collect())
-    }
-
-    pub(crate) fn moving(&self, partition: PartitionId) -> &[Slot] {
-        self.ring.as_ref().map_or(&[], |ring| ring.moving(partition))
-    }
-
-    pub(crate) fn fallbacks(&self, partition: PartitionId) -> Vec<Incarnation> {
-        self.ring.as_ref().map_or_else(Vec::new, |ring| ring.fallbacks(partition).to_vec())
-    }
-
-    pub(crate) fn is_primary(&self, partition: PartitionId, node: Incarnation) -> bool {
-        self.ring.as_ref().is_some_and(|ring| ring.is_primary(partition, node))
-    }
-
-    pub(crate) fn is_sloppy(&self) -> bool {
-        self.settings.cluster.sloppy
-    }
-
-    pub(crate) fn cluster_id(&self) -> ClusterId {
-        self.layout.as_ref().map_or(ClusterId(0), |l| l.cluster_id)
-    }
-
     pub(crate) fn route(&self, partition: PartitionId) -> Route {
-        if self.is_primary(partition, self.me()) || (planted(Bug::JoinerMints) && self.stores(partition)) {
+        if self.shared.is_primary(partition, self.shared.me())
+            || (planted(Bug::JoinerMints) && self.shared.stores(partition))
+        {
             return Route::Here(Role::Primary);
         }
-        let reachable = self.primaries(partition).into_iter().filter(|p| self.peers.is_reachable(*p));
+        let reachable = self.shared.primaries(partition).into_iter().filter(|p| self.shared.peers.is_reachable(*p));
         // The first one with room is taken. One whose slot moves may be no primary when the put arrives.
-        let moves = |primary| self.moving(partition).iter().any(|slot| slot.names(primary));
-        if let Some(primary) = reachable.min_by_key(|p| (self.has_no_room(*p), moves(*p))) {
+        let moves = |primary| self.shared.moving(partition).iter().any(|slot| slot.names(primary));
+        if let Some(primary) = reachable.min_by_key(|p| (self.room.is_full_at(*p, self.shared.now()), moves(*p))) {
             return Route::Forward(primary);
         }
-        if !self.is_sloppy() {
+        if !self.shared.is_sloppy() {
             return Route::Nowhere;
         }
-        let live = |node: &Incarnation| *node == self.me() || self.peers.is_reachable(*node);
-        match self.fallbacks(partition).into_iter().find(live) {
-            Some(node) if node != self.me() => Route::Forward(node),
+        let live = |node: &Incarnation| *node == self.shared.me() || self.shared.peers.is_reachable(*node);
+        match self.shared.fallbacks(partition).into_iter().find(live) {
+            Some(node) if node != self.shared.me() => Route::Forward(node),
             Some(_) => Route::Here(Role::Fallback),
             None => Route::Nowhere,
         }
     }
 
-    pub(crate) fn deadline(&self, at: Time, timeout_ms: u32) -> Time {
-        let timeout = if timeout_ms == 0 { self.settings.timeout_ms } else { timeout_ms };
-        at.plus(u64::from(timeout.min(self.settings.timeout_ms_max)))
-    }
-
     /// The failure of a request whose time was over before it began; `None` if there is time left.
     pub(crate) fn expired(&self, at: Time, request: &Request) -> Option<Failure> {
-        let cluster = &self.settings.cluster;
+        let cluster = &self.shared.settings.cluster;
         let (timeout_ms, asked, default) = match request {
             Request::Get(get) => (get.timeout_ms, get.r, cluster.read_quorum),
             Request::Put(put) => (put.timeout_ms, put.w, cluster.write_quorum),
         };
         let needed = if asked == 0 { default } else { asked };
-        (self.now() >= self.deadline(at, timeout_ms)).then(|| Quorum::new(needed, true).failure(true, false))
-    }
-
-    /// The time left for a message, in milliseconds. It is at least 1, because 0 means no limit.
-    pub(crate) fn remaining(&self, deadline: Time) -> u32 {
-        u32::try_from(self.now().until(deadline)).unwrap_or(u32::MAX).max(1)
+        (self.shared.now() >= self.shared.deadline(at, timeout_ms))
+            .then(|| Quorum::new(needed, true).failure(true, false))
     }
 
     pub(crate) fn respond(&mut self, origin: Origin, hold: Hold, outcome: Result<Reply, Failure>) {
@@ -133,10 +95,10 @@ impl Node {
         });
         match origin {
             Origin::Own => {}
-            Origin::Client(token) => self.outbox.reply(hold, token, outcome),
+            Origin::Client(token) => self.shared.outbox.reply(hold, token, outcome),
             Origin::Forwarded { from, op } => {
                 let outcome = encode_outcome(&outcome);
-                self.outbox.send(hold, from, Message::ForwardReply { op, outcome });
+                self.shared.outbox.send(hold, from, Message::ForwardReply { op, outcome });
             }
         }
     }
@@ -145,7 +107,7 @@ impl Node {
         if key.key().is_empty() {
             return Err(Failure::InvalidArgument("the key is empty; it needs at least one byte".to_owned()));
         }
-        let bytes_max = u64::from(self.settings.cluster.limits.key_bytes_max);
+        let bytes_max = u64::from(self.shared.settings.cluster.limits.key_bytes_max);
         for (what, part) in [("the key", key.key()), ("the bucket", key.bucket())] {
             if part.len() as u64 > bytes_max {
                 return Err(Failure::TooLarge { what: what.to_owned(), bytes: part.len() as u64, bytes_max });
@@ -154,29 +116,18 @@ impl Node {
         Ok(())
     }
 
-    /// The quorum that a request asks for, or `default`.
-    /// Errors: it is more than there are replicas.
-    pub(crate) fn quorum_of(&self, name: &str, asked: u32, default: u32) -> Result<u32, Failure> {
-        let replicas = self.layout.as_ref().map_or(0, |l| l.replication_factor);
-        if asked > replicas {
-            let text = format!("{name} = {asked} is more than the replication factor {replicas}");
-            return Err(Failure::InvalidArgument(text));
-        }
-        Ok(if asked == 0 { default } else { asked })
-    }
-
     pub(crate) fn check_put(&self, put: &mut Put) -> Result<Context, Failure> {
         self.check_key(&put.key)?;
-        let limits = self.settings.cluster.limits;
+        let limits = self.shared.settings.cluster.limits;
         let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
         let bytes_max = u64::from(limits.value_bytes_max);
         if bytes > bytes_max {
             return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
         }
         put.ttl_ms = Some(self.ttl_of(put)?);
-        put.r = self.quorum_of("r", put.r, self.settings.cluster.read_quorum)?;
-        put.w = self.quorum_of("w", put.w, self.settings.cluster.write_quorum)?;
-        if self.leader().is_some() {
+        put.r = self.shared.quorum_of("r", put.r, self.shared.settings.cluster.read_quorum)?;
+        put.w = self.shared.quorum_of("w", put.w, self.shared.settings.cluster.write_quorum)?;
+        if self.shared.leader().is_some() {
             if put.intent == Intent::AddSibling {
                 let why = "intent: with a leader, a key has one value, and no other can stand beside it; put with a context, or overwrite";
                 return Err(Failure::InvalidArgument(why.to_owned()));
@@ -184,7 +135,7 @@ impl Node {
             // The tokens of leaders are of another kind (`lead`).
             return Ok(Context::default());
         }
-        let context = Context::from_token(&put.context, self.cluster_id(), &put.key);
+        let context = Context::from_token(&put.context, self.shared.cluster_id(), &put.key);
         let context = context.map_err(|e| Failure::BadContext(e.0.to_owned()))?;
         self.check_context(&context).map_err(|why| Failure::BadContext(why.to_owned()))?;
         Ok(context)
@@ -192,7 +143,7 @@ impl Node {
 
     /// The time to live of a put, with the cluster's default in place of none.
     fn ttl_of(&self, put: &Put) -> Result<u64, Failure> {
-        let ttl_ms = put.ttl_ms.unwrap_or(self.settings.default_ttl_ms);
+        let ttl_ms = put.ttl_ms.unwrap_or(self.shared.settings.default_ttl_ms);
         if ttl_ms == 0 || put.value.is_none() {
             return Ok(0);
         }
@@ -201,8 +152,8 @@ impl Node {
                 "ttl_ms: it is {ttl_ms}; allowed is at most {TTL_MS_MAX}, a hundred years"
             )));
         }
-        let mut members = self.layout.iter().flat_map(|layout| &layout.members);
-        match members.find(|member| self.runs_old_release(member.incarnation)) {
+        let mut members = self.shared.layout.iter().flat_map(|layout| &layout.members);
+        match members.find(|member| self.shared.runs_old_release(member.incarnation)) {
             None => Ok(ttl_ms),
             // A default that comes with an upgrade must not stop all puts until the last node has it.
             Some(_) if put.ttl_ms.is_none() => Ok(0),
@@ -215,7 +166,8 @@ impl Node {
 
     /// What a checked put writes if it is minted now.
     pub(crate) fn payload_of(&self, put: &Put) -> Payload {
-        let expires_ms = put.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| self.wall_ms().saturating_add(ttl_ms));
+        let expires_ms =
+            put.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| self.shared.wall_ms().saturating_add(ttl_ms));
         Payload { request: put.request, value: put.value.clone(), expires_ms }
     }
 
@@ -225,7 +177,7 @@ impl Node {
     /// member: it may have left, or have joined in a version that this node has not heard of.
     fn check_context(&self, context: &Context) -> Result<(), &'static str> {
         for (actor, top) in &context.0 {
-            if actor.incarnation == self.me() && !self.minting.has_made(actor.epoch) {
+            if actor.incarnation == self.shared.me() && !self.minting.has_made(actor.epoch) {
                 return Err("it covers writes of this node that were never made");
             }
             if *top > COUNTER_MAX {
@@ -233,40 +185,6 @@ impl Node {
             }
         }
         Ok(())
-    }
-
-    /// Whether the commit that an operation read from, or wrote in, is synced. Only then may it
-    /// answer. So an operation on a disk that stalls fails at its deadline.
-    pub(crate) fn is_synced(&self, gate: Option<CommitNo>) -> bool {
-        gate.is_some_and(|gate| gate <= self.outbox.synced || planted(Bug::EffectBeforeSync))
-    }
-
-    pub(crate) fn set_gate(&mut self, op: u64, commit: CommitNo) {
-        if let Some(put) = self.puts.get_mut(&op) {
-            put.gate.get_or_insert(commit);
-        }
-        if let Some(fetch) = self.fetches.get_mut(&op) {
-            fetch.gate = Some(commit);
-        }
-    }
-
-    pub(crate) fn on_local_ack(&mut self, op: u64) {
-        self.on_lead_stored_here(op);
-        self.on_put_stored_here(op);
-        self.on_fold_stored_here(op);
-        self.on_chain_synced(op);
-        self.on_progress_synced(op);
-    }
-
-    pub(crate) fn on_timer(&mut self, store: &mut dyn Store, op: u64) -> Result<(), StoreError> {
-        if planted(Bug::DeadlinesIgnored) {
-            return Ok(());
-        }
-        self.on_lead_timer(store, op)?;
-        self.on_put_timer(store, op)?;
-        self.on_fetch_timer(store, op)?;
-        self.on_forward_timer(op);
-        self.on_list_timer(store, op)
     }
 
     /// The owners that this node suspects, if the quorum cannot be reached in time without them.
@@ -281,7 +199,7 @@ impl Node {
         if quorum.is_reached_with(waiting.hopeful().chain(here)) {
             return Vec::new();
         }
-        let may_help = |owner: &Incarnation| !waiting.waits_for(*owner) && self.peers.may_be_slow(*owner);
+        let may_help = |owner: &Incarnation| !waiting.waits_for(*owner) && self.shared.peers.may_be_slow(*owner);
         owners.into_iter().filter(may_help).collect()
     }
 
@@ -300,47 +218,20 @@ impl Node {
         Ok(())
     }
 
-    pub(crate) fn on_replicate_ack(
-        &mut self,
-        store: &mut dyn Store,
-        from: Incarnation,
-        op: u64,
-        state_hash: u64,
-    ) -> Result<(), StoreError> {
-        if self.lead.has(op) {
-            self.on_lead_ack(store, from, op, state_hash)?;
-        } else if self.puts.contains_key(&op) {
-            self.on_put_ack(from, op, state_hash);
-        } else if self.fetches.contains_key(&op) {
-            self.on_repair_ack(from, op, state_hash);
-        } else if let Some(ring) = self.ring.as_ref().filter(|_| self.hold.is_none()) {
-            let handed_over = self.hints.on_ack(store, &mut self.outbox, (&self.peers, ring), from, op, state_hash)?;
-            if let Some(key) = handed_over {
-                self.minting.fallback.hand_over(&key);
-            }
-        }
-        Ok(())
+    /// The number of operations whose client still waits.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.operations().saturating_sub(self.answered.len())
     }
 
-    pub(crate) fn on_replicate_refused(
-        &mut self,
-        store: &mut dyn Store,
-        from: Incarnation,
-        op: u64,
-        reason: Refusal,
-    ) -> Result<(), StoreError> {
-        if self.lead.has(op) {
-            self.on_lead_refused(op);
-        } else if reason == Refusal::NewerRow {
-            // The operation begins again when the new layout arrives.
-        } else if self.puts.contains_key(&op) {
-            self.note_refusal(from, op, reason);
-            self.replace_in_put(store, op, from, true)?;
-        } else if self.fetches.contains_key(&op) {
-            self.replace_in_fetch(store, op, from, true)?;
-        } else {
-            self.hints.on_refused(op);
-        }
-        Ok(())
+    /// The number of all operations for clients, answered or not.
+    pub(crate) fn operations(&self) -> usize {
+        self.fetches.len() + self.puts.len() + self.forwards.len() + self.lead.in_flight()
+    }
+
+    /// Whether the node takes no further request: too many clients wait, or far too many operations
+    /// go on for the sake of a slow replica.
+    pub(crate) fn is_overloaded(&self) -> bool {
+        let most = self.shared.settings.in_flight_max as usize;
+        self.in_flight() >= most || self.operations() >= most.saturating_mul(ANSWERED_FACTOR)
     }
 }

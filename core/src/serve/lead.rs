@@ -22,6 +22,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::placement::layout::Leader;
+use crate::shared::operation::Owner;
 
 mod expiry;
 mod follow;
@@ -64,8 +65,7 @@ pub(crate) struct Lead {
     lost_since: Option<Time>,
     /// Since when this node reaches too few others for any leader.
     alone_since: Option<Time>,
-    /// The leader that this node has chosen without a vote, and the newest term that it has seen.
-    unvoted: Option<Leader>,
+    /// The newest term that this node has seen, if nobody votes for leaders.
     seen_term: u64,
 }
 
@@ -104,44 +104,33 @@ impl Lead {
 }
 
 impl Node {
-    /// The leader and its term; `None` in a leaderless cluster.
-    pub(crate) fn leader(&self) -> Option<Leader> {
-        let leader = self.layout.as_ref()?.leader?;
-        Some(self.lead.unvoted.unwrap_or(leader))
-    }
-
-    /// The wall clock, in milliseconds since 1970. Values expire by it, and no other promise rests on it.
-    pub(crate) fn wall_ms(&self) -> u64 {
-        self.settings.wall_at_zero_ms.saturating_add(self.now().0)
-    }
-
     /// Another leader may be in office than `before`. What was asked of that one is asked of the new one.
     pub(crate) fn begin_term(&mut self, before: Option<Leader>) {
-        let Some(leader) = self.leader().filter(|leader| Some(*leader) != before) else { return };
+        let Some(leader) = self.shared.leader().filter(|leader| Some(*leader) != before) else { return };
         self.lead.lost_since = None;
         if !planted(Bug::PutOutlivesItsTerm) {
             let own = self.end_tasks();
             let forwarded = self.take_back_forwards();
             own.into_iter().chain(forwarded).for_each(|task| self.park(task));
         }
-        self.lead.retry_at = self.now();
-        self.lead.trails.clear().into_iter().for_each(|op| self.timers.remove(op));
-        self.forget_heard(before.is_some_and(|before| before.incarnation == self.me()));
-        if leader.incarnation == self.me() {
+        self.lead.retry_at = self.shared.now();
+        self.lead.trails.clear().into_iter().for_each(|op| self.shared.timers.remove(Owner::Lead.op(op)));
+        self.forget_heard(before.is_some_and(|before| before.incarnation == self.shared.me()));
+        if leader.incarnation == self.shared.me() {
             self.minting.begin_term(leader.term);
         }
     }
 
     /// Listens for the leader, and looks for a new one if it is gone.
     pub(crate) fn tick_lead(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let Some(leader) = self.leader().filter(|_| self.not_ready().is_none()) else { return Ok(()) };
+        let Some(leader) = self.shared.leader().filter(|_| self.shared.not_ready().is_none()) else { return Ok(()) };
         self.ask_members_about_leader();
         self.note_company();
         let is_lost = self.is_patience_over(leader);
         if leader.is_unsafe {
             self.choose_unvoted(is_lost);
         } else if is_lost && self.is_leader_lost() && !self.is_stopping {
-            self.lead.lost_since = Some(self.now());
+            self.lead.lost_since = Some(self.shared.now());
             self.propose_to_lead(store);
         }
         self.unpark(store)
@@ -153,18 +142,18 @@ impl Node {
             self.lead.lost_since = None;
             return false;
         }
-        let now = self.now();
+        let now = self.shared.now();
         if self.lead.lost_since.is_none() {
             self.lead.lost_since = Some(now);
             self.ask_who_hears();
         }
-        let patience = PATIENCE_MS.0 + self.mixed(leader.term) % PATIENCE_MS.1;
+        let patience = PATIENCE_MS.0 + self.shared.mixed(leader.term) % PATIENCE_MS.1;
         self.lead.lost_since.is_some_and(|since| now >= since.plus(patience))
     }
 
     /// The leader goes away, and has asked this node to take over.
     pub(crate) fn on_lead_take(&mut self, store: &mut dyn Store) {
-        if self.leader().is_some_and(|leader| !leader.is_unsafe) && !self.is_stopping {
+        if self.shared.leader().is_some_and(|leader| !leader.is_unsafe) && !self.is_stopping {
             self.propose_to_lead(store);
         }
     }

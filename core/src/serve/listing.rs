@@ -17,6 +17,7 @@ use crate::data::winner;
 use crate::node::Node;
 use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed};
 use crate::shared::message::{Message, Move};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// How many steps may be under way at one node.
@@ -38,21 +39,29 @@ pub(crate) struct ListOp {
 impl Node {
     pub(crate) fn start_list(&mut self, store: &dyn Store, token: u64, list: List) -> Result<(), StoreError> {
         match self.quorum_of_list(&list) {
-            Ok(r) => return self.ask_for_list(store, token, List { r, ..list }, self.deadline(self.now(), 0), false),
+            Ok(r) => {
+                return self.ask_for_list(
+                    store,
+                    token,
+                    List { r, ..list },
+                    self.shared.deadline(self.shared.now(), 0),
+                    false,
+                );
+            }
             Err(failure) => self.end_list(token, Err(failure)),
         }
         Ok(())
     }
 
     fn quorum_of_list(&self, list: &List) -> Result<u32, Failure> {
-        if let Some(why) = self.not_ready().filter(|_| !list.is_local || self.layout.is_none()) {
+        if let Some(why) = self.shared.not_ready().filter(|_| !list.is_local || self.shared.layout.is_none()) {
             return Err(Failure::NotReady(why.to_owned()));
         }
         if self.lists.len() >= STEPS_MAX {
             return Err(Failure::Overloaded { in_flight: STEPS_MAX as u32 });
         }
-        let [_, usual, _] = self.settings.cluster.quorums();
-        if list.is_local { Ok(1) } else { self.quorum_of("r", list.r, usual) }
+        let [_, usual, _] = self.shared.settings.cluster.quorums();
+        if list.is_local { Ok(1) } else { self.shared.quorum_of("r", list.r, usual) }
     }
 
     /// Parts are large, so at first only R primaries are asked. `asks_all`: that was not enough.
@@ -64,22 +73,27 @@ impl Node {
         deadline: Time,
         asks_all: bool,
     ) -> Result<(), StoreError> {
-        let (me, op, q) = (self.me(), self.outbox.new_op(), self.settings.cluster.partitions);
+        let (me, op, q) =
+            (self.shared.me(), self.shared.outbox.new_op(Owner::List).number, self.shared.settings.cluster.partitions);
         let position = list.from.first_chunk().map_or(0, |start| u32::from_be_bytes(*start));
         let partition = PartitionId::at(position, q);
-        let mut asked = if list.is_local { vec![me] } else { self.primaries(partition) };
-        asked.sort_by_key(|node| (*node != me, !self.peers.is_reachable(*node)));
+        let mut asked = if list.is_local { vec![me] } else { self.shared.primaries(partition) };
+        asked.sort_by_key(|node| (*node != me, !self.shared.peers.is_reachable(*node)));
         asked.truncate(if asks_all { usize::MAX } else { list.r as usize });
-        let (from, bytes_max) = (list.from.clone(), self.settings.part_bytes);
-        let is_left_over = list.is_local && self.is_sweeping(partition);
+        let (from, bytes_max) = (list.from.clone(), self.shared.settings.part_bytes);
+        let is_left_over = list.is_local && self.shared.is_sweeping(partition);
         let (answered, states) = (Vec::new(), BTreeMap::new());
         self.lists.insert(op, ListOp { token, list, partition, deadline, answered, states, end: None });
-        let patience_ms = self.settings.replica_timeout_ms * if asks_all { 4 } else { 1 };
-        self.timers.set(op, deadline.min(self.now().plus(patience_ms)));
+        let patience_ms = self.shared.settings.replica_timeout_ms * if asks_all { 4 } else { 1 };
+        self.shared.timers.set(Owner::List.op(op), deadline.min(self.shared.now().plus(patience_ms)));
         for node in asked {
             if node != me {
                 let cursor = cursor_at(&from);
-                self.outbox.send(Hold::Now, node, Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }));
+                self.shared.outbox.send(
+                    Hold::Now,
+                    node,
+                    Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }),
+                );
             } else if is_left_over {
                 self.on_list_part(me, op, Vec::new(), &Bytes::new());
             } else {
@@ -93,14 +107,16 @@ impl Node {
     /// The question of this step that `to` has not answered.
     pub(crate) fn open_list(&self, op: u64, to: Incarnation) -> Option<Message> {
         let ListOp { partition, list, .. } = self.lists.get(&op).filter(|step| !step.answered.contains(&to))?;
-        let (cursor, bytes_max) = (cursor_at(&list.from), self.settings.part_bytes);
+        let (cursor, bytes_max) = (cursor_at(&list.from), self.shared.settings.part_bytes);
         Some(Message::Move(Move::CopyAsk { op, partition: *partition, cursor, bytes_max }))
     }
 
     pub(crate) fn on_list_part(&mut self, from: Incarnation, id: u64, states: Vec<Pair>, cursor: &Bytes) {
         let Some(op) = self.lists.get_mut(&id).filter(|op| !op.answered.contains(&from)) else { return };
         for (key, state) in states {
-            let Ok(state) = State::decode(state) else { return self.outbox.observe(Event::MalformedMessage(from)) };
+            let Ok(state) = State::decode(state) else {
+                return self.shared.outbox.observe(Event::MalformedMessage(from));
+            };
             op.states.entry(key).or_default().merge(&state);
         }
         op.end = op.end.take().into_iter().chain(key_in(cursor)).min();
@@ -108,7 +124,7 @@ impl Node {
         if op.answered.len() >= op.list.r as usize
             && let Some(op) = self.lists.remove(&id)
         {
-            self.timers.remove(id);
+            self.shared.timers.remove(Owner::List.op(id));
             self.end_list(op.token, Ok(self.listed(&op)));
         }
     }
@@ -116,11 +132,12 @@ impl Node {
     fn listed(&self, op: &ListOp) -> Listed {
         let whole = op.states.iter().take_while(|(key, _)| op.end.as_ref().is_none_or(|end| *key < end));
         let live = |(key, state): (&Bytes, &State)| {
-            let wall_ms = self.wall_ms();
-            let values = if self.leader().is_some() { winner::live(state, wall_ms) } else { state.live(wall_ms) };
+            let wall_ms = self.shared.wall_ms();
+            let values =
+                if self.shared.leader().is_some() { winner::live(state, wall_ms) } else { state.live(wall_ms) };
             Some((Key::from_storage_key(key)?, values)).filter(|(_, values)| !values.is_empty())
         };
-        let (_, next_partition) = partition_range(op.partition, self.settings.cluster.partitions);
+        let (_, next_partition) = partition_range(op.partition, self.shared.settings.cluster.partitions);
         let next = op.end.clone().or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
         Listed { keys: whole.filter_map(live).collect(), next }
     }
@@ -128,7 +145,7 @@ impl Node {
     /// Begins a step anew whose answers are late. Its row may have changed, so the earlier ones do not count.
     pub(crate) fn on_list_timer(&mut self, store: &dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(op) = self.lists.remove(&id) else { return Ok(()) };
-        if self.now() < op.deadline {
+        if self.shared.now() < op.deadline {
             return self.ask_for_list(store, op.token, op.list, op.deadline, true);
         }
         let (needed, primaries) = (op.list.r, op.answered.len() as u32);
@@ -140,6 +157,6 @@ impl Node {
     }
 
     fn end_list(&mut self, token: u64, outcome: Result<Listed, Failure>) {
-        self.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
+        self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
     }
 }

@@ -21,6 +21,7 @@ use crate::data::causality::{Actor, Context, Payload, State};
 use crate::data::record::{Encoded, Record, Stored, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
+use crate::serve::room;
 use crate::shared::effect::{Event, Peeked};
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Hold;
@@ -52,11 +53,11 @@ impl Node {
     pub(crate) fn save(&mut self, store: &mut dyn Store, key: &Key, old_hash: u64, record: &Record) -> Encoded {
         let storage_key = key.storage_key();
         let encoded = record.encode(&storage_key);
-        if let Some(ring) = &self.ring {
+        if let Some(ring) = &self.shared.ring {
             let partition = ring.partition_of(key);
             self.antientropy.trees.on_write(partition, &storage_key, old_hash, encoded.hash);
             if record.state.corrupt_dots() > 0 {
-                self.outbox.observe(Event::DotCorrupt(partition));
+                self.shared.outbox.observe(Event::DotCorrupt(partition));
             }
         }
         self.reaping.backlog.note(&storage_key, &record.state, encoded.hash);
@@ -79,12 +80,12 @@ impl Node {
         incoming: &State,
     ) -> Result<Local, StoreError> {
         debug_assert!(
-            self.stores(self.partition_of(key)) || cfg!(feature = "planted"),
+            self.shared.stores(self.shared.partition_of(key)) || cfg!(feature = "planted"),
             "a record of another partition"
         );
         let Local { mut record, hash, is_present } = local;
         self.see_terms(incoming);
-        let me = self.me();
+        let me = self.shared.me();
         let own_epoch = record.own_epoch.filter(|epoch| {
             let actor = Actor { incarnation: me, epoch: *epoch };
             incoming.top(actor) <= record.state.top(actor)
@@ -94,7 +95,7 @@ impl Node {
         let before = record.state.payloads();
         let is_changed = record.state.merge(incoming);
         let before = before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots());
-        if self.leader().is_none() {
+        if self.shared.leader().is_none() {
             self.covered.note(store, key, before, &record.state);
         }
         if !is_changed && is_same_epoch {
@@ -122,16 +123,16 @@ impl Node {
         }
         if let Some(expires_ms) = payload.expires_ms {
             // Behind a value that lives far longer, this one could neither be covered nor reaped when it has expired.
-            let far_ms = expires_ms.saturating_add(expires_ms.saturating_sub(self.wall_ms()));
+            let far_ms = expires_ms.saturating_add(expires_ms.saturating_sub(self.shared.wall_ms()));
             let mut lasting = before.iter().filter(|(dot, other)| other.lives(far_ms) && !cover.covers(*dot));
-            record
-                .own_epoch
-                .take_if(|epoch| lasting.any(|(dot, _)| dot.actor == Actor { incarnation: self.me(), epoch: *epoch }));
+            record.own_epoch.take_if(|epoch| {
+                lasting.any(|(dot, _)| dot.actor == Actor { incarnation: self.shared.me(), epoch: *epoch })
+            });
         }
         if self.minting.mint(&mut record, is_present, cover, payload) {
-            self.outbox.observe(Event::FreshEpoch);
+            self.shared.outbox.observe(Event::FreshEpoch);
         }
-        if self.leader().is_none() {
+        if self.shared.leader().is_none() {
             self.covered.note(store, key, before.iter().map(|(dot, put)| (*dot, put)), &record.state);
         }
         let mut encoded = self.save(store, key, hash, &record);
@@ -154,7 +155,7 @@ impl Node {
         request: RequestId,
     ) -> Result<Vec<AppliedPut>, StoreError> {
         let covered = self.covered.find(store, key, request)?.filter(|put| state.knows(put.dot));
-        let shown = applied::shown_in(state, request).filter(|_| self.leader().is_none());
+        let shown = applied::shown_in(state, request).filter(|_| self.shared.leader().is_none());
         Ok(shown.chain(covered).collect())
     }
 
@@ -171,13 +172,13 @@ impl Node {
             Ok(()) => Message::ReplicateAck { op, state_hash: state_hash(&replicate.state) },
             Err(reason) => {
                 if reason == Refusal::Malformed {
-                    self.outbox.observe(Event::MalformedMessage(from));
+                    self.shared.outbox.observe(Event::MalformedMessage(from));
                 }
-                self.outbox.send(Hold::Now, from, Message::ReplicateRefused { op, reason });
+                self.shared.outbox.send(Hold::Now, from, Message::ReplicateRefused { op, reason });
                 return Ok(());
             }
         };
-        self.outbox.send(Hold::Batch, from, answer);
+        self.shared.outbox.send(Hold::Batch, from, answer);
         Ok(())
     }
 
@@ -187,7 +188,7 @@ impl Node {
         at: Time,
         replicate: &Replicate,
     ) -> Result<Result<(), Refusal>, StoreError> {
-        if self.is_expired(at, replicate.remaining_ms) {
+        if self.shared.is_expired(at, replicate.remaining_ms) {
             return Ok(Err(Refusal::Expired));
         }
         let (state, applied) = (State::decode(replicate.state.clone()), applied::decode(replicate.applied.clone()));
@@ -196,16 +197,16 @@ impl Node {
         };
         // The sender would delete its hint. If this disk then turned out to be rolled back, the
         // last copy would be gone.
-        if replicate.purpose == Purpose::Handoff && self.not_ready().is_some() {
+        if replicate.purpose == Purpose::Handoff && self.shared.not_ready().is_some() {
             return Ok(Err(Refusal::NotReady));
         }
         // States that come by repair or anti-entropy are not remembered. Their old writes would
         // crowd out those that clients may still retry.
         let is_recent = matches!(replicate.purpose, Purpose::Put | Purpose::Handoff);
-        let (me, owner) = (self.me(), replicate.hint_for.unwrap_or(self.me()));
-        let Some(ring) = &self.ring else { return Ok(Err(Refusal::NotReady)) };
+        let (me, owner) = (self.shared.me(), replicate.hint_for.unwrap_or(self.shared.me()));
+        let Some(ring) = &self.shared.ring else { return Ok(Err(Refusal::NotReady)) };
         let partition = ring.partition_of(&replicate.key);
-        if !ring.is_named(partition, owner) || (owner == me && !self.stores(partition)) {
+        if !ring.is_named(partition, owner) || (owner == me && !self.shared.stores(partition)) {
             return Ok(Err(Refusal::NotOwner));
         }
         if !self.has_room_for(store, replicate, &incoming)? {
@@ -219,7 +220,7 @@ impl Node {
         // A note of a put that the state does not know proves nothing. It could even replace one
         // that proves something.
         let applied: Vec<AppliedPut> = applied.into_iter().filter(|put| incoming.knows(put.dot)).collect();
-        if self.leader().is_some() {
+        if self.shared.leader().is_some() {
             return self.keep_led(store, &replicate.key, &incoming, &applied).map(Ok);
         }
         applied.iter().for_each(|put| self.covered.keep(store, &replicate.key, put));
@@ -240,10 +241,27 @@ impl Node {
     /// as the record comes, or in a later one.
     pub(crate) fn take_own_handoffs(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         for handoff in self.hints.take_own() {
-            match self.keep(store, self.now(), &handoff)? {
-                Ok(()) => self.on_replicate_ack(store, self.me(), handoff.op, state_hash(&handoff.state))?,
+            match self.keep(store, self.shared.now(), &handoff)? {
+                Ok(()) => self.on_handoff_ack(store, self.shared.me(), handoff.op, state_hash(&handoff.state))?,
                 Err(_) => self.hints.on_refused(handoff.op),
             }
+        }
+        Ok(())
+    }
+
+    /// `from` has the hint of a handoff on its disk. Under a hold, the hint stays all the same.
+    pub(crate) fn on_handoff_ack(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        op: u64,
+        state_hash: u64,
+    ) -> Result<(), StoreError> {
+        let Some(ring) = self.shared.ring.as_ref().filter(|_| self.hold.is_none()) else { return Ok(()) };
+        if let Some(key) =
+            self.hints.on_ack(store, &mut self.shared.outbox, (&self.shared.peers, ring), from, op, state_hash)?
+        {
+            self.minting.fallback.hand_over(&key);
         }
         Ok(())
     }
@@ -258,12 +276,12 @@ impl Node {
     ) -> Result<Result<(), Refusal>, StoreError> {
         // A member that leaves reports that it has no hints, and a joiner that it has none of its partition.
         // That must stay true.
-        let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == self.me());
-        let leaves = self.layout.as_ref().is_some_and(|layout| layout.duty(self.me()) == Duty::Leave);
-        if leaves || self.moving(self.partition_of(key)).iter().any(joins) {
+        let joins = |slot: &Slot| slot.joiner().is_some_and(|joiner| joiner.node == self.shared.me());
+        let leaves = self.shared.layout.as_ref().is_some_and(|layout| layout.duty(self.shared.me()) == Duty::Leave);
+        if leaves || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
             return Ok(Err(Refusal::NotOwner));
         }
-        let kept = self.hints.keep(store, &mut self.outbox, &mut self.covered, owner, key, state)?;
+        let kept = self.hints.keep(store, &mut self.shared.outbox, &mut self.covered, owner, key, state)?;
         if kept.is_ok() {
             self.room.wrote(state.size());
         }
@@ -277,17 +295,17 @@ impl Node {
         at: Time,
         fetch: Fetch,
     ) -> Result<(), StoreError> {
-        let me = self.me();
-        let is_owner = self.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(&fetch.key), me));
-        let refusal = if self.not_ready().is_some() {
+        let me = self.shared.me();
+        let is_owner = self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(&fetch.key), me));
+        let refusal = if self.shared.not_ready().is_some() {
             Some(Refusal::NotReady)
-        } else if self.is_expired(at, fetch.remaining_ms) {
+        } else if self.shared.is_expired(at, fetch.remaining_ms) {
             Some(Refusal::Expired)
         } else {
             (!is_owner && !fetch.as_fallback).then_some(Refusal::NotOwner)
         };
         if let Some(reason) = refusal {
-            self.outbox.send(Hold::Now, from, Message::FetchRefused { op: fetch.op, reason });
+            self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op: fetch.op, reason });
             return Ok(());
         }
         let (hash, encoded) = match is_owner {
@@ -306,12 +324,12 @@ impl Node {
         };
         let state = (hash != fetch.known_hash).then_some(encoded);
         let was_applied = !applied.is_empty();
-        if state.is_some() && self.leader().is_some() {
+        if state.is_some() && self.shared.leader().is_some() {
             applied.extend(applied::newest_of(store, &fetch.key)?);
         }
         let applied = applied::encode(&applied);
         let reply = FetchReply { op: fetch.op, state, was_applied, as_fallback: !is_owner, applied };
-        self.outbox.send(Hold::Batch, from, Message::FetchReply(reply));
+        self.shared.outbox.send(Hold::Batch, from, Message::FetchReply(reply));
         Ok(())
     }
 
@@ -332,19 +350,29 @@ impl Node {
                 return Ok(Peeked::default());
             }
             let local = self.load(store, key)?;
-            let values =
-                local.record.state.live(self.wall_ms()).into_iter().filter_map(|payload| payload.value).collect();
+            let values = local
+                .record
+                .state
+                .live(self.shared.wall_ms())
+                .into_iter()
+                .filter_map(|payload| payload.value)
+                .collect();
             Ok(Peeked { is_owned: true, is_known: local.is_present, values })
         };
         keys.iter().map(one).collect()
     }
 
     fn is_owner(&self, key: &Key) -> bool {
-        self.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.me()))
+        self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.shared.me()))
     }
 
-    pub(crate) fn is_expired(&self, at: Time, remaining_ms: u32) -> bool {
-        remaining_ms > 0 && at.plus(u64::from(remaining_ms)) < self.now()
+    /// Whether the disk takes a state that another node sends. An almost full disk takes no value
+    /// that is new to it.
+    fn has_room_for(&self, store: &dyn Store, replicate: &Replicate, incoming: &State) -> Result<bool, StoreError> {
+        if self.room.takes_copy(replicate.state.len()) {
+            return Ok(true);
+        }
+        Ok(room::brings_no_value(incoming, &self.read_local(store, &replicate.key)?.record.state))
     }
 }
 

@@ -18,12 +18,10 @@
 use std::collections::BTreeMap;
 
 use crate::base::id::Incarnation;
-use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
-use crate::node::Node;
+use crate::shared::Shared;
 use crate::shared::effect::{Failure, Put, Reply};
-use crate::shared::message::{Refusal, Replicate};
 
 /// How many copies of a value may be on the volume at a time: in a journal, in a table and in a
 /// merged table, or at several nodes that share the volume.
@@ -99,91 +97,61 @@ impl Room {
     }
 
     /// Whether a state of this size from another node fits.
-    fn takes_copy(&self, bytes: usize) -> bool {
+    pub(crate) fn takes_copy(&self, bytes: usize) -> bool {
         self.free >= (self.limit / 2).saturating_add(bytes as u64)
-    }
-}
-
-impl Node {
-    /// What this node knows of the room on disks.
-    pub fn room(&self) -> &Room {
-        &self.room
-    }
-
-    /// Notes how many bytes are free on the volume now, and how many must stay free.
-    pub fn look_at_disk(&mut self, free: u64, limit: u64) {
-        self.room.look(free, limit);
     }
 
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
     /// keep it have room. Nothing was written yet.
-    pub(crate) fn check_room(&mut self, put: &Put) -> Result<(), Failure> {
+    pub(crate) fn check_put(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
         let Some(value) = &put.value else { return Ok(()) };
-        self.room.admit(value.len())?;
-        let now = self.now();
-        self.room.others.retain(|_, until| *until > now);
-        if self.room.others.is_empty() {
+        self.admit(value.len())?;
+        let now = shared.now();
+        self.others.retain(|_, until| *until > now);
+        if self.others.is_empty() {
             return Ok(());
         }
-        let partition = self.partition_of(&put.key);
-        let fallbacks = if self.is_sloppy() { self.fallbacks(partition) } else { Vec::new() };
-        let takers = self.primaries(partition).into_iter().chain(fallbacks);
-        let count = takers.filter(|node| !self.room.others.contains_key(node)).count();
+        let partition = shared.partition_of(&put.key);
+        let fallbacks = if shared.is_sloppy() { shared.fallbacks(partition) } else { Vec::new() };
+        let takers = shared.primaries(partition).into_iter().chain(fallbacks);
+        let count = takers.filter(|node| !self.others.contains_key(node)).count();
         // The numbers of the other disks are not known here.
         if count < put.w as usize { Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 }) } else { Ok(()) }
     }
 
-    /// Whether the disk takes a state that another node sends. An almost full disk takes no value
-    /// that is new to it.
-    pub(crate) fn has_room_for(
-        &self,
-        store: &dyn Store,
-        replicate: &Replicate,
-        incoming: &State,
-    ) -> Result<bool, StoreError> {
-        if self.room.takes_copy(replicate.state.len()) {
-            return Ok(true);
-        }
-        Ok(brings_no_value(incoming, &self.read_local(store, &replicate.key)?.record.state))
-    }
-
     /// Whether the disk takes what a read of others found of a key. `known`: what this node holds of it.
-    pub(crate) fn has_room_to_repair(&self, found: &State, known: &State) -> bool {
-        self.room.takes_copy(found.size()) || brings_no_value(found, known)
+    pub(crate) fn takes_repair(&self, found: &State, known: &State) -> bool {
+        self.takes_copy(found.size()) || brings_no_value(found, known)
     }
 
     /// Whether this node compares its data with that of others. With an almost full disk it could
     /// not keep what they would send it, again and again.
     pub(crate) fn may_compare(&self) -> bool {
-        self.room.takes_copy(0)
+        self.takes_copy(0)
     }
 
-    /// Notes why `from` did not keep the state of the put `op`. An owner has no room only if its
-    /// disk is full.
-    pub(crate) fn note_refusal(&mut self, from: Incarnation, op: u64, reason: Refusal) {
-        let is_owner = self.puts.get(&op).is_some_and(|put| put.waiting.waits_for_owner(from));
-        if is_owner && reason == Refusal::HintsFull {
-            self.room.others.insert(from, self.now().plus(FULL_FOR_MS));
-        }
+    /// Notes that `peer` had no room for a value.
+    pub(crate) fn note_full(&mut self, peer: Incarnation, now: Time) {
+        self.others.insert(peer, now.plus(FULL_FOR_MS));
     }
 
     /// Notes whether `from` refused to coordinate a put because its own disk is full. The next put
     /// then goes to another owner.
-    pub(crate) fn note_outcome(&mut self, from: Incarnation, outcome: &Result<Reply, Failure>) {
+    pub(crate) fn note_outcome(&mut self, from: Incarnation, outcome: &Result<Reply, Failure>, now: Time) {
         // Without numbers, the refusal speaks of other disks.
         if matches!(outcome, Err(Failure::DiskFull { bytes_reserved: 1.., .. })) {
-            self.room.others.insert(from, self.now().plus(FULL_FOR_MS));
+            self.note_full(from, now);
         }
     }
 
     /// Whether this peer lately had no room for a value.
-    pub(crate) fn has_no_room(&self, peer: Incarnation) -> bool {
-        self.room.others.get(&peer).is_some_and(|until| *until > self.now())
+    pub(crate) fn is_full_at(&self, peer: Incarnation, now: Time) -> bool {
+        self.others.get(&peer).is_some_and(|until| *until > now)
     }
 }
 
 /// Whether `incoming` has no value that is new to a node with the state `known`.
-fn brings_no_value(incoming: &State, known: &State) -> bool {
+pub(crate) fn brings_no_value(incoming: &State, known: &State) -> bool {
     incoming.dots().all(|(dot, payload)| payload.value.is_none() || known.knows(dot))
 }
 

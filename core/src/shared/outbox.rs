@@ -14,6 +14,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::shared::effect::{Effect, Event, Failure, Reply};
 use crate::shared::message::{Envelope, Mark, Message};
+use crate::shared::operation::{Operation, Owner};
 use crate::shared::rows::Rows;
 
 /// When an effect may leave.
@@ -62,9 +63,10 @@ impl Outbox {
         }
     }
 
-    pub(crate) fn new_op(&mut self) -> u64 {
+    /// Numbers an operation. There is no other way to get a number, so each operation has an owner.
+    pub(crate) fn new_op(&mut self, owner: Owner) -> Operation {
         self.last_op += 1;
-        self.last_op
+        owner.op(self.last_op)
     }
 
     pub(crate) fn push(&mut self, hold: Hold, effect: Effect) {

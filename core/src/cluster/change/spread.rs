@@ -16,6 +16,7 @@ use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::shared::effect::{AdminReply, Event};
 use crate::shared::message::Message;
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 use bytes::Bytes;
@@ -28,14 +29,14 @@ impl Node {
             store.delete(Space::Meta, Bytes::from_static(RECORD));
         }
         self.save_layout(store, &layout)?;
-        self.outbox.observe(Event::LayoutAdopted(layout.version));
-        let op = self.outbox.new_op();
-        self.opened_in_batch(op);
-        self.chain.adopting = Some(op);
-        if self.layout.is_none() && layout.version > 1 {
+        self.shared.outbox.observe(Event::LayoutAdopted(layout.version));
+        let op = self.shared.outbox.new_op(Owner::Change);
+        self.shared.opened_in_batch(op);
+        self.chain.adopting = Some(op.number);
+        if self.shared.layout.is_none() && layout.version > 1 {
             self.become_novice(store);
         }
-        if self.restoring().is_some() {
+        if self.shared.restoring().is_some() {
             self.set_hold(store, None);
             self.forget_mark(store);
         }
@@ -52,56 +53,52 @@ impl Node {
 
     /// From now on, every message names the new version.
     pub(super) fn layout_is_durable(&mut self) {
-        let Some(version) = self.layout.as_ref().map(|layout| layout.version) else { return };
-        self.outbox.layout_version = version;
+        let Some(version) = self.shared.layout.as_ref().map(|layout| layout.version) else { return };
+        self.shared.outbox.layout_version = version;
         for giver in std::mem::take(&mut self.chain.givers) {
-            self.outbox.send(Hold::Now, giver, Message::LayoutHave);
+            self.shared.outbox.send(Hold::Now, giver, Message::LayoutHave);
         }
-        let me = self.me();
+        let me = self.shared.me();
         self.note_adopted(me, version);
         self.spread();
     }
 
     /// Sends the chosen layout to everybody who may not have it.
     pub(super) fn spread(&mut self) {
-        let at = self.now().plus(SPREAD_MS);
+        let at = self.shared.now().plus(SPREAD_MS);
         let Some(Change { step: Step::Spreading(adopted), at: next, .. }) = &mut self.chain.change else { return };
         *next = at;
         let adopted = adopted.clone();
         let just_left =
-            self.layout.iter().flat_map(|layout| layout.former.iter().filter(|f| f.version == layout.version));
-        let all: Vec<Incarnation> = just_left.map(|former| former.incarnation).chain(self.other_members()).collect();
-        let me = self.me();
+            self.shared.layout.iter().flat_map(|layout| layout.former.iter().filter(|f| f.version == layout.version));
+        let all: Vec<Incarnation> =
+            just_left.map(|former| former.incarnation).chain(self.shared.other_members()).collect();
+        let me = self.shared.me();
         all.into_iter().filter(|to| *to != me && !adopted.contains(to)).for_each(|to| self.give_layout(to));
-    }
-
-    pub(crate) fn other_members(&self) -> Vec<Incarnation> {
-        let members = self.layout.iter().flat_map(|layout| &layout.members);
-        members.map(|member| member.incarnation).filter(|member| *member != self.me()).collect()
     }
 
     /// Sends the newest layout. That also tells `to` if it has missed a change.
     pub(crate) fn give_layout(&mut self, to: Incarnation) {
-        if let Some(layout) = &self.layout {
-            self.outbox.send(Hold::Batch, to, Message::LayoutGive(layout.encode()));
+        if let Some(layout) = &self.shared.layout {
+            self.shared.outbox.send(Hold::Batch, to, Message::LayoutGive(layout.encode()));
         }
     }
 
     /// Notes which layout a member has on disk. Gives it the newest one if it has missed that.
     pub(crate) fn compare_layouts(&mut self, from: Incarnation, version: u64) {
-        let mine = self.outbox.layout_version;
+        let mine = self.shared.outbox.layout_version;
         if version == mine && self.chain.change.is_none() {
             return;
         }
         self.note_adopted(from, version);
-        if version > 0 && version < mine && self.peers.may_be_told(from, self.now(), SPREAD_MS) {
+        if version > 0 && version < mine && self.shared.peers.may_be_told(from, self.shared.now(), SPREAD_MS) {
             self.give_layout(from);
         }
     }
 
     /// Ends the change once a majority of the members has the chosen layout on disk.
     fn note_adopted(&mut self, member: Incarnation, version: u64) {
-        let Some(layout) = &self.layout else { return };
+        let Some(layout) = &self.shared.layout else { return };
         let Some(Change { step: Step::Spreading(adopted), wish, is_new, again, .. }) = &mut self.chain.change else {
             return;
         };
@@ -134,12 +131,12 @@ impl Node {
         from: Incarnation,
         layout: Layout,
     ) -> Result<(), StoreError> {
-        let Some(mine) = &self.layout else { return Ok(()) };
+        let Some(mine) = &self.shared.layout else { return Ok(()) };
         if layout.cluster_id != mine.cluster_id {
             return Ok(());
         }
         if layout.version > mine.version {
-            let names_me = layout.member(self.me()).is_some() || layout.former(self.me()).is_some();
+            let names_me = layout.member(self.shared.me()).is_some() || layout.former(self.shared.me()).is_some();
             if mine.member(from).is_some() || names_me {
                 self.chain.givers.insert(from);
                 self.adopt(store, layout)?;
@@ -157,7 +154,7 @@ impl Node {
         } else if self.chain.adopting.is_some() {
             self.chain.givers.insert(from);
         } else {
-            self.outbox.send(Hold::Now, from, Message::LayoutHave);
+            self.shared.outbox.send(Hold::Now, from, Message::LayoutHave);
         }
         Ok(())
     }

@@ -39,15 +39,15 @@ impl Node {
 
     pub(super) fn ask_for_memories(&mut self) {
         if self.fence.novice.is_some() {
-            for member in self.other_members() {
-                self.outbox.send(Hold::Now, member, Message::Move(Move::MemoryAsk));
+            for member in self.shared.other_members() {
+                self.shared.outbox.send(Hold::Now, member, Message::Move(Move::MemoryAsk));
             }
         }
     }
 
     pub(crate) fn give_memories(&mut self, to: Incarnation) {
-        let (seen, is_whole) = (self.peers.memories(), self.fence.novice.is_none());
-        self.outbox.send(Hold::Now, to, Message::Move(Move::MemoryGive { seen, is_whole }));
+        let (seen, is_whole) = (self.shared.peers.memories(), self.fence.novice.is_none());
+        self.shared.outbox.send(Hold::Now, to, Message::Move(Move::MemoryGive { seen, is_whole }));
     }
 
     pub(crate) fn on_memories(
@@ -59,8 +59,8 @@ impl Node {
     ) {
         let Some(Novice(teachers)) = &mut self.fence.novice else { return };
         teachers.insert(from, is_whole);
-        seen.into_iter().for_each(|(node, seen)| self.peers.inherit(store, node, seen));
-        if self.other_members().into_iter().all(|member| self.may_vouch_for(member)) {
+        seen.into_iter().for_each(|(node, seen)| self.shared.peers.inherit(store, node, seen));
+        if self.shared.other_members().into_iter().all(|member| self.may_vouch_for(member)) {
             store.delete(Space::Meta, Bytes::from_static(NOVICE));
             self.fence.novice = None;
         }
@@ -69,13 +69,16 @@ impl Node {
     /// Whether this novice has yet to hear the memories of a member that it reaches.
     pub(crate) fn awaits_memories(&self) -> bool {
         let Some(Novice(teachers)) = &self.fence.novice else { return false };
-        self.other_members().iter().any(|member| self.peers.is_reachable(*member) && !teachers.contains_key(member))
+        self.shared
+            .other_members()
+            .iter()
+            .any(|member| self.shared.peers.is_reachable(*member) && !teachers.contains_key(member))
     }
 
     /// Whether this node knows enough to say that the disk of `asker` lacks nothing.
     pub(super) fn may_vouch_for(&self, asker: Incarnation) -> bool {
-        let Some(Novice(teachers)) = &self.fence.novice else { return self.layout.is_some() };
-        let mut others = self.other_members();
+        let Some(Novice(teachers)) = &self.fence.novice else { return self.shared.layout.is_some() };
+        let mut others = self.shared.other_members();
         others.retain(|member| *member != asker);
         let whole = others.iter().filter(|member| teachers.get(member) == Some(&true)).count();
         whole * 2 >= others.len() || others.iter().all(|member| teachers.contains_key(member))

@@ -14,7 +14,7 @@ impl Node {
     /// The layout that `order` asks for.
     /// Errors: a sentence for the operator.
     pub(crate) fn wish(&self, layout: &Layout, order: &Order, at_ms: u64) -> Result<Layout, String> {
-        if order.lost.contains(&self.me()) {
+        if order.lost.contains(&self.shared.me()) {
             return Err("a node cannot declare itself lost; ask another member".to_owned());
         }
         let mut wish = layout.edited(order, at_ms).map_err(|error| error.to_string())?;
@@ -30,7 +30,7 @@ impl Node {
         if let Some(leader) = layout.leader.filter(|_| !lost.is_empty()) {
             let (incarnation, since_ms) = match lost.contains(&leader.incarnation) {
                 false => (leader.incarnation, leader.since_ms),
-                true => (self.may_lead().map(|()| self.me())?, at_ms),
+                true => (self.may_lead().map(|()| self.shared.me())?, at_ms),
             };
             wish.leader = Some(Leader { incarnation, since_ms, term: wish.version, ..leader });
         }
@@ -39,8 +39,11 @@ impl Node {
 
     /// Refuses to lead while this node lacks partitions. A leader counts its own disk.
     pub(crate) fn may_lead(&self) -> Result<(), String> {
-        let has_all =
-            self.ring.as_ref().is_some_and(|ring| ring.owned_by(self.me()).len() == ring.partitions() as usize);
+        let has_all = self
+            .shared
+            .ring
+            .as_ref()
+            .is_some_and(|ring| ring.owned_by(self.shared.me()).len() == ring.partitions() as usize);
         if has_all {
             Ok(())
         } else {
@@ -52,7 +55,7 @@ impl Node {
     fn check_majority(&self, layout: &Layout, wish: &Layout) -> Result<(), String> {
         let (old, new): (Vec<_>, Vec<_>) =
             wish.members.iter().partition(|member| layout.member(member.incarnation).is_some());
-        let present = old.iter().filter(|member| self.reaches(member.incarnation)).count();
+        let present = old.iter().filter(|member| self.shared.reaches(member.incarnation)).count();
         // A single node could never grow otherwise.
         if new.is_empty() || present * 2 > wish.members.len() || wish.members.len() == 2 {
             return Ok(());
@@ -71,8 +74,8 @@ impl Node {
 
     /// Refuses to give up a copy of a partition if acknowledged writes may have no other one.
     fn check_loss(&self, layout: &Layout, wish: &Layout, lost: &[Incarnation]) -> Result<(), String> {
-        let [_, _, w] = self.settings.cluster.quorums();
-        let is_missing = |slot: &&Slot| slot.reader().is_none_or(|reader| !self.reaches(reader));
+        let [_, _, w] = self.shared.settings.cluster.quorums();
+        let is_missing = |slot: &&Slot| slot.reader().is_none_or(|reader| !self.shared.reaches(reader));
         let (mut partitions, mut names): (Vec<PartitionId>, _) = (Vec::new(), BTreeSet::new());
         for (partition, row) in wish.rows() {
             let was_read =

@@ -23,6 +23,7 @@ use crate::node::Node;
 use crate::placement::layout::Slot;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 const COPY: &[u8] = b"copy/";
@@ -92,7 +93,7 @@ impl Copies {
 impl Node {
     /// Finds out what the layout has this node copy, and how far it has come.
     pub(super) fn plan_copies(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let (me, Some(layout)) = (self.me(), &self.layout) else { return Ok(()) };
+        let (me, Some(layout)) = (self.shared.me(), &self.shared.layout) else { return Ok(()) };
         let mut copies = BTreeMap::new();
         for (partition, row) in layout.rows() {
             let readers = row.iter().filter_map(|slot| slot.reader());
@@ -120,23 +121,28 @@ impl Node {
 
     /// Asks for the next parts, as far as the limit and the disk allow. Repeats questions without an answer.
     pub(super) fn ask_for_copies(&mut self) {
-        let (now, patience_ms) = (self.now(), self.settings.replica_timeout_ms.saturating_mul(4));
+        let (now, patience_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms.saturating_mul(4));
         self.moves.copies.asked.retain(|_, (_, at)| at.plus(patience_ms) > now);
         let copies = &self.moves.copies;
         if copies.wake(now).is_some() || self.room.is_full() || self.is_stopping {
             return;
         }
-        let bytes_max = (self.move_rate() / PARTS_A_SECOND).min(self.settings.part_bytes.into()) as u32;
+        let bytes_max = (self.move_rate() / PARTS_A_SECOND).min(self.shared.settings.part_bytes.into()) as u32;
         let question = |(partition, copy): (&PartitionId, &Copy)| {
             let source = *copy.sources.last()?;
-            let is_due = !copies.asked.contains_key(partition) && self.stores(*partition) && self.reaches(source);
+            let is_due =
+                !copies.asked.contains_key(partition) && self.shared.stores(*partition) && self.shared.reaches(source);
             is_due.then(|| (*partition, source, copy.cursor.clone()))
         };
         let due: Vec<_> = copies.of.iter().filter_map(question).take(ASKED_MAX - copies.asked.len()).collect();
         for (partition, source, cursor) in due {
-            let op = self.outbox.new_op();
+            let op = self.shared.outbox.new_op(Owner::Copy).number;
             self.moves.copies.asked.insert(partition, (op, now));
-            self.outbox.send(Hold::Now, source, Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }));
+            self.shared.outbox.send(
+                Hold::Now,
+                source,
+                Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }),
+            );
         }
     }
 
@@ -145,8 +151,13 @@ impl Node {
         self.moves.copies.asked.retain(|_, (asked, _)| *asked != op);
     }
 
+    /// Whether `op` is a question for a part that has no answer yet.
+    pub(crate) fn awaits_part(&self, op: u64) -> bool {
+        self.moves.copies.asked.values().any(|(asked, _)| *asked == op)
+    }
+
     fn move_rate(&self) -> u64 {
-        self.layout.as_ref().map_or(u64::MAX, |layout| layout.move_rate)
+        self.shared.layout.as_ref().map_or(u64::MAX, |layout| layout.move_rate)
     }
 
     pub(super) fn on_copy_give(
@@ -163,12 +174,12 @@ impl Node {
         };
         let bytes: u64 = states.iter().chain(&notes).map(|(key, value)| (key.len() + value.len()) as u64).sum();
         let read = |(key, state): Pair| {
-            let key = Key::from_storage_key(&key).filter(|key| self.partition_of(key) == partition)?;
+            let key = Key::from_storage_key(&key).filter(|key| self.shared.partition_of(key) == partition)?;
             Some((key, State::decode(state).ok()?))
         };
         let states: Option<Vec<(Key, State)>> = states.into_iter().map(read).collect();
         let Some(states) = states.filter(|_| notes.iter().all(crate::data::applied::is_note)) else {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
             return Ok(());
         };
         for (key, state) in states.into_iter().filter(|_| !planted(Bug::CursorWithoutRecords)) {
@@ -177,7 +188,7 @@ impl Node {
         }
         self.covered.import(store, notes)?;
         let (earliest_us, cost_us) =
-            ((self.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / self.move_rate());
+            ((self.shared.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / self.move_rate());
         let copies = &mut self.moves.copies;
         copies.asked.remove(&partition);
         copies.bytes += bytes;
@@ -195,7 +206,7 @@ impl Node {
     /// The partitions that this node could read from now on. It must have no hint of them, or its one disk
     /// would hold two of the copies that a write has counted.
     pub(super) fn copied(&self, store: &dyn Store) -> Result<BTreeSet<PartitionId>, StoreError> {
-        let (mut copied, q) = (BTreeSet::new(), self.ring.as_ref().map_or(1, |ring| ring.partitions()));
+        let (mut copied, q) = (BTreeSet::new(), self.shared.ring.as_ref().map_or(1, |ring| ring.partitions()));
         for (partition, copy) in &self.moves.copies.of {
             let is_whole = copy.sources.is_empty() && self.antientropy.trees.ready(*partition).is_some();
             if is_whole && (!self.hints.has_any_of(store, *partition, q)? || planted(Bug::CopiedWithHints)) {

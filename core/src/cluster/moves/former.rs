@@ -33,20 +33,9 @@ pub(super) struct Farewell {
 }
 
 impl Node {
-    /// Whether this node has left its cluster.
-    pub(crate) fn is_former(&self) -> bool {
-        self.layout.as_ref().is_some_and(|layout| layout.member(self.me()).is_none())
-            && !planted(Bug::FormerMemberServes)
-    }
-
     /// Whether this node has left, and may be switched off.
     pub(crate) fn is_retired(&self) -> bool {
         self.moves.farewell.is_retired
-    }
-
-    /// Whether `peer` has left the cluster.
-    pub(crate) fn has_left(&self, peer: Incarnation) -> bool {
-        self.layout.as_ref().is_some_and(|layout| layout.former(peer).is_some()) && !planted(Bug::FormerMemberHeard)
     }
 
     pub(super) fn load_farewell(&mut self, store: &dyn Store) -> Result<(), StoreError> {
@@ -56,12 +45,12 @@ impl Node {
 
     /// Ends all work, because nobody answers any more. The data stays for whoever wants to look at it.
     pub(super) fn retire(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        self.peers.membership = None;
+        self.shared.peers.membership = None;
         self.plan_trees();
         self.plan_copies(store)?;
-        let partitions = (0..self.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
+        let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
         self.restart_requests(store, &partitions.collect())?;
-        self.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));
+        self.shared.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));
         self.refuse_parked();
         Ok(())
     }
@@ -73,11 +62,11 @@ impl Node {
         from: Incarnation,
         envelope: Envelope,
     ) -> Result<(), StoreError> {
-        let Some(layout) = &self.layout else { return Ok(()) };
+        let Some(layout) = &self.shared.layout else { return Ok(()) };
         let removal = |node| layout.former(node).map_or(layout.version, |former| former.version);
         let knows_own = layout.former(from).is_some() && envelope.layout_version >= removal(from);
         let is_behind = envelope.layout_version < layout.version && !knows_own;
-        if self.is_former() && envelope.layout_version >= removal(self.me()) {
+        if self.shared.is_former() && envelope.layout_version >= removal(self.shared.me()) {
             self.moves.farewell.witnesses.insert(from);
         }
         match envelope.message {
@@ -96,20 +85,20 @@ impl Node {
 
     /// A former member offers its layout until enough members have it.
     pub(crate) fn tick_farewell(&mut self, store: &mut dyn Store) {
-        if self.now() < self.moves.farewell.due {
+        if self.shared.now() < self.moves.farewell.due {
             return;
         }
-        self.moves.farewell.due = self.now().plus(self.settings.probe_interval_ms);
+        self.moves.farewell.due = self.shared.now().plus(self.shared.settings.probe_interval_ms);
         self.moves.farewell.told.clear();
-        if !self.is_former() || self.is_retired() {
+        if !self.shared.is_former() || self.is_retired() {
             return;
         }
         let (witnesses, others): (Vec<_>, Vec<_>) =
-            self.other_members().into_iter().partition(|member| self.moves.farewell.witnesses.contains(member));
+            self.shared.other_members().into_iter().partition(|member| self.moves.farewell.witnesses.contains(member));
         if witnesses.len() > others.len() || planted(Bug::RetiredTooEarly) {
             store.put(Space::Meta, Bytes::from_static(RETIRED), Bytes::from_static(&[1]));
             self.moves.farewell.is_retired = true;
-            self.outbox.observe(Event::Retired);
+            self.shared.outbox.observe(Event::Retired);
         } else {
             others.into_iter().for_each(|member| self.give_layout(member));
         }
@@ -117,10 +106,10 @@ impl Node {
 
     /// Asks for the layout of a node that is ahead and would not offer it, because this one does not talk to it.
     pub(crate) fn ask_stranger(&mut self, from: Incarnation, envelope: &Envelope) {
-        let is_ahead = envelope.layout_version > self.layout.as_ref().map_or(1, |layout| layout.version);
-        let is_stranger = || self.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
+        let is_ahead = envelope.layout_version > self.shared.layout.as_ref().map_or(1, |layout| layout.version);
+        let is_stranger = || self.shared.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
         if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_stranger() {
-            self.outbox.send(Hold::Now, from, Message::LayoutAsk);
+            self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
         }
     }
 }

@@ -40,8 +40,8 @@ impl Node {
         envelope: Envelope,
     ) -> Result<(), StoreError> {
         // A leader asks again by itself, and so do its followers.
-        let is_step = self.leader().is_none() && envelope.layout_version > 0;
-        let is_early = envelope.row > self.outbox.rows.of(&envelope.message);
+        let is_step = self.shared.leader().is_none() && envelope.layout_version > 0;
+        let is_early = envelope.row > self.shared.outbox.rows.of(&envelope.message);
         let bytes = REQUEST_BYTES
             + match &envelope.message {
                 Message::Replicate(replicate) => replicate.state.len(),
@@ -52,9 +52,9 @@ impl Node {
         let early = &mut self.moves.early;
         if may_wait && is_early && early.bytes + bytes <= EARLY_BYTES_MAX {
             if early.requests.is_empty() {
-                self.outbox.send(Hold::Now, from, Message::LayoutAsk);
+                self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
             }
-            early.version = self.layout.as_ref().map_or(0, |layout| layout.version);
+            early.version = self.shared.layout.as_ref().map_or(0, |layout| layout.version);
             early.bytes += bytes;
             early.requests.push(Input::Peer { from, at, envelope });
             return Ok(());
@@ -62,9 +62,9 @@ impl Node {
         let reason = if is_step && !is_early { Refusal::NewerRow } else { Refusal::NotReady };
         match envelope.message {
             Message::Replicate(r) if r.op != 0 => {
-                self.outbox.send(Hold::Now, from, Message::ReplicateRefused { op: r.op, reason });
+                self.shared.outbox.send(Hold::Now, from, Message::ReplicateRefused { op: r.op, reason });
             }
-            Message::Fetch(f) => self.outbox.send(Hold::Now, from, Message::FetchRefused { op: f.op, reason }),
+            Message::Fetch(f) => self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op: f.op, reason }),
             // The sender of a forward counts nothing. The put runs under the newer row of this node.
             Message::Forward { op, put, remaining_ms } if reason == Refusal::NewerRow => {
                 self.on_forward(store, from, at, op, put, remaining_ms)?;
@@ -82,7 +82,7 @@ impl Node {
     /// Takes out the requests that waited, if a newer layout has come.
     pub(crate) fn take_early(&mut self) -> Vec<Input> {
         let early = &mut self.moves.early;
-        let has_come = self.layout.as_ref().is_some_and(|layout| layout.version > early.version);
+        let has_come = self.shared.layout.as_ref().is_some_and(|layout| layout.version > early.version);
         if has_come { std::mem::take(early).requests } else { Vec::new() }
     }
 

@@ -24,9 +24,11 @@ impl Node {
         cursor: Bytes,
         bytes_max: u32,
     ) -> Result<(), StoreError> {
-        let is_source = self.not_ready().is_none() && self.is_primary(partition, self.me());
-        let Some(q) = self.ring.as_ref().filter(|_| is_source).map(|ring| ring.partitions()) else { return Ok(()) };
-        let (at, bytes_max) = (cursor.slice(cursor.len().min(1)..), bytes_max.min(self.settings.part_bytes));
+        let is_source = self.shared.not_ready().is_none() && self.shared.is_primary(partition, self.shared.me());
+        let Some(q) = self.shared.ring.as_ref().filter(|_| is_source).map(|ring| ring.partitions()) else {
+            return Ok(());
+        };
+        let (at, bytes_max) = (cursor.slice(cursor.len().min(1)..), bytes_max.min(self.shared.settings.part_bytes));
 
         let part = if cursor.first() == Some(&NOTES) {
             let limit = (bytes_max as usize / RECORD_COST).max(16);
@@ -37,7 +39,7 @@ impl Node {
             let (states, cursor) = read_states(store, partition, q, at, bytes_max)?;
             Move::CopyGive { op, states, notes: Vec::new(), cursor }
         };
-        self.outbox.send(Hold::Batch, from, Message::Move(part));
+        self.shared.outbox.send(Hold::Batch, from, Message::Move(part));
         Ok(())
     }
 }

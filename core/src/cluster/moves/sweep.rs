@@ -4,7 +4,7 @@
 //! joins a partition again takes nothing of it until the old records are gone, because they have missed
 //! whatever happened in between.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
@@ -12,7 +12,6 @@ use super::{facts, place};
 use crate::base::id::PartitionId;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
-use crate::base::time::Time;
 use crate::data::part::read_part;
 use crate::node::Node;
 use crate::placement::layout::{Layout, Slot};
@@ -21,46 +20,19 @@ const SWEEP: &[u8] = b"sweep/";
 /// The time between two steps.
 const STEP_MS: u64 = 10;
 
-/// The partitions to delete, each with the key at which that goes on.
-#[derive(Debug, Default)]
-pub(super) struct Sweeps {
-    cursors: BTreeMap<PartitionId, Bytes>,
-    due: Time,
-}
-
-impl Sweeps {
-    pub(super) fn count(&self) -> u32 {
-        self.cursors.len() as u32
-    }
-
-    pub(super) fn wake(&self) -> Option<Time> {
-        (!self.cursors.is_empty()).then_some(self.due)
-    }
-}
-
 impl Node {
-    /// Whether this node keeps records of a partition.
-    pub(crate) fn stores(&self, partition: PartitionId) -> bool {
-        let is_named = self.ring.as_ref().is_some_and(|ring| ring.is_named(partition, self.me()));
-        is_named && !self.is_sweeping(partition)
-    }
-
-    /// Whether the records of a partition are left over, and being deleted.
-    pub(crate) fn is_sweeping(&self, partition: PartitionId) -> bool {
-        self.moves.sweeps.cursors.contains_key(&partition)
-    }
-
     pub(super) fn load_sweeps(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        self.moves.sweeps.cursors =
+        self.shared.leftovers =
             facts(store, SWEEP)?.into_iter().map(|(partition, _)| (partition, Bytes::new())).collect();
         self.plan_trees();
         Ok(())
     }
 
     pub(super) fn plan_sweeps(&mut self, store: &mut dyn Store, before: &Layout, changed: &BTreeSet<PartitionId>) {
-        let (me, Some(layout)) = (self.me(), &self.layout) else { return };
+        let (me, Some(layout)) = (self.shared.me(), &self.shared.layout) else { return };
         for partition in changed.iter().copied() {
-            let is_own = |slot: &Slot| slot.names(me) || self.settings.restored_from.iter().any(|old| slot.names(*old));
+            let is_own =
+                |slot: &Slot| slot.names(me) || self.shared.settings.restored_from.iter().any(|old| slot.names(*old));
             let own_slot = |layout: &Layout| layout.row(partition).iter().copied().find(is_own);
             let was_dropped = match own_slot(layout) {
                 None => true,
@@ -72,7 +44,7 @@ impl Node {
             };
             if was_dropped && own_slot(before).is_some() && !planted(Bug::LeftoversKept) {
                 store.put(Space::Meta, place(SWEEP, partition), Bytes::from_static(&[1]));
-                self.moves.sweeps.cursors.insert(partition, Bytes::new());
+                self.shared.leftovers.insert(partition, Bytes::new());
             }
         }
         self.plan_trees();
@@ -80,26 +52,26 @@ impl Node {
 
     /// Keeps a hash tree for each partition that this node stores. That of a joiner grows with its copy.
     pub(super) fn plan_trees(&mut self) {
-        let partitions = (0..self.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
-        let stored: Vec<PartitionId> = partitions.filter(|partition| self.stores(*partition)).collect();
+        let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
+        let stored: Vec<PartitionId> = partitions.filter(|partition| self.shared.stores(*partition)).collect();
         self.antientropy.set_partitions(&stored);
     }
 
     pub(super) fn tick_sweeps(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let (now, sweeps) = (self.now(), &mut self.moves.sweeps);
-        let Some(ring) = self.ring.as_ref().filter(|_| now >= sweeps.due) else { return Ok(()) };
-        let Some((partition, cursor)) = sweeps.cursors.pop_first() else { return Ok(()) };
-        sweeps.due = now.plus(STEP_MS);
-        let (records, next) = read_part(store, partition, ring.partitions(), cursor, self.settings.part_bytes)?;
+        let now = self.shared.now();
+        let Some(ring) = self.shared.ring.as_ref().filter(|_| now >= self.moves.sweep_at) else { return Ok(()) };
+        let Some((partition, cursor)) = self.shared.leftovers.pop_first() else { return Ok(()) };
+        self.moves.sweep_at = now.plus(STEP_MS);
+        let (records, next) = read_part(store, partition, ring.partitions(), cursor, self.shared.settings.part_bytes)?;
         for (place, _) in records {
             self.reaping.backlog.remove(&place);
             store.delete(Space::Data, place);
         }
         match next {
-            Some(next) => drop(sweeps.cursors.insert(partition, next)),
+            Some(next) => drop(self.shared.leftovers.insert(partition, next)),
             None => store.delete(Space::Meta, place(SWEEP, partition)),
         }
-        if self.stores(partition) {
+        if self.shared.stores(partition) {
             self.plan_trees();
         }
         Ok(())

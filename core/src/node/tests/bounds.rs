@@ -62,7 +62,7 @@ fn an_operation_leaves_no_timer_behind() {
         net.get(fallbacks[1], 1_000 + n, n % 3 == 0);
     }
     for node in &net.nodes {
-        assert_eq!((node.timers.next(), node.in_flight(), node.answered.len()), (None, 0, 0));
+        assert_eq!((node.shared.timers.next(), node.in_flight(), node.answered.len()), (None, 0, 0));
         assert!(node.is_idle());
     }
 }
@@ -72,7 +72,7 @@ fn a_slow_replica_does_not_use_up_the_room_for_clients() {
     let mut net = five();
     let (owners, _) = net.owners();
     net.cut.insert(owners[2]);
-    net.nodes[owners[0]].settings.in_flight_max = 2;
+    net.nodes[owners[0]].shared.settings.in_flight_max = 2;
     for n in 0..8 {
         net.put(owners[0], n, put_of("v", u128::from(n)));
         assert!(net.replies[&n].is_ok());

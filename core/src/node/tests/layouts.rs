@@ -224,7 +224,7 @@ fn a_promise_outlives_a_restart() {
 #[test]
 fn every_change_leaves_the_ring_of_the_newest_layout() {
     let mut net = Net::new(4, ClusterConfig { replicas: 4, partitions: 16, ..ClusterConfig::default() });
-    let is_right = |net: &Net| net.nodes[0].ring == net.nodes[0].layout().map(crate::placement::ring::Ring::new);
+    let is_right = |net: &Net| net.nodes[0].shared.ring == net.nodes[0].layout().map(crate::placement::ring::Ring::new);
     let first = net.nodes[0].layout().unwrap().clone();
     propose(&mut net, 0, 1, 1, Edit { admin_address: Some("new:1".to_owned()), ..zone(0, "z0") });
     net.pass(300);

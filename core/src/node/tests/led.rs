@@ -70,7 +70,7 @@ fn a_retry_is_recognised_although_repair_covers_it_while_the_leader_reads() {
     net.put(0, 2, put_of("unfinished", 2));
     let (_, _, message) = net.sent.drain(..).find(|(_, _, sent)| matches!(sent, Message::Replicate(_))).unwrap();
     net.pass(10_000);
-    let elected = net.nodes[1].leader().unwrap();
+    let elected = net.nodes[1].shared.leader().unwrap();
     let (leader, term) = (elected.incarnation.0 as usize - 1, elected.term);
     net.cut.insert(3 - leader);
     net.put(leader, 3, Put { is_retry: true, ..put_of("first", 1) });

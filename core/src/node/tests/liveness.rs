@@ -56,7 +56,7 @@ fn a_primary_that_hangs_beyond_a_short_deadline_is_suspected_and_gets_a_hint() {
     assert!(net.replies[&1].is_ok());
     net.pass(600);
     let hung = Incarnation(owners[2] as u64 + 1);
-    assert!(!net.nodes[owners[0]].peers.is_reachable(hung));
+    assert!(!net.nodes[owners[0]].shared.peers.is_reachable(hung));
     let held = net.nodes.iter().flat_map(|node| node.hints.iter()).filter(|(target, ..)| *target == hung);
     assert_eq!(held.count(), 1);
     net.cut.clear();
@@ -78,7 +78,7 @@ fn one_lost_message_makes_no_suspect_of_a_primary_that_answers_others() {
     for _ in 0..60 {
         net.pass(10);
         // This is checked at every step, because a suspect is probed and soon reachable again.
-        assert!(net.nodes[owners[0]].peers.is_reachable(lost), "it has answered the second put");
+        assert!(net.nodes[owners[0]].shared.peers.is_reachable(lost), "it has answered the second put");
     }
     net.pass(3_000);
     let record = net.nodes[owners[2]].load(&net.stores[owners[2]], &key()).unwrap().record;
@@ -111,7 +111,7 @@ fn nodes_that_pause_together_fail_nothing() {
     net.cut.extend([1, 2]);
     net.put(0, 1, put_of("v", 1));
     net.pass(600);
-    assert!([2, 3].iter().all(|peer| !net.nodes[0].peers.is_reachable(Incarnation(*peer))));
+    assert!([2, 3].iter().all(|peer| !net.nodes[0].shared.peers.is_reachable(Incarnation(*peer))));
     net.sent.clear();
     net.put(0, 2, put_of("w", 2));
     ask(&mut net, 0, 3, false);
@@ -247,7 +247,7 @@ fn a_stand_in_that_holds_nothing_does_not_outrun_an_owner_that_has_the_write() {
 #[test]
 fn a_stand_in_that_holds_nothing_counts_when_every_owner_left_is_late() {
     let (mut net, owners) = missed_by_one(0, 0);
-    let patience_ms = net.nodes[owners[2]].settings.replica_timeout_ms;
+    let patience_ms = net.nodes[owners[2]].shared.settings.replica_timeout_ms;
     net.pass(patience_ms + 20);
     let Ok(Reply::Get { siblings, achieved, .. }) = &net.replies[&2] else { panic!("{:?}", net.replies.get(&2)) };
     assert_eq!((siblings.len(), achieved.primaries), (0, 1));
@@ -255,7 +255,7 @@ fn a_stand_in_that_holds_nothing_counts_when_every_owner_left_is_late() {
 
 #[test]
 fn a_stand_in_that_holds_nothing_counts_at_once_where_there_is_no_time_to_wait() {
-    let patience_ms = five().nodes[0].settings.replica_timeout_ms as u32;
+    let patience_ms = five().nodes[0].shared.settings.replica_timeout_ms as u32;
     let (net, _) = missed_by_one(0, patience_ms);
     assert!(net.replies[&2].is_ok(), "{:?}", net.replies.get(&2));
     let (mut net, _) = missed_by_one(0, patience_ms + 30);
@@ -268,8 +268,8 @@ fn a_stand_in_that_holds_nothing_counts_at_once_where_there_is_no_time_to_wait()
 /// still, such a timer would be set and fire again and again.
 #[test]
 fn an_answered_read_waits_for_late_owners_and_for_nothing_else() {
-    let patience_ms = five().nodes[0].settings.replica_timeout_ms;
+    let patience_ms = five().nodes[0].shared.settings.replica_timeout_ms;
     let (net, owners) = missed_by_one(1, patience_ms as u32 + 30);
     assert!(net.replies[&2].is_ok());
-    assert_eq!(net.nodes[owners[2]].timers.next(), Some(net.now.plus(patience_ms)));
+    assert_eq!(net.nodes[owners[2]].shared.timers.next(), Some(net.now.plus(patience_ms)));
 }

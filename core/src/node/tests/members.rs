@@ -26,7 +26,7 @@ impl Net {
     /// Starts one more node, on an empty disk or on a copy of another one's.
     fn start(&mut self, copy: Option<(usize, MemStore)>) -> Member {
         let new = self.nodes.len();
-        let mut settings = Settings::new(member(new).incarnation, self.nodes[0].settings.cluster);
+        let mut settings = Settings::new(member(new).incarnation, self.nodes[0].shared.settings.cluster);
         settings.restored_from = copy.iter().map(|(of, _)| member(*of).incarnation).collect();
         let mut store = copy.map(|(_, store)| store).unwrap_or_default();
         self.nodes.push(Node::open(settings, &mut store, self.now).unwrap());
@@ -140,7 +140,7 @@ fn a_cluster_restarts_without_another_member_as_soon_as_a_replacement_is_complet
     net.cut(2);
     let heir = Member { incarnation: net.start(None).incarnation, ..member(2) };
     // The newcomer has just probed, so its copies arrive long before it does that again.
-    net.nodes[3].settings.probe_interval_ms = 5_000;
+    net.nodes[3].shared.settings.probe_interval_ms = 5_000;
     net.pass(300);
     net.order(Order { lost: vec![member(2).incarnation], newcomers: vec![heir], ..Order::default() });
     // Its own links come up once the layout has told it whom to call.
@@ -163,7 +163,7 @@ fn a_cluster_restarts_without_another_member_as_soon_as_a_replacement_is_complet
 #[test]
 fn a_listing_has_each_live_key_once_although_its_replicas_differ() {
     let mut net = filled(3);
-    net.nodes.iter_mut().for_each(|node| node.settings.part_bytes = 1_000);
+    net.nodes.iter_mut().for_each(|node| node.shared.settings.part_bytes = 1_000);
     net.cut.insert(0);
     for n in 90..130 {
         let (key, value) = (Key::new("b", n.to_string()), value("v").filter(|_| n >= 100));

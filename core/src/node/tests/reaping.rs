@@ -85,11 +85,11 @@ fn a_hold_of_one_member_keeps_deleted_keys_until_it_ends() {
 fn a_member_with_an_old_release_meets_no_mark_and_no_value_that_expires() {
     let mut net = deleted();
     for node in 0..4 {
-        net.nodes[node].settings.default_ttl_ms = 1_000;
+        net.nodes[node].shared.settings.default_ttl_ms = 1_000;
         net.input(node, Input::LinkUp { peer: Incarnation(5), boot: 1, synced: CommitNo(0), level: 0 });
     }
     seconds(&mut net, 130);
-    assert!(net.nodes.iter().all(|node| node.outbox.mark == Mark::default()));
+    assert!(net.nodes.iter().all(|node| node.shared.outbox.mark == Mark::default()));
     net.put(0, 3, Put { ttl_ms: Some(1_000), ..put_of("v", 3) });
     assert!(matches!(&net.replies[&3], Err(Failure::InvalidArgument(why)) if why.contains("n4 runs")));
     net.put(0, 4, put_of("stays", 4));

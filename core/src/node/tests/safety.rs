@@ -55,7 +55,7 @@ fn a_crash_that_kept_what_was_announced_passes_the_fence() {
         store.crash(0);
         net.restart(0, store);
         net.pass(20);
-        assert!(net.nodes[0].is_serving(), "boot {boot}: {:?}", net.nodes[0].not_ready());
+        assert!(net.nodes[0].is_serving(), "boot {boot}: {:?}", net.nodes[0].shared.not_ready());
     }
 }
 
@@ -88,7 +88,7 @@ fn nothing_leaves_before_the_boot_count_is_on_disk() {
     let up = Input::LinkUp { peer: Incarnation(2), boot: 1, synced: CommitNo(1), level: 2 };
     let (effects, commit) = node.run_batch(&mut store, Time(1), [up]).unwrap();
     assert!(effects.is_empty(), "{effects:?}");
-    assert!(node.not_ready().unwrap().contains("boot count"));
+    assert!(node.shared.not_ready().unwrap().contains("boot count"));
     let effects = node.synced(commit);
     let asks = effects
         .iter()
@@ -134,15 +134,15 @@ fn a_suspect_that_only_talks_is_a_suspect_until_it_answers() {
     let mut net = five();
     let peer = Incarnation(2);
     let node = &mut net.nodes[0];
-    node.peers.suspect(&mut node.outbox, peer);
+    node.shared.peers.suspect(&mut node.shared.outbox, peer);
     let boots = vec![BootMark { boot: 1, nonce: 2, end: CommitNo(0) }];
     let talk = [Message::Swim(bytes::Bytes::from_static(b"x")), Message::LayoutAsk, Message::FenceAsk { boots }];
     for message in talk {
         net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope_of(1, message) });
-        assert!(!net.nodes[0].peers.is_reachable(peer));
+        assert!(!net.nodes[0].shared.peers.is_reachable(peer));
     }
     net.pass(300);
-    assert!(net.nodes[0].peers.is_reachable(peer), "the probe was answered");
+    assert!(net.nodes[0].shared.peers.is_reachable(peer), "the probe was answered");
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn a_layout_from_a_peer_is_taken_only_if_it_names_both_and_fits() {
         let give = Message::LayoutGive(layout.encode());
         let give = Input::Peer { from: Incarnation(from), at: Time(0), envelope: envelope_of(1, give) };
         node.run_batch(&mut store, Time(0), [up, give]).unwrap();
-        node.layout.is_some()
+        node.shared.layout.is_some()
     };
     assert!(given(2, &first(16)));
     assert!(!given(2, &first(32)), "another number of partitions");

@@ -38,9 +38,9 @@ pub(crate) struct Backlog {
     /// long, because their first reader may have no room for it.
     pub(crate) first: BTreeSet<PartitionId>,
     /// The keys that have something to drop, by the `age` at which they are due.
-    dead: Timers,
+    dead: Timers<u64>,
     /// The keys that will have, by the wall clock.
-    expiring: Timers,
+    expiring: Timers<u64>,
     /// The partitions with keys that had no room, and from when on these have something to drop.
     missed: BTreeMap<PartitionId, u64>,
     /// The hashes of the states that were reaped lately.

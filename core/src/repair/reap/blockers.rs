@@ -5,18 +5,12 @@ use std::collections::BTreeMap;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
 use crate::node::Node;
-use crate::placement::chain::LEVEL;
 use crate::shared::effect::{Blocker, ReapStatus};
 
 /// The members that block, and since when.
 pub(super) type Blockers = BTreeMap<Incarnation, (Blocker, Time)>;
 
 impl Node {
-    /// Whether the last handshake of a peer said that it neither reaps nor reads values that expire.
-    pub(crate) fn runs_old_release(&self, peer: Incarnation) -> bool {
-        self.peers.level(peer).is_some_and(|level| level < LEVEL)
-    }
-
     /// Whether a round could succeed.
     pub(super) fn may_reap(&self) -> bool {
         self.reaping.blockers.is_empty() && !self.is_stopping
@@ -24,19 +18,19 @@ impl Node {
 
     pub(super) fn look_for_blockers(&mut self) {
         let blocks = |member: Incarnation| {
-            let since = self.reaping.blockers.get(&member).map_or(self.now(), |(_, since)| *since);
+            let since = self.reaping.blockers.get(&member).map_or(self.shared.now(), |(_, since)| *since);
             Some((member, (self.why_blocks(member)?, since)))
         };
-        let members = self.layout.iter().flat_map(|layout| &layout.members);
+        let members = self.shared.layout.iter().flat_map(|layout| &layout.members);
         self.reaping.blockers = members.filter_map(|member| blocks(member.incarnation)).collect();
     }
 
     fn why_blocks(&self, member: Incarnation) -> Option<Blocker> {
-        if member == self.me() {
+        if member == self.shared.me() {
             self.hold.map(|_| Blocker::Hold)
-        } else if !self.peers.is_reachable(member) {
+        } else if !self.shared.peers.is_reachable(member) {
             Some(Blocker::Down)
-        } else if self.runs_old_release(member) {
+        } else if self.shared.runs_old_release(member) {
             Some(Blocker::OldRelease)
         } else {
             self.reaping.rounds.is_silent(member).then_some(Blocker::Silent)
@@ -44,11 +38,13 @@ impl Node {
     }
 
     pub(crate) fn reap_status(&self) -> ReapStatus {
-        let blockers = self.reaping.blockers.iter().filter(|_| self.not_ready().is_none());
+        let blockers = self.reaping.blockers.iter().filter(|_| self.shared.not_ready().is_none());
         ReapStatus {
             keys_waiting: self.reaping.backlog.count() as u64,
             has_more: self.reaping.backlog.has_missed(),
-            blocked_by: blockers.map(|(member, (why, since))| (*member, *why, since.until(self.now()))).collect(),
+            blocked_by: blockers
+                .map(|(member, (why, since))| (*member, *why, since.until(self.shared.now())))
+                .collect(),
             keys_removed: self.reaping.keys_removed,
             writers_dropped: self.reaping.writers_dropped,
         }

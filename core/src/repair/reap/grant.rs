@@ -5,12 +5,30 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::id::{Incarnation, Key};
+use strum::VariantArray;
+
+use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
+
+/// The keys of which operations hold a state or a put.
+#[derive(Debug, Default)]
+struct Busy {
+    positions: BTreeSet<u128>,
+    /// Operations on these may hold any of their keys.
+    partitions: BTreeSet<PartitionId>,
+}
+
+impl Busy {
+    fn has(&self, key: &Key, partition: PartitionId) -> bool {
+        (self.positions.contains(&key.position()) || self.partitions.contains(&partition))
+            && !planted(Bug::GrantsWithOperations)
+    }
+}
 
 impl Node {
     pub(super) fn on_reap_ask(
@@ -26,7 +44,7 @@ impl Node {
         }
         let granted = self.grant(store, mark, keys)?;
         let hold = if planted(Bug::FreeBeforeSync) { Hold::Now } else { Hold::Batch };
-        self.outbox.send(hold, from, Message::Reap(Reap::Free { mark, granted }));
+        self.shared.outbox.send(hold, from, Message::Reap(Reap::Free { mark, granted }));
         Ok(())
     }
 
@@ -37,11 +55,11 @@ impl Node {
         mark: Mark,
         keys: &[Candidate],
     ) -> Result<Vec<bool>, StoreError> {
-        if mark < self.outbox.mark {
+        if mark < self.shared.outbox.mark {
             return Ok(Vec::new());
         }
         let bug = if self.reaping.granted.is_empty() { Bug::GrantsAfterLearnedMark } else { Bug::JudgedTwice };
-        if mark > self.outbox.mark || planted(bug) {
+        if mark > self.shared.outbox.mark || planted(bug) {
             self.take_mark(store, mark);
             self.reaping.granted = self.judge_keys(store, mark, keys)?;
         }
@@ -49,24 +67,26 @@ impl Node {
     }
 
     fn judge_keys(&mut self, store: &dyn Store, mark: Mark, keys: &[Candidate]) -> Result<Vec<bool>, StoreError> {
-        let is_same_version = self.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
+        let is_same_version = self.shared.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
         // The stamps of such a member are not checked, and the first member may have newer news of it.
-        let hears_unstamped = self.other_members().into_iter().any(|member| self.runs_old_release(member));
+        let hears_unstamped =
+            self.shared.other_members().into_iter().any(|member| self.shared.runs_old_release(member));
         if self.hold.is_some() || hears_unstamped || !(is_same_version || planted(Bug::OtherVersionGrants)) {
             return Ok(Vec::new());
         }
-        let (busy, mut granted) = (self.busy_positions(), Vec::with_capacity(keys.len()));
+        let (busy, mut granted) = (self.busy(), Vec::with_capacity(keys.len()));
         for Candidate { key, hash, expires_ms } in keys {
-            let partition = self.partition_of(key);
-            let is_spared = planted(Bug::ReaderNotCompared) && self.primaries(partition).last() == Some(&self.me());
-            let compares = self.is_primary(partition, self.me()) && !is_spared;
+            let partition = self.shared.partition_of(key);
+            let is_spared =
+                planted(Bug::ReaderNotCompared) && self.shared.primaries(partition).last() == Some(&self.shared.me());
+            let compares = self.shared.is_primary(partition, self.shared.me()) && !is_spared;
             let differs = compares && self.stored(store, key)?.is_none_or(|stored| stored.hash != *hash);
             if differs {
                 self.antientropy.mark_dirty(partition);
             }
-            let is_busy = busy.contains(&key.position()) || self.lists.values().any(|step| step.partition == partition);
+            let is_busy = busy.has(key, partition);
             let is_hinted = self.hints.has(store, key)? && !planted(Bug::GrantsWithHints);
-            let is_over = *expires_ms <= self.wall_ms() || planted(Bug::GrantsBeforeExpiry);
+            let is_over = *expires_ms <= self.shared.wall_ms() || planted(Bug::GrantsBeforeExpiry);
             granted.push(is_over && self.is_still(key) && !differs && !is_busy && !is_hinted);
         }
         Ok(granted)
@@ -74,13 +94,36 @@ impl Node {
 
     /// Whether no slot of the key's partition moves. A joiner or an old reader holds states that nobody compares.
     pub(super) fn is_still(&self, key: &Key) -> bool {
-        self.moving(self.partition_of(key)).is_empty() || planted(Bug::ReapedWhileMoving)
+        self.shared.moving(self.shared.partition_of(key)).is_empty() || planted(Bug::ReapedWhileMoving)
     }
 
-    /// The positions of the keys of which an operation holds a state or a put.
-    fn busy_positions(&self) -> BTreeSet<u128> {
-        let (puts, fetches) = (self.puts.values().map(|op| &op.key), self.fetches.values().map(|op| &op.key));
-        let keys = puts.chain(fetches).chain(self.forwards.values().map(|op| &op.key)).chain(self.lead.keys());
-        keys.filter(|_| !planted(Bug::GrantsWithOperations)).map(Key::position).collect()
+    /// What the operations under way hold in memory.
+    fn busy(&self) -> Busy {
+        // Neither this pattern nor the `match` may have a wildcard. So a new field of `Node` and a new owner do not
+        // compile before somebody has decided here whether they can hold a state or a put.
+        #[rustfmt::skip]
+        let Node {
+            puts, fetches, forwards, lead, lists,
+            // What these send is read from the disk and stamped in one step (`stamps`).
+            hints: _, antientropy: _, moves: _, held: _,
+            // These hold no state of a key.
+            shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, reaping: _, hold: _,
+            forwarded_here: _, answered: _, is_stopping: _, pace: _, room: _, local_acks: _,
+        } = self;
+        let mut busy = Busy::default();
+        for owner in Owner::VARIANTS {
+            match owner {
+                Owner::Put => busy.positions.extend(puts.values().map(|op| op.key.position())),
+                Owner::Fetch => busy.positions.extend(fetches.values().map(|op| op.key.position())),
+                Owner::Forward => busy.positions.extend(forwards.values().map(|op| op.key.position())),
+                Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
+                Owner::List => busy.partitions.extend(lists.values().map(|step| step.partition)),
+                // A key is not granted while it has a hint, or while its partition moves.
+                Owner::Handoff | Owner::Copy => {}
+                // These hold no state of a key.
+                Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => {}
+            }
+        }
+        busy
     }
 }

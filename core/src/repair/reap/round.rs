@@ -11,6 +11,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// The most keys of a round, and about how many bytes their names may have.
@@ -60,17 +61,17 @@ impl Rounds {
 
 impl Node {
     pub(super) fn tick_round(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let (now, version) = (self.now(), self.layout.as_ref().map_or(0, |layout| layout.version));
+        let (now, version) = (self.shared.now(), self.shared.layout.as_ref().map_or(0, |layout| layout.version));
         self.reaping.rounds.open.take_if(|round| round.mark.version != version);
         if self.reaping.rounds.open.is_none() {
             self.begin_reaping(store, version)?;
         }
         let Some(round) = self.reaping.rounds.open.as_mut().filter(|round| now >= round.ask_at) else { return Ok(()) };
         (round.questions, round.ask_at) =
-            (round.questions.saturating_add(1), now.plus(self.settings.replica_timeout_ms));
-        for member in round.awaited.iter().filter(|member| self.peers.is_reachable(**member)) {
+            (round.questions.saturating_add(1), now.plus(self.shared.settings.replica_timeout_ms));
+        for member in round.awaited.iter().filter(|member| self.shared.peers.is_reachable(**member)) {
             // Order: the question leaves with the sync of this node's own answer.
-            self.outbox.send(
+            self.shared.outbox.send(
                 Hold::Batch,
                 *member,
                 Message::Reap(Reap::Ask { mark: round.mark, keys: round.keys.clone() }),
@@ -81,19 +82,25 @@ impl Node {
 
     fn begin_reaping(&mut self, store: &mut dyn Store, version: u64) -> Result<(), StoreError> {
         let offered: Vec<Candidate> = std::mem::take(&mut self.reaping.rounds).offered.into_values().collect();
-        let is_first = self.first_member() == Some(self.me()) && version == self.outbox.layout_version;
+        let is_first = self.first_member() == Some(self.shared.me()) && version == self.shared.outbox.layout_version;
         if offered.is_empty() || !is_first || !self.may_reap() {
             return Ok(());
         }
         // The round goes on even without keys, because the others must learn the mark that this node has now.
-        let mark = Mark { version, op: self.outbox.new_op() };
+        let mark = Mark { version, op: self.shared.outbox.new_op(Owner::Round).number };
         let granted = self.grant(store, mark, &offered)?;
         let keys = only(offered, granted);
         let is_asked =
             |member: &Incarnation| !planted(Bug::OnlyReadersAsked) || !self.read_by(*member, &keys).is_empty();
-        let awaited = self.other_members().into_iter().filter(is_asked).collect();
-        self.reaping.rounds.open =
-            Some(Round { mark, granted: vec![true; keys.len()], keys, awaited, questions: 0, ask_at: self.now() });
+        let awaited = self.shared.other_members().into_iter().filter(is_asked).collect();
+        self.reaping.rounds.open = Some(Round {
+            mark,
+            granted: vec![true; keys.len()],
+            keys,
+            awaited,
+            questions: 0,
+            ask_at: self.shared.now(),
+        });
         Ok(())
     }
 
@@ -118,17 +125,20 @@ impl Node {
     fn end_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         let Some(round) = self.reaping.rounds.open.take_if(|round| round.awaited.is_empty()) else { return Ok(()) };
         let keys = only(round.keys, round.granted);
-        for member in self.other_members() {
+        for member in self.shared.other_members() {
             let theirs = self.read_by(member, &keys);
             if !theirs.is_empty() {
-                self.outbox.send(Hold::Now, member, Message::Reap(Reap::Drop(theirs)));
+                self.shared.outbox.send(Hold::Now, member, Message::Reap(Reap::Drop(theirs)));
             }
         }
-        self.drop_dead_writers(store, self.read_by(self.me(), &keys))
+        self.drop_dead_writers(store, self.read_by(self.shared.me(), &keys))
     }
 
     fn read_by(&self, member: Incarnation, keys: &[Candidate]) -> Vec<Candidate> {
-        keys.iter().filter(|candidate| self.is_primary(self.partition_of(&candidate.key), member)).cloned().collect()
+        keys.iter()
+            .filter(|candidate| self.shared.is_primary(self.shared.partition_of(&candidate.key), member))
+            .cloned()
+            .collect()
     }
 }
 

@@ -42,40 +42,41 @@ impl Node {
         let read = |mut r: Reader| Ok::<_, Malformed>(Mark { version: r.u64()?, op: r.u64()? });
         let saved = store.get(Space::Meta, MARK)?.filter(|_| !planted(Bug::MarkForgotten));
         let mark = saved.map(Reader::new).map(read).transpose();
-        self.outbox.mark = mark.map_err(|_| StoreError("damaged mark of reaping".to_owned()))?.unwrap_or_default();
+        self.shared.outbox.mark =
+            mark.map_err(|_| StoreError("damaged mark of reaping".to_owned()))?.unwrap_or_default();
         Ok(())
     }
 
     /// A restored cluster begins without a mark, because no message of the old one can reach it.
     pub(crate) fn forget_mark(&mut self, store: &mut dyn Store) {
         store.delete(Space::Meta, Bytes::from_static(MARK));
-        self.outbox.mark = Mark::default();
+        self.shared.outbox.mark = Mark::default();
     }
 
     /// Whether this node has the layout of a mark. One damaged message must not make all later marks too low.
     pub(super) fn may_take(&self, mark: Mark) -> bool {
-        mark.version <= self.outbox.layout_version
+        mark.version <= self.shared.outbox.layout_version
     }
 
     pub(super) fn take_mark(&mut self, store: &mut dyn Store, mark: Mark) {
         store.put(Space::Meta, Bytes::from_static(MARK), [mark.version, mark.op].map(u64::to_be_bytes).concat().into());
-        (self.outbox.mark, self.outbox.mark_commit) = (mark, CommitNo(store.last_commit().0 + 1));
+        (self.shared.outbox.mark, self.shared.outbox.mark_commit) = (mark, CommitNo(store.last_commit().0 + 1));
         self.reaping.granted.clear();
         self.reaping.refusals.awaited.take_if(|(awaited, _)| *awaited <= mark);
     }
 
     /// Whether a message must not be used because it could bring back what was reaped. Tells its sender if so.
     pub(crate) fn refuses_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
-        let mark = self.outbox.mark;
+        let mark = self.shared.outbox.mark;
         if mark == Mark::default() || !envelope.message.is_stamped() {
             return false;
         }
         // Nobody has asked such a node. It may have left so long ago that the layout no longer names it.
-        if !self.is_member(from) && envelope.layout_version <= self.outbox.layout_version {
+        if !self.shared.is_member(from) && envelope.layout_version <= self.shared.outbox.layout_version {
             return true;
         }
         // A node that went back to an old release cannot stamp. It has started after the last round that ended.
-        if envelope.stamp >= mark || self.runs_old_release(from) || planted(Bug::OldStampsTaken) {
+        if envelope.stamp >= mark || self.shared.runs_old_release(from) || planted(Bug::OldStampsTaken) {
             return false;
         }
         let (theirs, ours) = match &envelope.message {
@@ -86,21 +87,21 @@ impl Node {
             Message::Move(Move::CopyGive { op, .. }) => (0, *op),
             _ => (0, 0),
         };
-        self.repeat(ours, from, self.now().plus(AGAIN_MS));
-        self.outbox.observe(Event::OldMark(from));
+        self.repeat(ours, from, self.shared.now().plus(AGAIN_MS));
+        self.shared.outbox.observe(Event::OldMark(from));
         // Order: the questions of the first member wait for its sync, and no refusal may overtake them.
-        let hold = if self.outbox.synced < self.outbox.mark_commit { Hold::Batch } else { Hold::Now };
-        self.outbox.send(hold, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
+        let hold = if self.shared.outbox.synced < self.shared.outbox.mark_commit { Hold::Batch } else { Hold::Now };
+        self.shared.outbox.send(hold, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
         true
     }
 
     pub(super) fn on_old_mark(&mut self, from: Incarnation, op: u64, mark: Mark) {
-        if mark > self.outbox.mark {
-            let at = self.now().plus(PATIENCE_MS);
+        if mark > self.shared.outbox.mark {
+            let at = self.shared.now().plus(PATIENCE_MS);
             let (awaited, _) = self.reaping.refusals.awaited.get_or_insert((mark, at));
             *awaited = mark.max(*awaited);
         }
-        self.repeat(op, from, self.now());
+        self.repeat(op, from, self.shared.now());
     }
 
     fn repeat(&mut self, op: u64, to: Incarnation, at: Time) {
@@ -114,25 +115,18 @@ impl Node {
         awaited.map(|(_, at)| at).or_else(|| repeats.values().min().copied())
     }
 
-    /// Takes the mark of a refusal if it is time, and repeats what was refused.
-    pub(crate) fn tick_stamps(&mut self, store: &mut dyn Store) {
-        let now = self.now();
+    /// Takes the mark of a refusal if it is time. Returns the requests to repeat, by operation and peer.
+    pub(crate) fn tick_stamps(&mut self, store: &mut dyn Store) -> Vec<(u64, Incarnation)> {
+        let now = self.shared.now();
         if let Some((mark, _)) = self.reaping.refusals.awaited.take_if(|(_, at)| *at <= now)
             && self.may_take(mark)
         {
             self.take_mark(store, mark);
         }
         if self.reaping.refusals.awaited.is_some() {
-            return;
+            return Vec::new();
         }
-        for ((op, to), _) in self.reaping.refusals.repeats.extract_if(.., |_, at| *at <= now).collect::<Vec<_>>() {
-            let kinds = [Node::open_copy, Node::open_fetch, Node::open_forward, Node::open_phase, Node::open_list];
-            if let Some(request) = kinds.into_iter().find_map(|open| open(self, op, to)) {
-                self.outbox.send(Hold::Batch, to, request);
-            }
-            self.hints.on_refused(op);
-            self.give_up_part(op);
-        }
+        self.reaping.refusals.repeats.extract_if(.., |_, at| *at <= now).map(|(request, _)| request).collect()
     }
 
     /// The planted bug: messages get the mark of the moment in which they leave.
@@ -140,9 +134,9 @@ impl Node {
         for effect in effects {
             if let Effect::Send { envelope, .. } = effect
                 && envelope.message.is_stamped()
-                && self.outbox.synced >= self.outbox.mark_commit
+                && self.shared.outbox.synced >= self.shared.outbox.mark_commit
             {
-                envelope.stamp = self.outbox.mark;
+                envelope.stamp = self.shared.outbox.mark;
             }
         }
     }

@@ -27,6 +27,7 @@ use crate::serve::quorum::Quorum;
 use crate::shared::effect::{Event, Failure, Origin, Put};
 use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, decode_get, encode_get, encode_put};
 use crate::shared::message::Message;
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// A put that another node coordinates for us.
@@ -48,7 +49,7 @@ pub(crate) struct ForwardOp {
 
 impl Node {
     pub(crate) fn forward(&mut self, origin: Origin, put: Put, to: Incarnation, deadline: Time) {
-        let (bytes, sent, needed, key) = (encode_put(&put), self.now(), put.w, put.key);
+        let (bytes, sent, needed, key) = (encode_put(&put), self.shared.now(), put.w, put.key);
         self.send_forward(ForwardOp { origin, task: None, key, bytes, to, needed, sent, probed: None, deadline });
     }
 
@@ -59,17 +60,18 @@ impl Node {
             What::Get => encode_get(&task.key),
         };
         let (origin, deadline, key) = (task.origin, task.deadline, task.key.clone());
-        let (sent, needed, task) = (self.now(), self.majority_of_members() as u32, Some(Box::new(task)));
+        let (sent, needed, task) = (self.shared.now(), self.shared.majority_of_members() as u32, Some(Box::new(task)));
         self.send_forward(ForwardOp { origin, task, key, bytes, to, needed, sent, probed: None, deadline });
     }
 
     fn send_forward(&mut self, forward: ForwardOp) {
         let ForwardOp { origin, to, deadline, .. } = forward;
-        let op = self.outbox.new_op();
-        self.runs(origin, op);
-        let message = Message::Forward { op, put: forward.bytes.clone(), remaining_ms: self.remaining(deadline) };
-        self.outbox.observe(Event::Forwarded(to));
-        self.outbox.send(Hold::Now, to, message);
+        let op = self.shared.outbox.new_op(Owner::Forward).number;
+        self.shared.runs(origin, op);
+        let message =
+            Message::Forward { op, put: forward.bytes.clone(), remaining_ms: self.shared.remaining(deadline) };
+        self.shared.outbox.observe(Event::Forwarded(to));
+        self.shared.outbox.send(Hold::Now, to, message);
         self.forwards.insert(op, forward);
         self.arm_forward(op, deadline);
     }
@@ -77,11 +79,13 @@ impl Node {
     /// The forward that `to` has not answered, made anew. It keeps its number, so it runs only once.
     pub(crate) fn open_forward(&self, op: u64, to: Incarnation) -> Option<Message> {
         let forward = self.forwards.get(&op).filter(|forward| forward.to == to)?;
-        Some(Message::Forward { op, put: forward.bytes.clone(), remaining_ms: self.remaining(forward.deadline) })
+        Some(Message::Forward { op, put: forward.bytes.clone(), remaining_ms: self.shared.remaining(forward.deadline) })
     }
 
     fn arm_forward(&mut self, op: u64, deadline: Time) {
-        self.timers.set(op, deadline.min(self.now().plus(self.settings.replica_timeout_ms)));
+        self.shared
+            .timers
+            .set(Owner::Forward.op(op), deadline.min(self.shared.now().plus(self.shared.settings.replica_timeout_ms)));
     }
 
     pub(crate) fn on_forward(
@@ -100,8 +104,9 @@ impl Node {
         }
         let origin = Origin::Forwarded { from, op };
         let deadline = at.plus(u64::from(remaining_ms));
-        if let Some(leader) = self.leader() {
-            let is_lost = leader.incarnation != self.me() || self.not_ready().is_some() || self.is_stopping;
+        if let Some(leader) = self.shared.leader() {
+            let is_lost =
+                leader.incarnation != self.shared.me() || self.shared.not_ready().is_some() || self.is_stopping;
             if is_lost {
                 let why = "it does not lead, or not yet".to_owned();
                 self.respond(origin, Hold::Now, Err(Failure::NotReady(why)));
@@ -112,24 +117,27 @@ impl Node {
             }
         }
         let checked = self.check_forwarded(put, at, remaining_ms);
-        let (put, context) = match checked.and_then(|(put, context)| self.check_room(&put).map(|()| (put, context))) {
-            Ok(checked) => checked,
-            Err(failure) => {
-                self.respond(origin, Hold::Now, Err(failure));
-                return Ok(());
-            }
-        };
-        if self.leader().is_some() {
+        let (put, context) =
+            match checked.and_then(|(put, context)| self.room.check_put(&self.shared, &put).map(|()| (put, context))) {
+                Ok(checked) => checked,
+                Err(failure) => {
+                    self.respond(origin, Hold::Now, Err(failure));
+                    return Ok(());
+                }
+            };
+        if self.shared.leader().is_some() {
             return self.put_led(store, origin, put, deadline);
         }
-        let partition = self.partition_of(&put.key);
+        let partition = self.shared.partition_of(&put.key);
         let role = match self.route(partition) {
             Route::Here(role) => role,
             Route::Forward(to) if planted(Bug::ForwardsTwice) => {
                 self.forward(origin, put, to, deadline);
                 return Ok(());
             }
-            _ if self.is_sloppy() && self.fallbacks(partition).contains(&self.me()) => Role::Fallback,
+            _ if self.shared.is_sloppy() && self.shared.fallbacks(partition).contains(&self.shared.me()) => {
+                Role::Fallback
+            }
             _ => {
                 self.respond(origin, Hold::Now, Err(Failure::NotResponsible));
                 return Ok(());
@@ -146,16 +154,16 @@ impl Node {
     ) -> Result<(Put, crate::data::causality::Context), Failure> {
         let mut put =
             decode_forwarded_put(put).map_err(|e| Failure::InvalidArgument(format!("forwarded put: {}", e.0)))?;
-        if let Some(why) = self.not_ready() {
+        if let Some(why) = self.shared.not_ready() {
             return Err(Failure::NotReady(why.to_owned()));
         }
         if self.is_stopping {
             return Err(Failure::ShuttingDown { maybe_applied: false });
         }
         if self.is_overloaded() {
-            return Err(Failure::Overloaded { in_flight: self.settings.in_flight_max });
+            return Err(Failure::Overloaded { in_flight: self.shared.settings.in_flight_max });
         }
-        if self.is_expired(at, remaining_ms) {
+        if self.shared.is_expired(at, remaining_ms) {
             let needed = put.w;
             return Err(Failure::DeadlineExceeded { needed, primaries: 0, fallbacks: 0, maybe_applied: false });
         }
@@ -168,12 +176,12 @@ impl Node {
             return;
         }
         let Some(forward) = self.forwards.remove(&op) else { return };
-        self.timers.remove(op);
+        self.shared.timers.remove(Owner::Forward.op(op));
         let outcome = decode_forwarded_outcome(outcome).unwrap_or_else(|_| {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
             Err(lost(forward.needed, false))
         });
-        self.note_outcome(from, &outcome);
+        self.room.note_outcome(from, &outcome, self.shared.now());
         if let Some(mut task) = forward.task
             && let Err(Failure::NotReady(_) | Failure::ShuttingDown { .. }) = outcome
         {
@@ -191,11 +199,11 @@ impl Node {
     /// The other owners are probed together with it, because a cut that hides one may hide all of
     /// them. Probing each only when its turn comes would cost a second for each.
     pub(crate) fn on_forward_timer(&mut self, op: u64) {
-        let now = self.now();
+        let now = self.shared.now();
         let Some(forward) = self.forwards.get_mut(&op) else { return };
-        let partition = forward.key.partition(self.settings.cluster.partitions);
+        let partition = forward.key.partition(self.shared.settings.cluster.partitions);
         let (needed, to, deadline) = (forward.needed, forward.to, forward.deadline);
-        let is_alive = self.peers.answered_at(to) > forward.sent;
+        let is_alive = self.shared.peers.answered_at(to) > forward.sent;
         let probed = std::mem::replace(&mut forward.probed, (!is_alive).then_some(now));
         if is_alive {
             forward.sent = now;
@@ -204,12 +212,12 @@ impl Node {
             return self.fail_forward(op, lost(needed, true));
         }
         if let Some(probed) = probed.filter(|_| !is_alive) {
-            self.peers.suspect(&mut self.outbox, to);
-            let is_silent = |owner: &Incarnation| self.peers.answered_at(*owner) < probed;
+            self.shared.peers.suspect(&mut self.shared.outbox, to);
+            let is_silent = |owner: &Incarnation| self.shared.peers.answered_at(*owner) < probed;
             let silent: Vec<Incarnation> = self.reachable_owners(partition).filter(is_silent).collect();
-            silent.into_iter().for_each(|owner| self.peers.suspect(&mut self.outbox, owner));
+            silent.into_iter().for_each(|owner| self.shared.peers.suspect(&mut self.shared.outbox, owner));
         }
-        if !self.peers.is_reachable(to) {
+        if !self.shared.peers.is_reachable(to) {
             return self.fail_forward(op, lost(needed, false));
         }
         if !is_alive {
@@ -220,7 +228,7 @@ impl Node {
     }
 
     fn reachable_owners(&self, partition: PartitionId) -> impl Iterator<Item = Incarnation> {
-        self.primaries(partition).into_iter().filter(|owner| self.peers.is_reachable(*owner))
+        self.shared.primaries(partition).into_iter().filter(|owner| self.shared.peers.is_reachable(*owner))
     }
 
     pub(crate) fn fail_forwards_to(&mut self, peer: Incarnation) {
@@ -233,9 +241,9 @@ impl Node {
 
     fn fail_forward(&mut self, op: u64, failure: Failure) {
         let Some(forward) = self.forwards.remove(&op) else { return };
-        self.timers.remove(op);
+        self.shared.timers.remove(Owner::Forward.op(op));
         match forward.task {
-            Some(mut task) if self.now() < task.deadline => {
+            Some(mut task) if self.shared.now() < task.deadline => {
                 task.may_be_done();
                 self.park(*task);
             }
@@ -249,7 +257,7 @@ impl Node {
         for (op, forward) in std::mem::take(&mut self.forwards) {
             match forward.task {
                 Some(mut task) => {
-                    self.timers.remove(op);
+                    self.shared.timers.remove(Owner::Forward.op(op));
                     task.may_be_done();
                     taken.push(*task);
                 }

@@ -30,7 +30,8 @@ use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
 use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
-use crate::shared::message::{FetchReply, Refusal};
+use crate::shared::message::FetchReply;
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// Who needs the fold.
@@ -141,7 +142,9 @@ impl Node {
         at: Time,
         get: Get,
     ) -> Result<(), StoreError> {
-        let r = self.check_key(&get.key).and_then(|()| self.quorum_of("r", get.r, self.settings.cluster.read_quorum));
+        let r = self
+            .check_key(&get.key)
+            .and_then(|()| self.shared.quorum_of("r", get.r, self.shared.settings.cluster.read_quorum));
         let r = match r {
             Ok(r) => r,
             Err(failure) => {
@@ -149,8 +152,8 @@ impl Node {
                 return Ok(());
             }
         };
-        if self.leader().is_some() {
-            let deadline = self.deadline(at, get.timeout_ms);
+        if self.shared.leader().is_some() {
+            let deadline = self.shared.deadline(at, get.timeout_ms);
             return self.get_led(store, Origin::Client(token), get, deadline);
         }
         if let Some(why) = needs_leader(&get) {
@@ -160,21 +163,21 @@ impl Node {
         let is_monotonic = get.mode == ReadMode::Monotonic;
         let majority = self.majority();
         let needed = if is_monotonic { r.max(majority) } else { r };
-        let quorum = Quorum::new(needed, self.is_sloppy() && !is_monotonic);
-        let deadline = self.deadline(at, get.timeout_ms);
+        let quorum = Quorum::new(needed, self.shared.is_sloppy() && !is_monotonic);
+        let deadline = self.shared.deadline(at, get.timeout_ms);
         let reader = Reader::Client { token, is_monotonic };
         self.fetch(store, reader, get.key, None, quorum, deadline)
     }
 
     pub(crate) fn fetch_for_put(&mut self, store: &mut dyn Store, start: PutStart) -> Result<(), StoreError> {
-        let quorum = Quorum::new(start.put.r, self.is_sloppy());
+        let quorum = Quorum::new(start.put.r, self.shared.is_sloppy());
         let (key, deadline) = (start.put.key.clone(), start.deadline);
         let request = start.put.is_retry.then_some(start.put.request);
         self.fetch(store, Reader::Put(Box::new(start)), key, request, quorum, deadline)
     }
 
     fn majority(&self) -> u32 {
-        self.layout.as_ref().map_or(1, |l| l.replication_factor / 2 + 1)
+        self.shared.layout.as_ref().map_or(1, |l| l.replication_factor / 2 + 1)
     }
 
     fn fetch(
@@ -186,9 +189,9 @@ impl Node {
         quorum: Quorum,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        let partition = self.partition_of(&key);
-        let id = self.outbox.new_op();
-        self.runs(reader.origin(), id);
+        let partition = self.shared.partition_of(&key);
+        let id = self.shared.outbox.new_op(Owner::Fetch).number;
+        self.shared.runs(reader.origin(), id);
         let mut op = FetchOp {
             phase: Phase::Asking,
             partition,
@@ -202,20 +205,20 @@ impl Node {
             idle: Vec::new(),
             waiting: Waiting::default(),
             is_local_shown: false,
-            fallbacks: self.fallbacks(partition).into(),
+            fallbacks: self.shared.fallbacks(partition).into(),
             deadline,
             gate: None,
             reader,
             key,
         };
-        let (primaries, me) = (self.primaries(partition), self.me());
-        let is_missing = |p: &&Incarnation| **p != me && !self.peers.is_reachable(**p);
+        let (primaries, me) = (self.shared.primaries(partition), self.shared.me());
+        let is_missing = |p: &&Incarnation| **p != me && !self.shared.peers.is_reachable(**p);
         let missing: Vec<Incarnation> = primaries.iter().filter(is_missing).copied().collect();
         let mut stood_for = None;
         if primaries.contains(&me) {
             self.show_local(store, &mut op, None)?;
         } else if matches!(&op.reader, Reader::Put(start) if start.role == Role::Fallback) {
-            stood_for = missing.first().or(self.named(partition).first()).copied();
+            stood_for = missing.first().or(self.shared.named(partition).first()).copied();
             self.show_local(store, &mut op, stood_for)?;
         }
         for primary in primaries.into_iter().filter(|p| *p != me) {
@@ -227,12 +230,12 @@ impl Node {
                 self.ask_other(store, &mut op, id, primary)?;
             }
         }
-        let unread = self.moving(partition).iter().filter(|slot| slot.reader().is_none());
+        let unread = self.shared.moving(partition).iter().filter(|slot| slot.reader().is_none());
         for joiner in unread.map(|slot| slot.owner()).collect::<Vec<_>>() {
             self.ask_other(store, &mut op, id, joiner)?;
         }
         if op.is_local_shown {
-            self.opened_in_batch(id);
+            self.shared.opened_in_batch(Owner::Fetch.op(id));
         }
         if !missing.is_empty() {
             self.read_last_hopes(&mut op, id);
@@ -248,7 +251,7 @@ impl Node {
         stands_for: Option<Incarnation>,
     ) -> Result<(), StoreError> {
         let local = self.read_local(store, &op.key)?;
-        let (state, me) = (local.record.state, self.me());
+        let (state, me) = (local.record.state, self.shared.me());
         if let Some(request) = op.request {
             op.evidence.puts.extend(self.applied_here(store, &op.key, &state, request)?);
         }
@@ -265,8 +268,8 @@ impl Node {
     }
 
     fn ask(&mut self, op: &mut FetchOp, id: u64, to: Incarnation, stands_for: Option<Incarnation>) {
-        op.waiting.ask(to, self.now(), stands_for);
-        self.outbox.send(Hold::Now, to, self.question_of(op, id, stands_for));
+        op.waiting.ask(to, self.shared.now(), stands_for);
+        self.shared.outbox.send(Hold::Now, to, self.question_of(op, id, stands_for));
     }
 
     /// Asks the next live fallback in place of `owner`, which does not answer. Does nothing if
@@ -278,15 +281,15 @@ impl Node {
         id: u64,
         owner: Incarnation,
     ) -> Result<(), StoreError> {
-        if !self.is_sloppy() || op.is_monotonic() || !matches!(op.phase, Phase::Asking) {
+        if !self.shared.is_sloppy() || op.is_monotonic() || !matches!(op.phase, Phase::Asking) {
             return Ok(());
         }
         while let Some(node) = op.fallbacks.pop_front() {
-            if node == self.me() {
-                self.opened_in_batch(id);
+            if node == self.shared.me() {
+                self.shared.opened_in_batch(Owner::Fetch.op(id));
                 return self.show_local(store, op, Some(owner));
             }
-            if self.peers.is_reachable(node) {
+            if self.shared.peers.is_reachable(node) {
                 self.ask(op, id, node, Some(owner));
                 return Ok(());
             }
@@ -297,28 +300,25 @@ impl Node {
     /// Asks owners that are suspected, if the read needs them. They count as late from the start, so
     /// stand-ins do not wait for them.
     fn read_last_hopes(&mut self, op: &mut FetchOp, id: u64) {
-        if !matches!(op.phase, Phase::Asking) || self.now() >= op.deadline {
+        if !matches!(op.phase, Phase::Asking) || self.shared.now() >= op.deadline {
             return;
         }
         let idle = op.idle.iter().map(|(node, owner)| (*node, Some(*owner)));
-        for owner in self.last_hopes(self.primaries(op.partition), &op.quorum, &op.waiting, idle) {
+        for owner in self.last_hopes(self.shared.primaries(op.partition), &op.quorum, &op.waiting, idle) {
             self.ask(op, id, owner, None);
             op.waiting.replace(owner, false);
         }
     }
 
-    pub(crate) fn on_fetch_reply(
+    pub(crate) fn on_fetch_shown(
         &mut self,
         store: &mut dyn Store,
         from: Incarnation,
         reply: FetchReply,
     ) -> Result<(), StoreError> {
-        if self.lead.has(reply.op) {
-            return self.on_lead_shown(store, from, reply);
-        }
         let Some(op) = self.fetches.get_mut(&reply.op) else { return Ok(()) };
         let Ok(applied) = applied::decode(reply.applied) else {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
             return self.replace_in_fetch(store, reply.op, from, true);
         };
         let hash = match reply.state {
@@ -326,7 +326,7 @@ impl Node {
             Some(bytes) => {
                 let hash = state_hash(&bytes);
                 let Ok(state) = State::decode(bytes) else {
-                    self.outbox.observe(Event::MalformedMessage(from));
+                    self.shared.outbox.observe(Event::MalformedMessage(from));
                     return self.replace_in_fetch(store, reply.op, from, true);
                 };
                 if matches!(op.phase, Phase::Asking | Phase::Answered) {
@@ -341,7 +341,7 @@ impl Node {
         }
         op.evidence.was_applied |= reply.was_applied;
         op.evidence.puts.extend(applied);
-        let is_primary = self.ring.as_ref().is_some_and(|r| r.is_primary(op.partition, from));
+        let is_primary = self.shared.ring.as_ref().is_some_and(|r| r.is_primary(op.partition, from));
         let stands_for = asked.and_then(|asked| asked.stands_for);
         op.count(from, stands_for, hash);
         if is_primary {
@@ -351,18 +351,6 @@ impl Node {
             }
         }
         self.advance_fetch(store, reply.op)
-    }
-
-    pub(crate) fn on_fetch_refused(
-        &mut self,
-        store: &mut dyn Store,
-        from: Incarnation,
-        id: u64,
-        reason: Refusal,
-    ) -> Result<(), StoreError> {
-        self.on_lead_refused(id);
-        // The read begins again when the new layout arrives.
-        if reason == Refusal::NewerRow { Ok(()) } else { self.replace_in_fetch(store, id, from, true) }
     }
 
     /// Asks another node in place of `from`, which is late, or, if `is_gone`, will never answer.
@@ -383,7 +371,7 @@ impl Node {
     }
 
     fn advance_fetch(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
-        let (now, patience_ms) = (self.now(), self.settings.replica_timeout_ms);
+        let (now, patience_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms);
         let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
         if matches!(op.phase, Phase::Asking) {
             op.count_idle(now, patience_ms);
@@ -405,18 +393,18 @@ impl Node {
         if matches!(op.phase, Phase::Answered) && op.waiting.is_patient() {
             return self.repair_shown(store, id);
         }
-        let late_at = op.waiting.next_late(self.settings.replica_timeout_ms);
+        let late_at = op.waiting.next_late(self.shared.settings.replica_timeout_ms);
         let mut at = late_at.map_or(op.deadline, |at| at.min(op.deadline));
         if matches!(op.phase, Phase::Asking) && !op.idle.is_empty() {
             at = at.min(Time(op.deadline.0.saturating_sub(patience_ms)));
         }
-        self.timers.set(id, at);
+        self.shared.timers.set(Owner::Fetch.op(id), at);
         Ok(())
     }
 
     fn end_fetch(&mut self, id: u64) -> Option<FetchOp> {
         self.answered.remove(&id);
-        self.timers.remove(id);
+        self.shared.timers.remove(Owner::Fetch.op(id));
         self.fetches.remove(&id)
     }
 
@@ -435,7 +423,7 @@ impl Node {
     fn answer_if_synced(&mut self, id: u64) {
         let Some(op) = self.fetches.get(&id) else { return };
         let Reader::Client { token, .. } = op.reader else { return };
-        if op.is_local_shown && !self.is_synced(op.gate) {
+        if op.is_local_shown && !self.shared.is_synced(op.gate) {
             return;
         }
         let (key, fold, achieved) = (op.key.clone(), op.fold.clone(), op.quorum.achieved());
@@ -448,11 +436,12 @@ impl Node {
 
     fn answer(&mut self, token: u64, hold: Hold, key: &Key, fold: &State, achieved: Achieved) {
         let context = fold.context();
-        let context = if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.cluster_id(), key) };
+        let context =
+            if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.shared.cluster_id(), key) };
         self.respond(
             Origin::Client(token),
             hold,
-            Ok(Reply::Get { siblings: fold.live(self.wall_ms()), context, achieved, by: None }),
+            Ok(Reply::Get { siblings: fold.live(self.shared.wall_ms()), context, achieved, by: None }),
         );
     }
 
@@ -460,7 +449,7 @@ impl Node {
         let Some(op) = self.end_fetch(id) else { return };
         match op.reader {
             Reader::Client { token, .. } if !matches!(op.phase, Phase::Answered) => {
-                self.outbox.reply(Hold::Now, token, Err(failure));
+                self.shared.outbox.reply(Hold::Now, token, Err(failure));
             }
             Reader::Client { .. } => {}
             Reader::Put(start) => self.respond(start.origin, Hold::Now, Err(failure)),
@@ -469,7 +458,7 @@ impl Node {
 
     pub(crate) fn on_fetch_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(op) = self.fetches.get(&id) else { return Ok(()) };
-        if self.now() >= op.deadline {
+        if self.shared.now() >= op.deadline {
             if matches!(op.phase, Phase::Answered) {
                 return self.repair_shown(store, id);
             }
@@ -477,8 +466,8 @@ impl Node {
             self.fail_fetch(id, failure);
             return Ok(());
         }
-        for (node, since) in op.waiting.late(self.now(), self.settings.replica_timeout_ms) {
-            self.peers.miss(&mut self.outbox, node, since);
+        for (node, since) in op.waiting.late(self.shared.now(), self.shared.settings.replica_timeout_ms) {
+            self.shared.peers.miss(&mut self.shared.outbox, node, since);
             self.replace_in_fetch(store, id, node, false)?;
         }
         self.advance_fetch(store, id)

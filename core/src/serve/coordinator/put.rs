@@ -56,15 +56,15 @@ impl Node {
     ) -> Result<(), StoreError> {
         let origin = Origin::Client(token);
         let checked = self.check_put(&mut put);
-        let context = match checked.and_then(|context| self.check_room(&put).map(|()| context)) {
+        let context = match checked.and_then(|context| self.room.check_put(&self.shared, &put).map(|()| context)) {
             Ok(context) => context,
             Err(failure) => {
                 self.respond(origin, Hold::Now, Err(failure));
                 return Ok(());
             }
         };
-        let deadline = self.deadline(at, put.timeout_ms);
-        if self.leader().is_some() {
+        let deadline = self.shared.deadline(at, put.timeout_ms);
+        if self.shared.leader().is_some() {
             return self.put_led(store, origin, put, deadline);
         }
         self.route_put(store, origin, put, context, deadline)
@@ -79,7 +79,7 @@ impl Node {
         context: Context,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        match self.route(self.partition_of(&put.key)) {
+        match self.route(self.shared.partition_of(&put.key)) {
             Route::Here(role) => {
                 self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true })?
             }
@@ -152,7 +152,7 @@ impl Node {
     /// Whether `context` names too many writers of which no state in `known` shows anything. A key
     /// may have any number of writers, so those that are known never count.
     fn names_strangers(&self, context: &Context, known: &[&State]) -> bool {
-        let most = self.settings.unknown_writers_max;
+        let most = self.shared.settings.unknown_writers_max;
         let is_stranger =
             |writer: &&Actor| known.iter().all(|state| state.top(**writer) == 0) || planted(Bug::KnownWritersCounted);
         context.0.len() > most && context.0.keys().filter(is_stranger).count() > most
@@ -168,7 +168,7 @@ impl Node {
         seen: &State,
         mut attempts: Vec<AppliedPut>,
     ) -> Result<(), StoreError> {
-        self.outbox.observe(Event::RetryRecognised);
+        self.shared.outbox.observe(Event::RetryRecognised);
         let state = match start.role {
             Role::Primary => self.merge_data(store, &start.put.key, local, seen)?.record.state,
             Role::Fallback => {
@@ -196,13 +196,13 @@ impl Node {
         seen: &State,
         local: Local,
     ) -> Result<(), StoreError> {
-        if self.now() >= start.deadline {
-            let failure = Quorum::new(start.put.w, self.is_sloppy()).failure(true, false);
+        if self.shared.now() >= start.deadline {
+            let failure = Quorum::new(start.put.w, self.shared.is_sloppy()).failure(true, false);
             self.respond(start.origin, Hold::Now, Err(failure));
             return Ok(());
         }
         let key = start.put.key.clone();
-        let wall_ms = self.wall_ms();
+        let wall_ms = self.shared.wall_ms();
         let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
         match start.put.intent {
             Intent::WithContext => {}
@@ -218,7 +218,7 @@ impl Node {
         start.context.join(&local.record.state.expired(wall_ms));
         // The cap counts tombstones and repeated writes too, because they are stored and sent as
         // well. A put that covers at least one of them does not let the state grow.
-        let siblings_max = self.settings.cluster.limits.siblings_max;
+        let siblings_max = self.shared.settings.cluster.limits.siblings_max;
         let siblings = local.record.state.dots().count() as u32;
         if siblings >= siblings_max && !local.record.state.dots().any(|(dot, _)| start.context.covers(dot)) {
             self.respond(start.origin, Hold::Batch, Err(Failure::TooManySiblings { siblings, siblings_max }));

@@ -14,7 +14,7 @@ use crate::shared::effect::Origin;
 impl Node {
     /// The tombstone that must cover the winner of `state`, if that has expired.
     pub(crate) fn tombstone_for(&self, state: &State) -> Option<Payload> {
-        let (_, expired) = winner(state).filter(|(_, payload)| payload.is_expired(self.wall_ms()))?;
+        let (_, expired) = winner(state).filter(|(_, payload)| payload.is_expired(self.shared.wall_ms()))?;
         Some(Payload { request: RequestId(!expired.request.0), value: None, expires_ms: None })
     }
 
@@ -23,6 +23,6 @@ impl Node {
         if !self.leads() || self.is_stopping || self.is_overloaded() {
             return Ok(());
         }
-        self.lead(store, Task::new(Origin::Own, key, What::Get, self.deadline(self.now(), 0)))
+        self.lead(store, Task::new(Origin::Own, key, What::Get, self.shared.deadline(self.shared.now(), 0)))
     }
 }

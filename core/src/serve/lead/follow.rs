@@ -35,8 +35,9 @@ impl Node {
         get: Get,
         deadline: Time,
     ) -> Result<(), StoreError> {
-        let leads = self.leader().is_some_and(|leader| leader.incarnation == self.me());
-        let is_own = get.mode == ReadMode::Eventual && self.is_primary(self.partition_of(&get.key), self.me());
+        let leads = self.shared.leader().is_some_and(|leader| leader.incarnation == self.shared.me());
+        let is_own = get.mode == ReadMode::Eventual
+            && self.shared.is_primary(self.shared.partition_of(&get.key), self.shared.me());
         if !(is_own || (leads && planted(Bug::LeaderReadsUnconfirmed))) {
             return self.ask_leader(store, Task::new(origin, get.key, What::Get, deadline));
         }
@@ -46,8 +47,8 @@ impl Node {
             self.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
-        let siblings = live(&self.load(store, &get.key)?.record.state, self.wall_ms());
-        let context = self.token_of(&get.key, &siblings);
+        let siblings = live(&self.load(store, &get.key)?.record.state, self.shared.wall_ms());
+        let context = version::token_of(&siblings, self.shared.cluster_id(), &get.key);
         let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false };
         let by = self.signature(age_ms);
         self.respond(origin, Hold::Batch, Ok(Reply::Get { siblings, context, achieved, by }));
@@ -64,7 +65,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         let expected = match put.context.is_empty() {
             true => Ok(Expected::Anything),
-            false => version::from_token(&put.context, self.cluster_id(), &put.key).map(Expected::Value),
+            false => version::from_token(&put.context, self.shared.cluster_id(), &put.key).map(Expected::Value),
         };
         match expected {
             Ok(expected) => {
@@ -80,10 +81,10 @@ impl Node {
 
     /// Has the leader do a task, wherever it is.
     fn ask_leader(&mut self, store: &mut dyn Store, task: Task) -> Result<(), StoreError> {
-        let Some(leader) = self.leader() else { return Ok(()) };
+        let Some(leader) = self.shared.leader() else { return Ok(()) };
         if self.is_alone() {
             self.refuse_alone(task);
-        } else if leader.incarnation == self.me() {
+        } else if leader.incarnation == self.shared.me() {
             return self.lead(store, task);
         } else if self.hears_leader() {
             self.forward_task(task, leader.incarnation);
@@ -96,7 +97,7 @@ impl Node {
     /// Keeps a request until there is a leader.
     pub(crate) fn park(&mut self, task: Task) {
         if self.lead.parked.is_empty() {
-            self.lead.retry_at = self.now().plus(AGAIN_MS);
+            self.lead.retry_at = self.shared.now().plus(AGAIN_MS);
         }
         self.lead.parked.push(task);
     }
@@ -110,7 +111,7 @@ impl Node {
 
     /// Tries parked requests again.
     pub(super) fn unpark(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let now = self.now();
+        let now = self.shared.now();
         if self.lead.parked.is_empty() || now < self.lead.retry_at {
             return Ok(());
         }
@@ -128,26 +129,27 @@ impl Node {
 
     /// Notes whether so few members can be reached that nobody here can lead or hear a leader.
     pub(super) fn note_company(&mut self) {
-        let majority = self.majority_of_members();
+        let majority = self.shared.majority_of_members();
         // A node that does not hear the leader asks all others, and so does the leader. A link may be open
         // although nobody answers.
-        let asks_all = self.lead.lost_since.is_some() || self.leader().is_some_and(|l| l.incarnation == self.me());
-        let heard = self.other_members().into_iter().filter(|member| self.hears(*member)).count() + 1;
+        let asks_all =
+            self.lead.lost_since.is_some() || self.shared.leader().is_some_and(|l| l.incarnation == self.shared.me());
+        let heard = self.shared.other_members().into_iter().filter(|member| self.hears(*member)).count() + 1;
         let is_alone = self.reachable_members() < majority || (asks_all && heard < majority);
-        let now = self.now();
+        let now = self.shared.now();
         self.lead.alone_since = is_alone.then(|| self.lead.alone_since.unwrap_or(now));
     }
 
     fn reachable_members(&self) -> usize {
-        self.other_members().into_iter().filter(|member| self.peers.is_reachable(*member)).count() + 1
+        self.shared.other_members().into_iter().filter(|member| self.shared.peers.is_reachable(*member)).count() + 1
     }
 
     fn is_alone(&self) -> bool {
-        self.lead.alone_since.is_some_and(|since| self.now() >= since.plus(ALONE_MS))
+        self.lead.alone_since.is_some_and(|since| self.shared.now() >= since.plus(ALONE_MS))
     }
 
     fn refuse_alone(&mut self, task: Task) {
-        let (needed, primaries) = (self.majority_of_members() as u32, self.reachable_members() as u32);
+        let (needed, primaries) = (self.shared.majority_of_members() as u32, self.reachable_members() as u32);
         let maybe_applied = task.maybe_applied;
         let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied };
         self.respond(task.origin, Hold::Now, Err(failure));
@@ -155,17 +157,22 @@ impl Node {
 
     /// Signs an answer of this node, if the cluster has a leader.
     pub(crate) fn signature(&self, age_ms: Option<u64>) -> Option<Box<Answerer>> {
-        let Leader { incarnation, term, is_unsafe, .. } = self.leader()?;
-        let node = self.layout.as_ref()?.member(self.me())?.name.clone();
-        Some(Box::new(Answerer { node, term, is_leader: incarnation == self.me(), is_unsafe, age_ms }))
+        let Leader { incarnation, term, is_unsafe, .. } = self.shared.leader()?;
+        let node = self.shared.layout.as_ref()?.member(self.shared.me())?.name.clone();
+        Some(Box::new(Answerer { node, term, is_leader: incarnation == self.shared.me(), is_unsafe, age_ms }))
     }
 
     /// This node goes away. If it leads, it asks another member to take over, so that clients wait less.
     pub(crate) fn hand_over(&mut self) {
-        let leads = self.leader().is_some_and(|leader| leader.incarnation == self.me() && !leader.is_unsafe);
-        let heir = self.other_members().into_iter().find(|member: &Incarnation| self.peers.is_reachable(*member));
+        let leads =
+            self.shared.leader().is_some_and(|leader| leader.incarnation == self.shared.me() && !leader.is_unsafe);
+        let heir = self
+            .shared
+            .other_members()
+            .into_iter()
+            .find(|member: &Incarnation| self.shared.peers.is_reachable(*member));
         if leads && let Some(heir) = heir {
-            self.outbox.send(Hold::Now, heir, crate::shared::message::Message::LeadTake);
+            self.shared.outbox.send(Hold::Now, heir, crate::shared::message::Message::LeadTake);
         }
     }
 }

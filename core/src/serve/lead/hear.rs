@@ -56,8 +56,8 @@ impl Node {
     /// Begins anew, because a new leader knows nothing of what this node has. `has_led`: this node was the
     /// last leader.
     pub(super) fn forget_heard(&mut self, has_led: bool) {
-        let now = self.now();
-        let others = self.other_members();
+        let now = self.shared.now();
+        let others = self.shared.other_members();
         // Order: this looks at who was heard until now.
         let complete_at = match has_led && self.lead.hearing.open.is_empty() {
             true => Some(self.confirmed_at()),
@@ -65,7 +65,7 @@ impl Node {
         };
         // Each member has some time to answer. Without votes, nobody else looks after that: a leader that is
         // cut off would be taken for heard again at once.
-        let is_unsafe = self.leader().is_some_and(|leader| leader.is_unsafe);
+        let is_unsafe = self.shared.leader().is_some_and(|leader| leader.is_unsafe);
         let last = std::mem::take(&mut self.lead.hearing.heard);
         let heard = |member| last.get(&member).copied().filter(|_| is_unsafe).unwrap_or(now);
         let heard = others.into_iter().map(|member| (member, heard(member))).collect();
@@ -74,10 +74,10 @@ impl Node {
     }
 
     fn open_partitions(&mut self) {
-        let partitions = self.layout.as_ref().map_or(0, |layout| layout.partitions);
-        let is_alone = self.majority_of_members() <= 1;
+        let partitions = self.shared.layout.as_ref().map_or(0, |layout| layout.partitions);
+        let is_alone = self.shared.majority_of_members() <= 1;
         let hearing = &mut self.lead.hearing;
-        hearing.opened_at = self.outbox.now;
+        hearing.opened_at = self.shared.outbox.now;
         hearing.open = match is_alone {
             true => BTreeMap::new(),
             false => (0..partitions).map(|partition| (PartitionId(partition), BTreeSet::new())).collect(),
@@ -86,63 +86,64 @@ impl Node {
 
     /// Whether this node leads, or has heard the leader lately.
     pub(super) fn hears_leader(&self) -> bool {
-        let Some(Leader { incarnation: leader, .. }) = self.leader() else { return false };
-        leader == self.me() || (self.peers.is_reachable(leader) && self.hears(leader))
+        let Some(Leader { incarnation: leader, .. }) = self.shared.leader() else { return false };
+        leader == self.shared.me() || (self.shared.peers.is_reachable(leader) && self.hears(leader))
     }
 
     /// Whether a member has answered a question of the last moments.
     pub(super) fn hears(&self, member: Incarnation) -> bool {
         let heard = self.lead.hearing.heard.get(&member).copied().unwrap_or_default();
-        self.now() < heard.plus(SILENCE_MS)
+        self.shared.now() < heard.plus(SILENCE_MS)
     }
 
     /// Whether this node leads, and a majority has confirmed that lately.
     pub(crate) fn leads(&self) -> bool {
-        let is_leader = self.leader().is_some_and(|leader| leader.incarnation == self.me());
-        is_leader && self.now() < self.confirmed_at().plus(SILENCE_MS)
+        let is_leader = self.shared.leader().is_some_and(|leader| leader.incarnation == self.shared.me());
+        is_leader && self.shared.now() < self.confirmed_at().plus(SILENCE_MS)
     }
 
     /// Whether a majority does not hear the leader, this node included.
     pub(super) fn is_leader_lost(&self) -> bool {
-        self.lead.hearing.deaf.len() + 1 >= self.majority_of_members()
+        self.lead.hearing.deaf.len() + 1 >= self.shared.majority_of_members()
     }
 
     /// This node has just lost the leader, and wants to know who else has.
     pub(super) fn ask_who_hears(&mut self) {
         self.lead.hearing.deaf.clear();
-        self.lead.hearing.next_ask = self.now();
+        self.lead.hearing.next_ask = self.shared.now();
     }
 
     /// When the next questions are due, if the cluster has a leader.
     pub(crate) fn lead_wake(&self) -> Option<Time> {
         let parked = (!self.lead.parked.is_empty()).then_some(self.lead.retry_at);
-        let ask = self.leader().filter(|_| self.not_ready().is_none()).map(|_| self.lead.hearing.next_ask);
+        let ask =
+            self.shared.leader().filter(|_| self.shared.not_ready().is_none()).map(|_| self.lead.hearing.next_ask);
         ask.into_iter().chain(parked).min()
     }
 
     /// Asks the leader whether it is there. Asks the others too if this node leads, has lost the leader, or
     /// does not know what it lacks.
     pub(super) fn ask_members_about_leader(&mut self) {
-        let now = self.now();
-        let Some(leader) = self.leader().filter(|_| now >= self.lead.hearing.next_ask) else { return };
+        let now = self.shared.now();
+        let Some(leader) = self.shared.leader().filter(|_| now >= self.lead.hearing.next_ask) else { return };
         self.lead.hearing.next_ask = now.plus(ASK_MS);
         self.mend_open_partitions(leader.incarnation);
-        let is_for_all = leader.incarnation == self.me()
+        let is_for_all = leader.incarnation == self.shared.me()
             || leader.is_unsafe
             || self.lead.lost_since.is_some()
             || !self.lead.hearing.open.is_empty();
-        for to in self.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
+        for to in self.shared.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
             let roots = self.open_roots(to);
-            self.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
+            self.shared.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
         }
     }
 
     /// Writes that this node has missed while it was away, or that an earlier leader did not bring to an end,
     /// reach it only by anti-entropy.
     fn mend_open_partitions(&mut self, leader: Incarnation) {
-        let peers = if leader == self.me() { self.other_members() } else { vec![leader] };
+        let peers = if leader == self.shared.me() { self.shared.other_members() } else { vec![leader] };
         let Hearing { open, opened_at, .. } = &self.lead.hearing;
-        if !open.is_empty() && self.outbox.now >= opened_at.plus(OPEN_MS) {
+        if !open.is_empty() && self.shared.outbox.now >= opened_at.plus(OPEN_MS) {
             for peer in peers {
                 self.antientropy.hurry(open.keys().copied().take(ROOTS_MAX), peer);
             }
@@ -165,23 +166,27 @@ impl Node {
     }
 
     pub(crate) fn on_lead_ask(&mut self, from: Incarnation, at: Time, roots: &[(PartitionId, u64)]) {
-        let Some(leader) = self.leader().filter(|_| self.not_ready().is_none() && !self.is_stopping) else { return };
+        let Some(leader) = self.shared.leader().filter(|_| self.shared.not_ready().is_none() && !self.is_stopping)
+        else {
+            return;
+        };
         let trees = &self.antientropy.trees;
         let is_same = |(partition, root): &&(PartitionId, u64)| trees.ready(*partition).map(Tree::root) == Some(*root);
         // A node that still copies a partition is no part of a majority for it.
-        let both_read =
-            |partition: &PartitionId| [from, self.me()].iter().all(|node| self.is_primary(*partition, *node));
+        let both_read = |partition: &PartitionId| {
+            [from, self.shared.me()].iter().all(|node| self.shared.is_primary(*partition, *node))
+        };
         let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).filter(both_read).collect();
-        let books = (leader.incarnation == self.me()).then(|| (self.books_of(from), self.lag_of(from)));
+        let books = (leader.incarnation == self.shared.me()).then(|| (self.books_of(from), self.lag_of(from)));
         let tell = LeadTell { at, hears_leader: self.hears_leader(), books, same };
         // Order: the answer waits for the disk. A leader whose disk stands still is not heard.
-        self.outbox.send(Hold::Batch, from, Message::LeadTell(tell));
+        self.shared.outbox.send(Hold::Batch, from, Message::LeadTell(tell));
     }
 
     /// Names the books of a follower. A restart of the leader opens new ones.
     fn books_of(&self, follower: Incarnation) -> u64 {
-        let term = self.leader().map_or(0, |leader| leader.term);
-        self.mixed(term).wrapping_add(self.lead.trails.losses(follower))
+        let term = self.shared.leader().map_or(0, |leader| leader.term);
+        self.shared.mixed(term).wrapping_add(self.lead.trails.losses(follower))
     }
 
     /// For how long a follower may have missed something that was acknowledged.
@@ -191,14 +196,14 @@ impl Node {
         }
         let confirmed = self.confirmed_at();
         let since = self.lead.trails.oldest(follower).map_or(confirmed, |oldest| oldest.min(confirmed));
-        since.until(self.now())
+        since.until(self.shared.now())
     }
 
     /// At this time a majority still followed this leader. So nobody else had acknowledged a write.
     fn confirmed_at(&self) -> Time {
-        let Some(others) = self.majority_of_members().checked_sub(2) else { return self.now() };
+        let Some(others) = self.shared.majority_of_members().checked_sub(2) else { return self.shared.now() };
         if planted(Bug::LostMajorityIgnored) {
-            return self.now();
+            return self.shared.now();
         }
         let mut heard: Vec<Time> = self.lead.hearing.heard.values().copied().collect();
         heard.sort_unstable_by(|a, b| b.cmp(a));
@@ -207,8 +212,8 @@ impl Node {
 
     pub(crate) fn on_lead_tell(&mut self, from: Incarnation, tell: LeadTell) {
         let LeadTell { at, hears_leader, books, same } = tell;
-        let Some(leader) = self.leader() else { return };
-        let majority = self.majority_of_members();
+        let Some(leader) = self.shared.leader() else { return };
+        let majority = self.shared.majority_of_members();
         let hearing = &mut self.lead.hearing;
         if let Some(heard) = hearing.heard.get_mut(&from) {
             *heard = at.max(*heard);
@@ -243,11 +248,11 @@ impl Node {
 
     /// What is stored here misses nothing that was acknowledged longer ago than this. `None`: nobody knows.
     pub(crate) fn age_ms(&self) -> Option<u64> {
-        let is_leader = self.leader()?.incarnation == self.me();
+        let is_leader = self.shared.leader()?.incarnation == self.shared.me();
         let complete_at = match is_leader && self.lead.hearing.open.is_empty() {
             true => Some(self.confirmed_at()),
             false => self.lead.hearing.complete_at,
         };
-        complete_at.map(|at| at.until(self.now()))
+        complete_at.map(|at| at.until(self.shared.now()))
     }
 }

@@ -16,7 +16,6 @@ use bytes::Bytes;
 
 use super::request::{Task, What};
 use super::version::{self, Expected, refusal};
-use crate::base::config::Mode;
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -30,6 +29,7 @@ use crate::node::Node;
 use crate::serve::replica::Local;
 use crate::shared::effect::{Achieved, Event, Failure, Origin, Put, Reply};
 use crate::shared::message::FetchReply;
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// How many requests may wait for one key.
@@ -100,7 +100,7 @@ impl Node {
     }
 
     fn begin_task(&mut self, store: &mut dyn Store, task: Task) -> Result<(), StoreError> {
-        if self.now() >= task.deadline {
+        if self.shared.now() >= task.deadline {
             self.respond(task.origin, Hold::Now, Err(self.too_late(0, task.maybe_applied)));
             return self.next_task(store, &task.key);
         }
@@ -130,22 +130,16 @@ impl Node {
 
     /// Gives a phase its number, and asks the members.
     fn begin_phase(&mut self, task: Task, phase: Phase) {
-        let (id, again) = (self.outbox.new_op(), self.now().plus(self.settings.replica_timeout_ms));
-        self.runs(task.origin, id);
+        let (id, again) = (
+            self.shared.outbox.new_op(Owner::Lead).number,
+            self.shared.now().plus(self.shared.settings.replica_timeout_ms),
+        );
+        self.shared.runs(task.origin, id);
         self.lead.busy.insert(task.key.clone(), id);
-        self.timers.set(id, task.deadline.min(again));
+        self.shared.timers.set(Owner::Lead.op(id), task.deadline.min(again));
         self.lead.ops.insert(id, Op { task, phase, again });
-        self.opened_in_batch(id);
+        self.shared.opened_in_batch(Owner::Lead.op(id));
         self.ask_members(id);
-    }
-
-    /// How many members must have a write on disk.
-    pub(crate) fn majority_of_members(&self) -> usize {
-        match &self.layout {
-            Some(layout) if layout.mode() == Mode::UnsafeLeader => 1,
-            Some(layout) => layout.members.len() / 2 + 1,
-            None => usize::MAX,
-        }
     }
 
     /// The state of a member has arrived.
@@ -167,7 +161,7 @@ impl Node {
         let (Ok(applied), Ok(state)) =
             (applied::decode(reply.applied), reply.state.clone().map(State::decode).transpose())
         else {
-            self.outbox.observe(Event::MalformedMessage(from));
+            self.shared.outbox.observe(Event::MalformedMessage(from));
             return Ok(());
         };
         let hash = reply.state.map_or(*known_hash, |bytes| state_hash(&bytes));
@@ -184,16 +178,16 @@ impl Node {
 
     /// The commit of `op` is on this disk.
     pub(crate) fn on_lead_stored_here(&mut self, id: u64) {
-        let me = self.me();
+        let me = self.shared.me();
         match self.lead.ops.get_mut(&id).map(|op| &mut op.phase) {
             // The decision needs the store, so the next tick makes it.
             Some(Phase::Reading { known_hash, shown, .. }) => {
                 shown.push((me, *known_hash));
-                self.timers.set(id, self.now());
+                self.shared.timers.set(Owner::Lead.op(id), self.shared.now());
             }
             Some(Phase::Writing { holders, .. }) => {
                 holders.insert(me);
-                self.timers.set(id, self.now());
+                self.shared.timers.set(Owner::Lead.op(id), self.shared.now());
             }
             _ => {}
         }
@@ -212,7 +206,7 @@ impl Node {
                 holders.insert(from);
                 self.answer_if_written(store, id)?;
             }
-            None if self.lead.trails.on_ack(from, id) => self.timers.remove(id),
+            None if self.lead.trails.on_ack(from, id) => self.shared.timers.remove(Owner::Lead.op(id)),
             _ => {}
         }
         Ok(())
@@ -224,8 +218,8 @@ impl Node {
         }
         self.decide_if_read(store, id)?;
         self.answer_if_written(store, id)?;
-        let now = self.now();
-        let again = now.plus(self.settings.replica_timeout_ms);
+        let now = self.shared.now();
+        let again = now.plus(self.shared.settings.replica_timeout_ms);
         let Some(op) = self.lead.ops.get_mut(&id) else { return Ok(()) };
         if now >= op.task.deadline {
             return self.fail_task(store, id);
@@ -236,13 +230,13 @@ impl Node {
             self.ask_members(id);
         }
         if let Some(op) = self.lead.ops.get(&id) {
-            self.timers.set(id, op.again.min(op.task.deadline));
+            self.shared.timers.set(Owner::Lead.op(id), op.again.min(op.task.deadline));
         }
         Ok(())
     }
 
     fn decide_if_read(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
-        let majority = self.majority_of_members();
+        let majority = self.shared.majority_of_members();
         let is_read = |op: &Op| matches!(&op.phase, Phase::Reading { shown, .. } if shown.len() >= majority);
         if !self.lead.ops.get(&id).is_some_and(is_read) {
             return Ok(());
@@ -252,7 +246,7 @@ impl Node {
         else {
             return Ok(());
         };
-        self.timers.remove(id);
+        self.shared.timers.remove(Owner::Lead.op(id));
         let local = self.load(store, &task.key)?;
         let local = self.merge_data(store, &task.key, local, &fold)?;
         let holders = shown.iter().filter(|(_, hash)| *hash == local.hash).count();
@@ -308,12 +302,12 @@ impl Node {
         covered: &[AppliedPut],
         answer: Answer,
     ) -> Result<(), StoreError> {
-        let term = self.leader().map_or(0, |leader| leader.term);
+        let term = self.shared.leader().map_or(0, |leader| leader.term);
         let Some((dot, payload)) = winner(&local.record.state).map(|(dot, payload)| (dot, payload.clone())) else {
             return self.finish_task(store, task, &State::default(), 0, answer);
         };
         let is_own = self.minting.is_of(dot.actor, term) || planted(Bug::LeaderSkipsRewrite);
-        if (is_own && holders >= self.majority_of_members()) || planted(Bug::LeaderSkipsWriteBack) {
+        if (is_own && holders >= self.shared.majority_of_members()) || planted(Bug::LeaderSkipsWriteBack) {
             self.lead.know(task.key.clone());
             return self.finish_task(store, task, &local.record.state, holders, answer);
         }
@@ -346,7 +340,7 @@ impl Node {
     /// Writes `payload` as the newest event of this term, over everything that is known.
     fn mint_in_term(&mut self, store: &mut dyn Store, key: &Key, mut local: Local, payload: Payload) -> (State, Bytes) {
         self.outdo(&local.record.state);
-        let (term, boot) = (self.leader().map_or(0, |leader| leader.term), self.minting.boot);
+        let (term, boot) = (self.shared.leader().map_or(0, |leader| leader.term), self.minting.boot);
         local.record.own_epoch = local.record.own_epoch.filter(|epoch| (term_of(*epoch), epoch.boot) == (term, boot));
         let all = local.record.state.context();
         let (state, encoded) = self.mint_data(store, key, local, &all, payload);
@@ -359,10 +353,10 @@ impl Node {
     }
 
     fn answer_if_written(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
-        let majority = self.majority_of_members();
+        let majority = self.shared.majority_of_members();
         // A node that replaces a lost one gets all writes, but counts only once it has copied the partition.
         let readers = |op: &Op, holders: &BTreeSet<Incarnation>| {
-            let counts = |node: &&Incarnation| self.is_primary(self.partition_of(&op.task.key), **node);
+            let counts = |node: &&Incarnation| self.shared.is_primary(self.shared.partition_of(&op.task.key), **node);
             holders.iter().filter(counts).count()
         };
         let is_written =
@@ -374,9 +368,9 @@ impl Node {
         else {
             return Ok(());
         };
-        self.timers.remove(id);
+        self.shared.timers.remove(Owner::Lead.op(id));
         let missing: BTreeSet<Incarnation> =
-            self.other_members().into_iter().filter(|member| !holders.contains(member)).collect();
+            self.shared.other_members().into_iter().filter(|member| !holders.contains(member)).collect();
         self.begin_trail(id, &task.key, missing);
         self.lead.know(task.key.clone());
         self.finish_task(store, task, &state, holders.len(), answer)
@@ -392,13 +386,13 @@ impl Node {
         answer: Answer,
     ) -> Result<(), StoreError> {
         // A value that had not expired at the decision has no tombstone, so it is still shown.
-        let siblings = live(state, if planted(Bug::ExpiryWithoutTombstone) { self.wall_ms() } else { 0 });
+        let siblings = live(state, if planted(Bug::ExpiryWithoutTombstone) { self.shared.wall_ms() } else { 0 });
         // The token of a put names that put, also if its value was replaced before a retry. The client has
         // not seen the newer one.
         let context = match &task.what {
-            What::Get => self.token_of(&task.key, &siblings),
+            What::Get => version::token_of(&siblings, self.shared.cluster_id(), &task.key),
             What::Put(put, _) => {
-                version::to_token(put.value.as_ref().map(|_| put.request), self.cluster_id(), &task.key)
+                version::to_token(put.value.as_ref().map(|_| put.request), self.shared.cluster_id(), &task.key)
             }
         };
         let achieved = Achieved { primaries: holders as u32, fallbacks: 0, is_strict: true };
@@ -424,7 +418,7 @@ impl Node {
 
     fn fail_task(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(op) = self.lead.ops.remove(&id) else { return Ok(()) };
-        self.timers.remove(id);
+        self.shared.timers.remove(Owner::Lead.op(id));
         self.lead.own.remove(&op.task.key);
         let failure = self.unanswered(&op);
         self.respond(op.task.origin, Hold::Now, Err(failure));
@@ -440,7 +434,7 @@ impl Node {
     }
 
     pub(super) fn too_late(&self, primaries: usize, maybe_applied: bool) -> Failure {
-        let needed = self.majority_of_members() as u32;
+        let needed = self.shared.majority_of_members() as u32;
         Failure::DeadlineExceeded { needed, primaries: primaries as u32, fallbacks: 0, maybe_applied }
     }
 
@@ -460,7 +454,7 @@ impl Node {
     pub(super) fn end_tasks(&mut self) -> Vec<Task> {
         let mut left = Vec::new();
         for (id, Op { mut task, phase, .. }) in std::mem::take(&mut self.lead.ops) {
-            self.timers.remove(id);
+            self.shared.timers.remove(Owner::Lead.op(id));
             if matches!(phase, Phase::Writing { is_new: true, .. }) {
                 task.may_be_done();
             }

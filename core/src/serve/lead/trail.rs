@@ -14,6 +14,7 @@ use crate::base::time::Time;
 use crate::data::applied;
 use crate::node::Node;
 use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// How many writes the leader follows up at once.
@@ -72,12 +73,12 @@ impl Node {
     pub(super) fn begin_trail(&mut self, id: u64, key: &Key, mut missing: BTreeSet<Incarnation>) {
         let has_room = self.lead.trails.trails.len() < TRAILS_MAX;
         let lost: Vec<Incarnation> =
-            missing.extract_if(.., |node| !has_room || !self.peers.is_reachable(*node)).collect();
+            missing.extract_if(.., |node| !has_room || !self.shared.peers.is_reachable(*node)).collect();
         self.lose_track(key, &lost);
         if !missing.is_empty() {
-            let since = self.now();
+            let since = self.shared.now();
             self.lead.trails.trails.insert(id, Trail { key: key.clone(), missing, since });
-            self.timers.set(id, since.plus(self.settings.replica_timeout_ms));
+            self.shared.timers.set(Owner::Lead.op(id), since.plus(self.shared.settings.replica_timeout_ms));
         }
     }
 
@@ -86,14 +87,15 @@ impl Node {
             *self.lead.trails.losses.entry(*follower).or_default() += 1;
         }
         if !followers.is_empty() {
-            self.antientropy.mark_dirty(self.partition_of(key));
+            self.antientropy.mark_dirty(self.shared.partition_of(key));
         }
     }
 
     /// Sends the key again to those who lack it.
     pub(super) fn on_trail_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(mut trail) = self.lead.trails.trails.remove(&id) else { return Ok(()) };
-        let lost: Vec<Incarnation> = trail.missing.extract_if(.., |node| !self.peers.is_reachable(*node)).collect();
+        let lost: Vec<Incarnation> =
+            trail.missing.extract_if(.., |node| !self.shared.peers.is_reachable(*node)).collect();
         self.lose_track(&trail.key, &lost);
         if trail.missing.is_empty() || self.is_stopping {
             return Ok(());
@@ -102,10 +104,10 @@ impl Node {
         let (purpose, applied) = (Purpose::AntiEntropy, applied::encode(&applied::newest_of(store, &key)?));
         let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for to in &trail.missing {
-            self.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
+            self.shared.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
         }
         self.lead.trails.trails.insert(id, trail);
-        self.timers.set(id, self.now().plus(self.settings.replica_timeout_ms));
+        self.shared.timers.set(Owner::Lead.op(id), self.shared.now().plus(self.shared.settings.replica_timeout_ms));
         Ok(())
     }
 }

@@ -14,15 +14,15 @@ use crate::placement::layout::{Layout, Leader};
 impl Node {
     /// Whether nobody votes for leaders in this cluster.
     fn is_unvoted(&self) -> bool {
-        self.leader().is_some_and(|leader| leader.is_unsafe)
+        self.shared.leader().is_some_and(|leader| leader.is_unsafe)
     }
 
     /// Looks for the first member that this node hears. A later one follows only after a while, because no
     /// node hears any other when it has just started. `is_lost`: the present leader is away for good.
     pub(super) fn choose_unvoted(&mut self, is_lost: bool) {
-        let (me, seen) = (self.me(), self.lead.seen_term);
-        let Some(leader) = self.leader() else { return };
-        let members = self.layout.as_ref().map(Layout::in_order).unwrap_or_default();
+        let (me, seen) = (self.shared.me(), self.lead.seen_term);
+        let Some(leader) = self.shared.leader() else { return };
+        let members = self.shared.layout.as_ref().map(Layout::in_order).unwrap_or_default();
         let is_there = |node: &Incarnation| *node == me || self.hears(*node);
         let place = |node: Incarnation| members.iter().position(|member| *member == node);
         let Some(first) = members.iter().copied().find(is_there) else { return };
@@ -30,9 +30,9 @@ impl Node {
         let is_later = place(first) > place(leader.incarnation);
         if (first != leader.incarnation && (!is_later || is_lost)) || is_overtaken {
             let term = seen.max(leader.term) + u64::from(first == me);
-            let leader = Leader { incarnation: first, term, since_ms: self.wall_ms(), is_unsafe: true };
-            let before = self.leader();
-            self.lead.unvoted = Some(leader);
+            let leader = Leader { incarnation: first, term, since_ms: self.shared.wall_ms(), is_unsafe: true };
+            let before = self.shared.leader();
+            self.shared.unvoted = Some(leader);
             self.begin_term(before);
         }
     }
@@ -51,8 +51,8 @@ impl Node {
         self.see_terms(state);
         if self.is_unvoted() {
             let seen = self.lead.seen_term;
-            if let Some(leader) = self.leader().filter(|leader| seen > leader.term) {
-                self.lead.unvoted = Some(Leader { term: seen + 1, ..leader });
+            if let Some(leader) = self.shared.leader().filter(|leader| seen > leader.term) {
+                self.shared.unvoted = Some(Leader { term: seen + 1, ..leader });
                 self.minting.begin_term(seen + 1);
             }
         }

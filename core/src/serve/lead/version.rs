@@ -12,7 +12,6 @@ use crate::base::id::{ClusterId, Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Payload, State, binding};
 use crate::data::winner::winner;
-use crate::node::Node;
 use crate::shared::effect::{Failure, Intent, Put};
 
 const VERSION: u8 = 2;
@@ -34,6 +33,11 @@ pub(super) fn to_token(value: Option<RequestId>, cluster: ClusterId, key: &Key) 
     let sum = binding(&out, cluster, key);
     out.put_u64(sum);
     out.freeze()
+}
+
+/// The token for a client that was shown this value, or none.
+pub(super) fn token_of(shown: &[Payload], cluster: ClusterId, key: &Key) -> Bytes {
+    to_token(shown.first().map(|payload| payload.request), cluster, key)
 }
 
 /// Reads a token back.
@@ -62,13 +66,6 @@ pub(super) fn refusal(put: &Put, expected: Expected, state: &State) -> Option<Fa
             (expected != value).then_some(Failure::Conflict)
         }
         _ => None,
-    }
-}
-
-impl Node {
-    /// The context for a client that was shown this value, or none.
-    pub(super) fn token_of(&self, key: &Key, shown: &[Payload]) -> Bytes {
-        to_token(shown.first().map(|payload| payload.request), self.cluster_id(), key)
     }
 }
 

@@ -14,7 +14,7 @@ impl Node {
             key: op.key.clone(),
             known_hash: op.known_hash,
             request: op.request,
-            remaining_ms: self.remaining(op.deadline),
+            remaining_ms: self.shared.remaining(op.deadline),
             as_fallback: stands_for.is_some(),
         })
     }
@@ -31,7 +31,7 @@ impl Node {
             key: op.key.clone(),
             state: op.fold.encode(),
             hint_for: None,
-            remaining_ms: self.remaining(op.deadline),
+            remaining_ms: self.shared.remaining(op.deadline),
             purpose: Purpose::Repair,
             applied: Bytes::new(),
         }))

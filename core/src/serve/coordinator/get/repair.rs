@@ -19,25 +19,27 @@ use crate::node::Node;
 use crate::serve::quorum::Quorum;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 impl Node {
     /// Fixes the fold, and makes sure that a majority of primaries holds it.
     pub(super) fn begin_monotonic(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(partition) = self.fetches.get(&id).map(|op| op.partition) else { return Ok(()) };
-        let holders = Quorum::new(self.majority(), false).anew(self.moving(partition));
-        let others = self.moving(partition).iter().filter_map(|slot| slot.other());
-        let others: Vec<Incarnation> = others.filter(|node| *node != self.me() || self.stores(partition)).collect();
+        let holders = Quorum::new(self.majority(), false).anew(self.shared.moving(partition));
+        let others = self.shared.moving(partition).iter().filter_map(|slot| slot.other());
+        let others: Vec<Incarnation> =
+            others.filter(|node| *node != self.shared.me() || self.shared.stores(partition)).collect();
         let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
         let achieved = op.quorum.achieved();
         op.phase = Phase::Repairing { holders, achieved };
         if op.shown.values().any(|hash| *hash != op.fold.hash()) {
-            self.outbox.observe(Event::StaleRead);
+            self.shared.outbox.observe(Event::StaleRead);
         }
         // A slot that moves holds the fold only if both of its nodes do. The other one was not asked.
         op.shown.extend(others.into_iter().map(|node| (node, 0)));
         let shown: Vec<(Incarnation, u64)> = op.shown.iter().map(|(n, h)| (*n, *h)).collect();
-        let (key, fold, me) = (op.key.clone(), op.fold.clone(), self.settings.incarnation);
+        let (key, fold, me) = (op.key.clone(), op.fold.clone(), self.shared.settings.incarnation);
         let mut merged_here = false;
 
         for (node, hash) in shown {
@@ -50,7 +52,7 @@ impl Node {
             }
         }
         if merged_here {
-            self.opened_in_batch(id);
+            self.shared.opened_in_batch(Owner::Fetch.op(id));
             if let Some(op) = self.fetches.get_mut(&id) {
                 op.is_local_shown = true;
                 op.gate = None;
@@ -62,7 +64,7 @@ impl Node {
 
     /// Counts a primary that showed `hash` if that is the fold. Otherwise sends the fold to it.
     pub(super) fn repair_holder(&mut self, id: u64, node: Incarnation, hash: u64) {
-        let now = self.now();
+        let now = self.shared.now();
         let Some(op) = self.fetches.get_mut(&id) else { return };
         let Phase::Repairing { holders, .. } = &mut op.phase else { return };
         if hash == op.fold.hash() {
@@ -71,9 +73,9 @@ impl Node {
             return;
         }
         op.waiting.ask(node, now, None);
-        self.outbox.observe(Event::ReadRepair(node));
+        self.shared.outbox.observe(Event::ReadRepair(node));
         if let Some(repair) = self.open_fetch(id, node) {
-            self.outbox.send(Hold::Batch, node, repair);
+            self.shared.outbox.send(Hold::Batch, node, repair);
         }
     }
 
@@ -89,9 +91,9 @@ impl Node {
     }
 
     pub(crate) fn on_fold_stored_here(&mut self, id: u64) {
-        let me = self.me();
+        let me = self.shared.me();
         let Some(op) = self.fetches.get_mut(&id) else { return };
-        if op.gate.is_none_or(|gate| gate > self.outbox.synced) {
+        if op.gate.is_none_or(|gate| gate > self.shared.outbox.synced) {
             return;
         }
         if let Phase::Repairing { holders, .. } = &mut op.phase {
@@ -110,7 +112,7 @@ impl Node {
             self.end_fetch(id);
         } else if op.waiting.is_patient() {
             // The repair needs the store, so the next tick does it.
-            self.timers.set(id, self.now());
+            self.shared.timers.set(Owner::Fetch.op(id), self.shared.now());
         }
     }
 
@@ -119,7 +121,7 @@ impl Node {
         let (Phase::Repairing { holders, achieved }, Reader::Client { token, .. }) = (&op.phase, &op.reader) else {
             return;
         };
-        let is_held = holders.is_reached() && (!op.is_local_shown || self.is_synced(op.gate));
+        let is_held = holders.is_reached() && (!op.is_local_shown || self.shared.is_synced(op.gate));
         if !is_held && !planted(Bug::MonotonicSkipsRepair) {
             return;
         }
@@ -134,13 +136,13 @@ impl Node {
         let Some(op) = self.end_fetch(id).filter(|op| !op.is_agreed()) else { return Ok(()) };
         let (hash, state) = (op.fold.hash(), op.fold.encode());
         if op.shown.values().any(|shown| *shown != hash) {
-            self.outbox.observe(Event::StaleRead);
+            self.shared.outbox.observe(Event::StaleRead);
         }
         for (node, _) in op.shown.iter().filter(|(_, shown)| **shown != hash) {
-            self.outbox.observe(Event::ReadRepair(*node));
-            if *node == self.me() {
+            self.shared.outbox.observe(Event::ReadRepair(*node));
+            if *node == self.shared.me() {
                 let local = self.load(store, &op.key)?;
-                if self.has_room_to_repair(&op.fold, &local.record.state) {
+                if self.room.takes_repair(&op.fold, &local.record.state) {
                     self.merge_data(store, &op.key, local, &op.fold)?;
                 }
                 continue;
@@ -149,7 +151,7 @@ impl Node {
             let purpose = Purpose::Repair;
             let (hint_for, applied) = (None, Bytes::new());
             let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
-            self.outbox.send(Hold::Batch, *node, Message::Replicate(replicate));
+            self.shared.outbox.send(Hold::Batch, *node, Message::Replicate(replicate));
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         let stale = self.fetches.iter().filter(|(_, op)| changed.contains(&op.partition));
         for (id, failure) in stale.map(|(id, op)| (*id, op.quorum.failure(false, false))).collect::<Vec<_>>() {
-            if self.is_former() {
+            if self.shared.is_former() {
                 self.fail_fetch(id, failure);
             }
             let Some(op) = self.end_fetch(id).filter(|op| !matches!(op.phase, Phase::Answered)) else { continue };

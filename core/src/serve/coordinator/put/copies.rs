@@ -17,7 +17,8 @@ use crate::node::Node;
 use crate::serve::coordinator::{Role, Waiting};
 use crate::serve::quorum::Quorum;
 use crate::shared::effect::{Event, Failure, Intent, Origin, Reply};
-use crate::shared::message::{Message, Purpose, Replicate};
+use crate::shared::message::{Message, Purpose, Refusal, Replicate};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// A put whose state is being replicated.
@@ -69,22 +70,23 @@ impl Node {
         let was_applied = applied.is_some();
         // Nobody knows what the earlier attempt of a retry had read.
         let replaces_what_it_finds = matches!(put.intent, Intent::CreateOnly | Intent::OverwriteAll);
-        let partition = self.partition_of(&put.key);
-        let live = state.live(self.wall_ms());
+        let partition = self.shared.partition_of(&put.key);
+        let live = state.live(self.shared.wall_ms());
         let is_alone = live.iter().all(|p| p.request == put.request);
-        let context = if is_alone { state.context().to_token(self.cluster_id(), &put.key) } else { Bytes::new() };
+        let context =
+            if is_alone { state.context().to_token(self.shared.cluster_id(), &put.key) } else { Bytes::new() };
         let op = PutOp {
             origin,
             partition,
             hash: state_hash(&encoded),
-            quorum: Quorum::new(put.w, self.is_sloppy()).anew(self.moving(partition)),
+            quorum: Quorum::new(put.w, self.shared.is_sloppy()).anew(self.shared.moving(partition)),
             waiting: Waiting::default(),
             fallbacks: VecDeque::new(),
             is_local_pending: true,
             stands_for: None,
             has_replied: false,
             deadline,
-            has_found_all: !self.is_sloppy() || !replaces_what_it_finds || (is_read_strict && !was_applied),
+            has_found_all: !self.shared.is_sloppy() || !replaces_what_it_finds || (is_read_strict && !was_applied),
             context,
             siblings: live.len() as u32,
             was_applied,
@@ -105,14 +107,15 @@ impl Node {
         role: Role,
         hold: Hold,
     ) -> Result<(), StoreError> {
-        let (me, id, primaries) = (self.me(), self.outbox.new_op(), self.named(op.partition));
-        self.runs(op.origin, id);
+        let (me, id, primaries) =
+            (self.shared.me(), self.shared.outbox.new_op(Owner::Put).number, self.shared.named(op.partition));
+        self.shared.runs(op.origin, id);
         self.answered.extend(op.has_replied.then_some(id));
-        op.fallbacks = self.fallbacks(op.partition).into();
+        op.fallbacks = self.shared.fallbacks(op.partition).into();
         op.fallbacks.retain(|node| *node != me);
         let mut missing: Vec<Incarnation> = Vec::new();
         for primary in primaries.iter().copied().filter(|p| *p != me) {
-            if self.peers.is_reachable(primary) {
+            if self.shared.peers.is_reachable(primary) {
                 self.ask_replica(&mut op, id, primary, None, hold);
             } else {
                 missing.push(primary);
@@ -128,7 +131,7 @@ impl Node {
                 op.is_local_pending = false;
             }
         }
-        self.opened_in_batch(id);
+        self.shared.opened_in_batch(Owner::Put.op(id));
         let is_any_missing = !missing.is_empty();
         for target in missing {
             self.ask_fallback(store, &mut op, id, target, hold)?;
@@ -149,22 +152,23 @@ impl Node {
     ) -> Result<(), StoreError> {
         let stale: Vec<(u64, PutOp)> = self.puts.extract_if(.., |_, op| changed.contains(&op.partition)).collect();
         for (id, mut op) in stale {
-            self.timers.remove(id);
+            self.shared.timers.remove(Owner::Put.op(id));
             self.answered.remove(&id);
-            if self.is_former() {
+            if self.shared.is_former() {
                 if !op.has_replied {
                     self.respond(op.origin, Hold::Now, Err(op.quorum.failure(false, true)));
                 }
                 continue;
             }
             if !planted(Bug::AnswersOfTwoRowsAdded) {
-                op.quorum = op.quorum.anew(self.moving(op.partition));
+                op.quorum = op.quorum.anew(self.shared.moving(op.partition));
             }
             let state = State::decode(op.state.clone()).unwrap_or_default();
-            let stands_in = op.stands_for.take().is_some() && self.fallbacks(op.partition).contains(&self.me());
+            let stands_in =
+                op.stands_for.take().is_some() && self.shared.fallbacks(op.partition).contains(&self.shared.me());
             (op.waiting, op.gate, op.is_local_pending) =
-                (Waiting::default(), None, stands_in || self.stores(op.partition));
-            if self.stores(op.partition) {
+                (Waiting::default(), None, stands_in || self.shared.stores(op.partition));
+            if self.shared.stores(op.partition) {
                 let local = self.load(store, &op.key)?;
                 self.merge_data(store, &op.key, local, &state)?;
             }
@@ -174,8 +178,8 @@ impl Node {
     }
 
     fn ask_replica(&mut self, op: &mut PutOp, id: u64, to: Incarnation, hint_for: Option<Incarnation>, hold: Hold) {
-        op.waiting.ask(to, self.now(), hint_for);
-        self.outbox.send(hold, to, self.copy_of(op, id, hint_for));
+        op.waiting.ask(to, self.shared.now(), hint_for);
+        self.shared.outbox.send(hold, to, self.copy_of(op, id, hint_for));
     }
 
     /// The request of this put that `to` has not answered, made anew.
@@ -190,7 +194,7 @@ impl Node {
             key: op.key.clone(),
             state: op.state.clone(),
             hint_for,
-            remaining_ms: self.remaining(op.deadline),
+            remaining_ms: self.shared.remaining(op.deadline),
             purpose: Purpose::Put,
             applied: op.applied.clone(),
         })
@@ -206,20 +210,20 @@ impl Node {
         target: Incarnation,
         hold: Hold,
     ) -> Result<(), StoreError> {
-        while self.now() < op.deadline
+        while self.shared.now() < op.deadline
             && let Some(node) = op.fallbacks.pop_front()
         {
-            if self.peers.is_reachable(node) {
+            if self.shared.peers.is_reachable(node) {
                 self.ask_replica(op, id, node, Some(target), hold);
                 return Ok(());
             }
         }
-        if target == self.me() {
+        if target == self.shared.me() {
             return Ok(());
         }
         let state = State::decode(op.state.clone()).unwrap_or_default();
         if self.keep_hint(store, target, &op.key, &state)?.is_err() {
-            self.outbox.observe(Event::HintDropped(target));
+            self.shared.outbox.observe(Event::HintDropped(target));
             self.antientropy.mark_dirty(op.partition);
         }
         Ok(())
@@ -228,23 +232,38 @@ impl Node {
     /// Sends the state to owners that are suspected, if the put needs them. They count as late from
     /// the start, because their stand-ins have been asked.
     fn write_last_hopes(&mut self, op: &mut PutOp, id: u64, hold: Hold) {
-        if op.has_replied || self.now() >= op.deadline {
+        if op.has_replied || self.shared.now() >= op.deadline {
             return;
         }
-        let here = op.is_local_pending.then_some((self.me(), op.stands_for));
-        for owner in self.last_hopes(self.named(op.partition), &op.quorum, &op.waiting, here) {
+        let here = op.is_local_pending.then_some((self.shared.me(), op.stands_for));
+        for owner in self.last_hopes(self.shared.named(op.partition), &op.quorum, &op.waiting, here) {
             self.ask_replica(op, id, owner, None, hold);
             op.waiting.replace(owner, false);
         }
     }
 
     pub(crate) fn on_put_stored_here(&mut self, id: u64) {
-        let me = self.me();
+        let me = self.shared.me();
         let Some(op) = self.puts.get_mut(&id) else { return };
         if std::mem::take(&mut op.is_local_pending) {
             op.quorum.add(me, op.stands_for);
         }
         self.advance_put(id);
+    }
+
+    /// Asks another node in place of `from`, which did not keep the state.
+    pub(crate) fn on_put_refused(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        id: u64,
+        reason: Refusal,
+    ) -> Result<(), StoreError> {
+        // An owner has no room only if its disk is full.
+        if reason == Refusal::HintsFull && self.puts.get(&id).is_some_and(|put| put.waiting.waits_for_owner(from)) {
+            self.room.note_full(from, self.shared.now());
+        }
+        self.replace_in_put(store, id, from, true)
     }
 
     pub(crate) fn on_put_ack(&mut self, from: Incarnation, id: u64, hash: u64) {
@@ -282,7 +301,7 @@ impl Node {
     fn advance_put(&mut self, id: u64) {
         let Some(op) = self.puts.get(&id) else { return };
         if !op.has_replied {
-            if op.quorum.is_reached() && self.is_synced(op.gate) {
+            if op.quorum.is_reached() && self.shared.is_synced(op.gate) {
                 let (context, siblings, was_applied) = (op.context.clone(), op.siblings, op.was_applied);
                 let mut achieved = op.quorum.achieved();
                 achieved.is_strict &= op.has_found_all;
@@ -296,13 +315,13 @@ impl Node {
         if op.has_replied && op.is_over() {
             self.puts.remove(&id);
             self.answered.remove(&id);
-            self.timers.remove(id);
+            self.shared.timers.remove(Owner::Put.op(id));
             return;
         }
-        let late_at = op.waiting.next_late(self.settings.replica_timeout_ms);
+        let late_at = op.waiting.next_late(self.shared.settings.replica_timeout_ms);
         let next = if op.has_replied { late_at } else { Some(late_at.map_or(op.deadline, |at| at.min(op.deadline))) };
         if let Some(at) = next {
-            self.timers.set(id, at);
+            self.shared.timers.set(Owner::Put.op(id), at);
         }
     }
 
@@ -316,13 +335,13 @@ impl Node {
 
     pub(crate) fn on_put_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(op) = self.puts.get(&id) else { return Ok(()) };
-        let late = op.waiting.late(self.now(), self.settings.replica_timeout_ms);
-        if self.now() >= op.deadline && !op.has_replied {
+        let late = op.waiting.late(self.shared.now(), self.shared.settings.replica_timeout_ms);
+        if self.shared.now() >= op.deadline && !op.has_replied {
             let failure = op.quorum.failure(true, true);
             self.reply_to_put(id, Err(failure));
         }
         for (node, since) in late {
-            self.peers.miss(&mut self.outbox, node, since);
+            self.shared.peers.miss(&mut self.shared.outbox, node, since);
             self.replace_in_put(store, id, node, false)?;
         }
         self.advance_put(id);

@@ -5,6 +5,7 @@ use crate::base::id::Incarnation;
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
+use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// How long to wait before a member that refused is asked again.
@@ -22,9 +23,9 @@ impl Op {
 impl Node {
     /// Asks all members that have not answered yet.
     pub(super) fn ask_members(&mut self, id: u64) {
-        for to in self.other_members() {
+        for to in self.shared.other_members() {
             if let Some(message) = self.open_phase(id, to) {
-                self.outbox.send(Hold::Now, to, message);
+                self.shared.outbox.send(Hold::Now, to, message);
             }
         }
     }
@@ -32,7 +33,7 @@ impl Node {
     /// The request of this phase that `to` has not answered.
     pub(crate) fn open_phase(&self, id: u64, to: Incarnation) -> Option<Message> {
         let op = self.lead.ops.get(&id).filter(|op| !op.has_heard(to))?;
-        let (key, remaining_ms) = (op.task.key.clone(), self.remaining(op.task.deadline));
+        let (key, remaining_ms) = (op.task.key.clone(), self.shared.remaining(op.task.deadline));
         Some(match &op.phase {
             Phase::Reading { known_hash, .. } => {
                 let request = op.task.what.request();
@@ -54,21 +55,21 @@ impl Node {
 
     /// A member refuses, perhaps because it has not heard of this term yet.
     pub(crate) fn on_lead_refused(&mut self, id: u64) {
-        let at = self.now().plus(AGAIN_MS);
+        let at = self.shared.now().plus(AGAIN_MS);
         if let Some(op) = self.lead.ops.get_mut(&id)
             && op.again > at
         {
             op.again = at;
-            self.timers.set(id, at.min(op.task.deadline));
+            self.shared.timers.set(Owner::Lead.op(id), at.min(op.task.deadline));
         }
     }
 
     /// Notes which members have not answered an operation in time.
     pub(super) fn miss_silent(&mut self, id: u64) {
-        let since = Time(self.now().0.saturating_sub(self.settings.replica_timeout_ms));
+        let since = Time(self.shared.now().0.saturating_sub(self.shared.settings.replica_timeout_ms));
         let Some(op) = self.lead.ops.get(&id) else { return };
-        for member in self.other_members().into_iter().filter(|member| !op.has_heard(*member)) {
-            self.peers.miss(&mut self.outbox, member, since);
+        for member in self.shared.other_members().into_iter().filter(|member| !op.has_heard(*member)) {
+            self.shared.peers.miss(&mut self.shared.outbox, member, since);
         }
     }
 }
