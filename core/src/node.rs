@@ -175,9 +175,6 @@ impl Node {
         let due = self.held.extract_if(.., |(at, _)| *at <= synced).map(|(_, effect)| effect);
         let is_halted = self.shared.halted.is_some();
         let mut leaving: Vec<Effect> = due.filter(|effect| !is_halted || may_leave_halted(effect)).collect();
-        if planted(Bug::StampedWhenSent) {
-            self.stamp_anew(&mut leaving);
-        }
         self.count_local_acks();
         leaving.extend(self.release(synced));
         leaving
@@ -336,24 +333,19 @@ impl Node {
         if !self.shared.is_former() {
             self.tick_fence();
         }
-        if self.shared.not_ready().is_none()
-            && let Some(ring) = &self.shared.ring
-        {
-            if self.hold.is_none() {
-                self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring))?;
-            }
-            let mut found = |place: &[u8], record: &_| self.reaping.backlog.find(place, record);
-            self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring, &mut found)?;
-            self.take_own_handoffs(store)?;
-            self.tick_moves(store)?;
-            self.tick_reaping(store)?;
-        } else if planted(Bug::LostNodeHandsOver)
-            && self.shared.is_former()
-            && let Some(ring) = &self.shared.ring
-        {
+        let is_ready = self.shared.not_ready().is_none();
+        let Some(ring) = &self.shared.ring else { return Ok(()) };
+        if (is_ready || (self.shared.is_former() && planted(Bug::LostNodeHandsOver))) && self.hold.is_none() {
             self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring))?;
         }
-        Ok(())
+        if !is_ready {
+            return Ok(());
+        }
+        let mut found = |place: &[u8], record: &_| self.reaping.backlog.find(place, record);
+        self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring, &mut found)?;
+        self.take_own_handoffs(store)?;
+        self.tick_moves(store)?;
+        self.tick_reaping(store)
     }
 
     /// Whether the request could not end in its time because too many others are under way.

@@ -1,10 +1,13 @@
 //! Bugs that the simulator plants on purpose, to prove that each invariant can fail. Without the
 //! feature `planted`, the function `planted` is a constant `false`, and the compiler removes every
 //! use of it.
+//!
+//! A bug is a condition that switches off a guard, or else spoils one value. No function and no arm of a
+//! `match` in this crate exists for a bug. One that needs code of its own is planted in the simulator.
 
 /// One deliberate defect. The parentheses name the section of `docs/design.md` with the rule it
 /// breaks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::VariantArray)]
 pub enum Bug {
     /// Effects leave before the commit that they depend on is synced (Durability).
     EffectBeforeSync,
@@ -154,7 +157,7 @@ pub enum Bug {
     MarkForgotten,
     /// A member judges again when a question is repeated.
     JudgedTwice,
-    /// One reader grants without comparing its state.
+    /// A reader grants without comparing its state.
     ReaderNotCompared,
     /// A node that was declared lost hands over its hints.
     LostNodeHandsOver,
@@ -170,101 +173,12 @@ pub enum Bug {
     FreeBeforeSync,
     /// A message is stamped when it leaves, not when it is made.
     StampedWhenSent,
-    /// A reader drops an expired value without a round.
+    /// Expired values are reaped without asking the other members.
     ExpiredDroppedAlone,
     /// A leader hides an expired value by its clock alone.
     ExpiryWithoutTombstone,
     /// Under a leader, a tombstone is reaped without the unfinished writes that it has beaten.
     BeatenValueOutlivesReap,
-}
-
-impl Bug {
-    /// All of them, in order.
-    pub const ALL: [Bug; 83] = [
-        Bug::EffectBeforeSync,
-        Bug::LoneValue,
-        Bug::NoFreshEpochOnAbsentKey,
-        Bug::EpochSurvivesCrash,
-        Bug::HintDeletedUnchecked,
-        Bug::AnswersCountedTwice,
-        Bug::RepairOverwrites,
-        Bug::ForwardsTwice,
-        Bug::FallbackCountsAsPrimary,
-        Bug::MonotonicSkipsRepair,
-        Bug::CoversUnseen,
-        Bug::MergeForgetsFloor,
-        Bug::HintsNeverDrain,
-        Bug::AntiEntropySendsNothing,
-        Bug::RequestIdLost,
-        Bug::DoubledForwardRunsTwice,
-        Bug::DeadlinesIgnored,
-        Bug::AnnouncesUnsynced,
-        Bug::RequestIdsForgotten,
-        Bug::ValueHashIgnored,
-        Bug::KnownWritersCounted,
-        Bug::PromiseForgotten,
-        Bug::VoteBeforeSync,
-        Bug::VoteBeforeFence,
-        Bug::OwnVoteUnsynced,
-        Bug::DoneTooEarly,
-        Bug::AcceptedLayoutIgnored,
-        Bug::VoteForOtherVersion,
-        Bug::VersionNamedEarly,
-        Bug::OldMembersIgnored,
-        Bug::LeaderSkipsWriteBack,
-        Bug::LeaderSkipsRewrite,
-        Bug::LeaderReadsUnconfirmed,
-        Bug::LeaderTrustsItsDisk,
-        Bug::ContextNotCompared,
-        Bug::LeaderRunsRetriesAgain,
-        Bug::PutOutlivesItsTerm,
-        Bug::FollowerNeverLags,
-        Bug::LostMajorityIgnored,
-        Bug::OldLeaderObeyed,
-        Bug::RowsNotCompared,
-        Bug::CopiedBeforeAdoption,
-        Bug::ReaderAloneCounts,
-        Bug::ReplacementCountsAtOnce,
-        Bug::SwapBeforeCopy,
-        Bug::FilledFromOneReader,
-        Bug::SwapDropsOldReader,
-        Bug::NextStepEarly,
-        Bug::HandoffToOne,
-        Bug::HandoffOutlivesItsRow,
-        Bug::LeavesWithHints,
-        Bug::CopiedWithHints,
-        Bug::CursorWithoutRecords,
-        Bug::CursorOutlivesItsRow,
-        Bug::ProgressBeforeSync,
-        Bug::AnswersOfTwoRowsAdded,
-        Bug::SweepBeforeEnd,
-        Bug::JoinerAnswersReads,
-        Bug::JoinerMints,
-        Bug::FormerMemberServes,
-        Bug::FormerMemberHeard,
-        Bug::RetiredTooEarly,
-        Bug::NoviceVouches,
-        Bug::OnlyReadersAsked,
-        Bug::GrantsWithHints,
-        Bug::GrantsWithOperations,
-        Bug::GrantsBeforeExpiry,
-        Bug::OldStampsTaken,
-        Bug::OnlyReadersRefuse,
-        Bug::OwnEpochOutlivesReap,
-        Bug::MarkForgotten,
-        Bug::JudgedTwice,
-        Bug::ReaderNotCompared,
-        Bug::LostNodeHandsOver,
-        Bug::LeftoversKept,
-        Bug::ReapedWhileMoving,
-        Bug::OtherVersionGrants,
-        Bug::GrantsAfterLearnedMark,
-        Bug::FreeBeforeSync,
-        Bug::StampedWhenSent,
-        Bug::ExpiredDroppedAlone,
-        Bug::ExpiryWithoutTombstone,
-        Bug::BeatenValueOutlivesReap,
-    ];
 }
 
 #[cfg(feature = "planted")]

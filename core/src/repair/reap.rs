@@ -166,9 +166,6 @@ impl Node {
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
         let expires_ms = deaths.filter(|dies_ms| *dies_ms <= self.shared.wall_ms()).max().unwrap_or(0);
         let candidate = Candidate { key, hash, expires_ms };
-        if planted(Bug::ExpiredDroppedAlone) && expires_ms > 0 {
-            self.drop_dead_writers(store, vec![candidate.clone()])?;
-        }
         Ok(self.is_still(&candidate.key).then_some(candidate))
     }
 

@@ -116,11 +116,8 @@ impl Node {
         payload: Payload,
     ) -> (State, Encoded) {
         let Local { mut record, hash, is_present } = local;
-        let (lone, before) = (payload.clone(), record.state.payloads());
-        if planted(Bug::CoversUnseen) {
-            let all = record.state.context();
-            record.state.cover(&all);
-        }
+        let before = record.state.payloads();
+        let cover = if planted(Bug::CoversUnseen) { &record.state.context() } else { cover };
         if let Some(expires_ms) = payload.expires_ms {
             // Behind a value that lives far longer, this one could neither be covered nor reaped when it has expired.
             let far_ms = expires_ms.saturating_add(expires_ms.saturating_sub(self.shared.wall_ms()));
@@ -135,10 +132,7 @@ impl Node {
         if self.shared.leader().is_none() {
             self.covered.note(store, key, before.iter().map(|(dot, put)| (*dot, put)), &record.state);
         }
-        let mut encoded = self.save(store, key, hash, &record);
-        if planted(Bug::LoneValue) {
-            lone_value(&record.state, &lone, &mut encoded);
-        }
+        let encoded = self.save(store, key, hash, &record);
         (record.state, encoded)
     }
 
@@ -227,13 +221,11 @@ impl Node {
         if owner != me {
             return self.keep_hint(store, owner, &replicate.key, &incoming);
         }
+        let mut local = self.load(store, &replicate.key)?;
         if replicate.purpose == Purpose::Repair && planted(Bug::RepairOverwrites) {
-            let old = self.load(store, &replicate.key)?.hash;
-            self.save(store, &replicate.key, old, &Record { own_epoch: None, state: incoming });
-        } else {
-            let local = self.load(store, &replicate.key)?;
-            self.merge_data(store, &replicate.key, local, &incoming)?;
+            local.record = Record::default();
         }
+        self.merge_data(store, &replicate.key, local, &incoming)?;
         Ok(Ok(()))
     }
 
@@ -374,14 +366,4 @@ impl Node {
         }
         Ok(room::brings_no_value(incoming, &self.read_local(store, &replicate.key)?.record.state))
     }
-}
-
-/// The planted bug: sends the new value alone, without the rest of the state.
-fn lone_value(state: &State, payload: &Payload, encoded: &mut Encoded) {
-    let mut lone = State::default();
-    for (dot, _) in state.dots().filter(|(_, p)| *p == payload) {
-        lone.add(dot, payload.clone());
-    }
-    encoded.state = lone.encode();
-    encoded.hash = lone.hash();
 }

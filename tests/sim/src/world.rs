@@ -28,6 +28,7 @@ pub mod faults;
 pub mod machine;
 mod members;
 pub mod network;
+mod planted;
 use machine::Machine;
 use network::Network;
 

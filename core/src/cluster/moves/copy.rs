@@ -100,8 +100,7 @@ impl Node {
             let sources = match row.iter().find(|slot| slot.joiner().is_some_and(|joiner| joiner.node == me)) {
                 None => continue,
                 Some(Slot::Joining(reader, _)) => vec![*reader],
-                Some(_) if planted(Bug::FilledFromOneReader) => readers.take(1).collect(),
-                Some(_) => readers.collect(),
+                Some(_) => readers.take(if planted(Bug::FilledFromOneReader) { 1 } else { usize::MAX }).collect(),
             };
             copies.insert(partition, Copy { row: layout.since(partition), sources, cursor: Bytes::new() });
         }

@@ -73,11 +73,10 @@ impl Layout {
                     Slot::Joining(reader, joiner) if goal.contains(&reader) || !is_wanted(joiner.node) => {
                         Slot::Held(reader)
                     }
-                    Slot::Joining(_, joiner) if has_copied(joiner) && planted(Bug::SwapDropsOldReader) => {
-                        Slot::Held(joiner.node)
+                    Slot::Joining(_, joiner) | Slot::Filling(joiner) if has_copied(joiner) => {
+                        let leaver = slot.reader().filter(|_| !planted(Bug::SwapDropsOldReader));
+                        leaver.map_or(Slot::Held(joiner.node), |leaver| Slot::Leaving(joiner.node, leaver))
                     }
-                    Slot::Joining(reader, joiner) if has_copied(joiner) => Slot::Leaving(joiner.node, reader),
-                    Slot::Filling(joiner) if has_copied(joiner) => Slot::Held(joiner.node),
                     Slot::Leaving(reader, _) if is_known => Slot::Held(reader),
                     waiting => waiting,
                 };

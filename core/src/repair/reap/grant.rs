@@ -39,7 +39,7 @@ impl Node {
         keys: &[Candidate],
     ) -> Result<(), StoreError> {
         // The question comes again, and the layout is on its way.
-        if !self.may_take(mark) && !planted(Bug::OtherVersionGrants) {
+        if !self.may_take(mark) {
             return Ok(());
         }
         let granted = self.grant(store, mark, keys)?;
@@ -58,38 +58,61 @@ impl Node {
         if mark < self.shared.outbox.mark {
             return Ok(Vec::new());
         }
-        let bug = if self.reaping.granted.is_empty() { Bug::GrantsAfterLearnedMark } else { Bug::JudgedTwice };
-        if mark > self.shared.outbox.mark || planted(bug) {
-            self.take_mark(store, mark);
-            self.reaping.granted = self.judge_keys(store, mark, keys)?;
+        let (is_taken, has_judged) = (mark == self.shared.outbox.mark, !self.reaping.granted.is_empty());
+        // A question that is repeated gets the same answer.
+        if is_taken && has_judged && !planted(Bug::JudgedTwice) {
+            return Ok(self.reaping.granted.clone());
         }
+        // The mark came from a refusal or from an earlier boot, so the moment to judge is over.
+        if is_taken && !has_judged && !planted(Bug::GrantsAfterLearnedMark) {
+            return Ok(Vec::new());
+        }
+        self.take_mark(store, mark);
+        self.reaping.granted = self.judge_keys(store, mark, keys)?;
         Ok(self.reaping.granted.clone())
     }
 
     fn judge_keys(&mut self, store: &dyn Store, mark: Mark, keys: &[Candidate]) -> Result<Vec<bool>, StoreError> {
-        let is_same_version = self.shared.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
-        // The stamps of such a member are not checked, and the first member may have newer news of it.
-        let hears_unstamped =
-            self.shared.other_members().into_iter().any(|member| self.shared.runs_old_release(member));
-        if self.hold.is_some() || hears_unstamped || !(is_same_version || planted(Bug::OtherVersionGrants)) {
+        if !self.may_grant(mark) {
             return Ok(Vec::new());
         }
         let (busy, mut granted) = (self.busy(), Vec::with_capacity(keys.len()));
-        for Candidate { key, hash, expires_ms } in keys {
-            let partition = self.shared.partition_of(key);
-            let is_spared =
-                planted(Bug::ReaderNotCompared) && self.shared.primaries(partition).last() == Some(&self.shared.me());
-            let compares = self.shared.is_primary(partition, self.shared.me()) && !is_spared;
-            let differs = compares && self.stored(store, key)?.is_none_or(|stored| stored.hash != *hash);
+        for candidate in keys {
+            let (key, partition) = (&candidate.key, self.shared.partition_of(&candidate.key));
+            let differs = self.differs(store, candidate)?;
             if differs {
                 self.antientropy.mark_dirty(partition);
             }
-            let is_busy = busy.has(key, partition);
-            let is_hinted = self.hints.has(store, key)? && !planted(Bug::GrantsWithHints);
-            let is_over = *expires_ms <= self.shared.wall_ms() || planted(Bug::GrantsBeforeExpiry);
-            granted.push(is_over && self.is_still(key) && !differs && !is_busy && !is_hinted);
+            let holds_other = differs || busy.has(key, partition) || self.has_hint(store, key)?;
+            granted.push(!holds_other && self.is_over(candidate) && self.is_still(key));
         }
         Ok(granted)
+    }
+
+    /// Whether this node may grant any key for the mark.
+    fn may_grant(&self, mark: Mark) -> bool {
+        // The stamps of such a member are not checked, and the first member may have newer news of it.
+        let hears_unstamped =
+            self.shared.other_members().into_iter().any(|member| self.shared.runs_old_release(member));
+        let is_same_version = self.shared.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
+        self.hold.is_none() && !hears_unstamped && (is_same_version || planted(Bug::OtherVersionGrants))
+    }
+
+    /// Whether this node reads the key, and stores another state of it than the one that was offered.
+    fn differs(&self, store: &dyn Store, Candidate { key, hash, .. }: &Candidate) -> Result<bool, StoreError> {
+        if !self.shared.is_primary(self.shared.partition_of(key), self.shared.me()) || planted(Bug::ReaderNotCompared) {
+            return Ok(false);
+        }
+        Ok(self.stored(store, key)?.is_none_or(|stored| stored.hash != *hash))
+    }
+
+    fn has_hint(&self, store: &dyn Store, key: &Key) -> Result<bool, StoreError> {
+        Ok(self.hints.has(store, key)? && !planted(Bug::GrantsWithHints))
+    }
+
+    /// Whether the values that are to go have expired by this node's clock too.
+    fn is_over(&self, candidate: &Candidate) -> bool {
+        candidate.expires_ms <= self.shared.wall_ms() || planted(Bug::GrantsBeforeExpiry)
     }
 
     /// Whether no slot of the key's partition moves. A joiner or an old reader holds states that nobody compares.

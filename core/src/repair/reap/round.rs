@@ -92,7 +92,8 @@ impl Node {
         let keys = only(offered, granted);
         let is_asked =
             |member: &Incarnation| !planted(Bug::OnlyReadersAsked) || !self.read_by(*member, &keys).is_empty();
-        let awaited = self.shared.other_members().into_iter().filter(is_asked).collect();
+        let asks = !(planted(Bug::ExpiredDroppedAlone) && keys.iter().all(|key| key.expires_ms > 0));
+        let awaited = self.shared.other_members().into_iter().filter(is_asked).filter(|_| asks).collect();
         self.reaping.rounds.open = Some(Round {
             mark,
             granted: vec![true; keys.len()],

@@ -16,7 +16,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
-use crate::shared::effect::{Effect, Event};
+use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Mark, Message, Move, Reap};
 use crate::shared::outbox::Hold;
 
@@ -79,8 +79,12 @@ impl Node {
         if envelope.stamp >= mark || self.shared.runs_old_release(from) || planted(Bug::OldStampsTaken) {
             return false;
         }
+        if planted(Bug::OnlyReadersRefuse)
+            && matches!(&envelope.message, Message::Replicate(copy) if copy.hint_for.is_some())
+        {
+            return false;
+        }
         let (theirs, ours) = match &envelope.message {
-            Message::Replicate(copy) if copy.hint_for.is_some() && planted(Bug::OnlyReadersRefuse) => return false,
             Message::Replicate(copy) => (copy.op, 0),
             Message::Forward { op, .. } => (*op, 0),
             Message::FetchReply(reply) => (0, reply.op),
@@ -127,17 +131,5 @@ impl Node {
             return Vec::new();
         }
         self.reaping.refusals.repeats.extract_if(.., |_, at| *at <= now).map(|(request, _)| request).collect()
-    }
-
-    /// The planted bug: messages get the mark of the moment in which they leave.
-    pub(crate) fn stamp_anew(&self, effects: &mut [Effect]) {
-        for effect in effects {
-            if let Effect::Send { envelope, .. } = effect
-                && envelope.message.is_stamped()
-                && self.shared.outbox.synced >= self.shared.outbox.mark_commit
-            {
-                envelope.stamp = self.shared.outbox.mark;
-            }
-        }
     }
 }

@@ -129,21 +129,16 @@ impl Node {
             return self.put_led(store, origin, put, deadline);
         }
         let partition = self.shared.partition_of(&put.key);
-        let role = match self.route(partition) {
-            Route::Here(role) => role,
-            Route::Forward(to) if planted(Bug::ForwardsTwice) => {
-                self.forward(origin, put, to, deadline);
-                return Ok(());
-            }
-            _ if self.shared.is_sloppy() && self.shared.fallbacks(partition).contains(&self.shared.me()) => {
-                Role::Fallback
-            }
-            _ => {
-                self.respond(origin, Hold::Now, Err(Failure::NotResponsible));
-                return Ok(());
-            }
-        };
-        self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true })
+        if matches!(self.route(partition), Route::Here(_)) || planted(Bug::ForwardsTwice) {
+            return self.route_put(store, origin, put, context, deadline);
+        }
+        // The sender has reached no primary, so this node stands in although it might reach one.
+        if self.shared.is_sloppy() && self.shared.fallbacks(partition).contains(&self.shared.me()) {
+            let role = Role::Fallback;
+            return self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true });
+        }
+        self.respond(origin, Hold::Now, Err(Failure::NotResponsible));
+        Ok(())
     }
 
     fn check_forwarded(

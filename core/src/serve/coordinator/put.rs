@@ -83,7 +83,7 @@ impl Node {
             Route::Here(role) => {
                 self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true })?
             }
-            Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) => {
+            Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) && !planted(Bug::ForwardsTwice) => {
                 self.respond(origin, Hold::Now, Err(Failure::NotResponsible))
             }
             Route::Forward(to) => self.forward(origin, put, to, deadline),

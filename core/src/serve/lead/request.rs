@@ -44,4 +44,9 @@ impl What {
             What::Get => None,
         }
     }
+
+    /// The id of the put, if it writes a value and no tombstone.
+    pub(super) fn value(&self) -> Option<RequestId> {
+        self.request().filter(|_| matches!(self, What::Put(put, _) if put.value.is_some()))
+    }
 }

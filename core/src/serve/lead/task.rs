@@ -38,7 +38,10 @@ const WAITING_MAX: usize = 1_024;
 /// What the client hears once a majority holds the state.
 #[derive(Clone, Debug)]
 enum Answer {
-    Shown,
+    /// The winner, if it lived at this time of the wall clock, at which the leader decided.
+    Shown {
+        wall_ms: u64,
+    },
     Written {
         was_applied: bool,
     },
@@ -266,13 +269,7 @@ impl Node {
             return self.show(store, task, local, holders, &covered, Answer::Bury(tombstone));
         }
         let answer = match &task.what {
-            What::Get => Answer::Shown,
-            What::Put(put, expected) if planted(Bug::LeaderRunsRetriesAgain) => {
-                match refusal(put, *expected, &local.record.state) {
-                    None => Answer::GoOn,
-                    Some(failure) => Answer::Refused(failure),
-                }
-            }
+            What::Get => Answer::Shown { wall_ms: self.shared.wall_ms() },
             What::Put(put, expected) => match self.judge(&mut evidence, put, &local.record.state) {
                 Earlier::ThisPut => Answer::Written { was_applied: true },
                 Earlier::AnotherPut => Answer::Refused(Failure::RequestIdReused),
@@ -287,6 +284,9 @@ impl Node {
 
     /// What came before `put`. The winner has had an effect, as have the puts that leaders noted.
     fn judge(&self, evidence: &mut Evidence, put: &Put, state: &State) -> Earlier {
+        if planted(Bug::LeaderRunsRetriesAgain) {
+            return Earlier::Nothing;
+        }
         let shown = winner(state).filter(|(_, payload)| payload.request == put.request);
         evidence.puts.extend(shown.map(|(dot, payload)| AppliedPut::new(dot, payload)));
         evidence.judge(put.value.as_ref())
@@ -385,20 +385,21 @@ impl Node {
         holders: usize,
         answer: Answer,
     ) -> Result<(), StoreError> {
-        // A value that had not expired at the decision has no tombstone, so it is still shown.
-        let siblings = live(state, if planted(Bug::ExpiryWithoutTombstone) { self.shared.wall_ms() } else { 0 });
-        // The token of a put names that put, also if its value was replaced before a retry. The client has
-        // not seen the newer one.
-        let context = match &task.what {
-            What::Get => version::token_of(&siblings, self.shared.cluster_id(), &task.key),
-            What::Put(put, _) => {
-                version::to_token(put.value.as_ref().map(|_| put.request), self.shared.cluster_id(), &task.key)
-            }
-        };
+        let cluster = self.shared.cluster_id();
         let achieved = Achieved { primaries: holders as u32, fallbacks: 0, is_strict: true };
         let outcome = match answer {
-            Answer::Shown => Ok(Reply::Get { siblings, context, achieved, by: None }),
-            Answer::Written { was_applied } => Ok(Reply::Put { context, siblings: 1, achieved, was_applied, by: None }),
+            // A value that had not expired at the decision has no tombstone, so it is still shown.
+            Answer::Shown { wall_ms } => {
+                let siblings = live(state, wall_ms);
+                let context = version::token_of(&siblings, cluster, &task.key);
+                Ok(Reply::Get { siblings, context, achieved, by: None })
+            }
+            // The token of a put names that put, also if its value was replaced before a retry. The client has
+            // not seen the newer one.
+            Answer::Written { was_applied } => {
+                let context = version::to_token(task.what.value(), cluster, &task.key);
+                Ok(Reply::Put { context, siblings: 1, achieved, was_applied, by: None })
+            }
             Answer::Refused(failure) => Err(failure),
             Answer::Bury(tombstone) => {
                 let local = self.load(store, &task.key)?;

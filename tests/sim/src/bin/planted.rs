@@ -9,6 +9,7 @@ use std::time::Instant;
 use driftkv_core::planted::{Bug, plant};
 use driftkv_sim::invariants::Invariant;
 use driftkv_sim::run::{Mode, Watch, check, run};
+use strum::VariantArray;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -163,7 +164,7 @@ fn hunt_all(next: &AtomicUsize) -> usize {
 
 fn main() -> ExitCode {
     let unproven: Vec<Invariant> = Invariant::ALL.into_iter().filter(|i| !all().any(|(_, by)| by == *i)).collect();
-    let unplanted: Vec<Bug> = Bug::ALL.into_iter().filter(|b| !all().any(|(bug, _)| bug == *b)).collect();
+    let unplanted: Vec<Bug> = Bug::VARIANTS.iter().copied().filter(|b| !all().any(|(bug, _)| bug == *b)).collect();
     if !unproven.is_empty() || !unplanted.is_empty() {
         eprintln!("no bug is planted for {unproven:?}, and no invariant is named for {unplanted:?}");
     }

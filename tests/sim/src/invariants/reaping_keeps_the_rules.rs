@@ -15,7 +15,7 @@ use driftkv_core::message::{Candidate, Envelope, Mark, Message, Reap};
 use driftkv_core::store::Space;
 
 use crate::facts::Facts;
-use crate::world::disk::Write;
+use crate::world::disk::{MARK, Write, read_mark};
 use crate::world::{MACHINES_MAX, PARTITIONS, index};
 
 /// What the members were asked, and what they said.
@@ -32,10 +32,9 @@ pub struct Grants {
 impl Grants {
     /// These writes are durable.
     pub fn synced(&mut self, node: usize, writes: &[Write]) {
-        let marks = writes.iter().filter(|write| write.space == Space::Meta && write.key == "reap_mark");
-        for bytes in marks.filter_map(|write| write.new.as_ref()?.first_chunk()) {
-            let both = u128::from_be_bytes(*bytes);
-            self.on_disk[node] = Mark { version: (both >> 64) as u64, op: both as u64 };
+        let marks = writes.iter().filter(|write| write.space == Space::Meta && write.key == MARK);
+        for mark in marks.filter_map(|write| read_mark(write.new.as_ref()?)) {
+            self.on_disk[node] = mark;
         }
     }
 

@@ -9,7 +9,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
+use driftkv_core::message::Mark;
 use driftkv_core::store::{Pair, Space, Store, StoreError};
+
+/// Where a node keeps its mark of reaping, in `Space::Meta`.
+pub const MARK: &[u8] = b"reap_mark";
+
+/// Reads what is stored under [`MARK`].
+pub fn read_mark(bytes: &[u8]) -> Option<Mark> {
+    let both = u128::from_be_bytes(*bytes.first_chunk()?);
+    Some(Mark { version: (both >> 64) as u64, op: both as u64 })
+}
 
 /// The change of one key in a commit.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Store;
 use rand::RngExt;
 
-use super::{BOOTSTRAP, Due, TICK_MS, World, incarnation, index, network};
+use super::{BOOTSTRAP, Due, TICK_MS, World, incarnation, index, network, planted};
 use crate::invariants::Invariant;
 use crate::trace;
 
@@ -111,7 +111,8 @@ impl World {
         if !machine.is_paused
             && let Some(commit) = machine.untold.take()
         {
-            let effects = machine.node.as_mut().map(|n| n.synced(commit)).unwrap_or_default();
+            let mut effects = machine.node.as_mut().map(|n| n.synced(commit)).unwrap_or_default();
+            planted::stamp_when_sent(&mut effects, &machine.disk);
             self.effects(node, effects);
         }
     }
@@ -146,7 +147,8 @@ impl World {
         }
     }
 
-    fn send(&mut self, from: usize, to: usize, envelope: Envelope) {
+    fn send(&mut self, from: usize, to: usize, mut envelope: Envelope) {
+        planted::send_lone_value(&mut envelope.message, incarnation(from));
         self.judge.sends(from, to, &envelope);
         let knows_it = !self.machines[from].is_old && !self.machines[to].is_old || is_old(&envelope.message);
         if !self.machines[from].links.contains(&to) || !knows_it {
