@@ -15,11 +15,14 @@
 //! - `node` and `admin`: the loop above all, and its answers to operators
 //!
 //! A file imports only from its own layer and from those below. The one exception is the type `Node`, of
-//! which the older protocols are methods. Other crates see the public modules side by side, without layers.
+//! which the older protocols are methods. The tests in `layers.rs` check this.
+//! Other crates see the public modules side by side, without layers.
 mod admin;
 mod base;
 mod cluster;
 mod data;
+#[cfg(test)]
+mod layers;
 pub mod node;
 mod placement;
 mod repair;
