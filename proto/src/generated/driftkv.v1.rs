@@ -46,7 +46,7 @@ pub struct ListedKey {
     #[prost(uint64, repeated, tag = "4")]
     pub expires_at_ms: ::prost::alloc::vec::Vec<u64>,
 }
-/// Zero and absent mean the cluster's default.
+/// The quorums and the time limit of one request. Zero and absent mean the cluster's default.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Options {
     #[prost(uint32, tag = "1")]
@@ -114,10 +114,10 @@ pub struct Answerer {
     /// it led that term
     #[prost(bool, tag = "3")]
     pub is_leader: bool,
-    /// nobody votes for leaders in this cluster, so that it may lose writes
+    /// this cluster chooses its leaders without a vote, so it may lose writes
     #[prost(bool, tag = "4")]
     pub is_unsafe: bool,
-    /// The answer misses nothing that was acknowledged longer ago than this. Missing: nobody knows.
+    /// The answer includes every write that was acknowledged longer ago than this. Missing: the age is unknown.
     #[prost(uint64, optional, tag = "5")]
     pub age_ms: ::core::option::Option<u64>,
 }
@@ -133,7 +133,7 @@ pub struct Achieved {
     #[prost(bool, tag = "3")]
     pub strict: bool,
     /// How many nodes own the key (N), and for how many copies the request waited (R or W). Both are 0
-    /// if the node does not say, as those of version 0.1.0.
+    /// if the node runs a release that does not report them.
     #[prost(uint32, tag = "4")]
     pub replicas: u32,
     #[prost(uint32, tag = "5")]
@@ -264,7 +264,7 @@ pub struct Error {
     pub needed: u32,
     #[prost(uint32, tag = "4")]
     pub got: u32,
-    /// the put may all the same be visible, or become so later
+    /// the put may be visible despite the error, or become visible later
     #[prost(bool, tag = "5")]
     pub maybe_applied: bool,
     #[prost(uint32, tag = "6")]
@@ -279,8 +279,8 @@ pub enum ReadMode {
     Eventual = 0,
     /// asks a majority of primaries and repairs before it answers
     Monotonic = 1,
-    /// The newest value. Only clusters with a leader know it, and others refuse this. There MONOTONIC means
-    /// the same, and EVENTUAL is answered by the node that was asked, from its own disk.
+    /// The newest value. Only a cluster with a leader accepts this mode. In such a cluster, MONOTONIC means
+    /// the same, and the node that was asked answers EVENTUAL from its own disk.
     Linearizable = 2,
 }
 impl ReadMode {
@@ -345,7 +345,7 @@ impl Intent {
         }
     }
 }
-/// Beside each code stands the gRPC code of a unary call.
+/// Why a request failed. Each comment ends with the gRPC code that a unary call returns for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ErrorCode {
@@ -368,7 +368,7 @@ pub enum ErrorCode {
     TooManySiblings = 7,
     /// ALREADY_EXISTS
     AlreadyExists = 8,
-    /// The node has no layout yet, or has not passed the rollback fence.
+    /// The node has no layout yet, or is waiting for its peers to confirm that its disk is current.
     ///
     /// UNAVAILABLE
     NotReady = 9,
@@ -1209,9 +1209,11 @@ pub struct FenceAnswer {
 pub struct LayoutAsk {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LayoutGive {
+    /// core's own versioned encoding
     #[prost(bytes = "bytes", tag = "1")]
     pub layout: ::prost::bytes::Bytes,
 }
+/// The sender has the version that the envelope names on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LayoutHave {}
 /// Paxos among the members of the newest layout, for the version after it.
@@ -1305,6 +1307,7 @@ pub struct LeadBooks {
     #[prost(uint64, tag = "2")]
     pub lag_ms: u64,
 }
+/// The sender leads no more, and asks the receiver to take over.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeadTake {}
 /// While members and owners change. Listings read partitions in the same way.
@@ -2078,7 +2081,7 @@ pub struct Layout {
 pub struct SlotMove {
     #[prost(uint32, tag = "1")]
     pub partition: u32,
-    /// 0: it was lost, and `owners` names `to`, which answers no reads yet
+    /// 0: the source was lost. Then `owners` names `to`, which answers no reads yet
     #[prost(fixed64, tag = "2")]
     pub from: u64,
     #[prost(fixed64, tag = "3")]
@@ -2091,7 +2094,7 @@ pub struct SlotMove {
 pub struct FormerMember {
     #[prost(fixed64, tag = "1")]
     pub incarnation: u64,
-    /// the first one without it
+    /// the first version of the layout without it
     #[prost(uint64, tag = "2")]
     pub version: u64,
     /// it went without handing over its data
@@ -2181,7 +2184,7 @@ pub struct EditLayoutReply {
     /// 16 bytes
     #[prost(bytes = "bytes", tag = "2")]
     pub layout_hash: ::prost::bytes::Bytes,
-    /// false: the layout said all of this before
+    /// false: there was nothing to change
     #[prost(bool, tag = "3")]
     pub is_new: bool,
     /// only of a dry run
@@ -2190,6 +2193,7 @@ pub struct EditLayoutReply {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartAnewRequest {
+    /// the retired one
     #[prost(fixed64, tag = "1")]
     pub incarnation: u64,
 }
@@ -2338,7 +2342,7 @@ pub struct StatusReply {
 /// What waits to be removed from the disk of this node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReapStatus {
-    /// those that are deleted, have expired, or have many dead writers
+    /// keys that are deleted, have expired, or have many past writers
     #[prost(uint64, tag = "1")]
     pub keys_waiting: u64,
     /// there may be more than the node counts in memory
@@ -2401,8 +2405,7 @@ pub struct Leadership {
     /// since 1970; 0: since the cluster was created
     #[prost(uint64, tag = "5")]
     pub since_ms: u64,
-    /// What this node stores misses nothing that was acknowledged longer ago than this. Missing: it does not
-    /// know.
+    /// This node has every write that was acknowledged longer ago than this. Missing: it does not know.
     #[prost(uint64, optional, tag = "6")]
     pub age_ms: ::core::option::Option<u64>,
     /// This node leads, and a majority has confirmed that lately. A leader that is cut off says no after about
@@ -2505,7 +2508,7 @@ pub struct PeekedKey {
     /// false: other nodes own the key, and this one shows nothing of it
     #[prost(bool, tag = "1")]
     pub is_owned: bool,
-    /// the node has a record of the key, be it of values or of deletes
+    /// the node has a record of the key, with values or with deletes
     #[prost(bool, tag = "2")]
     pub is_known: bool,
     #[prost(bytes = "bytes", repeated, tag = "3")]
@@ -2555,6 +2558,7 @@ pub struct ApplyFaultsRequest {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClearFaultsRequest {
+    /// empty: all
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
 }
@@ -2790,6 +2794,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("driftkv.v1.Admin", "Bootstrap"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the newest layout that this node knows.
         pub async fn get_layout(
             &mut self,
             request: impl tonic::IntoRequest<super::GetLayoutRequest>,
@@ -2837,7 +2842,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("driftkv.v1.Admin", "GetLayouts"));
             self.inner.unary(req, path, codec).await
         }
-        /// Has the members agree on the next version of the layout, with these edits. Answers when a majority
+        /// Asks the members to agree on the next version of the layout, with these edits. Answers when a majority
         /// has it on disk. If another change came first, the error is ABORTED and names its version.
         pub async fn edit_layout(
             &mut self,
@@ -2863,7 +2868,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("driftkv.v1.Admin", "EditLayout"));
             self.inner.unary(req, path, codec).await
         }
-        /// Has the members choose this node as their leader. Answers as EditLayout does. Refused if the cluster has
+        /// Asks the members to choose this node as their leader. Answers as EditLayout does. Refused if the cluster has
         /// no leader.
         pub async fn lead(
             &mut self,
@@ -2906,7 +2911,7 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Meet"));
             self.inner.unary(req, path, codec).await
         }
-        /// Has a node whose state is "retired" start again with an empty data directory, and so with a new
+        /// Tells a node whose state is "retired" to start again with an empty data directory, and so with a new
         /// incarnation. If it was declared lost, its old data is moved aside.
         pub async fn start_anew(
             &mut self,
@@ -2972,6 +2977,7 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Restore"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the state of this node, and what it knows of its peers.
         pub async fn status(
             &mut self,
             request: impl tonic::IntoRequest<super::StatusRequest>,
@@ -3073,6 +3079,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("driftkv.v1.Admin", "ApplyFaults"));
             self.inner.unary(req, path, codec).await
         }
+        /// Ends the faults with one id, or all of them.
         pub async fn clear_faults(
             &mut self,
             request: impl tonic::IntoRequest<super::ClearFaultsRequest>,
@@ -3094,6 +3101,7 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("driftkv.v1.Admin", "ClearFaults"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the injected faults and what they did.
         pub async fn get_faults(
             &mut self,
             request: impl tonic::IntoRequest<super::GetFaultsRequest>,
@@ -3137,6 +3145,7 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::BootstrapRequest>,
         ) -> std::result::Result<tonic::Response<super::BootstrapReply>, tonic::Status>;
+        /// Returns the newest layout that this node knows.
         async fn get_layout(
             &self,
             request: tonic::Request<super::GetLayoutRequest>,
@@ -3147,13 +3156,13 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::GetLayoutsRequest>,
         ) -> std::result::Result<tonic::Response<super::GetLayoutsReply>, tonic::Status>;
-        /// Has the members agree on the next version of the layout, with these edits. Answers when a majority
+        /// Asks the members to agree on the next version of the layout, with these edits. Answers when a majority
         /// has it on disk. If another change came first, the error is ABORTED and names its version.
         async fn edit_layout(
             &self,
             request: tonic::Request<super::EditLayoutRequest>,
         ) -> std::result::Result<tonic::Response<super::EditLayoutReply>, tonic::Status>;
-        /// Has the members choose this node as their leader. Answers as EditLayout does. Refused if the cluster has
+        /// Asks the members to choose this node as their leader. Answers as EditLayout does. Refused if the cluster has
         /// no leader.
         async fn lead(
             &self,
@@ -3165,7 +3174,7 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::MeetRequest>,
         ) -> std::result::Result<tonic::Response<super::MeetReply>, tonic::Status>;
-        /// Has a node whose state is "retired" start again with an empty data directory, and so with a new
+        /// Tells a node whose state is "retired" to start again with an empty data directory, and so with a new
         /// incarnation. If it was declared lost, its old data is moved aside.
         async fn start_anew(
             &self,
@@ -3183,6 +3192,7 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::RestoreRequest>,
         ) -> std::result::Result<tonic::Response<super::EditLayoutReply>, tonic::Status>;
+        /// Returns the state of this node, and what it knows of its peers.
         async fn status(
             &self,
             request: tonic::Request<super::StatusRequest>,
@@ -3211,10 +3221,12 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::ApplyFaultsRequest>,
         ) -> std::result::Result<tonic::Response<super::FaultStatus>, tonic::Status>;
+        /// Ends the faults with one id, or all of them.
         async fn clear_faults(
             &self,
             request: tonic::Request<super::ClearFaultsRequest>,
         ) -> std::result::Result<tonic::Response<super::FaultStatus>, tonic::Status>;
+        /// Returns the injected faults and what they did.
         async fn get_faults(
             &self,
             request: tonic::Request<super::GetFaultsRequest>,
