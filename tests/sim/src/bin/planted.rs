@@ -115,6 +115,32 @@ const REAPING: [(Bug, Invariant); 20] = [
     (Bug::BeatenValueOutlivesReap, Invariant::Linearizable),
 ];
 
+/// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
+/// goes on from seed 0, and prints the seed to put here.
+const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
+    (Bug::AcceptedLayoutIgnored, Invariant::OneLayoutAVersion, 61),
+    (Bug::AnswersCountedTwice, Invariant::HonestQuorums, 42),
+    (Bug::AnswersCountedTwice, Invariant::PromisesAreKept, 34),
+    (Bug::AnswersCountedTwice, Invariant::VotesAreOnDisk, 65),
+    (Bug::BeatenValueOutlivesReap, Invariant::Linearizable, 1567),
+    (Bug::DoubledForwardRunsTwice, Invariant::OneRequestOneWrite, 106),
+    (Bug::EpochSurvivesCrash, Invariant::OneDotOneValue, 25),
+    (Bug::ExpiredDroppedAlone, Invariant::NothingIsRevived, 49),
+    (Bug::FollowerNeverLags, Invariant::AgesAreTrue, 27),
+    (Bug::ForwardsTwice, Invariant::ForwardedOnce, 456),
+    (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 34),
+    (Bug::LeaderSkipsRewrite, Invariant::Linearizable, 689),
+    (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 37),
+    (Bug::LeaderTrustsItsDisk, Invariant::Linearizable, 51),
+    (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 691),
+    (Bug::LeftoversKept, Invariant::NothingIsRevived, 27),
+    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 171),
+    (Bug::MonotonicSkipsRepair, Invariant::MonotonicReads, 115),
+    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 1695),
+    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 34),
+    (Bug::VoteForOtherVersion, Invariant::VotesAreOnDisk, 63),
+];
+
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {
     REAPING.into_iter().chain(MOVING).chain(PLANTED)
 }
@@ -137,8 +163,9 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
     let watch = Watch { is_traced: false, only: Some(invariant), mode };
     // One in eight of the clusters that reap has a leader.
     let needs_leader = mode == Mode::Reaping && invariant == Invariant::Linearizable;
-    let found = (0..SEEDS)
-        .map(|n| if needs_leader { n * 8 + 7 } else { n })
+    let known = KNOWN_SEEDS.iter().filter(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
+    let found = known
+        .chain((0..SEEDS).map(|n| if needs_leader { n * 8 + 7 } else { n }))
         .find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
