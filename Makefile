@@ -3,7 +3,7 @@
 .PHONY: help demo up check fix test test-long sim planted bench race package e2e e2e-kind
 
 help: ## this list
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+	@grep -E '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
 demo: ## builds, then tells the whole story on five nodes: write, cut, heal, resolve, kill, recover
 	cargo build --quiet --locked --profile demo --no-default-features -p driftkv -p driftkv-node --bins
@@ -16,6 +16,7 @@ up: ## builds with the laboratory, then runs FILE (default: examples/local.yaml)
 
 check: ## format, clippy and docs, with warnings denied; changes nothing
 	cargo fmt --all --check
+	.ci/lint
 	cargo clippy --workspace --all-targets --features driftkv-tests/e2e --locked -- -D warnings
 	cargo clippy -p driftkv-sim --bins --features planted --locked -- -D warnings
 	cargo clippy -p driftkv --no-default-features --locked -- -D warnings
@@ -45,7 +46,7 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrade from the last release, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
 	tests/run rolling
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
@@ -54,6 +55,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten min
 	PROPTEST_CASES=20000 NEXTEST_PROFILE=long tests/run decoders
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
 	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged
+	tests/e2e/run --released
 	CALLS=all cargo test --locked --workspace --features driftkv-tests/e2e --test control_plane
 
 .PHONY: book
@@ -63,7 +65,7 @@ book: ## the manual as a book with navigation and search, in target/book (needs 
 package: ## an archive with programs, completions, manual pages and licence, and the packaged chart, in target/package
 	packaging/package
 
-e2e: ## the operator and its clusters on a real Kubernetes: that of KUBECONFIG, else one of its own (Linux, root, Go); ONLY=words chooses
+e2e: ## the operator and its clusters on a real Kubernetes: that of KUBECONFIG, else one of its own (Linux, root, micromamba, Go); ONLY=words chooses
 	tests/e2e/run $(ONLY)
 
 e2e-kind: ## the same on a kind cluster (docker, kind, kubectl, helm)
