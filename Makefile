@@ -34,9 +34,8 @@ test: ## all tests, or with T=storm those of one suite and what they print; buil
 sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 
-planted: ## plants bugs one by one and shows what catches each; first, a model does so with ballots
-	cargo test --quiet --locked -p driftkv-core chain::model
-	cargo run --quiet --locked --profile sim -p driftkv-sim --features planted --bin planted
+planted: ## plants bugs one by one and shows what catches each
+	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
 
 bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --bin driftkv-node --bin bench
