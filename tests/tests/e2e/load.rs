@@ -16,7 +16,7 @@ use crate::site::{PATIENCE, Site};
 /// The length of a load that its scenario never ends, because it has failed.
 const SECONDS_MAX: u64 = 1_800;
 /// Requests a second. A load that accompanies a scenario shares the processors with other scenarios.
-const RATE_ACCOMPANYING: u64 = 75;
+const RATE_ACCOMPANYING: u64 = 50;
 const RATE_TIMED: u64 = 150;
 
 /// A load that is running.
