@@ -187,7 +187,7 @@ async fn tells_of_small_volumes(mut site: Site) {
     let status = until(&site, &operator, "it is said", |status| degraded(status, "OtherVolumes").is_some()).await;
     let words = degraded(&status, "OtherVolumes").unwrap();
     assert!(words.contains("data-demo-1 has 1Gi instead of 5Gi"), "{words}");
-    assert!(words.contains("They cannot grow: ") && words.ends_with("delete pod demo-0"), "{words}");
+    assert!(words.contains("They cannot grow: ") && words.ends_with("delete pod demo-0 --ignore-not-found"), "{words}");
     assert_eq!(status.volume_size.as_deref(), Some("1Gi"));
     assert!(!site.is_ready().await);
     for ordinal in 0..3 {

@@ -93,10 +93,12 @@ pub(super) fn is_dispensable(inputs: &Inputs<'_>, ordinal: u32) -> bool {
     is_whole && others >= 2 && write_quorum >= 2 && inputs.member(ordinal).is_some()
 }
 
-/// The commands that give a pod a new, empty volume.
+/// The commands that give a pod a new, empty volume. Once the claim is deleted, the operator may delete the
+/// pod before the second command does.
 pub(super) fn give_up(inputs: &Inputs<'_>, ordinal: u32) -> String {
     let (namespace, claim, pod) = (&inputs.names.namespace, inputs.names.claim(ordinal), inputs.names.node(ordinal));
-    format!("kubectl -n {namespace} delete pvc {claim} --wait=false && kubectl -n {namespace} delete pod {pod}")
+    let kubectl = format!("kubectl -n {namespace}");
+    format!("{kubectl} delete pvc {claim} --wait=false && {kubectl} delete pod {pod} --ignore-not-found")
 }
 
 /// A sentence to append for a pod that may have lost its machine or its data. It is empty for other pods.

@@ -81,7 +81,8 @@ pub fn lost_volumes(_: &Operator) {
     load.warm_up();
     for ordinal in [1, 2] {
         let commands = format!(
-            "kubectl -n {namespace} delete pvc data-demo-{ordinal} --wait=false && kubectl -n {namespace} delete pod demo-{ordinal}"
+            "kubectl -n {namespace} delete pvc data-demo-{ordinal} --wait=false && \
+             kubectl -n {namespace} delete pod demo-{ordinal} --ignore-not-found"
         );
         wanted("claim and volume deleted, the node replaced", replaced(&site, ordinal, &commands), CHANGE);
     }

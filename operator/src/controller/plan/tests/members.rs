@@ -195,7 +195,7 @@ fn giving_up_the_volume_of_a_dead_machine_is_suggested_only_while_all_others_ser
     world.observed.nodes.remove(&1);
     world.observed.silent.insert(1, "no route".to_owned());
     (world.pod(1).is_ready, world.pod(1).is_late) = (false, true);
-    assert!(words(&world.plan(), "Degraded").ends_with("kubectl -n db delete pod demo-1 --force"));
+    assert!(words(&world.plan(), "Degraded").ends_with("kubectl -n db delete pod demo-1 --ignore-not-found --force"));
     world.observed.nodes.remove(&2);
     assert!(!words(&world.plan(), "Degraded").contains("delete"));
 }

@@ -145,7 +145,7 @@ fn ready_is_not_claimed_for_volumes_that_are_smaller_or_of_another_class() {
         world.claim(class, size, true);
         let volumes = world.observed.volumes.as_mut().unwrap();
         volumes.values_mut().for_each(|volume| volume.refusal = Some("the class forbids it".to_owned()));
-        assert!(words(&world.plan(), "Ready").ends_with("kubectl -n db delete pod demo-0"));
+        assert!(words(&world.plan(), "Ready").ends_with("kubectl -n db delete pod demo-0 --ignore-not-found"));
         let plan = world.plan();
         let told = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
         assert_eq!(told, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
