@@ -14,7 +14,7 @@ up: ## builds with the laboratory, then runs FILE (default: examples/local.yaml)
 	cargo build --quiet --locked --no-default-features --features driftkv/lab -p driftkv -p driftkv-node --bins
 	@exec "$${CARGO_TARGET_DIR:-target}/debug/driftkv" up -f $(or $(FILE),examples/local.yaml)
 
-check: ## format, clippy and docs, with warnings denied; changes nothing
+check: ## format, clippy, docs, scripts, workflows, dependencies and links, with warnings denied; changes nothing
 	cargo fmt --all --check
 	.ci/lint
 	cargo clippy --workspace --all-targets --features driftkv-tests/e2e --locked -- -D warnings
