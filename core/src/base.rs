@@ -3,6 +3,7 @@
 
 pub mod codec;
 pub mod config;
+pub(crate) mod flow;
 pub mod id;
 pub mod planted;
 pub(crate) mod recent;

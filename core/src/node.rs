@@ -293,6 +293,9 @@ impl Node {
     }
 
     fn on_client(&mut self, store: &mut dyn Store, token: u64, at: Time, request: Request) -> Result<(), StoreError> {
+        if request.is_retry() && !planted(Bug::RetryRefusedForCertain) {
+            self.shared.outbox.doubt(token);
+        }
         if self.is_stopping {
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
         } else if let Some(why) = self.shared.not_ready() {

@@ -244,8 +244,10 @@ impl Handle {
     ///
     /// Errors: too much is queued already, or the engine has ended. Nothing was done.
     pub fn ask(&self, request: Request, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
-        let operation = Operation::from_request(&request);
-        self.hand_over(request, caller, to).inspect_err(|failure| self.metrics.refused(operation, failure))
+        let (operation, is_retry) = (Operation::from_request(&request), request.is_retry());
+        self.hand_over(request, caller, to)
+            .map_err(|failure| if is_retry { failure.of_retry() } else { failure })
+            .inspect_err(|failure| self.metrics.refused(operation, failure))
     }
 
     fn hand_over(&self, request: Request, caller: Caller, to: ReplyTo) -> Result<(), Failure> {

@@ -287,5 +287,6 @@ fn result(failure: &Failure) -> &'static str {
         Failure::RequestIdReused => "request_id_reused",
         Failure::Conflict => "conflict",
         Failure::TooOld { .. } => "too_old",
+        Failure::InDoubt(cause) => result(cause),
     }
 }

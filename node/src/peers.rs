@@ -20,7 +20,7 @@ use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::{Layout, Member};
 use driftkv_core::message::{Class, Envelope, Message, Move, Reap};
 use driftkv_proto::v1::PeerFrame;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::driver::Handle;
@@ -111,15 +111,16 @@ impl Peers {
 
     fn open(&self, member: &Member) -> Outlet {
         let (urgent, urgent_queue) = mpsc::channel(URGENT_MAX);
+        let lost = Arc::new(Notify::new());
         Outlet {
             name: member.name.clone(),
             urgent,
-            foreground: self.lane(member, Class::Foreground, Some(urgent_queue)),
-            background: self.lane(member, Class::Background, None),
+            foreground: self.lane(member, Class::Foreground, Some(urgent_queue), Arc::clone(&lost)),
+            background: self.lane(member, Class::Background, None, lost),
         }
     }
 
-    fn lane(&self, member: &Member, class: Class, urgent: Option<mpsc::Receiver<Envelope>>) -> Lane {
+    fn lane(&self, member: &Member, class: Class, urgent: Option<mpsc::Receiver<Envelope>>, lost: Arc<Notify>) -> Lane {
         let (queue, waiting) = mpsc::channel(LANE_MESSAGES_MAX);
         let state = Arc::<LaneState>::default();
         let link = Link {
@@ -130,6 +131,7 @@ impl Peers {
             faults: self.faults.clone(),
             handle: self.handle.clone(),
             state: Arc::clone(&state),
+            lost,
         };
         let task = tokio::spawn(link.run(waiting, urgent));
         Lane { queue, state, task }

@@ -71,6 +71,14 @@ pub enum Bug {
     VersionNamedEarly,
     /// The layout is changed although a member runs a release that cannot read it (Changing the layout).
     OldMembersIgnored,
+    /// The refusal of a retry says that the put was certainly not applied (Put).
+    RetryRefusedForCertain,
+    /// A node forgets that an earlier leader may have applied a put (Leader).
+    EarlierLeaderForgotten,
+    /// Each put may add invented writers to a record, however many it has (Causality).
+    StrangersPileUp,
+    /// A handoff that is late is given up, and sent again as a new one (Hints).
+    LateHandoffsDropped,
     // These break what ARCHITECTURE.md says in Life of a put under a leader.
     /// A leader shows a value that no majority holds.
     LeaderSkipsWriteBack,
@@ -137,6 +145,12 @@ pub enum Bug {
     FormerMemberHeard,
     /// A removed node says that it may be switched off before a majority knows of the removal.
     RetiredTooEarly,
+    /// A joiner drops a part that is late, and asks again after the same time.
+    LatePartsDropped,
+    /// No move is given up, although a lost slot needs one of its nodes.
+    MovesKeepTheirNodes,
+    /// Partitions go on moving under the hold of a backup.
+    HoldIgnored,
     /// A new member vouches for a disk that it has never seen.
     NoviceVouches,
     /// Only the readers of a key are asked before it is reaped. This and the rest break rules of Reaping.
@@ -153,6 +167,8 @@ pub enum Bug {
     OnlyReadersRefuse,
     /// A record keeps the epoch of a writer that was reaped.
     OwnEpochOutlivesReap,
+    /// The notes of a key that lives count no more when their writers are reaped.
+    NotesEndWithTheirWriter,
     /// A restart forgets the mark.
     MarkForgotten,
     /// A member judges again when a question is repeated.

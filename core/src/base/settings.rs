@@ -36,6 +36,8 @@ pub struct Settings {
     pub retry_memory_puts: u32,
     /// The most writers that a context may name although none of R replicas knows them.
     pub unknown_writers_max: usize,
+    /// No context makes a record grow beyond so many writers.
+    pub writers_max: usize,
     /// How long a value lives whose put does not say; 0 is for ever.
     pub default_ttl_ms: u64,
     /// How long a key must be unchanged before it is reaped. Until then, retries of its puts are recognised.
@@ -75,6 +77,7 @@ impl Settings {
             retry_memory_ms: 3_600_000,
             retry_memory_puts: 1 << 20,
             unknown_writers_max: 4_096,
+            writers_max: 8_192,
             default_ttl_ms: 0,
             reap_after_ms: 120_000,
             reap_interval_ms: 100,

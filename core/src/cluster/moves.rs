@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::base::id::{Incarnation, PartitionId};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
@@ -102,7 +103,7 @@ impl Node {
     }
 
     pub(crate) fn tick_moves(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if self.hold.is_some() {
+        if self.hold.is_some() && !planted(Bug::HoldIgnored) {
             return Ok(());
         }
         self.tick_sweeps(store)?;

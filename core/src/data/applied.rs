@@ -6,7 +6,8 @@
 //! put can say so.
 //!
 //! Invariant: what a node knows of a put counts only together with a state that knows the put's
-//! dot. Otherwise a node could vouch for a write that nobody holds.
+//! dot. Otherwise a node could vouch for a write that nobody holds. The exception is a dot whose writer was
+//! reaped from a key that lives on, because all members have agreed that nothing of it is needed.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;

@@ -104,6 +104,11 @@ impl State {
         self.actors.is_empty()
     }
 
+    /// How many actors it knows of.
+    pub fn writer_count(&self) -> usize {
+        self.actors.len()
+    }
+
     /// The newest counter known of `actor`; 0 if none.
     pub fn top(&self, actor: Actor) -> u64 {
         self.actors.get(&actor).map_or(0, Entry::top)

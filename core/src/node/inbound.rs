@@ -31,7 +31,9 @@ impl Node {
             self.shared.peers.hear_answer(from, self.shared.now());
         }
         self.compare_layouts(from, envelope.layout_version);
-        if self.refuses_stamp(from, &envelope) {
+        // Nothing of a partition is reaped while it moves, so a part may take as long as it needs.
+        let is_part = matches!(envelope.message, Message::Move(Move::CopyGive { op, .. }) if self.awaits_part(op));
+        if !is_part && self.refuses_stamp(from, &envelope) {
             return Ok(());
         }
         self.dispatch(store, from, at, envelope)
@@ -123,6 +125,7 @@ impl Node {
     pub(super) fn on_link_down(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
         self.shared.peers.link_down(peer);
         self.hints.lose(peer);
+        self.lose_source(peer);
         self.on_peer_lost(store, peer)
     }
 }

@@ -160,10 +160,9 @@ impl Node {
             Owner::Lead => self.open_phase(op, to),
             Owner::Forward => self.open_forward(op, to),
             Owner::List => self.open_list(op, to),
-            // These two ask again by themselves once the operation has ended.
+            // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),
-            Owner::Copy => return self.give_up_part(op),
-            Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => None,
+            Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => None,
         };
         if let Some(request) = request {
             self.shared.outbox.send(Hold::Batch, to, request);

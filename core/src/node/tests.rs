@@ -26,6 +26,7 @@ struct Net {
     sent: Vec<(usize, Incarnation, Message)>,
     /// Nodes that may halt, and why they did if they did.
     halts: BTreeMap<usize, Option<String>>,
+    slow_link: Option<slow_links::SlowLink>,
 }
 
 pub(crate) fn member(i: usize) -> Member {
@@ -58,6 +59,7 @@ impl Net {
             told: BTreeMap::new(),
             sent: Vec::new(),
             halts: BTreeMap::new(),
+            slow_link: None,
         };
         let members: Vec<Member> = (0..count).map(member).collect();
         let layout = Layout::first(ClusterId(9), 16, cluster.replication_factor, members).unwrap();
@@ -111,7 +113,10 @@ impl Net {
                     let is_there = target < self.nodes.len();
                     if is_there && !self.cut.contains(&i) && !self.cut.contains(&target) {
                         let from = Incarnation(i as u64 + 1);
-                        queue.push_back((target, Input::Peer { from, at: self.now, envelope }));
+                        match self.slow_link.as_mut().filter(|link| link.carries(target, &envelope)) {
+                            Some(link) => link.push(from, envelope, self.now),
+                            None => queue.push_back((target, Input::Peer { from, at: self.now, envelope })),
+                        }
                     }
                 }
                 Effect::AdminReply { token: 0, reply: AdminReply::Refused(why) } => panic!("{why}"),
@@ -156,6 +161,9 @@ impl Net {
     fn pass(&mut self, ms: u64) {
         for _ in 0..ms / 10 {
             self.now = self.now.plus(10);
+            while let Some((node, input)) = self.slow_link.as_mut().and_then(|link| link.pop(self.now)) {
+                self.input(node, input);
+            }
             for i in 0..self.nodes.len() {
                 self.input(i, Input::Tick);
             }
@@ -427,6 +435,8 @@ mod led;
 mod liveness;
 mod members;
 mod reaping;
+mod refusals;
 mod retries;
 mod room;
 mod safety;
+mod slow_links;

@@ -158,9 +158,11 @@ pub enum LayoutError {
     /// Nobody votes in this cluster.
     #[error("the members of a cluster with unsafe leadership cannot change")]
     FixedByUnsafeLeader,
-    /// Every other member has a part in this partition already.
-    #[error("no member is free to take the lost copy of partition {0}; replace the lost node by a new one instead")]
-    NoHeir(u32),
+    /// The lost copies need members that are giving their partitions away. It has their names.
+    #[error(
+        "too few members would be left to own the partitions; first keep more of them with `driftkv layout drain {0} --undo --no-wait`, or replace the lost node by a new one"
+    )]
+    HeirsLeave(String),
     /// The limit for moves would stop them.
     #[error("a limit of {0} bytes a second is too low; the least is {MOVE_RATE_MIN}")]
     RateTooLow(u64),

@@ -4,7 +4,7 @@
 //! - A round goes down both hash trees: root, branches, leaves, then keys with their state hashes.
 //!   After that each side sends the states that the other lacks.
 //! - The asker drives a round, and the other side keeps no memory of it. There is one round at a
-//!   time for each partition and peer. A round that is not answered expires.
+//!   time for each partition and peer. A round that is not answered expires (`patience`).
 //! - Partitions that may differ come first, but every second turn goes round all of them.
 //! - Building, listing, comparing and sending are limited in bytes as well as in number, so that
 //!   large records do not hold up the node.
@@ -36,11 +36,13 @@ use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
 
 mod compare;
+mod patience;
 #[cfg(test)]
 mod tests;
 mod trees;
 
 use compare::{KEYS_MAX, KeyHash, PARTS_MAX, PUSH_BYTES_MAX, differences, is_key_of, list_keys, part_range};
+use patience::Patience;
 use trees::{BUILD_RECORDS, Trees};
 
 /// The most rounds that this node has open at once.
@@ -62,8 +64,7 @@ pub(crate) struct AntiEntropy {
     /// The time between two turns.
     interval_ms: u64,
     verify_interval_ms: u64,
-    /// A round that is not answered for so long is over.
-    patience_ms: u64,
+    patience: Patience,
     /// Partitions that other protocols marked. The next turn adds them to `dirty` for every
     /// co-owner.
     marked: BTreeSet<PartitionId>,
@@ -81,7 +82,7 @@ pub(crate) struct AntiEntropy {
     next_build: Time,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 struct Exchange {
     partition: PartitionId,
     peer: Incarnation,
@@ -105,7 +106,7 @@ impl AntiEntropy {
             is_led: settings.cluster.mode != Mode::Leaderless,
             interval_ms: settings.tree_interval_ms,
             verify_interval_ms: settings.verify_interval_ms,
-            patience_ms: settings.replica_timeout_ms.saturating_mul(10),
+            patience: Patience::new(settings.replica_timeout_ms.saturating_mul(10)),
             ..AntiEntropy::default()
         }
     }
@@ -153,7 +154,7 @@ impl AntiEntropy {
         found: &mut dyn FnMut(&[u8], &Bytes),
     ) -> Result<(), StoreError> {
         let now = outbox.now;
-        self.exchanges.retain(|_, exchange| exchange.since.plus(self.patience_ms) > now);
+        self.exchanges.retain(|round, exchange| self.patience.waits_for(*round, *exchange, now));
         self.trees.verify_next(now, self.verify_interval_ms);
         // Under load there is a tick with every batch, and building at each of them would slow down
         // requests.
@@ -276,6 +277,11 @@ impl AntiEntropy {
         };
         let is_shared = ring.is_primary(partition, self.me) && ring.is_primary(partition, from);
         let is_expected = !is_answer || self.is_open(number, partition, from);
+        if is_shared && is_answer {
+            let is_last = !matches!(message, Message::TreeBranches { .. });
+            let again = self.patience.on_answer(number, self.exchanges.get(&number).copied(), is_last, outbox.now);
+            self.dirty.extend(again);
+        }
         if !is_shared || !is_expected {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 //! Follows Dynamo (SOSP 2007) 4.6, with a byte budget for each target. See `docs/design.md`, Hints.
 //!
 //! - A hint is handed over when the link to its target comes up, and again at regular intervals
-//!   until the target has acknowledged it.
+//!   until the target has acknowledged it (`hints/handoff`).
 //! - A hint is for a slot. While that moves, both of its nodes must acknowledge it, under one row. If its
 //!   target has left the partition, all nodes of the partition must.
 //! - A hint that has no room in the budget is refused. The coordinator then cannot count it. If it
@@ -16,30 +16,29 @@
 //! Not here: which fallback is chosen (`coordinator`), what the owner does with the state
 //! (`replica`), and whether this node may send yet (`node`).
 
+mod handoff;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::base::flow::Flow;
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
 use crate::base::store::{Space, Store, StoreError, after};
 use crate::base::time::Time;
-use crate::data::applied::{self, Covered};
+use crate::data::applied::Covered;
 use crate::data::causality::State;
-use crate::data::record::{Record, Stored};
+use crate::data::record::Record;
 use crate::data::tree::partition_range;
 use crate::placement::ring::Ring;
 use crate::shared::effect::Event;
-use crate::shared::message::{Message, Purpose, Refusal, Replicate};
-use crate::shared::operation::Owner;
-use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::message::{Refusal, Replicate};
+use crate::shared::outbox::Outbox;
 use crate::shared::peers::Peers;
+use handoff::Handoff;
 
-/// The most unanswered handoffs to one target.
-const HANDOFFS_MAX: usize = 64;
-/// No further handoff to a target begins while so many bytes are unanswered.
-const HANDOFF_BYTES_MAX: u64 = 4 << 20;
 /// How many records are read at once. They are few, because each may be large.
 const SCAN_CHUNK: usize = 16;
 /// The length of the target's incarnation, with which the key of a hint begins.
@@ -56,11 +55,11 @@ pub(crate) struct Hints {
     bytes_max: u64,
     /// The time from one pass over all hints to the next.
     interval_ms: u64,
-    /// A handoff that is not answered for so long is given up.
+    /// On a fast link, a handoff that is not answered for so long is repeated.
     patience_ms: u64,
     /// Holds only targets that have hints.
     targets: BTreeMap<Incarnation, Target>,
-    /// The handoffs under way by operation, which means oldest first.
+    /// The handoffs under way by operation.
     in_flight: BTreeMap<u64, Handoff>,
     /// The handoffs that go to this node itself.
     own: Vec<Replicate>,
@@ -76,18 +75,7 @@ struct Target {
     /// The storage keys of the handoffs under way, and their bytes.
     sent: BTreeSet<Bytes>,
     sent_bytes: u64,
-}
-
-#[derive(Debug)]
-struct Handoff {
-    target: Incarnation,
-    partition: PartitionId,
-    /// The nodes that have not acknowledged it yet.
-    awaited: Vec<Incarnation>,
-    storage_key: Bytes,
-    hash: u64,
-    bytes: u64,
-    sent_at: Time,
+    flow: Flow,
 }
 
 impl Hints {
@@ -172,19 +160,19 @@ impl Hints {
         Ok(state)
     }
 
-    /// Gives up handoffs that were not answered. At regular intervals it also starts a pass over
-    /// the hints of every reachable target.
+    /// At regular intervals repeats the handoffs that are late, and starts a pass over the hints of every
+    /// reachable target.
     pub(crate) fn tick(
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
         routes: Routes<'_>,
     ) -> Result<(), StoreError> {
-        self.expire(outbox.now);
         if outbox.now < self.next_pass {
             return Ok(());
         }
         self.next_pass = outbox.now.plus(self.interval_ms);
+        self.repeat_late(store, outbox, routes)?;
         let targets: Vec<Incarnation> = self.targets.keys().copied().collect();
         for target in targets {
             self.drain(store, outbox, routes, target)?;
@@ -227,7 +215,7 @@ impl Hints {
         if !handoff.awaited.is_empty() && state_hash == handoff.hash {
             return Ok(None);
         }
-        let Some(Handoff { target, storage_key, hash, .. }) = self.end(op) else { return Ok(None) };
+        let Some(Handoff { target, storage_key, hash, .. }) = self.complete(op, outbox.now) else { return Ok(None) };
         let mut handed_over = None;
         let place = hint_key(target, &storage_key);
         if let Some(value) = store.get(Space::Hints, &place)? {
@@ -258,10 +246,7 @@ impl Hints {
 
     /// Gives up the handoffs of partitions that have a new row. A later pass sends them again.
     pub(crate) fn give_up(&mut self, partitions: &BTreeSet<PartitionId>) {
-        let stale = self.in_flight.iter().filter(|(_, handoff)| partitions.contains(&handoff.partition));
-        for op in stale.map(|(op, _)| *op).collect::<Vec<_>>() {
-            self.end(op);
-        }
+        self.end_all(|handoff| partitions.contains(&handoff.partition));
     }
 
     /// Whether there is a hint of a key in this partition, out of `q`.
@@ -286,81 +271,13 @@ impl Hints {
         self.in_flight.contains_key(&op)
     }
 
-    /// Gives up the handoffs to `target`, whose link is gone. The pass on its next link must not
+    /// Gives up the handoffs to `peer`, whose link is gone. The pass on its next link must not
     /// wait for them.
-    pub(crate) fn lose(&mut self, target: Incarnation) {
-        self.in_flight.retain(|_, handoff| handoff.target != target);
-        if let Some(held) = self.targets.get_mut(&target) {
-            held.sent.clear();
-            held.sent_bytes = 0;
-            held.cursor = None;
+    pub(crate) fn lose(&mut self, peer: Incarnation) {
+        self.end_all(|handoff| handoff.target == peer || handoff.awaited.contains(&peer));
+        if let Some(held) = self.targets.get_mut(&peer) {
+            (held.cursor, held.flow) = (None, Flow::default());
         }
-    }
-
-    fn continue_pass(
-        &mut self,
-        store: &dyn Store,
-        outbox: &mut Outbox,
-        routes: Routes<'_>,
-        target: Incarnation,
-    ) -> Result<(), StoreError> {
-        let (peers, ring) = routes;
-        if planted(Bug::HintsNeverDrain) || (ring.has_member(target) && !peers.is_reachable(target)) {
-            return Ok(());
-        }
-        while let Some((cursor, limit)) = self.next_chunk(target) {
-            let end = end_of(target);
-            let pairs = store.scan(Space::Hints, &hint_key(target, &cursor), end.as_deref(), limit)?;
-            let is_over = pairs.len() < limit;
-            let mut next = cursor;
-            for (place, value) in pairs {
-                let (_, storage_key) = parse(&place)?;
-                next = after(&storage_key);
-                self.hand_off(store, outbox, ring, target, storage_key, value)?;
-            }
-            if let Some(held) = self.targets.get_mut(&target) {
-                held.cursor = (!is_over).then_some(next);
-            }
-        }
-        Ok(())
-    }
-
-    fn hand_off(
-        &mut self,
-        store: &dyn Store,
-        outbox: &mut Outbox,
-        ring: &Ring,
-        target: Incarnation,
-        storage_key: Bytes,
-        value: Bytes,
-    ) -> Result<(), StoreError> {
-        let Some(key) = Key::from_storage_key(&storage_key) else {
-            return Err(StoreError(format!("damaged hint key for {target}")));
-        };
-        let state = Stored::read(&hint_key(target, &storage_key), value.clone())?.state;
-        let op = outbox.new_op(Owner::Handoff).number;
-        let (hash, bytes) = (Record::hash_of(&value), value.len() as u64);
-        let partition = ring.partition_of(&key);
-        let mut heirs = ring.heirs(partition, target);
-        if planted(Bug::HandoffToOne) {
-            heirs.truncate(1);
-        }
-        if self.begin(
-            op,
-            Handoff { target, partition, awaited: heirs.clone(), storage_key, hash, bytes, sent_at: outbox.now },
-        ) {
-            // The target may never have seen these puts, and the hint no longer shows them.
-            let applied = applied::encode(&applied::puts_of(store, &key)?);
-            let purpose = Purpose::Handoff;
-            let replicate = Replicate { op, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
-            for heir in heirs {
-                match heir == self.me {
-                    true => self.own.push(replicate.clone()),
-                    false => outbox.send(Hold::Batch, heir, Message::Replicate(replicate.clone())),
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Whether the budget allows a hint of `old` bytes to become one of `new` bytes. A hint that
@@ -385,48 +302,6 @@ impl Hints {
             self.targets.remove(&target);
         }
         is_last
-    }
-
-    /// Where to read next, and how many hints; `None` if no pass is running or enough handoffs are
-    /// under way.
-    fn next_chunk(&self, target: Incarnation) -> Option<(Bytes, usize)> {
-        let held = self.targets.get(&target)?;
-        let room = HANDOFFS_MAX.saturating_sub(held.sent.len());
-        (room > 0 && held.sent_bytes < HANDOFF_BYTES_MAX)
-            .then(|| held.cursor.clone())
-            .flatten()
-            .map(|cursor| (cursor, room.min(SCAN_CHUNK)))
-    }
-
-    /// Notes that a hint is on its way. Returns `false` if it already was.
-    fn begin(&mut self, op: u64, handoff: Handoff) -> bool {
-        let held = self.targets.entry(handoff.target).or_default();
-        let is_new = held.sent.insert(handoff.storage_key.clone());
-        if is_new {
-            held.sent_bytes = held.sent_bytes.saturating_add(handoff.bytes);
-            self.in_flight.insert(op, handoff);
-        }
-        is_new
-    }
-
-    fn end(&mut self, op: u64) -> Option<Handoff> {
-        let handoff = self.in_flight.remove(&op)?;
-        if let Some(held) = self.targets.get_mut(&handoff.target)
-            && held.sent.remove(&handoff.storage_key)
-        {
-            held.sent_bytes = held.sent_bytes.saturating_sub(handoff.bytes);
-        }
-        Some(handoff)
-    }
-
-    /// Gives up the handoffs that are unanswered for too long. A later pass sends them again.
-    fn expire(&mut self, now: Time) {
-        while let Some((op, handoff)) = self.in_flight.first_key_value()
-            && handoff.sent_at.plus(self.patience_ms) <= now
-        {
-            let op = *op;
-            self.end(op);
-        }
     }
 }
 

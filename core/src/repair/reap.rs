@@ -20,6 +20,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
+use crate::data::causality::State;
 use crate::data::record::{Record, Stored};
 use crate::node::Node;
 use crate::shared::message::{Candidate, Message, Reap};
@@ -42,6 +43,7 @@ pub(crate) struct Reaping {
     blockers: blockers::Blockers,
     rounds: round::Rounds,
     refusals: stamps::Refusals,
+    grants: stamps::Grants,
     /// What this node has said for its present mark; empty if it was not asked in this boot.
     granted: Vec<bool>,
     tick_at: Time,
@@ -57,6 +59,7 @@ impl Reaping {
             blockers: Default::default(),
             rounds: Default::default(),
             refusals: Default::default(),
+            grants: Default::default(),
             granted: Vec::new(),
             tick_at: now,
             offer_at: now,
@@ -184,6 +187,10 @@ impl Node {
                 self.covered.forget(store, &key, &state)?;
                 self.reaping.keys_removed += 1;
             } else {
+                // Tombstones and expired values go now, and were never covered. Under a leader they never counted.
+                let gone = state.dots().filter(|(dot, _)| dead.contains(&dot.actor) && self.shared.leader().is_none());
+                self.covered.note(store, &key, gone, &State::default());
+                self.covered.keep_receipts(store, &key, &state, &dead)?;
                 self.reaping.writers_dropped += dead.len() as u64;
             }
             for writer in dead {

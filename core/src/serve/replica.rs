@@ -148,7 +148,7 @@ impl Node {
         state: &State,
         request: RequestId,
     ) -> Result<Vec<AppliedPut>, StoreError> {
-        let covered = self.covered.find(store, key, request)?.filter(|put| state.knows(put.dot));
+        let covered = self.covered.find_in(store, key, state, request)?;
         let shown = applied::shown_in(state, request).filter(|_| self.shared.leader().is_none());
         Ok(shown.chain(covered).collect())
     }

@@ -85,12 +85,17 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
 
 /// `version | kind | fields`, and after a success who answered. A get is only forwarded to a leader.
 pub(crate) fn encode_outcome(outcome: &Result<Reply, Failure>) -> Bytes {
+    encode_with(outcome, false)
+}
+
+/// The flag of a refusal says that it is in doubt. Older releases ignore it.
+fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);
     let mut counts = |kind: u8, numbers: [u64; 3], flag: bool, text: &str| {
         out.put_u8(kind);
         numbers.iter().for_each(|n| out.put_u64(*n));
-        out.put_u8(u8::from(flag));
+        out.put_u8(u8::from(flag || is_in_doubt));
         put_bytes(&mut out, text.as_bytes());
     };
     match outcome {
@@ -134,6 +139,7 @@ pub(crate) fn encode_outcome(outcome: &Result<Reply, Failure>) -> Bytes {
         }
         Err(Failure::RequestIdReused) => counts(13, [0; 3], false, ""),
         Err(Failure::Conflict) => counts(14, [0; 3], false, ""),
+        Err(Failure::InDoubt(cause)) => return encode_with(&Err(*cause.clone()), true),
         Err(Failure::TooOld { age_ms, max_age_ms }) => {
             counts(16, [age_ms.unwrap_or_default(), u64::from(*max_age_ms), 0], age_ms.is_some(), "");
         }
@@ -208,8 +214,8 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
             let by = read_answerer(&mut r)?;
             return Ok(Ok(Reply::Get { siblings, context, achieved, by }));
         }
-        16 => Failure::TooOld { age_ms: flag.then_some(x), max_age_ms: b },
+        16 => return Ok(Err(Failure::TooOld { age_ms: flag.then_some(x), max_age_ms: b })),
         _ => return Err(Malformed("unknown outcome")),
     };
-    Ok(Err(failure))
+    Ok(Err(if flag { failure.in_doubt() } else { failure }))
 }

@@ -7,7 +7,7 @@
 //! Invariant: an operation number is used once in the life of a data directory.
 //! Not here: when an effect leaves (`node`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::{CommitNo, Incarnation};
 use crate::base::planted::{Bug, planted};
@@ -44,6 +44,8 @@ pub(crate) struct Outbox {
     boot: u32,
     last_op: u64,
     effects: Vec<(Hold, Effect)>,
+    /// The clients that wait for a put of which an earlier attempt may have been applied.
+    in_doubt: BTreeSet<u64>,
 }
 
 impl Outbox {
@@ -60,6 +62,7 @@ impl Outbox {
             boot,
             last_op: u64::from(boot) << 40,
             effects: Vec::new(),
+            in_doubt: BTreeSet::new(),
         }
     }
 
@@ -78,7 +81,13 @@ impl Outbox {
         self.push(Hold::Now, Effect::Observe(event));
     }
 
+    /// An attempt of this client's put has an unknown outcome. Whatever fails later will say so.
+    pub(crate) fn doubt(&mut self, token: u64) {
+        self.in_doubt.insert(token);
+    }
+
     pub(crate) fn reply(&mut self, hold: Hold, token: u64, outcome: Result<Reply, Failure>) {
+        let outcome = if self.in_doubt.remove(&token) { outcome.map_err(Failure::of_retry) } else { outcome };
         self.push(hold, Effect::Reply { token, outcome });
     }
 

@@ -30,7 +30,7 @@ pub fn invalid(invalid: Invalid) -> Status {
 
 /// The answer to a request that failed.
 pub fn failed(failure: &Failure) -> Status {
-    let field = match failure {
+    let field = match failure.cause() {
         Failure::BadContext(why) => Some(("context", why.clone())),
         Failure::TooLarge { what, .. } => {
             let field = ["key", "bucket", "value"].into_iter().find(|field| what.ends_with(field));

@@ -13,7 +13,7 @@ use driftkv_core::message::{Class, Envelope, Message};
 use driftkv_proto::client::Connector;
 use driftkv_proto::peer;
 use driftkv_proto::v1::{Handshake, PeerFrame};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -31,6 +31,9 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// On a slow link, a ping waits long behind the data of the background stream. If the peer is gone, the
+/// foreground stream finds that out and ends both.
+const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(120);
 /// How many frames may wait between the queue and the transport. They are few, so that SWIM can
 /// overtake.
 const FRAMES_QUEUED: usize = 2;
@@ -46,6 +49,8 @@ pub(super) struct Link {
     pub(super) faults: Faults,
     pub(super) handle: Handle,
     pub(super) state: Arc<LaneState>,
+    /// Tells the background stream that the foreground stream to the same peer was lost.
+    pub(super) lost: Arc<Notify>,
 }
 
 /// An open stream.
@@ -90,7 +95,8 @@ impl Link {
     }
 
     async fn dial(&self) -> Result<Open, String> {
-        let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT);
+        let patience = if self.class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
+        let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, patience);
         let dialled = peer::dial(&connector, &self.address()).await;
         let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
         let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);
@@ -141,10 +147,14 @@ impl Link {
         tracing::debug!(peer = %self.name, class = ?self.class, "stream open");
         let line = DelayLine::new(LANE_MESSAGES_MAX, LANE_BYTES_MAX, size);
         let mut pump = Pump { link: self, frames: open.frames, framer: Framer::default(), line, out: Vec::new() };
-        let why = pump.run(open.answers, queue, urgent).await;
+        let why = tokio::select! {
+            why = pump.run(open.answers, queue, urgent) => why,
+            () = self.lost.notified(), if !is_foreground => "the foreground stream was lost".to_owned(),
+        };
         self.state.set_up(false);
         tracing::debug!(peer = %self.name, class = ?self.class, %why, "stream lost");
         if is_foreground {
+            self.lost.notify_waiters();
             self.handle.send(Job::LinkDown { peer }).await;
         }
     }

@@ -90,14 +90,14 @@ pub fn exceeds(bytes: usize, bytes_max: u32) -> Option<v1::Error> {
 
 /// A failure as a wire error, with all its numbers.
 pub fn error(failure: &Failure) -> v1::Error {
-    let base = v1::Error { code: code(failure).into(), message: message(failure), ..v1::Error::default() };
+    let (code, message, maybe_applied) = (code(failure).into(), message(failure.cause()), failure.maybe_applied());
+    let base = v1::Error { code, message, maybe_applied, ..v1::Error::default() };
     match *failure {
-        Failure::QuorumNotReached { needed, primaries, fallbacks, maybe_applied }
-        | Failure::DeadlineExceeded { needed, primaries, fallbacks, maybe_applied } => {
+        Failure::QuorumNotReached { needed, primaries, fallbacks, .. }
+        | Failure::DeadlineExceeded { needed, primaries, fallbacks, .. } => {
             let got = primaries.saturating_add(fallbacks);
-            v1::Error { needed, got, primaries, fallbacks, maybe_applied, ..base }
+            v1::Error { needed, got, primaries, fallbacks, ..base }
         }
-        Failure::ShuttingDown { maybe_applied } => v1::Error { maybe_applied, ..base },
         _ => base,
     }
 }
@@ -137,6 +137,7 @@ fn code(failure: &Failure) -> ErrorCode {
         Failure::RequestIdReused => ErrorCode::RequestIdReused,
         Failure::Conflict => ErrorCode::Conflict,
         Failure::TooOld { .. } => ErrorCode::TooOld,
+        Failure::InDoubt(cause) => code(cause),
     }
 }
 

@@ -96,6 +96,20 @@ fn moves_show_who_blocks_them_until_it_is_given_up() {
 }
 
 #[test]
+fn a_node_that_dies_while_another_one_leaves_is_removed_as_the_refusal_advises() {
+    let (site, [_n0, _n1, n2, _n3]) = Site::start();
+    site.driftkv("layout limit 8MiB/s").ended(0);
+    drop(n2);
+    site.driftkv("layout remove n3 --no-wait").ended(0);
+    site.wait_for_peers(2);
+    let advice = "layout drain n3 --undo --no-wait";
+    site.driftkv("layout remove n2 --lost").ended(1).told(&[advice]);
+    site.driftkv(advice).ended(0);
+    site.driftkv("layout remove n2 --lost").ended(0);
+    assert_eq!(sorted(site.driftkv("export --node n3")), records());
+}
+
+#[test]
 fn two_lost_nodes_are_replaced_only_if_the_loss_is_accepted() {
     let (site, [_n0, _n1, _n2, n3, n4]) = Site::start();
     // Each node has more than half of the partitions, so these two share one.

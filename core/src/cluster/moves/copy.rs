@@ -4,6 +4,9 @@
 //! sources are all other readers, one after the other. Newer writes reach the joiner as they reach every node
 //! of the row.
 //!
+//! A question that is late is repeated under its number, so the first answer counts whenever it comes. On a slow
+//! link the joiner asks for fewer and smaller parts, and waits longer (`flow`).
+//!
 //! Invariants: the cursor is committed with the records that it stands for. It counts only under the row in
 //! which it was made. A joiner may have missed that its move was given up and begun again, and with it the
 //! writes in between.
@@ -14,6 +17,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::{facts, place};
 use crate::base::codec::{Malformed, Reader};
+use crate::base::flow::Flow;
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Pair, Space, Store, StoreError};
@@ -38,11 +42,22 @@ const CREDIT_US: u64 = 50_000;
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     of: BTreeMap<PartitionId, Copy>,
-    /// The open questions, each with its operation and its time.
-    asked: BTreeMap<PartitionId, (u64, Time)>,
+    /// The questions without an answer.
+    asked: BTreeMap<PartitionId, Question>,
+    flow: Flow,
+    /// The size of the last part with records. One record may be larger than what was asked for.
+    part_bytes: u64,
     /// When the limit has made room for what has arrived, in microseconds.
     paid_at_us: u64,
     pub(super) bytes: u64,
+}
+
+#[derive(Debug)]
+struct Question {
+    op: u64,
+    /// When it was last sent; `None` if its source has been away since.
+    sent_at: Option<Time>,
+    is_repeated: bool,
 }
 
 #[derive(Debug)]
@@ -84,6 +99,11 @@ impl Copies {
         self.paid_at_us = 0;
     }
 
+    /// How many questions may be open.
+    fn asked_max(&self) -> usize {
+        ((self.flow.window() / self.part_bytes.max(1)) as usize).clamp(1, ASKED_MAX)
+    }
+
     /// When the limit allows the next question, if it does not now.
     pub(super) fn wake(&self, now: Time) -> Option<Time> {
         Some(Time(self.paid_at_us / 1_000)).filter(|at| *at > now)
@@ -118,41 +138,59 @@ impl Node {
         Ok(())
     }
 
-    /// Asks for the next parts, as far as the limit and the disk allow. Repeats questions without an answer.
+    /// Asks for the next parts, as far as the limit, the link and the disk allow. Repeats late questions.
     pub(super) fn ask_for_copies(&mut self) {
-        let (now, patience_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms.saturating_mul(4));
-        self.moves.copies.asked.retain(|_, (_, at)| at.plus(patience_ms) > now);
-        let copies = &self.moves.copies;
+        let (now, least_ms, rate) = (self.shared.now(), self.patience_ms(), self.move_rate());
+        let Copies { of, asked, flow, .. } = &mut self.moves.copies;
+        let source_of = |partition: PartitionId| {
+            let source = of.get(&partition)?.sources.last().copied();
+            source.filter(|source| self.shared.stores(partition) && self.shared.reaches(*source))
+        };
+        let mut late = Vec::new();
+        for (partition, question) in asked.iter_mut() {
+            let is_late = |at: &mut Time| flow.is_late(*at, now, least_ms);
+            if let Some(sent_at) = question.sent_at.take_if(is_late).filter(|_| source_of(*partition).is_some()) {
+                late.push(sent_at);
+            }
+        }
+        late.into_iter().filter(|_| !planted(Bug::LatePartsDropped)).for_each(|sent_at| flow.on_late(sent_at, now));
+        let is_open = |partition: &PartitionId| asked.get(partition).is_some_and(|question| question.sent_at.is_some());
+        let open = asked.keys().filter(|partition| is_open(partition)).count();
+        let waiting = of.keys().filter(|partition| !is_open(partition));
+        let due: Vec<_> = waiting.filter_map(|p| Some((*p, source_of(*p)?))).take(ASKED_MAX).collect();
+        let copies = &mut self.moves.copies;
         if copies.wake(now).is_some() || self.room.is_full() || self.is_stopping {
             return;
         }
-        let bytes_max = (self.move_rate() / PARTS_A_SECOND).min(self.shared.settings.part_bytes.into()) as u32;
-        let question = |(partition, copy): (&PartitionId, &Copy)| {
-            let source = *copy.sources.last()?;
-            let is_due =
-                !copies.asked.contains_key(partition) && self.shared.stores(*partition) && self.shared.reaches(source);
-            is_due.then(|| (*partition, source, copy.cursor.clone()))
-        };
-        let due: Vec<_> = copies.of.iter().filter_map(question).take(ASKED_MAX - copies.asked.len()).collect();
-        for (partition, source, cursor) in due {
-            let op = self.shared.outbox.new_op(Owner::Copy).number;
-            self.moves.copies.asked.insert(partition, (op, now));
-            self.shared.outbox.send(
-                Hold::Now,
-                source,
-                Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }),
-            );
+        let bytes_max = (rate / PARTS_A_SECOND).min(copies.flow.window() / ASKED_MAX as u64);
+        let bytes_max = bytes_max.min(self.shared.settings.part_bytes.into()) as u32;
+        for (partition, source) in due.into_iter().take(copies.asked_max().saturating_sub(open)) {
+            let before = copies.asked.get(&partition).map(|question| question.op);
+            let before = before.filter(|_| !planted(Bug::LatePartsDropped));
+            let op = before.unwrap_or_else(|| self.shared.outbox.new_op(Owner::Copy).number);
+            copies.asked.insert(partition, Question { op, sent_at: Some(now), is_repeated: before.is_some() });
+            let cursor = copies.of.get(&partition).map(|copy| copy.cursor.clone()).unwrap_or_default();
+            let ask = Move::CopyAsk { op, partition, cursor, bytes_max };
+            self.shared.outbox.send(Hold::Now, source, Message::Move(ask));
         }
     }
 
-    /// Gives up the question `op`, so that the next tick repeats it.
-    pub(crate) fn give_up_part(&mut self, op: u64) {
-        self.moves.copies.asked.retain(|_, (asked, _)| *asked != op);
+    /// The link to `peer` is gone. What it was asked is repeated as soon as it is back.
+    pub(crate) fn lose_source(&mut self, peer: Incarnation) {
+        let Copies { of, asked, .. } = &mut self.moves.copies;
+        for (partition, question) in asked {
+            question.sent_at.take_if(|_| of.get(partition).is_some_and(|copy| copy.sources.last() == Some(&peer)));
+        }
     }
 
     /// Whether `op` is a question for a part that has no answer yet.
     pub(crate) fn awaits_part(&self, op: u64) -> bool {
-        self.moves.copies.asked.values().any(|(asked, _)| *asked == op)
+        self.moves.copies.asked.values().any(|question| question.op == op)
+    }
+
+    /// How long a part may take on a fast link.
+    fn patience_ms(&self) -> u64 {
+        self.shared.settings.replica_timeout_ms.saturating_mul(4)
     }
 
     fn move_rate(&self) -> u64 {
@@ -168,10 +206,11 @@ impl Node {
         notes: Vec<Pair>,
         cursor: Bytes,
     ) -> Result<(), StoreError> {
-        let Some((&partition, _)) = self.moves.copies.asked.iter().find(|(_, (asked, _))| *asked == op) else {
+        let Some((&partition, _)) = self.moves.copies.asked.iter().find(|(_, question)| question.op == op) else {
             return Ok(());
         };
         let bytes: u64 = states.iter().chain(&notes).map(|(key, value)| (key.len() + value.len()) as u64).sum();
+        let has_records = !states.is_empty();
         let read = |(key, state): Pair| {
             let key = Key::from_storage_key(&key).filter(|key| self.shared.partition_of(key) == partition)?;
             Some((key, State::decode(state).ok()?))
@@ -188,8 +227,14 @@ impl Node {
         self.covered.import(store, notes)?;
         let (earliest_us, cost_us) =
             ((self.shared.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / self.move_rate());
+        let (now, least_ms) = (self.shared.now(), self.patience_ms());
         let copies = &mut self.moves.copies;
-        copies.asked.remove(&partition);
+        if let Some(Question { sent_at: Some(sent_at), is_repeated: false, .. }) = copies.asked.remove(&partition) {
+            copies.flow.on_answer(sent_at.until(now), bytes, least_ms);
+        }
+        if has_records {
+            copies.part_bytes = bytes;
+        }
         copies.bytes += bytes;
         copies.paid_at_us = copies.paid_at_us.max(earliest_us) + cost_us;
         if let Some(copy) = copies.of.get_mut(&partition) {

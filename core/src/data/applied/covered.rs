@@ -8,8 +8,12 @@
 //! A generation ages only while the node runs, and by no more than [`STEP_MS_MAX`] from one look at
 //! the clock to the next. So neither a restart nor a clock that jumps makes the node forget early.
 //!
+//! A key that lives on may lose its dead writers (`reaped`). Their notes stay valid.
+//!
 //! Invariant: memory is constant, and the disk holds a limited number of notes, however often the
 //! node restarts.
+
+mod reaped;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -187,13 +191,8 @@ impl Covered {
         }
     }
 
-    /// The covered put of `key` with this id, if it is remembered.
-    pub(crate) fn find(
-        &self,
-        store: &dyn Store,
-        key: &Key,
-        request: RequestId,
-    ) -> Result<Option<AppliedPut>, StoreError> {
+    /// The note of `key` with this id, if there is one.
+    fn find(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<Option<AppliedPut>, StoreError> {
         for generation in generations(self.mark) {
             if let Some(note) = store.get(Space::Meta, &place(generation, key, request))? {
                 return AppliedPut::read(request, &mut Reader::new(note)).map(Some).map_err(damaged);
@@ -205,14 +204,18 @@ impl Covered {
     /// Deletes the notes of a key whose record is reaped. Without `state` they would count for nothing. If they
     /// are very many, the rest goes with its generation.
     pub(crate) fn forget(&self, store: &mut dyn Store, key: &Key, state: &State) -> Result<(), StoreError> {
+        let mut places = Vec::new();
         for generation in generations(self.mark).into_iter().take(1 + usize::from(self.has_older)) {
             let newest = newest_place(generation, key);
             for (place, note) in store.scan(Space::Meta, &prefix(generation, key), Some(&after(&newest)), PUTS_MAX)? {
-                if place == newest || state.knows(read_note((place.clone(), note)).map_err(damaged)?.dot) {
-                    store.delete(Space::Meta, place);
+                let put = (place != newest).then(|| read_note((place.clone(), note))).transpose().map_err(damaged)?;
+                match put.map(|put| put.dot) {
+                    Some(dot) if !state.knows(dot) && !self.was_reaped(store, key, dot)? => {}
+                    _ => places.push(place),
                 }
             }
         }
+        places.into_iter().for_each(|place| store.delete(Space::Meta, place));
         Ok(())
     }
 

@@ -2,7 +2,9 @@
 
 use super::{Net, five, put_of};
 use crate::base::config::{ClusterConfig, Limits};
+use crate::base::id::{ClusterId, Incarnation};
 use crate::base::time::Time;
+use crate::data::causality::{Actor, Context, Epoch};
 use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Request};
 
 fn five_with_siblings(siblings_max: u32) -> Net {
@@ -80,4 +82,27 @@ fn a_slow_replica_does_not_use_up_the_room_for_clients() {
     assert_eq!((net.nodes[owners[0]].in_flight(), net.nodes[owners[0]].is_idle()), (0, false));
     net.put(owners[0], 9, put_of("v", 9));
     assert_eq!(net.replies[&9], Err(Failure::Overloaded { in_flight: 2 }), "but there is a limit");
+}
+
+#[test]
+fn invented_writers_stop_at_a_limit_and_the_key_stays_usable() {
+    for counter in [0, 1] {
+        let mut net = five();
+        let owners = net.owners().0;
+        // Large contexts come first, and small ones fill what they leave.
+        for (token, count) in (0..).zip([4_000, 4_000, 4_000, 100, 100, 80, 80, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]) {
+            let writer = |number| Actor { incarnation: Incarnation(100 + token), epoch: Epoch { boot: 1, number } };
+            let context = Context((0..count).map(|number| (writer(number), counter)).collect());
+            let context = context.to_token(ClusterId(9), &super::key());
+            net.put(owners[token as usize % 3], token, Put { context, ..put_of("v", token.into()) });
+        }
+        for refused in [2, 4, 18] {
+            assert!(matches!(net.replies[&refused], Err(Failure::BadContext(_))), "{:?}", net.replies[&refused]);
+        }
+        let context = net.get(0, 50, false).1;
+        net.put(0, 51, Put { context, ..put_of("honest", 51) });
+        assert_eq!(net.get(1, 52, false).0, [super::value("honest")]);
+        let record = net.nodes[owners[0]].load(&net.stores[owners[0]], &super::key()).unwrap().record;
+        assert_eq!(record.state.writer_count(), 8_192);
+    }
 }

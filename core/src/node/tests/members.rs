@@ -1,7 +1,7 @@
 //! Members come and go, lose their disks, and are restored from copies. The simulator adds faults to this.
 
 use super::*;
-use crate::placement::layout::{Duty, Edit, Order, Restored};
+use crate::placement::layout::{Duty, Edit, Order, Restored, Slot};
 use crate::shared::effect::{List, NodeState};
 
 fn filled(count: usize) -> Net {
@@ -24,7 +24,7 @@ fn refusal(reply: AdminReply) -> String {
 
 impl Net {
     /// Starts one more node, on an empty disk or on a copy of another one's.
-    fn start(&mut self, copy: Option<(usize, MemStore)>) -> Member {
+    pub(super) fn start(&mut self, copy: Option<(usize, MemStore)>) -> Member {
         let new = self.nodes.len();
         let mut settings = Settings::new(member(new).incarnation, self.nodes[0].shared.settings.cluster);
         settings.restored_from = copy.iter().map(|(of, _)| member(*of).incarnation).collect();
@@ -46,7 +46,7 @@ impl Net {
         panic!("no answer");
     }
 
-    fn order(&mut self, order: Order) -> AdminReply {
+    pub(super) fn order(&mut self, order: Order) -> AdminReply {
         let expected_version = self.nodes[0].layout().unwrap().decided;
         self.admin(0, AdminRequest::Propose { expected_version, order, at_ms: 1 })
     }
@@ -216,4 +216,27 @@ fn copies_of_one_hold_are_a_whole_cluster_even_in_the_middle_of_a_move() {
 fn copies_without_a_hold_are_refused() {
     let (mut net, nodes) = copies_taken_apart(false);
     assert!(refusal(net.admin(5, AdminRequest::Restore { nodes, accepts_loss: false })).contains("one hold"));
+}
+
+#[test]
+fn a_node_that_is_lost_in_any_step_of_a_move_can_be_removed() {
+    let joins = |slot: &Slot| matches!(slot, Slot::Joining(..));
+    let leaves = |slot: &Slot| matches!(slot, Slot::Leaving(..));
+    for is_the_step in [&joins as &dyn Fn(&Slot) -> bool, &leaves] {
+        let mut net = filled(3);
+        let newcomers = vec![net.start(None)];
+        net.order(Order { newcomers, ..Order::default() });
+        let lost = member(2).incarnation;
+        let is_beside = |row: &[Slot]| row.contains(&Slot::Held(lost)) && row.iter().any(is_the_step);
+        assert!((0..500).any(|_| {
+            net.pass(10);
+            net.nodes[0].layout().unwrap().rows().any(|(_, row)| is_beside(row))
+        }));
+        net.cut(2);
+        let reply = net.order(Order { lost: vec![lost], ..Order::default() });
+        assert!(matches!(reply, AdminReply::Proposed { is_new: true, .. }), "{reply:?}");
+        net.pass(5_000);
+        assert!(net.nodes[0].layout().unwrap().is_settled());
+        assert_eq!([0, 1, 3].map(|node| net.keys()[node]), [100; 3]);
+    }
 }

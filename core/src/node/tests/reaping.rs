@@ -1,7 +1,9 @@
 //! Deleted keys and expired values, with the usual two minutes of waiting.
 
 use super::*;
+use crate::base::config::Mode;
 use crate::base::store::Space;
+use crate::placement::layout::Order;
 use crate::shared::effect::Blocker;
 use crate::shared::message::Mark;
 
@@ -123,4 +125,47 @@ fn a_key_that_lives_drops_its_dead_writers_and_old_contexts_still_work() {
     assert_eq!((values, long.len(), short.len()), (vec![value("v")], 13 + 39 * 28, 13 + 28));
     net.put(1, 52, Put { context: long, ..put_of("next", 52) });
     assert_eq!(net.get(0, 53, false).0, [value("next")]);
+}
+
+#[test]
+fn a_key_that_lives_remembers_the_puts_of_the_writers_that_it_drops_also_after_a_move() {
+    let mut net = Net::new(3, ClusterConfig { partitions: 16, ..ClusterConfig::default() });
+    let delete = Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 2) };
+    let puts = [put_of("replaced", 1), delete, Put { ttl_ms: Some(10), ..put_of("expired", 3) }];
+    for (token, node) in [(0, 0), (1, 0), (2, 1)] {
+        net.put(node, token, puts[token as usize].clone());
+    }
+    net.put(2, 3, put_of("lives", 4));
+    seconds(&mut net, 130);
+    assert!(
+        (0..3).all(|node| net.nodes[node].load(&net.stores[node], &key()).unwrap().record.state.writer_count() == 1)
+    );
+    net.cut(0);
+    let heir = Member { incarnation: net.start(None).incarnation, ..member(0) };
+    let order = Order { lost: vec![member(0).incarnation], newcomers: vec![heir], ..Order::default() };
+    net.input(1, Input::Admin { token: 1, request: AdminRequest::Propose { expected_version: 1, order, at_ms: 1 } });
+    net.pass(5_000);
+    for (token, (node, put)) in (10..).zip([3, 1].into_iter().flat_map(|node| puts.clone().map(|put| (node, put)))) {
+        net.put(node, token, Put { is_retry: true, r: 1, ..put });
+        assert!(matches!(net.replies[&token], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&token]);
+    }
+    assert_eq!(net.get(2, 20, true).0, [value("lives")]);
+}
+
+#[test]
+fn a_leader_recognises_a_retry_after_the_writer_of_its_put_was_dropped() {
+    let mut net = Net::new(3, ClusterConfig { mode: Mode::Leader, partitions: 16, ..ClusterConfig::default() });
+    net.pass(1_000);
+    for token in 1..40 {
+        let expected_version = net.nodes[0].layout().unwrap().version;
+        net.input(token as usize % 3, Input::Admin { token, request: AdminRequest::Lead { expected_version } });
+        net.put(0, token, put_of("old", token.into()));
+        net.pass(300);
+    }
+    net.put(0, 50, put_of("lives", 50));
+    seconds(&mut net, 130);
+    assert_eq!(net.nodes[0].load(&net.stores[0], &key()).unwrap().record.state.writer_count(), 1);
+    net.put(0, 51, Put { is_retry: true, ..put_of("old", 1) });
+    net.pass(100);
+    assert!(matches!(net.replies[&51], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&51]);
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::{Duty, Joiner, Layout, LayoutError, MOVE_RATE_MIN, Member, Slot, check};
 use crate::base::config::Mode;
 use crate::base::id::Incarnation;
+use crate::base::planted::{Bug, planted};
 
 /// Everything that an operator changes in one version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -79,6 +80,10 @@ impl Layout {
         next.check_mode()?;
         next.members = check(self.partitions, self.replication_factor, next.members)?;
         next.check_ports(order)?;
+        if !lost.is_empty() && next.takers().count() < next.factor() {
+            let giving = next.duties.keys().filter_map(|node| next.member(*node)).map(|member| member.name.as_str());
+            return Err(LayoutError::HeirsLeave(giving.collect::<Vec<_>>().join(",")));
+        }
         if !lost.is_empty() || next.shares() != self.shares() {
             next.aim(&lost)?;
             next.date_rows(self);
@@ -163,11 +168,26 @@ impl Layout {
             while let Some(at) = row.iter().position(|slot| heirs.contains_key(&slot.owner())) {
                 let mut wanted = goal.iter().copied().chain(self.members.iter().map(|member| member.incarnation));
                 let free = wanted.find(|node| !row.iter().any(|slot| slot.names(*node)));
-                let (node, slot) = free.zip(row.get_mut(at)).ok_or(LayoutError::NoHeir(partition))?;
-                *slot = Slot::Filling(Joiner { node, named_since });
+                let heir = free.map(|node| Joiner { node, named_since }).or_else(|| end_a_move(row));
+                let (heir, slot) = heir.zip(row.get_mut(at)).ok_or(LayoutError::Unsatisfiable(partition))?;
+                *slot = Slot::Filling(heir);
             }
         }
         self.forget_reached_goal();
         Ok(())
     }
+}
+
+/// Frees the second node of a slot that moves. If a row with a lost slot names all members, it has such a slot,
+/// because at least N members are left. The reader stays, and it has every write that the slot has counted.
+fn end_a_move(row: &mut [Slot]) -> Option<Joiner> {
+    row.iter_mut().filter(|_| !planted(Bug::MovesKeepTheirNodes)).find_map(|slot| {
+        let (reader, other) = match *slot {
+            Slot::Joining(reader, joiner) => (reader, joiner),
+            Slot::Leaving(reader, node) => (reader, Joiner { node, named_since: 0 }),
+            Slot::Held(_) | Slot::Filling(_) => return None,
+        };
+        *slot = Slot::Held(reader);
+        Some(other)
+    })
 }

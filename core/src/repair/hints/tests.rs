@@ -1,5 +1,6 @@
 //! Hints without a node: what is kept for whom, what is sent, and what an answer deletes.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+use super::handoff::HANDOFFS_MAX;
 use super::*;
 use crate::base::config::{ClusterConfig, Limits};
 use crate::base::id::{ClusterId, CommitNo, RequestId};
@@ -8,6 +9,7 @@ use crate::data::causality::{Actor, Dot, Epoch, Payload};
 use crate::data::record::state_hash;
 use crate::placement::layout::{Layout, Member};
 use crate::shared::effect::Effect;
+use crate::shared::message::Message;
 
 const ME: Incarnation = Incarnation(1);
 const A: Incarnation = Incarnation(7);
@@ -143,7 +145,7 @@ fn a_hint_that_changed_on_the_way_is_kept_and_sent_again() {
 }
 
 #[test]
-fn a_hint_is_in_flight_once_and_again_only_after_it_expired() {
+fn a_hint_is_in_flight_once_and_again_when_it_is_late_and_the_late_answer_counts() {
     let mut holder = Holder::new(MemStore::default(), 1000);
     holder.keep(A, 1, 1, 10).unwrap();
     let first = holder.drain();
@@ -153,8 +155,6 @@ fn a_hint_is_in_flight_once_and_again_only_after_it_expired() {
     let again = holder.sent();
     assert_eq!(again.len(), 1);
     holder.ack(&first[0]);
-    assert_eq!(holder.held(), [(A, 1)], "the first handoff was given up");
-    holder.ack(&again[0]);
     assert!(holder.held().is_empty());
 }
 
@@ -172,12 +172,14 @@ fn reading_waits_while_enough_is_in_flight() {
 #[test]
 fn large_handoffs_wait_for_each_other_and_a_lost_link_ends_them() {
     let mut holder = Holder::new(MemStore::default(), 1 << 30);
-    for key in 0..SCAN_CHUNK as u64 + 1 {
-        holder.keep(A, key, 1, HANDOFF_BYTES_MAX as usize / SCAN_CHUNK).unwrap();
+    for key in 0..9 {
+        holder.keep(A, key, 1, Flow::default().window() as usize / 2).unwrap();
     }
-    assert_eq!((holder.drain().len(), holder.drain().len()), (SCAN_CHUNK, 0));
+    let sent = holder.drain();
+    assert_eq!((sent.len(), holder.drain().len()), (2, 0));
+    assert_eq!(holder.ack(&sent[0]).len(), 2, "a quick answer makes room for more");
     holder.hints.lose(A);
-    assert_eq!(holder.drain().len(), SCAN_CHUNK);
+    assert_eq!(holder.drain().len(), 2);
 }
 
 #[test]

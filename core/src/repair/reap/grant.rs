@@ -84,7 +84,11 @@ impl Node {
                 self.antientropy.mark_dirty(partition);
             }
             let holds_other = differs || busy.has(key, partition) || self.has_hint(store, key)?;
-            granted.push(!holds_other && self.is_over(candidate) && self.is_still(key));
+            let is_granted = !holds_other && self.is_over(candidate) && self.is_still(key);
+            if is_granted {
+                self.reaping.grants.note(key, mark);
+            }
+            granted.push(is_granted);
         }
         Ok(granted)
     }

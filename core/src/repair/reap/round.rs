@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::flow::transit_ms;
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -67,8 +68,9 @@ impl Node {
             self.begin_reaping(store, version)?;
         }
         let Some(round) = self.reaping.rounds.open.as_mut().filter(|round| now >= round.ask_at) else { return Ok(()) };
-        (round.questions, round.ask_at) =
-            (round.questions.saturating_add(1), now.plus(self.shared.settings.replica_timeout_ms));
+        let bytes = round.keys.iter().map(|candidate| candidate.key.bucket().len() + candidate.key.key().len()).sum();
+        round.questions = round.questions.saturating_add(1);
+        round.ask_at = now.plus(self.shared.settings.replica_timeout_ms + transit_ms(bytes));
         for member in round.awaited.iter().filter(|member| self.shared.peers.is_reachable(**member)) {
             // Order: the question leaves with the sync of this node's own answer.
             self.shared.outbox.send(

@@ -4,6 +4,9 @@
 //! The sender makes its message anew once the question with that mark has reached it. If none comes, it takes
 //! the mark from the refusal, and so can grant nothing for it.
 //!
+//! On a slow link, a hint or a repair may take longer than a round, each time that it is sent. So a node takes
+//! those despite their stamps if it has not granted their key since. No round can then have reaped the key.
+//!
 //! Invariants: the mark only rises, and is on disk before a stamp shows it. No other message teaches a mark.
 
 use std::collections::BTreeMap;
@@ -11,13 +14,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::shared::effect::Event;
-use crate::shared::message::{Envelope, Mark, Message, Move, Reap};
+use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
 use crate::shared::outbox::Hold;
 
 const MARK: &[u8] = b"reap_mark";
@@ -37,6 +40,29 @@ pub(super) struct Refusals {
     repeats: BTreeMap<(u64, Incarnation), Time>,
 }
 
+/// When this node has last granted each key. Keys whose positions begin with the same 16 bits share an entry.
+#[derive(Debug, Default)]
+pub(super) struct Grants {
+    /// The mark at the start. Nothing is known of the grants up to it.
+    since: Mark,
+    last: BTreeMap<u16, Mark>,
+}
+
+impl Grants {
+    pub(super) fn note(&mut self, key: &Key, mark: Mark) {
+        self.last.insert(entry_of(key), mark);
+    }
+
+    /// The oldest stamp that is safe for `key`.
+    fn oldest_stamp(&self, key: &Key) -> Mark {
+        self.last.get(&entry_of(key)).copied().unwrap_or(self.since)
+    }
+}
+
+fn entry_of(key: &Key) -> u16 {
+    (key.position() >> 112) as u16
+}
+
 impl Node {
     pub(crate) fn load_mark(&mut self, store: &dyn Store) -> Result<(), StoreError> {
         let read = |mut r: Reader| Ok::<_, Malformed>(Mark { version: r.u64()?, op: r.u64()? });
@@ -44,6 +70,7 @@ impl Node {
         let mark = saved.map(Reader::new).map(read).transpose();
         self.shared.outbox.mark =
             mark.map_err(|_| StoreError("damaged mark of reaping".to_owned()))?.unwrap_or_default();
+        self.reaping.grants.since = self.shared.outbox.mark;
         Ok(())
     }
 
@@ -51,6 +78,7 @@ impl Node {
     pub(crate) fn forget_mark(&mut self, store: &mut dyn Store) {
         store.delete(Space::Meta, Bytes::from_static(MARK));
         self.shared.outbox.mark = Mark::default();
+        self.reaping.grants = Grants::default();
     }
 
     /// Whether this node has the layout of a mark. One damaged message must not make all later marks too low.
@@ -77,6 +105,12 @@ impl Node {
         }
         // A node that went back to an old release cannot stamp. It has started after the last round that ended.
         if envelope.stamp >= mark || self.shared.runs_old_release(from) || planted(Bug::OldStampsTaken) {
+            return false;
+        }
+        if let Message::Replicate(copy) = &envelope.message
+            && envelope.message.class() == Class::Background
+            && envelope.stamp >= self.reaping.grants.oldest_stamp(&copy.key)
+        {
             return false;
         }
         if planted(Bug::OnlyReadersRefuse)

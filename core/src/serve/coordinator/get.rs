@@ -452,6 +452,8 @@ impl Node {
                 self.shared.outbox.reply(Hold::Now, token, Err(failure));
             }
             Reader::Client { .. } => {}
+            // This node may know the put as a retry although the client has not said so.
+            Reader::Put(start) if start.put.is_retry => self.respond(start.origin, Hold::Now, Err(failure.of_retry())),
             Reader::Put(start) => self.respond(start.origin, Hold::Now, Err(failure)),
         }
     }

@@ -7,7 +7,7 @@
 //!
 //! - A put with a context, or one that adds a sibling, is written at once. `CreateOnly`,
 //!   `OverwriteAll` and retries first read R replicas. So does a put whose context names many
-//!   writers that are unknown here.
+//!   writers that are unknown here, or any if the record has very many.
 //! - A retry asks these replicas for its request id. If one has applied it, the coordinator writes
 //!   nothing new. It replicates the merged state instead, and answers `was_applied`. If the id
 //!   belongs to a put of another value, the client gets an error.
@@ -108,7 +108,7 @@ impl Node {
         if is_applied && start.role == Role::Primary {
             return self.put_read(store, start, &State::default(), Evidence { was_applied: true, puts: Vec::new() });
         }
-        if reads || is_applied || self.names_strangers(&start.context, &[&local.record.state]) {
+        if reads || is_applied || self.names_strangers(&start.context, &[&local.record.state]).is_some() {
             return self.fetch_for_put(store, start);
         }
         self.put_minted(store, start, &State::default(), local)
@@ -131,10 +131,10 @@ impl Node {
         let failure = match evidence.judge(start.put.value.as_ref()) {
             Earlier::ThisPut => return self.put_again(store, start, local, seen, evidence.puts),
             Earlier::AnotherPut => Failure::RequestIdReused,
-            Earlier::Nothing if self.names_strangers(&start.context, &[&local.record.state, seen]) => {
-                Failure::BadContext("it names many writers that no replica knows".to_owned())
-            }
-            Earlier::Nothing => return self.put_minted(store, start, seen, local),
+            Earlier::Nothing => match self.names_strangers(&start.context, &[&local.record.state, seen]) {
+                Some(why) => Failure::BadContext(why.to_owned()),
+                None => return self.put_minted(store, start, seen, local),
+            },
         };
         self.respond(start.origin, Hold::Batch, Err(failure));
         Ok(())
@@ -149,13 +149,19 @@ impl Node {
         Ok(applied::shown_in(state, put.request).collect())
     }
 
-    /// Whether `context` names too many writers of which no state in `known` shows anything. A key
-    /// may have any number of writers, so those that are known never count.
-    fn names_strangers(&self, context: &Context, known: &[&State]) -> bool {
-        let most = self.shared.settings.unknown_writers_max;
-        let is_stranger =
-            |writer: &&Actor| known.iter().all(|state| state.top(**writer) == 0) || planted(Bug::KnownWritersCounted);
-        context.0.len() > most && context.0.keys().filter(is_stranger).count() > most
+    /// Why `context` names too much of which no state in `known` shows anything, if so. Anybody can invent
+    /// writers, and they would stay in the record. Those that are known never count.
+    fn names_strangers(&self, context: &Context, known: &[&State]) -> Option<&'static str> {
+        let top = |writer: Actor| known.iter().map(|state| state.top(writer)).max().unwrap_or(0);
+        let strangers = context.0.keys().filter(|writer| top(**writer) == 0 || planted(Bug::KnownWritersCounted));
+        if strangers.count() > self.shared.settings.unknown_writers_max {
+            return Some("it names many writers that no replica knows");
+        }
+        // A counter that is ahead adds a writer too, because it ends the epoch that it names.
+        let more = context.0.iter().filter(|(writer, counter)| top(**writer) < (**counter).max(1)).count();
+        let writers = known.iter().map(|state| state.writer_count()).max().unwrap_or(0);
+        (more > 0 && writers + more > self.shared.settings.writers_max && !planted(Bug::StrangersPileUp))
+            .then_some("it names writes that no replica knows, and the key has too many past writers already")
     }
 
     /// Completes a put that an earlier attempt has applied. Its value may be covered by now, so the

@@ -4,7 +4,7 @@
 //! - While there is no leader, requests are *parked*. So most clients see a change of the leader only as a
 //!   slow answer.
 //! - If a leader is gone, nobody knows whether it did the puts that it had. The next leader gets them as
-//!   retries, and finds out.
+//!   retries, and finds out. If it refuses them instead, the client hears that they may have been applied.
 //!
 //! Invariant: a parked request is answered by its deadline. If too few nodes can be reached to have a
 //! leader, it is refused sooner.
@@ -96,6 +96,12 @@ impl Node {
 
     /// Keeps a request until there is a leader.
     pub(crate) fn park(&mut self, task: Task) {
+        if let Origin::Client(token) = task.origin
+            && task.what.is_retry()
+            && !planted(Bug::EarlierLeaderForgotten)
+        {
+            self.shared.outbox.doubt(token);
+        }
         if self.lead.parked.is_empty() {
             self.lead.retry_at = self.shared.now().plus(AGAIN_MS);
         }
@@ -105,7 +111,7 @@ impl Node {
     /// Refuses the requests that wait for a leader, because none will hear this node again.
     pub(crate) fn refuse_parked(&mut self) {
         for task in std::mem::take(&mut self.lead.parked) {
-            self.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: task.maybe_applied }));
+            self.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: false }));
         }
     }
 
@@ -118,7 +124,7 @@ impl Node {
         self.lead.retry_at = now.plus(AGAIN_MS);
         for task in std::mem::take(&mut self.lead.parked) {
             if now >= task.deadline {
-                let failure = self.too_late(0, task.maybe_applied);
+                let failure = self.too_late(0, false);
                 self.respond(task.origin, Hold::Now, Err(failure));
             } else {
                 self.ask_leader(store, task)?;
@@ -150,8 +156,7 @@ impl Node {
 
     fn refuse_alone(&mut self, task: Task) {
         let (needed, primaries) = (self.shared.majority_of_members() as u32, self.reachable_members() as u32);
-        let maybe_applied = task.maybe_applied;
-        let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied };
+        let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false };
         self.respond(task.origin, Hold::Now, Err(failure));
     }
 

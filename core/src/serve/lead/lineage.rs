@@ -6,6 +6,7 @@
 //!
 //! Invariant: whoever holds a write remembers what it has covered, for as long as notes last (`applied`).
 
+use super::version::Expected;
 use crate::base::id::Key;
 use crate::base::store::{Store, StoreError};
 use crate::data::applied::{AppliedPut, newest_of};
@@ -13,6 +14,7 @@ use crate::data::causality::State;
 use crate::data::winner::winner;
 use crate::node::Node;
 use crate::serve::replica::Local;
+use crate::shared::effect::{Intent, Put};
 
 impl Node {
     /// Stores a state that a member has sent, with what its newest write has covered.
@@ -32,6 +34,22 @@ impl Node {
             covered.iter().for_each(|put| self.covered.keep(store, key, put));
         }
         Ok(())
+    }
+
+    /// Whether no attempt of a refused put was applied, or ever will be. That is certain if the put expects a
+    /// value that is remembered as replaced. That value never returns, and if this put had replaced it, the
+    /// put would be remembered too. A key that was missing, however, may be missing again when a late attempt
+    /// arrives.
+    pub(super) fn is_outdated(
+        &self,
+        store: &dyn Store,
+        put: &Put,
+        expected: Expected,
+        local: &Local,
+    ) -> Result<bool, StoreError> {
+        let (Intent::WithContext, Expected::Value(Some(value))) = (put.intent, expected) else { return Ok(false) };
+        let is_voted = self.shared.leader().is_some_and(|leader| !leader.is_unsafe);
+        Ok(is_voted && self.covered.find_in(store, &put.key, &local.record.state, value)?.is_some())
     }
 
     /// Remembers what the members have told of covered puts, together with the states that they have shown.

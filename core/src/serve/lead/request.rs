@@ -12,20 +12,17 @@ pub(crate) struct Task {
     pub(crate) key: Key,
     pub(crate) what: What,
     pub(crate) deadline: Time,
-    /// Whether an earlier leader had it, and may have done it.
-    pub(crate) maybe_applied: bool,
 }
 
 impl Task {
     pub(super) fn new(origin: Origin, key: Key, what: What, deadline: Time) -> Task {
-        Task { origin, key, what, deadline, maybe_applied: false }
+        Task { origin, key, what, deadline }
     }
 
     /// The leader that had this task is gone. Nobody knows whether it did it.
     pub(crate) fn may_be_done(&mut self) {
         if let What::Put(put, _) = &mut self.what {
             put.is_retry = true;
-            self.maybe_applied = true;
         }
     }
 }
@@ -37,6 +34,10 @@ pub(crate) enum What {
 }
 
 impl What {
+    pub(super) fn is_retry(&self) -> bool {
+        matches!(self, What::Put(put, _) if put.is_retry)
+    }
+
     /// The id of the put.
     pub(super) fn request(&self) -> Option<RequestId> {
         match self {

@@ -104,7 +104,7 @@ impl Node {
 
     fn begin_task(&mut self, store: &mut dyn Store, task: Task) -> Result<(), StoreError> {
         if self.shared.now() >= task.deadline {
-            self.respond(task.origin, Hold::Now, Err(self.too_late(0, task.maybe_applied)));
+            self.respond(task.origin, Hold::Now, Err(self.too_late(0, false)));
             return self.next_task(store, &task.key);
         }
         let local = self.load(store, &task.key)?;
@@ -133,10 +133,7 @@ impl Node {
 
     /// Gives a phase its number, and asks the members.
     fn begin_phase(&mut self, task: Task, phase: Phase) {
-        let (id, again) = (
-            self.shared.outbox.new_op(Owner::Lead).number,
-            self.shared.now().plus(self.shared.settings.replica_timeout_ms),
-        );
+        let (id, again) = (self.shared.outbox.new_op(Owner::Lead).number, phase.again_at(&self.shared));
         self.shared.runs(task.origin, id);
         self.lead.busy.insert(task.key.clone(), id);
         self.shared.timers.set(Owner::Lead.op(id), task.deadline.min(again));
@@ -222,13 +219,12 @@ impl Node {
         self.decide_if_read(store, id)?;
         self.answer_if_written(store, id)?;
         let now = self.shared.now();
-        let again = now.plus(self.shared.settings.replica_timeout_ms);
         let Some(op) = self.lead.ops.get_mut(&id) else { return Ok(()) };
         if now >= op.task.deadline {
             return self.fail_task(store, id);
         }
         if now >= op.again {
-            op.again = again;
+            op.again = op.phase.again_at(&self.shared);
             self.miss_silent(id);
             self.ask_members(id);
         }
@@ -275,6 +271,9 @@ impl Node {
                 Earlier::AnotherPut => Answer::Refused(Failure::RequestIdReused),
                 Earlier::Nothing => match refusal(put, *expected, &local.record.state) {
                     None => Answer::GoOn,
+                    Some(failure) if put.is_retry && !self.is_outdated(store, put, *expected, &local)? => {
+                        Answer::Refused(failure.in_doubt())
+                    }
                     Some(failure) => Answer::Refused(failure),
                 },
             },
@@ -371,7 +370,7 @@ impl Node {
         self.shared.timers.remove(Owner::Lead.op(id));
         let missing: BTreeSet<Incarnation> =
             self.shared.other_members().into_iter().filter(|member| !holders.contains(member)).collect();
-        self.begin_trail(id, &task.key, missing);
+        self.begin_trail(id, &task.key, state.size(), missing);
         self.lead.know(task.key.clone());
         self.finish_task(store, task, &state, holders.len(), answer)
     }
@@ -429,8 +428,10 @@ impl Node {
     /// The failure of a request that gets no answer any more.
     fn unanswered(&self, op: &Op) -> Failure {
         match &op.phase {
-            Phase::Reading { shown, .. } => self.too_late(shown.len(), op.task.maybe_applied),
-            Phase::Writing { holders, is_new, .. } => self.too_late(holders.len(), *is_new || op.task.maybe_applied),
+            Phase::Reading { shown, .. } => self.too_late(shown.len(), false),
+            Phase::Writing { holders, answer, .. } => {
+                self.too_late(holders.len(), matches!(answer, Answer::Written { .. }))
+            }
         }
     }
 

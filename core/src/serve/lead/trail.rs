@@ -2,12 +2,13 @@
 //! follower can say how old its data is (`hear`).
 //!
 //! - A *trail* is one write that some followers have not acknowledged. They are sent the key again until they
-//!   have it.
+//!   have it, and less often each time, so that the repeats cannot fill a slow link.
 //! - If a follower cannot be reached, or if there are too many trails, the leader loses track of it. It then
 //!   opens new *books* for the follower, which has to compare all its data with others once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::flow::{STRETCH_MAX, transit_ms};
 use crate::base::id::{Incarnation, Key};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
@@ -69,8 +70,8 @@ impl Trails {
 }
 
 impl Node {
-    /// The client knows of a write that these members have not acknowledged.
-    pub(super) fn begin_trail(&mut self, id: u64, key: &Key, mut missing: BTreeSet<Incarnation>) {
+    /// The client knows of a write that these members have not acknowledged. Its state has so many `bytes`.
+    pub(super) fn begin_trail(&mut self, id: u64, key: &Key, bytes: usize, mut missing: BTreeSet<Incarnation>) {
         let has_room = self.lead.trails.trails.len() < TRAILS_MAX;
         let lost: Vec<Incarnation> =
             missing.extract_if(.., |node| !has_room || !self.shared.peers.is_reachable(*node)).collect();
@@ -78,8 +79,14 @@ impl Node {
         if !missing.is_empty() {
             let since = self.shared.now();
             self.lead.trails.trails.insert(id, Trail { key: key.clone(), missing, since });
-            self.shared.timers.set(Owner::Lead.op(id), since.plus(self.shared.settings.replica_timeout_ms));
+            self.arm_trail(id, since, bytes);
         }
+    }
+
+    fn arm_trail(&mut self, id: u64, since: Time, bytes: usize) {
+        let (now, least_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms);
+        let wait_ms = since.until(now).clamp(least_ms, least_ms.saturating_mul(STRETCH_MAX));
+        self.shared.timers.set(Owner::Lead.op(id), now.plus(wait_ms).plus(transit_ms(bytes)));
     }
 
     fn lose_track(&mut self, key: &Key, followers: &[Incarnation]) {
@@ -106,8 +113,8 @@ impl Node {
         for to in &trail.missing {
             self.shared.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
         }
+        self.arm_trail(id, trail.since, replicate.state.len());
         self.lead.trails.trails.insert(id, trail);
-        self.shared.timers.set(Owner::Lead.op(id), self.shared.now().plus(self.shared.settings.replica_timeout_ms));
         Ok(())
     }
 }

@@ -135,6 +135,14 @@ fn a_failed_quorum_keeps_every_number() {
 }
 
 #[test]
+fn the_refusal_of_a_retry_keeps_its_code_and_says_that_the_put_may_be_applied() {
+    let failure = Failure::Overloaded { in_flight: 9 };
+    let expected = v1::Error { maybe_applied: true, ..answer::error(&failure) };
+    assert_eq!(answer::error(&failure.of_retry()), expected);
+    assert!(!answer::error(&Failure::RequestIdReused.of_retry()).maybe_applied);
+}
+
+#[test]
 fn every_failure_has_its_code_and_one_clear_sentence() {
     let table = [
         (

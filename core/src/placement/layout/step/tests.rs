@@ -6,7 +6,7 @@ use proptest::prelude::{any, proptest};
 use super::*;
 use crate::base::id::ClusterId;
 use crate::node::tests::member;
-use crate::placement::layout::{Edit, Member, Order};
+use crate::placement::layout::{Edit, LayoutError, Member, Order};
 
 /// The next step if every member has done all that it should.
 fn step(layout: &Layout) -> Option<Layout> {
@@ -34,7 +34,9 @@ proptest! {
         let mut layout = Layout::first(ClusterId(1), 16, factor, (0..4).map(member).collect()).unwrap();
         for (number, (kind, which, steps)) in orders.into_iter().enumerate() {
             let order = order(kind, &layout.members[which % layout.members.len()], member(4 + number));
-            if let Ok(next) = layout.edited(&order, 0) {
+            let edited = layout.edited(&order, 0);
+            assert!(!matches!(edited, Err(LayoutError::Unsatisfiable(_))), "a lost slot always finds an heir");
+            if let Ok(next) = edited {
                 assert!(next.edited(&order, 0).unwrap().decides_like(&next), "an order can be repeated");
                 layout = next;
             }

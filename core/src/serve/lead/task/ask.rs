@@ -1,15 +1,25 @@
 //! Asks the members for a phase of a request, until they have answered.
 
 use super::{Op, Phase};
+use crate::base::flow::transit_ms;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
 use crate::node::Node;
+use crate::shared::Shared;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
 /// How long to wait before a member that refused is asked again.
 const AGAIN_MS: u64 = 50;
+
+impl Phase {
+    /// When those who were asked now are asked again. A large state needs time to arrive.
+    pub(super) fn again_at(&self, shared: &Shared) -> Time {
+        let bytes = if let Phase::Writing { encoded, .. } = self { encoded.len() } else { 0 };
+        shared.now().plus(shared.settings.replica_timeout_ms + transit_ms(bytes))
+    }
+}
 
 impl Op {
     fn has_heard(&self, member: Incarnation) -> bool {
