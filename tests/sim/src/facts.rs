@@ -63,8 +63,10 @@ pub struct Facts {
     pub layout: Layout,
     /// All of them, by version.
     pub layouts: BTreeMap<u64, Layout>,
-    /// The node whose data counts as gone. A run has one at most, which every write with W=2 must outlive.
+    /// The node whose data counts as gone. Every write with W=2 must outlive one such loss at any time.
     pub lost: Option<usize>,
+    /// Further ones. The cluster has come to rest after each of them, or had just done so.
+    pub also_lost: BTreeSet<usize>,
     /// The node whose disk was rolled back, and the first node that was created after that.
     pub rolled_back: Option<(usize, usize)>,
     /// The version of the layout by which each node goes, and the newest one that its disk ever had.
@@ -107,6 +109,7 @@ impl Facts {
         Facts {
             layouts: BTreeMap::from([(layout.version, layout.clone())]),
             lost: None,
+            also_lost: BTreeSet::new(),
             reaped: BTreeMap::new(),
             clocks: vec![Time(0); count],
             rolled_back: None,
@@ -125,6 +128,11 @@ impl Facts {
             shown: vec![BTreeSet::new(); count],
             hashes: vec![BTreeSet::new(); count],
         }
+    }
+
+    /// Whether the data of `node` counts as gone.
+    pub fn is_lost(&self, node: usize) -> bool {
+        self.lost == Some(node) || self.also_lost.contains(&node)
     }
 
     /// Whether `node` is one of the N owners of `key`, and always was.

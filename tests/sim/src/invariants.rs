@@ -13,9 +13,11 @@ use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Space;
 
 use crate::facts::{Facts, state_of};
+use crate::run::FORGED;
 use crate::world::disk::Write;
 
 mod acknowledged_writes_stay;
+pub mod backups_are_whole;
 mod copies_are_kept;
 mod copies_go_by_their_row;
 mod deleted_values_stay_away;
@@ -30,6 +32,8 @@ mod nothing_unsynced_shows;
 mod one_dot_one_value;
 mod one_request_one_write;
 mod reaping_keeps_the_rules;
+mod records_stay_small;
+mod refusals_are_true;
 mod retries_are_recognised;
 mod states_only_grow;
 mod unseen_siblings_stay;
@@ -96,11 +100,18 @@ pub enum Invariant {
     NothingIsRevived,
     /// Members grant and stamp only what they may (`reaping_keeps_the_rules.rs`).
     ReapingKeepsTheRules,
+    /// All moves end and all lost nodes are removed once the faults have ended, also over slow links
+    /// (`run/converge.rs`).
+    MovesEnd,
+    /// A put that was refused for certain has not written, and never does (`refusals_are_true.rs`).
+    RefusalsAreTrue,
+    /// Invented writers cannot make a record grow without limit (`records_stay_small.rs`).
+    RecordsStaySmall,
 }
 
 impl Invariant {
     /// All invariants, in order.
-    pub const ALL: [Invariant; 26] = [
+    pub const ALL: [Invariant; 29] = [
         Invariant::AcknowledgedWritesStay,
         Invariant::DeletedValuesStayAway,
         Invariant::UnseenSiblingsStay,
@@ -127,6 +138,9 @@ impl Invariant {
         Invariant::MembersKeepTheRules,
         Invariant::NothingIsRevived,
         Invariant::ReapingKeepsTheRules,
+        Invariant::MovesEnd,
+        Invariant::RefusalsAreTrue,
+        Invariant::RecordsStaySmall,
     ];
 }
 
@@ -166,6 +180,7 @@ pub struct Judge {
     questions: copies_go_by_their_row::Questions,
     quorums: honest_quorums::Quorums,
     reads: monotonic_reads::Reads,
+    refusals: refusals_are_true::Refusals,
     retries: retries_are_recognised::Retries,
     shown: nothing_unsynced_shows::Shown,
 }
@@ -187,6 +202,7 @@ impl Judge {
             questions: Default::default(),
             quorums: Default::default(),
             reads: Default::default(),
+            refusals: Default::default(),
             retries: Default::default(),
             shown: Default::default(),
         }
@@ -196,7 +212,7 @@ impl Judge {
     pub fn breach(&mut self, invariant: Invariant, what: String) {
         let applies = match invariant {
             Invariant::HonestQuorums => !self.has_moves,
-            Invariant::RetriesAreRecognised | Invariant::PromisesAreKept => !self.is_reaping,
+            Invariant::PromisesAreKept => !self.is_reaping,
             _ => true,
         };
         if applies && self.only.is_none_or(|only| only == invariant) {
@@ -210,6 +226,7 @@ impl Judge {
 
     /// A client sends a request to `node`.
     pub fn asked(&mut self, node: usize, token: u64, request: &Request) {
+        self.refusals.asked(token, request);
         if self.is_led {
             return;
         }
@@ -217,7 +234,9 @@ impl Judge {
         self.forwards.asked(node, request);
         self.reads.asked(token, request);
         self.reaps.asked(token, self.facts.clocks[node]);
-        self.retries.asked(token, request, &self.facts);
+        if !self.is_reaping {
+            self.retries.asked(token, request, &self.facts);
+        }
     }
 
     /// A node is about to step these inputs.
@@ -288,9 +307,13 @@ impl Judge {
                 self.all(Invariant::StatesOnlyGrow, states_only_grow::check(node, write));
                 self.all(Invariant::NothingIsRevived, nothing_is_revived::check(node, write, &self.facts));
             }
+            let broken = self.refusals.wrote(write);
+            self.all(Invariant::RefusalsAreTrue, broken);
             if self.is_led {
                 continue;
             }
+            self.all(Invariant::RecordsStaySmall, records_stay_small::check(node, write, &self.facts));
+            self.retries.wrote(node, write, &self.facts);
             if let Some((key, state)) = state_of(write.space, &write.key, write.new.as_ref()) {
                 self.state_seen(&key, &state);
             }
@@ -341,6 +364,8 @@ impl Judge {
 
     /// A client receives an answer from `node`.
     pub fn replies(&mut self, node: usize, token: u64, outcome: &Result<Reply, Failure>) {
+        let broken = self.refusals.replies(token, outcome);
+        self.all(Invariant::RefusalsAreTrue, broken);
         if self.is_led {
             return;
         }
@@ -355,7 +380,9 @@ impl Judge {
         self.all(Invariant::OneRequestOneWrite, broken);
         let broken = self.retries.replies(token, outcome, &self.facts);
         self.all(Invariant::RetriesAreRecognised, broken);
-        if let Err(Failure::BadContext(why)) = outcome {
+        if let Err(Failure::BadContext(why)) = outcome.as_ref().map_err(Failure::cause)
+            && token < FORGED
+        {
             self.breach(Invariant::ContextsStayValid, format!("n{node} refuses a context: {why}"));
         }
         self.note_outcome(token, outcome);
@@ -371,7 +398,7 @@ impl Judge {
                 self.all(Invariant::CopiesAreKept, copies_are_kept::check(request, &self.facts));
             }
             // A put that succeeded may be repeated, and these attempts are not counted.
-            Err(failure) => sent.refusals += u32::from(is_certain(failure) && !sent.is_acknowledged),
+            Err(failure) => sent.refusals += u32::from(!failure.maybe_applied() && !sent.is_acknowledged),
         }
     }
 
@@ -390,15 +417,5 @@ impl Judge {
             self.all(Invariant::DeletedValuesStayAway, broken);
             self.all(Invariant::OneRequestOneWrite, one_request_one_write::check(key, state, &self.facts));
         }
-    }
-}
-
-/// Whether the put certainly changed nothing.
-pub(crate) fn is_certain(failure: &Failure) -> bool {
-    match failure {
-        Failure::QuorumNotReached { maybe_applied, .. }
-        | Failure::DeadlineExceeded { maybe_applied, .. }
-        | Failure::ShuttingDown { maybe_applied } => !maybe_applied,
-        _ => true,
     }
 }

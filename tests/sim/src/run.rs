@@ -2,6 +2,7 @@
 //! convergence, and the result is judged.
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
 //! changes of the layout (`operators`) and of the members (`keeper`), and the faults (`faults`).
+//! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
@@ -10,21 +11,28 @@ use crate::invariants::{Breach, Invariant, Judge};
 use crate::trace::Trace;
 use crate::world::{World, layout};
 
+mod backup;
 mod clients;
 mod converge;
 mod faults;
+mod forger;
 mod history;
 mod hunt;
 mod keeper;
 mod led;
+mod losses;
 mod operators;
+mod sequel;
 mod shape;
 use clients::Clients;
 use faults::Faults;
+pub(crate) use forger::FORGED;
+use forger::Forger;
 use hunt::Hunt;
 use keeper::Keeper;
 use led::Led;
 use operators::Operators;
+use sequel::Cast;
 use shape::Shape;
 
 const SAFETY_MS: u64 = 4_000;
@@ -87,6 +95,8 @@ pub struct Counts {
     pub gone: [usize; 3],
     /// Records that were reaped, and records that lost dead writers and stayed.
     pub reaped: [usize; 2],
+    /// Clusters that were restored from a backup.
+    pub restored: usize,
 }
 
 impl Counts {
@@ -97,6 +107,7 @@ impl Counts {
         self.gets += other.gets;
         self.returned_by_retry += other.returned_by_retry;
         self.layouts += other.layouts;
+        self.restored += other.restored;
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
         self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
     }
@@ -138,17 +149,19 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         Mode::Members => Shape::moving(seed),
         Mode::Reaping => Shape::reaping(seed),
     };
+    let shape = shape.with_hardships(seed);
     if shape.is_led {
         return run_led(seed, shape, watch);
     }
     let judge = Judge::new(layout(shape.config), shape.config, watch.only);
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
-    let mut clients = Clients::new(shape);
+    let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
     let mut keeper = Keeper::new(shape);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
+        forger.act(&mut world);
         keeper.act(&mut world);
         operators.act(&mut world);
         faults.disturb(&mut world);
@@ -159,6 +172,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
             clients.only_hear(world);
             keeper.mend(world);
         });
+        Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper }.play(&mut world);
         for what in clients.history.broken() {
             world.judge.breach(Invariant::PromisesAreKept, what);
         }
@@ -172,6 +186,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         layouts: world.judge.layouts_changed(),
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
+        restored: world.judge.was_restored().into(),
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
 }
@@ -201,6 +216,7 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
             clients.hear(world, false);
             keeper.mend(world);
         });
+        Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper }.play(&mut world);
         clients.judge(&mut world);
     }
     let counts = Counts {
@@ -208,6 +224,7 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
         layouts: world.judge.layouts_changed(),
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
+        restored: world.judge.was_restored().into(),
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
@@ -216,5 +233,5 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
 fn gone(world: &World) -> [usize; 3] {
     let facts = &world.judge.facts;
     let left = facts.layout.former.iter().filter(|former| !former.is_lost).count();
-    [left, facts.lost.is_some().into(), facts.rolled_back.is_some().into()]
+    [left, facts.lost.iter().count() + facts.also_lost.len(), facts.rolled_back.is_some().into()]
 }

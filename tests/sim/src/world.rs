@@ -22,6 +22,7 @@ use rand::{RngExt, SeedableRng};
 use crate::invariants::Judge;
 use crate::trace::Trace;
 
+pub mod backups;
 pub mod disk;
 mod events;
 pub mod faults;
@@ -29,8 +30,10 @@ pub mod machine;
 mod members;
 pub mod network;
 mod planted;
+mod slow_links;
 use machine::Machine;
 use network::Network;
+use slow_links::SlowLinks;
 
 /// The id of the cluster in every simulated run.
 pub const CLUSTER: ClusterId = ClusterId(77);
@@ -38,9 +41,11 @@ pub const CLUSTER: ClusterId = ClusterId(77);
 pub const PARTITIONS: u32 = 8;
 
 /// The most machines of a run, including those that are gone.
-pub const MACHINES_MAX: usize = 10;
+pub const MACHINES_MAX: usize = 28;
 /// With so many dead writers, a key that lives is reaped.
 pub const DEAD_WRITERS_MAX: usize = 2;
+/// No context makes a record grow beyond so many writers. Honest clients never get there.
+pub const WRITERS_MAX: usize = 256;
 /// The token of the bootstraps, which must succeed.
 const BOOTSTRAP: u64 = 0;
 
@@ -60,6 +65,8 @@ pub struct Tuning {
     pub old_nodes: usize,
     /// Whether keys are reaped within a run. Clients then delete more, and put values that expire.
     pub reaps: bool,
+    /// How many bytes a second each background stream carries, if that is limited.
+    pub bandwidth: Option<u64>,
 }
 
 /// An event that will happen at a certain time.
@@ -84,6 +91,7 @@ pub struct World {
     pub judge: Judge,
     seed: u64,
     network: Network,
+    slow_links: SlowLinks,
     machines: Vec<Machine>,
     config: ClusterConfig,
     tuning: Tuning,
@@ -134,6 +142,7 @@ impl World {
             judge,
             seed,
             network: Network::default(),
+            slow_links: SlowLinks::new(tuning.bandwidth),
             machines: (0..config.replicas as usize)
                 .map(|node| Machine { is_old: node < tuning.old_nodes, ..Machine::default() })
                 .collect(),
@@ -184,6 +193,8 @@ impl World {
         // A part has one record, so that copies of a few keys take several steps.
         (settings.move_interval_ms, settings.joiner_patience_ms, settings.part_bytes) = (40, 400, 1);
         settings.unknown_writers_max = self.tuning.unknown_writers_max;
+        settings.writers_max = WRITERS_MAX;
+        settings.restored_from = self.machines[node].restored_from.iter().copied().map(incarnation).collect();
         settings.reap_after_ms = u64::MAX / 4;
         if self.tuning.reaps {
             (settings.reap_after_ms, settings.reap_interval_ms, settings.dead_writers_max) = (10, 20, DEAD_WRITERS_MAX);

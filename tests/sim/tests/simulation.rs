@@ -34,6 +34,7 @@ fn three_hundred_seeds_with_members_that_come_and_go_break_nothing() {
     let broken: Vec<String> =
         (0..300).filter_map(|seed| check(seed, Mode::Members).map(|counts| all.add(counts)).err()).collect();
     assert!(broken.is_empty() && all.gone.iter().all(|count| *count > 5), "{all:?}; {}", broken.join("\n"));
+    assert!(all.restored > 20, "{all:?}");
 }
 
 #[test]

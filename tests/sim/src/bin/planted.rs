@@ -17,7 +17,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SEEDS: u64 = 5_000;
 
 /// The bugs, each with the invariant that catches it.
-const PLANTED: [(Bug, Invariant); 44] = [
+const PLANTED: [(Bug, Invariant); 47] = [
     (Bug::EffectBeforeSync, Invariant::NothingUnsyncedShows),
     (Bug::CoversUnseen, Invariant::AcknowledgedWritesStay),
     (Bug::LoneValue, Invariant::UnseenSiblingsStay),
@@ -62,10 +62,13 @@ const PLANTED: [(Bug, Invariant); 44] = [
     (Bug::PutOutlivesItsTerm, Invariant::Linearizable),
     (Bug::FollowerNeverLags, Invariant::AgesAreTrue),
     (Bug::LostMajorityIgnored, Invariant::AgesAreTrue),
+    (Bug::RetryRefusedForCertain, Invariant::RefusalsAreTrue),
+    (Bug::EarlierLeaderForgotten, Invariant::RefusalsAreTrue),
+    (Bug::StrangersPileUp, Invariant::RecordsStaySmall),
 ];
 
 /// The same for the bugs that show only while members change.
-const MOVING: [(Bug, Invariant); 23] = [
+const MOVING: [(Bug, Invariant); 27] = [
     (Bug::RowsNotCompared, Invariant::MembersKeepTheRules),
     (Bug::CopiedBeforeAdoption, Invariant::MembersKeepTheRules),
     (Bug::ReaderAloneCounts, Invariant::CopiesAreKept),
@@ -89,10 +92,14 @@ const MOVING: [(Bug, Invariant); 23] = [
     (Bug::HandoffToOne, Invariant::HintsGoHome),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome),
     (Bug::JoinerAnswersReads, Invariant::PromisesAreKept),
+    (Bug::LatePartsDropped, Invariant::MovesEnd),
+    (Bug::LateHandoffsDropped, Invariant::HintsGoHome),
+    (Bug::MovesKeepTheirNodes, Invariant::MovesEnd),
+    (Bug::HoldIgnored, Invariant::CopiesAreKept),
 ];
 
 /// The same for the bugs of reaping.
-const REAPING: [(Bug, Invariant); 20] = [
+const REAPING: [(Bug, Invariant); 21] = [
     (Bug::OnlyReadersAsked, Invariant::NothingIsRevived),
     (Bug::GrantsWithHints, Invariant::NothingIsRevived),
     (Bug::GrantsWithOperations, Invariant::NothingIsRevived),
@@ -113,6 +120,7 @@ const REAPING: [(Bug, Invariant); 20] = [
     (Bug::StampedWhenSent, Invariant::ReapingKeepsTheRules),
     (Bug::ExpiryWithoutTombstone, Invariant::Linearizable),
     (Bug::BeatenValueOutlivesReap, Invariant::Linearizable),
+    (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised),
 ];
 
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
@@ -158,6 +166,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
         _ if REAPING.contains(&(bug, invariant)) => Mode::Reaping,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
         Invariant::Linearizable | Invariant::AgesAreTrue => Mode::Leader,
+        _ if bug == Bug::EarlierLeaderForgotten => Mode::Leader,
         _ => Mode::Leaderless,
     };
     let watch = Watch { is_traced: false, only: Some(invariant), mode };

@@ -58,9 +58,10 @@ fn show(counts: Counts) -> String {
         layouts,
         gone: [left, lost, rolled_back],
         reaped: [removed, thinned],
+        restored,
     } = counts;
     format!(
-        "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned"
+        "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned; {restored} backups restored"
     )
 }
 

@@ -1,8 +1,8 @@
 //! No acknowledged write is lost. At the end it is among the siblings, or a put that was allowed to
 //! cover it has covered it.
 //! Source: docs/guarantees.md, Writes. Crashes, cuts and the loss of unsynced data are
-//! unlimited in these runs, and in some one data directory is wiped, rolled back or declared lost. All
-//! writes of those have W=2 or more, so no loss is excused.
+//! unlimited in these runs, and in some data directories are wiped, rolled back or declared lost. All
+//! writes of those have W=2 or more, so no loss is excused. A restore excuses the writes after its hold.
 //! A tombstone counts as lost only if no trace of it is left. Clients never see tombstones, so any
 //! put may cover one.
 

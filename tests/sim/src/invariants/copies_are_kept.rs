@@ -16,9 +16,9 @@ pub fn check(request: RequestId, facts: &Facts) -> Option<String> {
     if facts.reaped.get(key).is_some_and(|reaped| dots.iter().any(|dot| reaped.knows(*dot))) {
         return None;
     }
-    let was_lost =
-        facts.lost.is_some_and(|lost| dots.iter().any(|dot| facts.has_on_disk(lost, key, dot.actor, dot.counter)));
-    let has = |node: Incarnation| match facts.lost == Some(index(node)) {
+    let had_it = |lost: &usize| dots.iter().any(|dot| facts.has_on_disk(*lost, key, dot.actor, dot.counter));
+    let was_lost = facts.lost.iter().chain(&facts.also_lost).any(had_it);
+    let has = |node: Incarnation| match facts.is_lost(index(node)) {
         true => was_lost,
         false => dots.iter().any(|dot| facts.stores_now(index(node), key, *dot)),
     };

@@ -51,6 +51,11 @@ impl Questions {
         is_wrong.then(|| format!("n{from} {what} (to n{to})"))
     }
 
+    /// This node begins with the memories of another one, because it has a copy of its disk.
+    pub fn inherits(&mut self, node: usize) {
+        self.taught.insert(node);
+    }
+
     fn note(&mut self, from: usize, to: usize, envelope: &Envelope) {
         match &envelope.message {
             Message::Replicate(write) => {

@@ -31,6 +31,8 @@ pub struct Layouts {
     nodes: BTreeMap<usize, OnDisk>,
     /// The members of each version.
     members: BTreeMap<u64, Vec<usize>>,
+    /// The version that a restore has made. Nobody votes on it.
+    pub restored: Option<u64>,
 }
 
 impl Layouts {
@@ -84,7 +86,7 @@ impl Layouts {
                 self.nodes.entry(node).or_default().has_passed_fence = true;
                 None
             }
-            Event::LayoutAdopted(version) if version > 1 => {
+            Event::LayoutAdopted(version) if version > 1 && self.restored != Some(version) => {
                 let has_accepted = |disk: &&OnDisk| {
                     let vote = disk.vote.as_ref().filter(|(of, acceptor)| *of == version && acceptor.has_accepted());
                     disk.layout >= version || vote.is_some()
@@ -118,7 +120,7 @@ impl Layouts {
 
     /// An operator hears that `version` is done. Returns what is wrong with that, if anything.
     pub fn done(&self, version: u64) -> Option<String> {
-        let few = self.minority(version, |disk| disk.layout >= version)?;
+        let few = self.minority(version, |disk| disk.layout >= version).filter(|_| self.restored != Some(version))?;
         Some(format!("version {version} is reported as done, and {few} have it"))
     }
 

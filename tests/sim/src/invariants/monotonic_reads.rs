@@ -14,7 +14,7 @@ use crate::trace;
 use crate::world::CLUSTER;
 
 /// The events that finished monotonic reads have covered.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Reads {
     ended: BTreeMap<Key, Context>,
     /// For each token, the events that were covered when its read began.

@@ -6,15 +6,18 @@
 //! - A put that has the request id of another put does not succeed, and a retry is never taken for
 //!   one.
 //!
-//! Source: docs/design.md, Put. No run lasts as long as nodes remember covered puts.
+//! Source: docs/design.md, Put. No run lasts as long as nodes remember covered puts. Where keys are reaped, the
+//! first rule holds until the whole record goes, and the second one is not checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_core::effect::{Failure, Input, Reply, Request};
-use driftkv_core::id::RequestId;
+use driftkv_core::id::{Key, RequestId};
 use driftkv_core::message::Message;
+use driftkv_core::store::Space;
 
 use crate::facts::Facts;
+use crate::world::disk::Write;
 use crate::world::index;
 
 /// What replicas and coordinators owe to retries.
@@ -22,9 +25,11 @@ use crate::world::index;
 pub struct Retries {
     /// The fetches that ask a replica about a put: asker, operation and replica. The value is the
     /// put if the replica has held it.
-    asked: BTreeMap<(usize, u64, usize), Option<RequestId>>,
+    asked: BTreeMap<(usize, u64, usize), Option<(Key, RequestId)>>,
     /// The requests that must be recognised.
     owed: BTreeSet<u64>,
+    /// The last put that had been sent when a node removed its record of a key.
+    removed: BTreeMap<(usize, Key), RequestId>,
 }
 
 impl Retries {
@@ -44,17 +49,30 @@ impl Retries {
                 && let Message::Fetch(fetch) = &envelope.message
                 && let Some(request) = fetch.request
             {
-                let held = facts.has_held(node, &fetch.key, request).then_some(request);
+                let held = facts.has_held(node, &fetch.key, request).then(|| (fetch.key.clone(), request));
                 // The network may double the question. Only what was true at the first one counts.
                 self.asked.entry((index(*from), fetch.op, node)).or_insert(held);
             }
         }
     }
 
+    /// Records a write that is not synced yet.
+    pub fn wrote(&mut self, node: usize, write: &Write, facts: &Facts) {
+        if (write.space, &write.new) == (Space::Data, &None)
+            && let Some(key) = Key::from_storage_key(&write.key)
+            && let Some(last) = facts.sent.keys().next_back()
+        {
+            self.removed.insert((node, key), *last);
+        }
+    }
+
     /// Records a message. Returns which put a replica has forgotten, if any.
     pub fn sends(&mut self, from: usize, to: usize, message: &Message) -> Option<String> {
         let Message::FetchReply(reply) = message else { return None };
-        let request = self.asked.get(&(to, reply.op, from)).copied().flatten()?;
+        let (key, request) = self.asked.get(&(to, reply.op, from)).cloned().flatten()?;
+        if self.removed.get(&(from, key)).is_some_and(|last| request <= *last) {
+            return None;
+        }
         (!reply.was_applied && !reply.as_fallback).then(|| format!("n{from} has forgotten put {}", request.0 >> 64))
     }
 

@@ -232,7 +232,7 @@ fn chance(world: &mut World, percent: u32) -> bool {
 /// be unable to help.
 fn is_unknown(failure: &Failure) -> bool {
     matches!(
-        failure,
+        failure.cause(),
         Failure::QuorumNotReached { .. }
             | Failure::DeadlineExceeded { .. }
             | Failure::NotReady(_)

@@ -12,6 +12,8 @@ use crate::trace;
 use crate::world::{DEAD_WRITERS_MAX, World};
 
 const CONVERGE_MS: u64 = 60_000;
+/// The same over slow links.
+const CONVERGE_SLOW_MS: u64 = 240_000;
 const LOOK_INTERVAL_MS: u64 = 100;
 
 /// Lets the run go on until everything has converged, then judges the final states.
@@ -23,7 +25,7 @@ pub fn converge(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
 
 /// Lets the run go on until everything has converged.
 pub fn settle(world: &mut World, keys: u32, mut hear: impl FnMut(&mut World)) {
-    let until = world.now.plus(CONVERGE_MS);
+    let until = world.now.plus(if world.has_slow_links() { CONVERGE_SLOW_MS } else { CONVERGE_MS });
     let mut look_at = world.now;
     let mut left = None;
     while world.now < until && world.judge.breaches.is_empty() && world.advance() {
@@ -59,6 +61,9 @@ fn is_ripe(state: &State) -> bool {
 
 /// The first thing that has not converged yet, or `None` if everything has.
 fn unconverged(world: &World, keys: u32) -> Option<(Invariant, String)> {
+    if let Some(what) = world.unmoved() {
+        return Some((Invariant::MovesEnd, what));
+    }
     if let Some(what) = world.unsettled() {
         return Some((Invariant::ReplicasConverge, what));
     }

@@ -14,8 +14,6 @@ use driftkv_judge::judges::sessions::{self, Sessions};
 use driftkv_judge::judges::staleness::{self, Staleness};
 use driftkv_judge::run_verdict::{Promises, Property, Quorums};
 
-use crate::invariants::is_certain;
-
 /// One operation of a client.
 #[derive(Debug)]
 struct Told {
@@ -130,7 +128,17 @@ impl History {
                 told.is_sloppy |= told.end.is_none() && !achieved.is_strict;
                 told.end = told.end.or(Some(now));
             }
-            Err(failure) => told.refusals += u64::from(is_certain(failure)),
+            Err(failure) => told.refusals += u64::from(!failure.maybe_applied()),
+        }
+    }
+
+    /// Forgets all answers from `since` on. Their puts have an unknown outcome again.
+    pub fn forget(&mut self, since: Time) {
+        for told in self.told.iter_mut().filter(|told| told.end >= Some(since)) {
+            told.end = None;
+            if let What::Get { brought, .. } = &mut told.what {
+                *brought = None;
+            }
         }
     }
 

@@ -1,5 +1,5 @@
 //! Somebody who looks after the members of a cluster, and often changes their mind. They add, drain and remove
-//! nodes, change zones and capacities, and replace the one disk that most runs lose.
+//! nodes, change zones and capacities, and replace the disks that most runs lose.
 //!
 //! A disk is lost in one of three ways: it is wiped, it is rolled back, or it is declared lost while its node
 //! lives on.
@@ -9,12 +9,14 @@ use driftkv_core::time::Time;
 use rand::RngExt;
 
 use super::shape::Shape;
-use crate::world::{MACHINES_MAX, World, incarnation, member};
+use crate::world::{World, incarnation, member};
 
 /// The time of the first change. Clients have written something by then.
 const FIRST_MS: u64 = 500;
 /// How often the replacement of the lost node is asked for until it has happened.
 const AGAIN_MS: u64 = 200;
+/// Nodes are added until the run has had so many machines.
+const GROWN: usize = 8;
 
 /// The schedule of changes.
 #[derive(Debug)]
@@ -35,6 +37,15 @@ impl Keeper {
 
     /// If it is time, changes something or loses a disk.
     pub fn act(&mut self, world: &mut World) {
+        self.choose(world, true);
+    }
+
+    /// The same, but no disk is lost.
+    pub fn change(&mut self, world: &mut World) {
+        self.choose(world, false);
+    }
+
+    fn choose(&mut self, world: &mut World, may_lose: bool) {
         self.mend(world);
         if !self.shape.changes_members || world.now < self.next {
             return;
@@ -49,7 +60,7 @@ impl Keeper {
         }
         let edit = Edit { incarnation: incarnation(node), ..Edit::default() };
         let order = match world.rng.random_range(0..12) {
-            0 | 1 => return self.lose(world, node),
+            0 | 1 if may_lose => return self.lose(world, node),
             2..5 if !self.shape.is_led => self.add(world),
             5 | 6 => Edit { duty: Some(Duty::Leave), ..edit }.into(),
             7 => Edit { duty: Some(Duty::Drain), ..edit }.into(),
@@ -66,7 +77,7 @@ impl Keeper {
 
     fn add(&mut self, world: &mut World) -> Order {
         self.spare.take_if(|spare| world.layout_of(*spare).is_some());
-        if self.spare.is_none() && world.count() + 2 < MACHINES_MAX {
+        if self.spare.is_none() && world.count() < GROWN {
             self.spare = Some(world.add_machine());
         }
         Order { newcomers: self.spare.into_iter().map(member).collect(), ..Order::default() }
@@ -88,6 +99,15 @@ impl Keeper {
         self.mend_at = world.now.plus(world.rng.random_range(0..unnoticed_ms));
     }
 
+    /// The cluster has come to rest, so it can afford to lose a disk again.
+    pub fn allow_loss(&mut self, world: &mut World) {
+        self.heir = None;
+        if let Some(lost) = world.judge.facts.lost.take() {
+            world.judge.facts.also_lost.insert(lost);
+            world.destroy(lost);
+        }
+    }
+
     /// Switches off what may be, and has the lost node replaced or removed. This goes on when the faults have ended.
     pub fn mend(&mut self, world: &mut World) {
         world.switch_off_spent();
@@ -105,7 +125,10 @@ impl Keeper {
         let Some(lost) = world.judge.facts.lost.filter(|lost| is_forgotten || world.members().contains(lost)) else {
             return;
         };
-        if self.heir.is_none() && world.rng.random_range(0..2) == 0 {
+        let layout = &world.judge.facts.layout;
+        let is_owner = |node: &usize| *node != lost && layout.duty(incarnation(*node)) == Duty::Own;
+        let are_enough = world.members().into_iter().filter(is_owner).count() >= layout.replication_factor as usize;
+        if self.heir.is_none() && !(self.shape.is_thrifty && are_enough) && world.rng.random_range(0..2) == 0 {
             self.heir = Some(world.add_machine());
         }
         let newcomers =

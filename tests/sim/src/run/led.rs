@@ -107,7 +107,7 @@ impl Led {
                     did.into_iter().for_each(|did| self.end(&put.key, place, world.now, did));
                     self.clients[c].read.insert(put.key, (context, put.value.map(|_| put.request)));
                 }
-                (Request::Put(put), Err(Failure::Conflict | Failure::AlreadyExists { .. })) if !put.is_retry => {
+                (Request::Put(put), Err(Failure::Conflict | Failure::AlreadyExists { .. })) => {
                     if let Some(Did::Swap(from, _)) = place.map(|place| self.history[&put.key][place].did) {
                         self.end(&put.key, place, world.now, Did::Differs(from));
                     }
@@ -194,6 +194,14 @@ impl Led {
         self.send(world, c, Request::Put(put), Some(place));
     }
 
+    /// Forgets all answers from `since` on. Their puts have an unknown outcome again.
+    pub fn forget(&mut self, since: Time) {
+        for operation in self.history.values_mut().flatten() {
+            operation.end.take_if(|end| *end >= since);
+        }
+        self.aged.clear();
+    }
+
     /// Reports each key whose history has no order.
     pub fn judge(&self, world: &mut World) {
         for (key, history) in &self.history {
@@ -252,7 +260,10 @@ fn has_order(history: &[Operation], done: u64, value: Value, seen: &mut HashSet<
 }
 
 fn is_unknown(failure: &Failure) -> bool {
-    matches!(failure, Failure::QuorumNotReached { .. } | Failure::DeadlineExceeded { .. } | Failure::NotReady(_))
+    matches!(
+        failure.cause(),
+        Failure::QuorumNotReached { .. } | Failure::DeadlineExceeded { .. } | Failure::NotReady(_)
+    )
 }
 
 #[cfg(test)]

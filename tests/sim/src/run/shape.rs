@@ -6,6 +6,7 @@ use driftkv_core::config::{ClusterConfig, Limits, Mode};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
+use super::sequel::Act;
 use crate::world::{PARTITIONS, Tuning};
 
 /// The parameters of a run.
@@ -35,6 +36,12 @@ pub struct Shape {
     pub is_led: bool,
     /// Whether faults chase the leader, instead of coming at random.
     pub hunts_leaders: bool,
+    /// Whether a lost node is removed without a replacement whenever enough members are left.
+    pub is_thrifty: bool,
+    /// Whether a client invents writers.
+    pub has_forger: bool,
+    /// What happens after the cluster has come to rest for the first time.
+    pub sequel: &'static [Act],
 }
 
 impl Shape {
@@ -63,6 +70,7 @@ impl Shape {
         if seed.is_multiple_of(4) {
             (shape.config.read_quorum, shape.config.write_quorum) = (1, 3);
         }
+        (shape.is_thrifty, shape.sequel) = (seed % 5 == 3, Act::all_of(seed));
         shape
     }
 
@@ -76,6 +84,19 @@ impl Shape {
         shape.tuning.sync_ms = shape.tuning.sync_ms.min(40);
         shape.keys = if shape.is_led { 4 } else { shape.keys.clamp(4, 12) };
         shape
+    }
+
+    /// The same shape, but for some seeds with slow links or a client that invents writers.
+    pub fn with_hardships(mut self, seed: u64) -> Shape {
+        if seed % 17 == 16 {
+            self.tuning.bandwidth = Some(150_000 + seed / 17 % 4 * 100_000);
+            self.keys = self.keys.min(8);
+        }
+        // Stand-ins forget a record with each handoff, so only owners can keep to a limit.
+        if seed % 7 == 5 && !(self.config.sloppy || self.is_led || self.changes_members || self.tuning.reaps) {
+            (self.has_forger, self.tuning.unknown_writers_max) = (true, 4_096);
+        }
+        self
     }
 
     /// The shape that belongs to this seed.
@@ -112,10 +133,14 @@ impl Shape {
                 tree_interval_ms: if rng.random_range(0..3) == 0 { 300 } else { 20 },
                 unknown_writers_max,
                 reaps: false,
+                bandwidth: None,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
             is_led: false,
             hunts_leaders: false,
+            is_thrifty: false,
+            has_forger: false,
+            sequel: &[],
             changes_members: false,
             changes_layout: rng.random_range(0..3) == 0,
         }

@@ -165,9 +165,10 @@ impl World {
             return;
         }
         let boots = (self.machines[from].boot, self.machines[to].boot);
+        let Some(queue_ms) = self.slow_links.carry((from, to, boots), &envelope, self.now) else { return };
         let bytes = network::encode(envelope);
         for delay in delays {
-            self.after(delay, Due::Arrive { from, to, boots, bytes: bytes.clone() });
+            self.after(queue_ms + delay, Due::Arrive { from, to, boots, bytes: bytes.clone() });
         }
     }
 

@@ -71,6 +71,8 @@ pub struct Machine {
     pub is_gone: bool,
     /// The disk as it was before the running boot.
     pub snapshot: Disk,
+    /// The node whose disk this one has from a backup.
+    pub restored_from: Option<usize>,
     /// The nodes to which this node believes it has a link.
     pub links: BTreeSet<usize>,
     /// The newest commit that was synced, if the node does not know of it yet. This happens while

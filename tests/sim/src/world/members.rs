@@ -64,12 +64,16 @@ impl World {
         true
     }
 
-    /// What has not come to rest of the changes of members, if anything.
+    /// The layout, if partitions still have to move or a lost node is still a member.
+    pub fn unmoved(&self) -> Option<String> {
+        let facts = &self.judge.facts;
+        let is_done = facts.layout.is_settled() && !self.members().into_iter().any(|node| facts.is_lost(node));
+        (!is_done).then(|| format!("the layout is not settled: {:?}", facts.layout))
+    }
+
+    /// What else has not come to rest of the changes of members, if anything.
     pub fn unsettled(&self) -> Option<String> {
         let layout = &self.judge.facts.layout;
-        if !layout.is_settled() || self.judge.facts.lost.is_some_and(|lost| self.members().contains(&lost)) {
-            return Some(format!("the layout is not settled: {layout:?}"));
-        }
         if let Some(node) = self.present().into_iter().find(|node| {
             self.layout_of(*node).is_some()
                 && !self.machines[*node].node.as_ref().is_some_and(|node| node.is_serving())

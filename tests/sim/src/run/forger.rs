@@ -1,0 +1,59 @@
+//! A client that invents writers. Each of its puts has a context with a valid checksum, which names new ones. It
+//! has a key of its own.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use driftkv_core::causality::{Actor, Context, Epoch};
+use driftkv_core::effect::{Intent, Put, Request};
+use driftkv_core::id::{Incarnation, Key, RequestId};
+use driftkv_core::time::Time;
+
+use super::shape::Shape;
+use crate::facts::Sent;
+use crate::world::{CLUSTER, MACHINES_MAX, WRITERS_MAX, World};
+
+/// The first token of its requests. Those of all other clients are lower.
+pub const FORGED: u64 = 1 << 32;
+const INTERVAL_MS: u64 = 150;
+
+/// The forger of a run.
+#[derive(Debug)]
+pub struct Forger {
+    /// When it sends its next put; `None` if the run has no forger.
+    next: Option<Time>,
+}
+
+impl Forger {
+    /// It has sent nothing yet.
+    pub fn new(shape: Shape) -> Forger {
+        Forger { next: shape.has_forger.then_some(Time(INTERVAL_MS)) }
+    }
+
+    /// If it is time, sends a put. Nobody waits for the answer.
+    pub fn act(&mut self, world: &mut World) {
+        let Some(Time(at)) = self.next.filter(|next| world.now >= *next) else { return };
+        self.next = Some(Time(at + INTERVAL_MS));
+        let (key, token) = (Key::new("b", "forged"), FORGED + at);
+        let incarnation = Incarnation(MACHINES_MAX as u64 + at);
+        let writer = |number| (Actor { incarnation, epoch: Epoch { boot: 1, number } }, 1);
+        let context = Context((0..WRITERS_MAX as u64 * 3 / 4).map(writer).collect());
+        let put = Put {
+            context: context.to_token(CLUSTER, &key),
+            key,
+            value: Some(Bytes::from_static(b"forged")),
+            ttl_ms: None,
+            intent: Intent::WithContext,
+            request: RequestId(u128::from(token) << 64),
+            is_retry: false,
+            r: 0,
+            w: 0,
+            timeout_ms: 0,
+        };
+        let (seen, attempts, refusals, primaries) = (BTreeSet::new(), 1, 0, 0);
+        let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
+        world.judge.facts.sent.insert(put.request, sent);
+        let node = world.any_node();
+        world.ask(node, token, Request::Put(put));
+    }
+}

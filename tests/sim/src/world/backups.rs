@@ -1,0 +1,67 @@
+//! Holds, copies of disks, and machines that start from them.
+//! Not here: when that happens (`run/backup.rs`).
+
+use driftkv_core::effect::{AdminRequest, Input};
+use driftkv_core::layout::{Layout, Restored};
+use driftkv_core::store::{Space, Store};
+
+use super::disk::{Disk, Write};
+use super::machine::Machine;
+use super::{BOOTSTRAP, Due, TICK_MS, World, incarnation, member};
+
+/// The id of the hold, and how long it lasts. No clock jumps that far.
+const HOLD: u64 = 5;
+const HOLD_MS: u64 = 3_600_000;
+
+/// What the disk of a node had synced at one moment.
+pub struct Snapshot {
+    /// The node.
+    pub of: usize,
+    /// The layout on it.
+    pub layout: Layout,
+    disk: Disk,
+    boot: u32,
+}
+
+impl World {
+    /// Asks `node` to begin the hold, or to end it.
+    pub fn set_hold(&mut self, node: usize, is_on: bool) {
+        let request = AdminRequest::Hold { id: HOLD, for_ms: if is_on { HOLD_MS } else { 0 } };
+        self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
+    }
+
+    /// Whether the hold is on the disk of `node`.
+    pub fn is_held(&self, node: usize) -> bool {
+        self.machines[node].disk.durable(Space::Meta, b"hold").is_some()
+    }
+
+    /// Copies the disk of a node that is held. The node may be running.
+    pub fn take_snapshot(&mut self, of: usize) -> Snapshot {
+        let (mut disk, boot) = (self.machines[of].disk.clone(), self.machines[of].boot);
+        disk.crash(0);
+        let layout = disk.durable(Space::Meta, b"layout").expect("a node that holds has a layout");
+        self.trace.note(self.now, || format!("the disk of n{of} is copied for a backup"));
+        Snapshot { of, layout: Layout::decode(layout.clone()).expect("a node stores whole layouts"), disk, boot }
+    }
+
+    /// Starts one more node on a snapshot. It waits for the restore.
+    pub fn start_from(&mut self, Snapshot { of, layout, disk, boot }: Snapshot) -> Restored {
+        let node = self.count();
+        let contents = [Space::Meta, Space::Data, Space::Hints].into_iter().flat_map(|space| {
+            let pairs = disk.scan(space, b"", None, usize::MAX).expect("the store works");
+            pairs.into_iter().map(move |(key, value)| Write { space, key, old: None, new: Some(value) })
+        });
+        self.judge.copied(node, &contents.collect::<Vec<_>>());
+        let clock = self.machines[of].clock;
+        self.machines.push(Machine { disk, boot, clock, restored_from: Some(of), ..Machine::default() });
+        self.start(node);
+        self.after(TICK_MS, Due::Tick { node });
+        Restored { member: member(node), from: Some(incarnation(of)), hold: HOLD, layout_version: layout.version }
+    }
+
+    /// Asks `node` to make a cluster of these nodes.
+    pub fn restore(&mut self, node: usize, nodes: Vec<Restored>) {
+        let request = AdminRequest::Restore { nodes, accepts_loss: false };
+        self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
+    }
+}
