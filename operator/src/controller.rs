@@ -25,7 +25,7 @@
 //! - `run` starts the watches, and `election` lets one operator act at a time.
 //! - `fence` stops the writes of an operator that may have lost its lease.
 //! - `reconcile` is one pass, with the steps above.
-//! - `nodes` speaks with the admin ports of nodes.
+//! - `nodes` speaks with the admin ports of nodes, and `terms` says in which term.
 //! - `reason` lists every reason that a condition or an event can give.
 
 pub mod apply;
@@ -51,6 +51,7 @@ pub mod resources;
 pub mod run;
 pub mod selftest;
 pub mod snapshots;
+pub mod terms;
 pub mod token;
 pub mod traces;
 pub mod web;

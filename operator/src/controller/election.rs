@@ -6,7 +6,7 @@
 //! - An operator that could not renew until [`Times::renew_deadline`] stops acting before another
 //!   may start. It writes nothing in the meantime (`fence`).
 //! - A lease alone does not stop a late write. So deletions name the UID of the object (`apply`),
-//!   and nodes refuse calls with an older [`Term`] than they have seen.
+//!   and nodes refuse calls with an older [`Term`] than they have seen (`terms`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -95,41 +95,35 @@ pub struct Term(Arc<Known>);
 struct Known {
     /// Zero until this process holds the lease for the first time.
     current: AtomicU64,
-    /// The newest term that a node has seen. It is above ours if somebody deleted the Lease,
-    /// because the count then started again.
-    seen: AtomicU64,
-    /// Nobody else can hold the lease before this time. `None`: we never held it.
-    until: Mutex<Option<Instant>>,
+    /// When the last write of the lease began. Nobody else can hold the lease before the second
+    /// time. `None`: we never held it.
+    held: Mutex<Option<(Instant, Instant)>>,
 }
 
 impl Term {
-    /// The term to send to nodes. `None`: there is no election.
+    /// The term of the lease. `None`: there is no election.
     pub fn get(&self) -> Option<u64> {
         Some(self.0.current.load(Ordering::SeqCst)).filter(|term| *term > 0)
     }
 
-    /// Learns of a term that a node has seen.
-    ///
-    /// If this process holds the lease, it moves to that term with its next renewal. If it has lost
-    /// the lease, it cannot.
-    pub fn raise(&self, seen: u64) {
-        self.0.seen.fetch_max(seen, Ordering::SeqCst);
-    }
-
     /// Whether the lease is still ours for certain.
     pub fn is_held(&self) -> bool {
-        let until = *self.0.until.lock().unwrap_or_else(PoisonError::into_inner);
-        until.is_some_and(|until| Instant::now() < until)
+        self.held().is_some_and(|(_, until)| Instant::now() < until)
     }
 
-    /// Records that the lease was written with this term, and must be renewed by `until`.
-    pub(super) fn hold(&self, term: i32, until: Instant) {
-        *self.0.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
+    /// Whether we have renewed the lease after `moment`. Then we had no successor at that moment.
+    pub(super) fn is_renewed_after(&self, moment: Instant) -> bool {
+        self.held().is_some_and(|(began, _)| began > moment)
+    }
+
+    /// Records that a write of the lease with this term `began`, and counts for the time `valid`.
+    pub(super) fn hold(&self, term: i32, began: Instant, valid: Duration) {
+        *self.0.held.lock().unwrap_or_else(PoisonError::into_inner) = Some((began, began + valid));
         self.0.current.store(u64::try_from(term).unwrap_or_default(), Ordering::SeqCst);
     }
 
-    fn at_least(&self, term: i32) -> i32 {
-        term.max(i32::try_from(self.0.seen.load(Ordering::SeqCst)).unwrap_or(i32::MAX))
+    fn held(&self) -> Option<(Instant, Instant)> {
+        *self.0.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -248,7 +242,7 @@ impl Election {
         self.observe(Some(&lease), Instant::now());
         self.renewed = began;
         let term = lease.spec.and_then(|spec| spec.lease_transitions).unwrap_or_default();
-        self.term.hold(term, began + self.times.renew_deadline);
+        self.term.hold(term, began, self.times.renew_deadline);
         Ok(true)
     }
 
@@ -284,11 +278,7 @@ impl Election {
             lease_duration_seconds: Some(i32::try_from(self.times.lease.as_secs()).unwrap_or(i32::MAX)),
             acquire_time: if is_ours { before.acquire_time } else { Some(MicroTime(now)) },
             renew_time: Some(MicroTime(now)),
-            lease_transitions: Some(self.term.at_least(if is_ours {
-                transitions
-            } else {
-                transitions.saturating_add(1)
-            })),
+            lease_transitions: Some(if is_ours { transitions } else { transitions.saturating_add(1) }),
             ..LeaseSpec::default()
         }
     }

@@ -86,7 +86,7 @@ mod tests {
         for method in &writes {
             assert!(ask(method.clone()).await.unwrap_err().to_string().contains("lease is not held"));
         }
-        term.hold(1, tokio::time::Instant::now() + Duration::from_secs(10));
+        term.hold(1, tokio::time::Instant::now(), Duration::from_secs(10));
         for method in &writes {
             ask(method.clone()).await.unwrap();
         }

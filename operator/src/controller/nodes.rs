@@ -20,7 +20,7 @@ use driftkv_proto::v1::{
 };
 use tonic::{Code, Response, Status};
 
-use super::election::Term;
+use super::terms::ClusterTerm;
 use super::token::Tokens;
 
 /// How long a node may take to answer.
@@ -50,14 +50,14 @@ pub enum FaultsError {
 pub struct Speaker {
     /// The tokens to try, one after another.
     pub tokens: Tokens,
-    /// The term of the lease.
-    pub term: Term,
+    /// The term for this cluster.
+    pub term: ClusterTerm,
     needed_older: Arc<AtomicBool>,
 }
 
 impl Speaker {
     /// Asks nodes with these tokens, in this term.
-    pub fn new(tokens: Tokens, term: Term) -> Speaker {
+    pub fn new(tokens: Tokens, term: ClusterTerm) -> Speaker {
         Speaker { tokens, term, needed_older: Arc::default() }
     }
 

@@ -34,6 +34,7 @@ use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, look_for, observe};
 use super::plan::{self, Inputs, with_error};
 use super::resources::{Defaults, Wanted, build, build_in};
+use super::terms::Terms;
 use super::token;
 use super::traces::{Phases, Traces};
 use crate::crd::{KVCluster, KVClusterStatus};
@@ -58,6 +59,8 @@ pub struct Context {
     pub allows_chaos: bool,
     /// The newest generation of each KVCluster that was read.
     newest: Newest,
+    /// The terms that the nodes of each KVCluster need, if they are above that of the lease.
+    terms: Terms,
     /// Where the pods were when the layout last had all their zones.
     homes: Homes,
     /// How many passes failed in a row, by the UID of the KVCluster.
@@ -70,8 +73,21 @@ impl Context {
         let recorder = Recorder::new(client.clone(), MANAGER.into());
         let (metrics, traces) = (Metrics::default(), Traces::default());
         let (newest, homes, failures) = (Newest::default(), Homes::default(), Mutex::default());
-        let (term, allows_chaos) = (Term::default(), false);
-        Context { client, admin, recorder, defaults, metrics, traces, term, allows_chaos, newest, homes, failures }
+        let (term, terms, allows_chaos) = (Term::default(), Terms::default(), false);
+        Context {
+            client,
+            admin,
+            recorder,
+            defaults,
+            metrics,
+            traces,
+            term,
+            allows_chaos,
+            newest,
+            terms,
+            homes,
+            failures,
+        }
     }
 
     /// Counts one more failure of this object. Returns how many there were in a row.
@@ -126,6 +142,7 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
         Some(read) => context.newest.check(uid, read.meta().generation.unwrap_or_default())?,
         None => {
             context.newest.forget(uid);
+            context.terms.forget(uid);
             context.homes.forget(uid);
         }
     }
@@ -176,7 +193,8 @@ async fn prepare(
 ) -> Result<Ready, Error> {
     let is_paused = super::names::pause(cluster).is_some();
     let tokens = phases.time("token", token::ensure(&context.client, cluster, !is_paused)).await?;
-    let speaker = Speaker::new(tokens, context.term.clone());
+    let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
+    let speaker = Speaker::new(tokens, context.terms.of(uid, &context.term));
     let admin = context.admin.spoken_to_by(&speaker);
     let again = phases.time("chaos", chaos::pass(context, admin.as_ref(), cluster, done)).await?;
     Ok(Ready { admin, speaker, again })

@@ -8,7 +8,7 @@ use kube::Api;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::{Decision, Election, Seen, Term, Times, decide};
+use super::{Decision, Election, Seen, Times, decide};
 use server::{Fault, Server};
 
 const LEASE: Duration = Duration::from_secs(15);
@@ -93,19 +93,6 @@ fn two_never_act_at_once() {
         }
     }
     assert!(takeovers > 1_000, "{takeovers}");
-}
-
-#[test]
-fn a_lease_that_was_deleted_begins_no_older_term() {
-    let term = Term::default();
-    assert_eq!(term.get(), None, "without an election nothing is said");
-    term.hold(3, tokio::time::Instant::now());
-    assert_eq!((term.get(), term.at_least(4)), (Some(3), 4));
-    // A node has seen term 9, so a new Lease must start there.
-    term.clone().raise(9);
-    assert_eq!((term.get(), term.at_least(1)), (Some(3), 9));
-    term.raise(u64::MAX);
-    assert_eq!(term.at_least(1), i32::MAX);
 }
 
 /// An election that the process `a` has won on `server`.
