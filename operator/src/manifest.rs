@@ -126,9 +126,30 @@ pub fn parse_manifest(text: &str, file: &str) -> Result<Manifest, ManifestError>
     let object = only_cluster(all_objects(text).map_err(syntax)?, file)?;
     check(wrong_heads(&object))?;
     let Some(placed) = &object.placed else { return Err(syntax(Refusal::custom(format!("is no {KIND}")))) };
+    check_units(placed).map_err(syntax)?;
     let Document { metadata, spec, .. } = Document::deserialize(placed).map_err(syntax)?;
     check(rules::problems(&metadata, &spec))?;
     Ok(Manifest { metadata, spec })
+}
+
+/// Refuses a bare number where a unit is needed. The usual advice to write it in quotes would not help.
+fn check_units(cluster: &Placed) -> Result<(), Refusal> {
+    let forever = format!("a duration, such as 90s, 1h30m or 7d; {}", rules::NO_TTL);
+    let fields: [(&[&str], &str, &str); 3] = [
+        (&["spec", "defaultTtl"], "s", &forever),
+        (&["spec", "reapAfter"], "s", "a duration, such as 90s, 1h30m or 7d"),
+        (&["spec", "tracing", "otlpSample"], "%", "a share, such as 1%"),
+    ];
+    for (path, unit, expected) in fields {
+        let Some(placed) = path.iter().try_fold(cluster, |within, name| within.field(name)) else { continue };
+        let message = match placed.value {
+            Value::Whole(number @ 1..) => format!("{number} needs a unit, as in {number}{unit}; expected {expected}"),
+            Value::Whole(_) | Value::Fraction(_) | Value::Bool(_) => format!("expected {expected}"),
+            _ => continue,
+        };
+        return Err(Refusal { at: Some(placed.at), message });
+    }
+    Ok(())
 }
 
 /// The only KVCluster of `objects`, or their only object.

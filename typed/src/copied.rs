@@ -6,13 +6,27 @@ const SPACES: [char; 4] = ['\u{a0}', '\u{2007}', '\u{202f}', '\u{3000}'];
 /// Letters that nobody sees, because they have no width.
 const HIDDEN: [char; 4] = ['\u{ad}', '\u{200b}', '\u{2060}', '\u{feff}'];
 
-/// Adds to `why` what else is wrong with `text`, if it is one of these things.
+/// Adds to `why` what else is wrong with `text`, if it is one of these things. A limit of the
+/// parser is put into plain words.
 pub fn explained(why: String, text: &str) -> String {
+    let why = limit(&why).map_or(why, str::to_owned);
     let found = (1_usize..).zip(text.lines()).find_map(|(number, line)| Some((number, mark(line)?)));
     match found {
         Some((number, what)) => format!("{why}; line {number} {what}"),
         None => why,
     }
+}
+
+/// Which limit the parser's message `why` is about, if any.
+fn limit(why: &str) -> Option<&'static str> {
+    let (_, breach) = why.split_once("budget breached: ").or_else(|| why.split_once("limits breached: "))?;
+    Some(match breach.split(' ').next() {
+        Some("Depth") => "lists and fields are nested too deeply; allowed are 64 levels",
+        _ if breach.contains("Alias") || breach.contains("Anchor") || breach.contains("Merge") => {
+            "there are too many anchors (&) and references (*); write the values out"
+        }
+        _ => "the document has too many values, or too long ones",
+    })
 }
 
 fn mark(line: &str) -> Option<&'static str> {

@@ -3,11 +3,18 @@
 
 use std::fmt;
 
+/// So many zeros in a row are a hole, and no part of another format.
+const ZEROS_MIN: usize = 16;
+
 /// Why a file is not text that can be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NotText {
     /// The file is compressed by this program.
     Compressed(&'static str),
+    /// The file is a tar archive.
+    Archive,
+    /// Zeros stand where the text should go on, as a crash or an interrupted copy leaves them.
+    Zeros,
     /// The file begins like text in this encoding, but is damaged or cut short.
     Damaged(&'static str),
     /// The file is in another encoding, or no text at all. `line` counts from 1.
@@ -21,6 +28,11 @@ impl fmt::Display for NotText {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             NotText::Compressed(program) => write!(out, "is compressed by {program}: unpack it first"),
+            NotText::Archive => write!(out, "is a tar archive: unpack it with `tar -xf`, and name the file in it"),
+            NotText::Zeros => write!(
+                out,
+                "has zero bytes in place of text, as a crash or an interrupted copy leaves them: use a whole copy"
+            ),
             NotText::Damaged(encoding) => write!(out, "begins as text in {encoding}, but is damaged: save it as UTF-8"),
             NotText::Unknown { line } => write!(out, "is not text in UTF-8 (see line {line}): save it as UTF-8"),
         }
@@ -35,6 +47,8 @@ impl std::error::Error for NotText {}
 /// two ASCII characters.
 pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
     let text = match bytes.as_slice() {
+        // Order: an archive begins with a name and zeros, which may look like UTF-16.
+        archive if is_tar(archive) => return Err(NotText::Archive),
         // Order: the mark of UTF-32 begins with that of UTF-16.
         [0xFF, 0xFE, 0, 0, letters @ ..] => of_letters(letters, u32::from_le_bytes)?,
         [0, 0, 0xFE, 0xFF, letters @ ..] => of_letters(letters, u32::from_be_bytes)?,
@@ -55,8 +69,19 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
     }
 }
 
+/// Whether the first header has the mark of POSIX or that of GNU.
+fn is_tar(bytes: &[u8]) -> bool {
+    bytes.get(257..).is_some_and(|mark| mark.starts_with(b"ustar\0") || mark.starts_with(b"ustar  \0"))
+}
+
 /// The first `end` of `bytes` are text, and the next one is not.
 fn unknown(bytes: &[u8], end: usize) -> NotText {
+    // The zeros may begin within a letter.
+    let letter = bytes.iter().skip(end).take(3).take_while(|byte| !byte.is_ascii()).count();
+    let rest = bytes.get(end + letter..).unwrap_or_default();
+    if !rest.is_empty() && rest.iter().take(ZEROS_MIN).all(|byte| *byte == 0) {
+        return NotText::Zeros;
+    }
     NotText::Unknown { line: bytes.iter().take(end).filter(|byte| **byte == b'\n').count() + 1 }
 }
 
@@ -123,6 +148,20 @@ mod tests {
         assert_eq!(decode(Vec::new()).unwrap(), "");
         let joined = format!("{marked}{marked}a: \u{FEFF}b");
         assert_eq!(decode(joined.into_bytes()).unwrap(), format!("{TEXT}{TEXT}a: \u{FEFF}b"));
+    }
+
+    #[test]
+    fn zeros_and_archives_are_not_taken_for_another_encoding() {
+        let zeros = [0; 512].as_slice();
+        let cut_in_a_letter = TEXT.as_bytes().split_at(8).0;
+        let wide = utf16(TEXT, u16::to_le_bytes);
+        for parts in [[TEXT.as_bytes(), &[0]], [cut_in_a_letter, zeros], [zeros, TEXT.as_bytes()], [&wide, zeros]] {
+            assert_eq!(decode(parts.concat()), Err(NotText::Zeros), "{parts:x?}");
+        }
+        for mark in ["ustar\u{0}00", "ustar  \0"] {
+            let archive = [b"a.yaml", zeros.split_at(251).0, mark.as_bytes(), zeros].concat();
+            assert_eq!(decode(archive), Err(NotText::Archive));
+        }
     }
 
     #[test]

@@ -13,6 +13,9 @@ use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
 use crate::spec::{Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, Toleration, TracingSpec};
 
+/// How a manifest says what `--ttl never` says.
+pub(super) const NO_TTL: &str = "leave the field out if values should never expire";
+
 /// The longest name that Kubernetes gives to objects.
 const NAME_MAX: usize = 253;
 /// The most entries of each list and map for the pods.
@@ -31,9 +34,9 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
         "spec.unsafeLeadership is true; it needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
             .to_owned()
     });
-    for (field, text) in [("spec.defaultTtl", &spec.default_ttl), ("spec.reapAfter", &spec.reap_after)] {
-        problems.text(field, text.as_deref(), 24, is_duration, "a duration of at least 1s, such as 90s, 1h30m or 7d");
-    }
+    let duration = "a duration of at least 1s, such as 90s, 1h30m or 7d";
+    problems.text("spec.defaultTtl", spec.default_ttl.as_deref(), 24, is_duration, &format!("{duration}; {NO_TTL}"));
+    problems.text("spec.reapAfter", spec.reap_after.as_deref(), 24, is_duration, duration);
     problems.storage(spec);
     problems.reserved(spec.limits.disk_bytes_reserved);
     problems.zones(&spec.zones);

@@ -124,6 +124,28 @@ fn a_value_of_the_wrong_type_is_reported_with_its_place() {
     assert_eq!(refused("name: demo", "name: demo\n  labels: {release: 1}"), format!("demo.yaml:5:21: {text}"));
 }
 
+#[test]
+fn the_limit_of_nesting_is_named_in_plain_words() {
+    let said = refused_spec(&format!("  zones: {}{}\n", "[".repeat(63), "]".repeat(63)));
+    assert!(said.ends_with("lists and fields are nested too deeply; allowed are 64 levels"), "{said}");
+    let said = refused_spec(&format!("  zones: {}{}\n", "[".repeat(62), "]".repeat(62)));
+    assert!(said.ends_with("expected text"), "{said}");
+}
+
+#[test]
+fn the_advice_for_a_time_to_live_leads_to_a_manifest_that_is_taken() {
+    for field in ["defaultTtl", "reapAfter"] {
+        let said = refused_spec(&format!("  {field}: 3600\n"));
+        assert!(said.contains("3600 needs a unit, as in 3600s") && !said.contains("quotes"), "{said}");
+        let mended = format!("{SMALLEST}  {field}: 3600s\n");
+        parse_manifest(&mended, "demo.yaml").unwrap();
+    }
+    for forever in ["never", "0", "0s", "-1", "off"] {
+        let said = refused_spec(&format!("  defaultTtl: {forever}\n"));
+        assert!(said.ends_with("leave the field out if values should never expire"), "{said}");
+    }
+}
+
 /// What `kubectl get -o yaml` prints, and what generators write.
 #[test]
 fn what_the_api_server_and_generators_add_is_no_mistake() {
