@@ -25,11 +25,12 @@ pub fn run(args: &CheckArgs) -> Result<(), Failure> {
     }
     let judges = &args.history.judges;
     let expected = (!judges.expect.is_empty()).then_some(&judges.expect[..]);
-    let judge = |run: &std::path::PathBuf| {
-        let verdict = run_verdict::judge(run, expected, &judges.budget(), judges.choice());
+    let beside_deletes = run_verdict::beside_deletes(&args.runs).map_err(|error| bad(error.to_string()))?;
+    let judge = |(run, has_deleted): (&std::path::PathBuf, bool)| {
+        let verdict = run_verdict::judge_beside(run, has_deleted, expected, &judges.budget(), judges.choice());
         verdict.map_err(|error| bad(error.to_string()))
     };
-    let verdicts = args.runs.iter().map(judge).collect::<Result<Vec<RunVerdict>, Failure>>()?;
+    let verdicts = args.runs.iter().zip(beside_deletes).map(judge).collect::<Result<Vec<RunVerdict>, Failure>>()?;
     let verdict = verdicts.iter().map(|run| run.verdict).max().unwrap_or_default();
     match args.output {
         Output::Json | Output::Yaml => {

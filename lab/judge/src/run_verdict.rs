@@ -11,6 +11,7 @@
 //! - `properties`: what can be promised or expected.
 //! - `register`: which keys are plain registers.
 //! - `judge`: everything about one run.
+//! - `company`: other runs that deleted at the same time.
 //! - `measures`: the judges' findings as counts, rates and examples.
 //! - `leaders`: stores that have them.
 //! - `witnesses`: the operations that show a finding.
@@ -19,6 +20,7 @@
 //! - `words`: the verdict as text.
 
 mod asked;
+mod company;
 mod conditions;
 mod findings;
 mod judge;
@@ -32,9 +34,10 @@ mod tests;
 mod witnesses;
 mod words;
 
+pub use company::beside_deletes;
 pub use conditions::Conditions;
 pub use findings::{Findings, Nearby};
-pub use judge::{Left, RunVerdict, judge, judge_with};
+pub use judge::{Left, RunVerdict, judge, judge_beside, judge_with};
 pub use leaders::Leaders;
 pub use measures::wilson;
 pub use measures::{Distance, Example, Spread, StaleReads, Values};

@@ -44,6 +44,19 @@ pub struct RunHistory {
     pub refused: HashMap<Value, u64>,
 }
 
+impl RunHistory {
+    /// Notes that somebody else may have deleted any key.
+    pub fn note_unseen_deletes(&mut self) {
+        let Account { keys, names } = &mut self.imported.account;
+        let unseen = names.value(UNSEEN_DELETE);
+        for key in keys {
+            if let Err(place) = key.foreign.binary_search(&unseen) {
+                key.foreign.insert(place, unseen);
+            }
+        }
+    }
+}
+
 /// Reads the history at `path`, and also shows each record to `look`, with the number of its line.
 ///
 /// Errors: the file cannot be read, or a line is not a record. In a complete history, also a write

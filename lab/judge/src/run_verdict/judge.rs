@@ -10,6 +10,7 @@ use foldhash::{HashSet, HashSetExt};
 use serde::Serialize;
 
 use super::asked::Asked;
+use super::company::history_of;
 use super::findings::{self, Findings};
 use super::leaders::{self, Leaders};
 use super::measures::{Distance, Example, StaleReads, Values};
@@ -17,7 +18,7 @@ use super::register::{as_register, is_register};
 use super::witnesses::Witnesses;
 use super::{Conditions, Judged, Promises, Property, Quorums};
 use crate::Verdict;
-use crate::history::{self, ReadError, Record};
+use crate::history::{ReadError, Record};
 use crate::import::{self, RunHistory};
 use crate::judges::account::{Account, Did, Key, Names, Seen, Value};
 use crate::judges::linearizable::{self, Choice, Model, Report};
@@ -102,7 +103,18 @@ pub fn judge(
     budget: &Budget,
     choice: Choice,
 ) -> Result<RunVerdict, ReadError> {
-    judge_with(directory, expected, budget, choice, |_, _| {}).map(|(verdict, _)| verdict)
+    judge_beside(directory, false, expected, budget, choice)
+}
+
+/// Like [`judge`]. If another run `has_deleted` beside this one, any key may have been emptied.
+pub fn judge_beside(
+    directory: &Path,
+    has_deleted: bool,
+    expected: Option<&[Property]>,
+    budget: &Budget,
+    choice: Choice,
+) -> Result<RunVerdict, ReadError> {
+    read_and_judge(directory, has_deleted, expected, budget, choice, |_, _| {}).map(|(verdict, _)| verdict)
 }
 
 /// Like [`judge`], and also shows each record with its line number to `look`. So the file is read
@@ -112,13 +124,24 @@ pub fn judge_with(
     expected: Option<&[Property]>,
     budget: &Budget,
     choice: Choice,
+    look: impl FnMut(u64, &Record),
+) -> Result<(RunVerdict, Findings), ReadError> {
+    read_and_judge(directory, false, expected, budget, choice, look)
+}
+
+fn read_and_judge(
+    directory: &Path,
+    is_beside_deletes: bool,
+    expected: Option<&[Property]>,
+    budget: &Budget,
+    choice: Choice,
     mut look: impl FnMut(u64, &Record),
 ) -> Result<(RunVerdict, Findings), ReadError> {
-    let path = if directory.is_file() { directory.to_owned() } else { directory.join(history::FILE) };
+    let path = history_of(directory);
     let mut conditions = Conditions::default();
     let (mut doubtful, mut known) = (HashSet::new(), judges::leaders::Leaders::default());
     let (mut asked, mut quorums) = (Asked::default(), Quorums::default());
-    let history = import::read_run(&path, |line, record| {
+    let mut history = import::read_run(&path, |line, record| {
         conditions.add(line, record, &mut quorums);
         if record.attempts > 1 {
             doubtful.insert(line);
@@ -130,6 +153,9 @@ pub fn judge_with(
         asked.note(line, record);
         look(line, record);
     })?;
+    if is_beside_deletes {
+        history.note_unseen_deletes();
+    }
     conditions.read_mode.clone_from(&history.header.read_mode);
     let has_samples = leaders::add_samples(&mut known, &path, &history.header.run)?;
     let leaders = leaders::told(&history.imported.account, &known, has_samples);
