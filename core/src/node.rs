@@ -126,7 +126,8 @@ impl Node {
         node.load_moves(store)?;
         node.load_chain(store)?;
         if node.shared.restoring().is_some() {
-            node.forget_halt(store);
+            // The note stays on the disk until the restore is done, because that may be given up.
+            node.shared.halted = None;
         }
         node.shared.boot_commit = store.commit()?;
         if let Some(why) = node.shared.halted.clone() {

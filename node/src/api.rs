@@ -5,6 +5,7 @@
 //! Not here: what a request does, which core decides, and which port has which service (`server`).
 
 pub mod admin;
+pub mod arriving;
 mod deadline;
 pub mod health;
 pub mod kv;

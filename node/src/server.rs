@@ -30,6 +30,7 @@ use tonic::codegen::{Service, http};
 use tonic::transport::Server;
 
 use crate::api::admin::{AdminApi, Gate, Guarded};
+use crate::api::arriving::Bounded;
 use crate::api::health::Health;
 use crate::api::kv::KvApi;
 use crate::api::peer::PeerApi;
@@ -44,6 +45,7 @@ use crate::peers::{Identity, Peers, Quorums};
 use crate::store::anew::{self, OldData};
 use crate::store::dir::{DataDir, DirError};
 use crate::store::disk::{self, DiskStore, Syncer};
+use crate::store::restore::Lineage;
 use crate::traces::{self, Exporter, Spans};
 
 /// How many bytes may be on their way before the other side has read them.
@@ -113,19 +115,23 @@ struct Ports {
 pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
     let ports = bind(&config).await?;
     let (clock, cluster) = (Clock::start(), config.cluster);
-    let (node, store, syncer, dir) = open_or_start_anew(&config, &clock)?;
+    let (node, store, syncer, lineage, _dir) = open_or_start_anew(&config, &clock)?;
     check_layout(&node, &cluster)?;
+    lineage.begin().map_err(|error| dir_failed(&config, error))?;
     tracing::info!(
-        name = %config.name, incarnation = %dir.incarnation(), boot = node.boot(), data = ?config.data,
+        name = %config.name, incarnation = %lineage.incarnation, boot = node.boot(), data = ?config.data,
         client = %config.listen_client, peer = %config.listen_peer, admin = %config.listen_admin,
         metrics = %config.listen_metrics, "starting"
     );
-    note_move(&node, dir.incarnation(), &config);
+    note_move(&node, lineage.incarnation, &config);
     let faults = Faults::new(&config.name, config.allow_faults);
-    let identity = Arc::new(Identity::new(dir.incarnation(), node.boot()));
+    let identity = Arc::new(Identity::new(lineage.incarnation, node.boot()));
     let (handle, inbox) = Handle::new();
     if let Err(error) = handle.volume().watch(&config.data, config.disk_bytes_reserved) {
         tracing::warn!(%error, "the free space is not known: no put is refused before the disk is full");
+    }
+    if lineage.is_on_trial() {
+        tokio::spawn(finish_restore(lineage, handle.serving()));
     }
     let [n, r, w] = cluster.quorums();
     let quorums = Quorums { n, r, w };
@@ -151,16 +157,31 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
 }
 
 /// The directory comes last, so that its lock is released last.
-type Opened = (Node, DiskStore, Syncer, DataDir);
+type Opened = (Node, DiskStore, Syncer, Lineage, DataDir);
 
 fn open(config: &Config, clock: &Clock) -> Result<Opened, ServeError> {
-    let mut dir = DataDir::open(&config.data)?;
-    let restored_from = dir.restore(config.restore.as_deref())?;
+    let dir = DataDir::open(&config.data)?;
     let (mut store, syncer) = disk::open(&dir, config.memory)?;
-    let (settings, now) = (config.settings(dir.incarnation()), clock.time(Instant::now()));
-    let wall_at_zero_ms = clock.wall_at_zero_ms();
+    let lineage = Lineage::of(&dir, Node::stored_layout(&store)?.as_ref(), config.restore.as_deref());
+    let lineage = lineage.map_err(|error| dir_failed(config, error))?;
+    let (settings, now) = (config.settings(lineage.incarnation), clock.time(Instant::now()));
+    let (restored_from, wall_at_zero_ms) = (lineage.earlier.clone(), clock.wall_at_zero_ms());
     let node = Node::open(Settings { restored_from, wall_at_zero_ms, ..settings }, &mut store, now)?;
-    Ok((node, store, syncer, dir))
+    Ok((node, store, syncer, lineage, dir))
+}
+
+fn dir_failed(config: &Config, error: std::io::Error) -> DirError {
+    DirError::Io { path: config.data.clone(), error }
+}
+
+/// Makes the incarnation of a copy final once the node serves.
+async fn finish_restore(lineage: Lineage, mut serving: watch::Receiver<bool>) {
+    if serving.wait_for(|serves| *serves).await.is_err() {
+        return;
+    }
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || lineage.finish()).await {
+        tracing::warn!(%error, "the end of the restore is not noted; the next start does that");
+    }
 }
 
 /// Opens the data. If it cannot serve and the flags allow it, puts it aside and begins without any.
@@ -168,13 +189,12 @@ fn open_or_start_anew(config: &Config, clock: &Clock) -> Result<Opened, ServeErr
     let why = match open(config, clock) {
         opened if !config.start_anew => return opened,
         Ok((node, ..)) if node.is_spent() => "it was rolled back, or has left its cluster".to_owned(),
-        Err(error @ (ServeError::Store(_) | ServeError::Dir(DirError::Damaged(_) | DirError::NoIncarnation(_)))) => {
-            error.to_string()
-        }
+        Err(ServeError::Store(error)) if anew::is_damage(&error) => error.to_string(),
+        Err(ServeError::Dir(error @ (DirError::Damaged(_) | DirError::NoIncarnation(_)))) => error.to_string(),
         opened => return opened,
     };
     tracing::warn!(%why, "the data cannot serve");
-    anew::order(&config.data, OldData::Keep).map_err(|error| DirError::Io { path: config.data.clone(), error })?;
+    anew::order(&config.data, OldData::Keep).map_err(|error| dir_failed(config, error))?;
     open(config, clock)
 }
 
@@ -284,14 +304,18 @@ async fn start_services(
     let mut services = JoinSet::new();
     let health = Health::new(handle.serving(), handle.turning().clone(), handle.syncing().clone()).await;
     let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
-    let kv = KvApi::new(handle.clone(), config.cluster).into_service();
-    let clients = Port::new(kv, health.service(), described(kv_server::SERVICE_NAME)?);
+    let kv = KvApi::new(handle.clone(), config.cluster);
+    let request_bytes_max = kv.request_bytes_max();
+    let clients = Port::new(kv.into_service(), health.service(), described(kv_server::SERVICE_NAME)?);
     let peer = PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone()))
         .max_decoding_message_size(FRAME_BYTES_MAX)
         .max_encoding_message_size(FRAME_BYTES_MAX);
     let admin = AdminApi::new(handle.clone(), faults.clone(), config, identity).into_service();
     let admin = Guarded::new(admin, Gate::new(config.admin_token_file.clone()));
     let operators = Port::new(admin, health.service(), described(admin_server::SERVICE_NAME)?);
+    let clients = Bounded::new(clients, request_bytes_max);
+    let peer = Bounded::new(peer, FRAME_BYTES_MAX);
+    let operators = Bounded::new(operators, crate::api::admin::REQUEST_BYTES_MAX);
     services.spawn(listen(ports.client, ports.clients_max, clients, closed.clone()));
     services.spawn(listen(ports.peer, connections::OTHERS_MAX, peer, closed.clone()));
     services.spawn(listen(ports.admin, connections::OTHERS_MAX, operators, closed.clone()));

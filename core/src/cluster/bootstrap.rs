@@ -25,9 +25,14 @@ const HISTORY_END: &[u8] = b"layouts0";
 const HISTORY_MAX: usize = 32;
 
 impl Node {
+    /// The layout that a node would have if it was opened on `store`. Nothing is changed.
+    pub fn stored_layout(store: &dyn Store) -> Result<Option<Layout>, StoreError> {
+        let layout = store.get(Space::Meta, LAYOUT)?.map(Layout::decode).transpose();
+        layout.map_err(|e| StoreError(format!("damaged layout: {}", e.0)))
+    }
+
     pub(crate) fn load_layout(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if let Some(bytes) = store.get(Space::Meta, LAYOUT)? {
-            let layout = Layout::decode(bytes).map_err(|e| StoreError(format!("damaged layout: {}", e.0)))?;
+        if let Some(layout) = Node::stored_layout(store)? {
             self.shared.outbox.layout_version = layout.version;
             self.use_layout(layout);
         }

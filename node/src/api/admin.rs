@@ -34,7 +34,7 @@ use fence::Fence;
 pub use gate::{Gate, Guarded};
 
 /// The largest request. Even a bootstrap with the most members and the longest texts is smaller.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
+pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// How long the engine may take to answer an operator.
 const ANSWER_MAX: Duration = Duration::from_secs(4);
 

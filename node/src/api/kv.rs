@@ -63,11 +63,16 @@ impl KvApi {
         KvApi { handle, cluster, pages: Arc::new(Semaphore::new(PAGES_MAX as usize)) }
     }
 
-    /// The service with its limits for messages.
-    pub fn into_service(self) -> Explained<KvServer<KvApi>> {
+    /// The largest message that gRPC accepts.
+    pub fn request_bytes_max(&self) -> usize {
         let limits = self.cluster.limits;
         let largest = (limits.value_bytes_max as usize).saturating_add(limits.key_bytes_max as usize);
-        let request_bytes_max = largest.saturating_mul(2).saturating_add(REQUEST_BYTES_MORE).min(FRAME_BYTES_MAX);
+        largest.saturating_mul(2).saturating_add(REQUEST_BYTES_MORE).min(FRAME_BYTES_MAX)
+    }
+
+    /// The service with its limits for messages.
+    pub fn into_service(self) -> Explained<KvServer<KvApi>> {
+        let (limits, request_bytes_max) = (self.cluster.limits, self.request_bytes_max());
         let service = KvServer::new(self).max_decoding_message_size(request_bytes_max);
         Explained::new(service.max_encoding_message_size(REPLY_BYTES_MAX), limits)
     }

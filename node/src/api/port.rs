@@ -18,6 +18,9 @@ use tonic_reflection::server::{v1, v1alpha};
 use super::reflection::Reflection;
 use super::replies;
 
+/// The largest request to health or reflection. Theirs have only a name, and they need no token.
+const QUESTION_BYTES_MAX: usize = 16 << 10;
+
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
 
@@ -31,7 +34,11 @@ pub struct Port<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> {
 impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
     /// Serves all three.
     pub fn new(service: S, health: HealthServer<HealthService>, reflection: Reflection<R, A>) -> Self {
-        Port { service, health, reflection }
+        let reflection = Reflection {
+            v1: reflection.v1.max_decoding_message_size(QUESTION_BYTES_MAX),
+            v1alpha: reflection.v1alpha.max_decoding_message_size(QUESTION_BYTES_MAX),
+        };
+        Port { service, health: health.max_decoding_message_size(QUESTION_BYTES_MAX), reflection }
     }
 }
 

@@ -77,15 +77,16 @@ pub struct Flags {
     /// Required
     #[arg(long, env = "DRIFTKV_DATA", help_heading = NODE, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// If the data cannot be opened, was rolled back or has left its cluster, move it aside and start empty.
-    /// `driftkv layout replace` then makes the node a member again. Use it for one start only, because a
-    /// disk that fails for a moment counts too
+    /// If the data is damaged, was rolled back or has left its cluster, move it aside and start empty.
+    /// `driftkv layout replace` then makes the node a member again. Errors of the system, such as too many
+    /// open files, do not count
     #[arg(long, env = "DRIFTKV_START_ANEW", help_heading = NODE, action = ArgAction::Set,
           value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = false)]
     pub start_anew: bool,
     /// The directory is a copy from a backup: wait for `driftkv restore`. This happens once for each name,
-    /// so the flag may stay, and the next restore needs another name
+    /// so the flag may stay, and the next restore needs another name. Until the restore is done, a start
+    /// without the flag takes it back
     #[arg(long, env = "DRIFTKV_RESTORE", help_heading = NODE, value_name = "NAME")]
     pub restore: Option<String>,
     /// Free space below which this node refuses puts. By default it is a tenth of the volume, and at

@@ -7,7 +7,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use super::dir::{CONTENT, write_whole};
+use driftkv_core::store::StoreError;
+use rustix::io::Errno;
+
+use super::dir::{CONTENT, make, write_whole};
 
 const ORDER: &str = "start-anew";
 /// Here the old content is gathered.
@@ -20,6 +23,21 @@ pub enum OldData {
     Keep,
     /// It is deleted, because the node has handed over everything.
     Delete,
+}
+
+/// Whether an error of opening shows that the data is damaged. An error of the system, such as too many
+/// open files, no permission, no space or a failed read, says nothing about the data. A missing file does.
+///
+/// The storage engine hands on such errors in many forms, some only as a panic. All of them print the
+/// system's number, in one of the two ways of the standard library.
+pub fn is_damage(StoreError(words): &StoreError) -> bool {
+    let is_missing = |rest: &str| {
+        let number = rest.split(|c: char| !c.is_ascii_digit()).next().and_then(|digits| digits.parse().ok());
+        [Errno::NOENT, Errno::NOTDIR, Errno::ISDIR].iter().any(|errno| Some(errno.raw_os_error()) == number)
+    };
+    let mut numbers = ["(os error ", "Os { code: "].into_iter().flat_map(|mark| words.split(mark).skip(1));
+    let passing = ["FjallError: Locked", "FjallError: Poisoned", "OutOfMemory", "out of memory"];
+    numbers.all(is_missing) && !passing.iter().any(|word| words.contains(word))
 }
 
 /// Has the directory emptied when it is opened next.
@@ -38,7 +56,7 @@ pub(super) fn obey(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     let draft = path.join(DRAFT);
-    fs::create_dir_all(&draft)?;
+    make(&draft)?;
     for name in CONTENT {
         if path.join(name).try_exists()? {
             fs::rename(path.join(name), draft.join(name))?;
@@ -54,4 +72,25 @@ pub(super) fn obey(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()?;
     fs::remove_file(path.join(ORDER))?;
     File::open(path)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Errno, StoreError, io, is_damage};
+
+    #[test]
+    fn only_a_missing_file_among_the_errors_of_the_system_is_damage() {
+        let judged = |errno: Errno| {
+            let error = || io::Error::from(errno);
+            let nested = fjall::Error::Storage(lsm_tree::Error::Io(error()));
+            [error().to_string(), fjall::Error::Io(error()).to_string(), nested.to_string()]
+                .map(|words| is_damage(&StoreError(words)))
+        };
+        for errno in [Errno::MFILE, Errno::NFILE, Errno::ACCESS, Errno::NOSPC, Errno::ROFS, Errno::AGAIN, Errno::IO] {
+            assert_eq!(judged(errno), [false; 3], "{errno}");
+        }
+        assert_eq!(judged(Errno::NOENT), [true; 3]);
+        let of_engine = [fjall::Error::Locked, fjall::Error::Poisoned, fjall::Error::InvalidTrailer];
+        assert_eq!(of_engine.map(|error| is_damage(&StoreError(error.to_string()))), [false, false, true]);
+    }
 }

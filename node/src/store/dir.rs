@@ -5,22 +5,26 @@
 //! without an incarnation, or if its database is gone. Otherwise one incarnation could mint the
 //! same dots twice.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use driftkv_core::id::Incarnation;
 
-use super::LOST;
+use super::{LOST, restore};
 
-const INCARNATION: &str = "incarnation";
+pub(super) const INCARNATION: &str = "incarnation";
 /// A file that exists once the first commit is durable. With it, an empty `db` means lost data and
 /// not a new node.
 const WRITTEN: &str = "written";
-/// A file with the incarnations that the data had before its restores, and the name of the last restore.
-const RESTORED: &str = "restored";
 /// Everything that belongs to one incarnation.
-pub(super) const CONTENT: [&str; 4] = ["db", WRITTEN, RESTORED, INCARNATION];
+pub(super) const CONTENT: [&str; 5] = ["db", WRITTEN, restore::DONE, restore::BEGUN, INCARNATION];
+/// Other accounts may not read the values. The group may, as backups and Kubernetes' `fsGroup` need.
+const MODE: u32 = 0o750;
+/// How long to wait for the lock. `driftkv` takes it for a moment to see whether a node runs.
+const LOCK_PATIENCE: Duration = Duration::from_millis(250);
 
 /// Why the directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +66,7 @@ impl DataDir {
         let io = |error| DirError::Io { path: path.to_owned(), error };
         make(path).map_err(io)?;
         let lock = File::create(path.join("LOCK")).map_err(io)?;
-        lock.try_lock().map_err(|error| match error {
+        take(&lock).map_err(|error| match error {
             TryLockError::WouldBlock => DirError::Locked(path.to_owned()),
             TryLockError::Error(error) => io(error),
         })?;
@@ -81,30 +85,6 @@ impl DataDir {
         Ok(DataDir { path: path.to_owned(), incarnation, _lock: lock })
     }
 
-    /// Gives a copy of a directory a new incarnation, once for each `name` of a restore. So the flag that asks
-    /// for it may stay. Returns all earlier incarnations, because a restore may have been left unfinished.
-    ///
-    /// Order: the old incarnation is noted first. After a crash, the next start finishes the rest.
-    pub fn restore(&mut self, name: Option<&str>) -> Result<Vec<Incarnation>, DirError> {
-        let io = |error| DirError::Io { path: self.path.clone(), error };
-        let note = match fs::read_to_string(self.path.join(RESTORED)) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-            note => note.map_err(io)?,
-        };
-        let (old, last) = note.trim_end().split_once(' ').unwrap_or_default();
-        let mut old: Vec<Incarnation> = old.split(',').filter_map(parse).collect();
-        if let Some(name) = name.map(str::trim).filter(|name| !name.is_empty() && *name != last) {
-            // An empty directory is no copy, and what it stores later must not be taken for one.
-            old.extend(self.is_written().map_err(io)?.then_some(self.incarnation));
-            let all: Vec<String> = old.iter().map(ToString::to_string).collect();
-            write_whole(&self.path, RESTORED, &format!("{} {name}", all.join(","))).map_err(io)?;
-        }
-        if old.contains(&self.incarnation) {
-            self.incarnation = create(&self.path).map_err(io)?;
-        }
-        Ok(old)
-    }
-
     /// The path of the directory.
     pub fn path(&self) -> &Path {
         &self.path
@@ -117,18 +97,28 @@ impl DataDir {
         self.path.join(WRITTEN).try_exists()
     }
 
-    /// The incarnation that the data belongs to.
+    /// The incarnation that the data belonged to when the directory was opened. A restore gives it another.
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
     }
 }
 
+fn take(lock: &File) -> Result<(), TryLockError> {
+    let until = Instant::now() + LOCK_PATIENCE;
+    loop {
+        match lock.try_lock() {
+            Err(TryLockError::WouldBlock) if Instant::now() < until => std::thread::sleep(LOCK_PATIENCE / 10),
+            taken => return taken,
+        }
+    }
+}
+
 /// Makes the directory `path` and its parents, unless they exist. A power failure must not take away
 /// their names, and with them all that was acknowledged.
-fn make(path: &Path) -> std::io::Result<()> {
+pub(super) fn make(path: &Path) -> std::io::Result<()> {
     let is_absent = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let absent: Vec<&Path> = path.ancestors().take_while(is_absent).collect();
-    fs::create_dir_all(path)?;
+    DirBuilder::new().recursive(true).mode(MODE).create(path)?;
     // A parent that we may write but not read cannot be synced.
     let mut parents = absent.into_iter().filter_map(|made| File::open(made.join("..")).ok());
     parents.try_for_each(|parent| parent.sync_all())
@@ -140,14 +130,19 @@ pub(super) fn mark_written(path: &Path) -> std::io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-fn parse(text: &str) -> Option<Incarnation> {
+pub(super) fn parse(text: &str) -> Option<Incarnation> {
     let digits = text.trim_end();
     (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok())?.filter(|n| *n != 0).map(Incarnation)
 }
 
+/// An incarnation that no directory has had.
+pub(super) fn fresh() -> Incarnation {
+    Incarnation(rand::random::<u64>().max(1))
+}
+
 /// Writes a fresh incarnation.
 fn create(path: &Path) -> std::io::Result<Incarnation> {
-    let incarnation = Incarnation(rand::random::<u64>().max(1));
+    let incarnation = fresh();
     write_whole(path, INCARNATION, &incarnation.to_string())?;
     Ok(incarnation)
 }

@@ -20,14 +20,13 @@ use fjall::compaction::Leveled;
 use fjall::compaction::filter::Factory;
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions, PersistMode};
 
-use super::LOST;
 use super::dir::{self, DataDir};
 use super::patience::Patience;
 use super::reclaim::Reclaiming;
 use super::shares::Shares;
 use super::tidy::Tidying;
 use super::trickle::Trickle;
-use super::{journal, unfinished};
+use super::{LOST, NOT_LOST, anew, journal, unfinished};
 
 /// A key that reads never see. Its value is the range of commits in the newest fjall batch of a
 /// space. Each batch writes it to the space `Meta` and to every other space that it changes. So we
@@ -154,9 +153,13 @@ fn lock(overlay: &Mutex<Overlay>) -> MutexGuard<'_, Overlay> {
     overlay.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs a request to fjall and turns a panic into an error. Only damaged files make fjall panic.
+/// Runs a request to fjall and turns a panic into an error. fjall panics on damaged files, and if it
+/// cannot start a thread.
 pub(crate) fn guarded<T>(what: &str, ask: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
-    catch_unwind(AssertUnwindSafe(ask)).unwrap_or_else(|_| Err(failed(what, "the database engine panicked, see above")))
+    catch_unwind(AssertUnwindSafe(ask)).unwrap_or_else(|panic| {
+        let why = panic.downcast_ref::<String>().map_or("see above", String::as_str);
+        Err(failed(what, format!("the database engine panicked: {why}")))
+    })
 }
 
 /// How much memory the database may use.
@@ -195,11 +198,11 @@ pub fn open(dir: &DataDir, memory: Memory) -> Result<(DiskStore, Syncer), StoreE
     }
     let has_commit = journal::check(&path)?.is_some();
     let is_new = !is_written && !has_commit && unfinished::remove(&path).map_err(unseen)?;
-    let (store, mut syncer) = guarded("opening", || open_engine(&path, memory)).map_err(|StoreError(why)| {
-        StoreError(format!(
-            "the database in {} cannot be opened: {why}. If the disk failed only for a while, start the node again. If the error stays: {LOST}",
-            path.display()
-        ))
+    // The volume itself may be open to everybody.
+    dir::make(&path).map_err(unseen)?;
+    let (store, mut syncer) = guarded("opening", || open_engine(&path, memory)).map_err(|error| {
+        let advice = if anew::is_damage(&error) { LOST } else { NOT_LOST };
+        StoreError(format!("the database in {} cannot be opened: {}. {advice}", path.display(), error.0))
     })?;
     match store.last {
         CommitNo(0) if is_new => syncer.unmarked = Some(dir.path().to_owned()),

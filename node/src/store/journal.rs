@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use driftkv_core::store::StoreError;
 use twox_hash::XxHash3_64;
 
-use super::LOST;
 use super::disk::{CommitRange, LAST_COMMIT};
+use super::{LOST, NOT_LOST};
 
 const START: u8 = 1;
 const ITEM: u8 = 2;
@@ -77,7 +77,7 @@ pub(super) fn check(db: &Path) -> Result<Option<Batch>, StoreError> {
 }
 
 fn io_failed(path: &Path, error: &io::Error) -> StoreError {
-    StoreError(format!("reading {}: {error}", path.display()))
+    StoreError(format!("reading {}: {error}. {NOT_LOST}", path.display()))
 }
 
 fn damaged(path: &Path, at: u64, what: &str) -> StoreError {

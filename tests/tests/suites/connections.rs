@@ -6,6 +6,7 @@
 //! open files. Run it with `make test T=connections`.
 
 mod half_open;
+mod half_sent;
 mod idle;
 mod one_way;
 mod proxy;

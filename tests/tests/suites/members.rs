@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use driftkv_node::store::dir::DataDir;
 use driftkv_proto::v1::{
     Duty, EditLayoutRequest, HoldRequest, Member, MemberEdit, RestoreRequest, RestoredMember, StartAnewRequest,
     StatusReply,
@@ -166,7 +165,7 @@ async fn copies_that_were_taken_apart_under_load_have_all_writes_before_the_hold
         fs::remove_dir_all(&node.data).unwrap();
         fs::rename(node.data.with_extension("copy"), &node.data).unwrap();
         // An earlier attempt under another name came to nothing.
-        DataDir::open(&node.data).unwrap().restore(Some("first")).unwrap();
+        fs::write(node.data.join("restoring"), "00000000000000ab first\n").unwrap();
         node.start_with(&["--restore", "second"]);
         let StatusReply { restored_from, hold, layout_version, .. } = is(node, "restoring").await;
         members.push(RestoredMember {

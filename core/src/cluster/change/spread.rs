@@ -39,6 +39,7 @@ impl Node {
         if self.shared.restoring().is_some() {
             self.set_hold(store, None);
             self.forget_mark(store);
+            self.forget_halt(store);
         }
         let before = self.use_layout(layout);
         self.follow_layout(store, before.as_ref())?;

@@ -17,12 +17,12 @@ const HELD_MAX: u32 = 32;
 /// Room for those replies, for a copy of each on its way out, and for what the engine and its
 /// requests take. Without a bound the node would use 600 MiB and more.
 const GROWTH_BYTES_MAX: u64 = 192 << 20;
-const HEADERS: u8 = 1;
-const SETTINGS: u8 = 4;
+pub const HEADERS: u8 = 1;
+pub const SETTINGS: u8 = 4;
 const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
+pub const END_HEADERS: u8 = 4;
 
-fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut frame = (payload.len() as u32).to_be_bytes()[1..].to_vec();
     frame.extend([kind, flags]);
     frame.extend(stream.to_be_bytes());
@@ -31,7 +31,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// A header field that needs no table (RFC 7541, 6.2.2). All lengths are below 127.
-fn field(name: &str, value: &str) -> Vec<u8> {
+pub fn field(name: &str, value: &str) -> Vec<u8> {
     let text = |text: &str| [&[text.len() as u8][..], text.as_bytes()].concat();
     [vec![0], text(name), text(value)].concat()
 }

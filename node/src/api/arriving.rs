@@ -1,0 +1,211 @@
+//! Bounds the memory that a port spends on requests which have not arrived whole.
+//!
+//! gRPC would collect each message by itself, for as long as its sender likes. Here the bytes wait
+//! instead, and gRPC sees only whole messages. The request of a unary call is whole when its sender
+//! has ended it.
+//! Invariants: while a request waits for more bytes, those it has belong to the port's `Room`. So
+//! they can be freed although nobody reads the call. A request that is dropped has had no effect.
+//! Not here: which request is dropped (`room`), and replies that nobody reads (`replies`).
+
+mod room;
+#[cfg(test)]
+mod tests;
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use driftkv_proto::v1::{self, ErrorCode};
+use hyper::body::{Body as _, Frame};
+use tokio::time::{Instant, Sleep, sleep_until};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::{Service, http};
+
+use super::status;
+use room::{Room, Ticket};
+
+/// How many bytes may wait at a port, unless two of its largest messages need more.
+const ROOM_BYTES_MIN: usize = 64 << 20;
+/// How long a request that has begun may go without another byte.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// gRPC puts a flag and a length before each message.
+const PREFIX_BYTES: usize = 5;
+/// The methods whose callers send a stream of messages.
+const STREAMS: [&str; 4] = ["Session", "Foreground", "Background", "ServerReflectionInfo"];
+
+/// The service of a port. It gets only whole messages.
+#[derive(Clone)]
+pub struct Bounded<S> {
+    service: S,
+    room: Room,
+    message_bytes_max: usize,
+}
+
+impl<S> Bounded<S> {
+    /// Bounds the requests to `service`. That must itself refuse messages above `message_bytes_max`.
+    pub fn new(service: S, message_bytes_max: usize) -> Bounded<S> {
+        Bounded { service, room: Room::new(ROOM_BYTES_MIN.max(2 * message_bytes_max)), message_bytes_max }
+    }
+}
+
+impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S> {
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = S::Future;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.service.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> S::Future {
+        let is_stream = request.uri().path().rsplit('/').next().is_some_and(|method| STREAMS.contains(&method));
+        let (room, message_bytes_max) = (self.room.clone(), self.message_bytes_max);
+        let arriving = |body| Arriving {
+            body: Some(body),
+            room,
+            message_bytes_max,
+            is_stream,
+            part: BytesMut::new(),
+            ticket: None,
+            silence: None,
+        };
+        self.service.call(request.map(|body| Body::new(arriving(body))))
+    }
+}
+
+/// The body of one call.
+struct Arriving {
+    /// `None` once nothing more is read.
+    body: Option<Body>,
+    room: Room,
+    message_bytes_max: usize,
+    is_stream: bool,
+    /// The bytes that were not handed on yet. They begin with a message.
+    part: BytesMut,
+    /// The place of `part` in the room, while it waits there.
+    ticket: Option<Ticket>,
+    silence: Option<Pin<Box<Sleep>>>,
+}
+
+impl Arriving {
+    /// The next bytes for gRPC, or `None` at the end of the call.
+    fn poll_whole(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
+        let waited = self.ticket.take();
+        if let Some(ticket) = waited {
+            self.part = self.room.leave(ticket).ok_or_else(crowded_out)?;
+        }
+        let had = self.part.len();
+        while let Some(body) = &mut self.body {
+            let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) else {
+                return self.wait(waited, self.part.len() - had, cx).map(Err);
+            };
+            match frame.transpose()?.map(Frame::into_data) {
+                Some(Ok(data)) => {
+                    if let Some(whole) = self.add(data)? {
+                        return Poll::Ready(Ok(Some(whole)));
+                    }
+                }
+                // Requests of gRPC have no trailers, so these only end the call.
+                Some(Err(_)) | None => self.body = None,
+            }
+        }
+        Poll::Ready(Ok(Some(std::mem::take(&mut self.part).freeze()).filter(|rest| !rest.is_empty())))
+    }
+
+    /// Takes more bytes. Returns those that gRPC can have now.
+    fn add(&mut self, data: Bytes) -> Result<Option<Bytes>, Status> {
+        if self.is_stream && self.part.is_empty() && self.measure(&data) == Some(data.len()) {
+            return Ok(Some(data).filter(|data| !data.is_empty()));
+        }
+        // The bytes are copied, because each small piece would keep a large buffer of the connection alive.
+        self.part.extend_from_slice(&data);
+        match self.measure(&self.part) {
+            None => {
+                // gRPC refuses a message by its prefix, in its own words.
+                self.body = None;
+                Ok(None)
+            }
+            Some(0) => Ok(None),
+            Some(whole) if self.is_stream => {
+                let rest = BytesMut::from(self.part.split_at(whole).1);
+                Ok(Some(std::mem::replace(&mut self.part, rest).freeze().slice(..whole)))
+            }
+            Some(_) if length(&self.part).is_some_and(|length| self.part.len() > PREFIX_BYTES + length) => {
+                Err(Status::internal("this call takes one message, but more bytes follow it"))
+            }
+            Some(_) => Ok(None),
+        }
+    }
+
+    /// How many of `bytes` are whole messages. `None`: one of the messages is too large.
+    fn measure(&self, bytes: &[u8]) -> Option<usize> {
+        let mut rest = bytes;
+        while let Some(length) = length(rest) {
+            if length > self.message_bytes_max {
+                return None;
+            }
+            let Some(after) = rest.get(PREFIX_BYTES + length..) else { break };
+            rest = after;
+        }
+        Some(bytes.len() - rest.len())
+    }
+
+    /// Leaves the part in the room until more comes. It has `grown` since it `waited` there. This is
+    /// ready if the sender has been silent for too long.
+    fn wait(&mut self, waited: Option<Ticket>, grown: usize, cx: &mut Context<'_>) -> Poll<Status> {
+        if self.is_stream && self.part.is_empty() {
+            // A stream may rest between its messages.
+            return Poll::Pending;
+        }
+        let until = Instant::now() + SILENCE_MAX;
+        let silence = self.silence.get_or_insert_with(|| Box::pin(sleep_until(until)));
+        if waited.is_none() || grown > 0 {
+            silence.as_mut().reset(until);
+        }
+        if silence.as_mut().poll(cx).is_ready() {
+            let seconds = SILENCE_MAX.as_secs();
+            return Poll::Ready(dropped(format!("the rest of the request did not come for {seconds} s")));
+        }
+        self.ticket = Some(self.room.enter(std::mem::take(&mut self.part), waited, grown, cx.waker()));
+        Poll::Pending
+    }
+}
+
+impl hyper::body::Body for Arriving {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let whole = ready!(self.poll_whole(cx));
+        if whole.is_err() {
+            (self.body, self.part) = (None, BytesMut::new());
+        }
+        Poll::Ready(whole.transpose().map(|whole| whole.map(Frame::data)))
+    }
+}
+
+impl Drop for Arriving {
+    fn drop(&mut self) {
+        if let Some(ticket) = self.ticket {
+            self.room.leave(ticket);
+        }
+    }
+}
+
+/// The length of the message with which `bytes` begin, if its prefix is there.
+fn length(bytes: &[u8]) -> Option<usize> {
+    let [_, length @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()?;
+    Some(u32::from_be_bytes(length) as usize)
+}
+
+fn crowded_out() -> Status {
+    dropped("too many requests are half sent to this port, and this one came slowest".to_owned())
+}
+
+/// Clients may send such a request again, as after any overload.
+fn dropped(why: String) -> Status {
+    let message = format!("{why}; it was dropped and had no effect");
+    status::status(&v1::Error { code: ErrorCode::Overloaded.into(), message, ..v1::Error::default() }, None)
+}
