@@ -1,10 +1,11 @@
 //! `driftkv chaos`: sends an experiment to every node, shows what it does there, and ends it.
 //! Invariants: nothing is sent before the text is understood. Where the members and N, R and W are
 //! known, every name must be a member, and the quorum must survive unless the experiment says that
-//! it need not. If one node refuses, the experiment is cleared on the others.
+//! it need not. If one node refuses, or a signal comes, the experiment is cleared on the others.
 //! Not here: the vocabulary (`driftkv_proto::faults`), injecting faults (`node`).
 
 use std::path::Path;
+use std::pin::pin;
 
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_proto::faults::{EXPERIMENT_BYTES_MAX, Experiment, ParseError};
@@ -15,7 +16,8 @@ use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::input;
 use crate::program;
-use crate::style::{self, Paint, count, duration, one_line};
+use crate::signals::Signals;
+use crate::style::{self, Paint, count, duration, one_line, shell};
 
 pub mod show;
 
@@ -30,9 +32,7 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
             if is_begun(&nodes, &experiment).await? {
                 return style::print(format!("experiment {} is active already; nothing was begun\n", experiment.id));
             }
-            let (told, verdict) = apply(&nodes, &text, &experiment).await;
-            style::print(told)?;
-            verdict
+            apply_unless_interrupted(&nodes, &text, &experiment).await
         }
         ChaosCommand::Status { all, output, connection } => {
             let nodes = Endpoints::find(connection)?.all_nodes().await;
@@ -45,11 +45,50 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
         }
         ChaosCommand::Clear { id, connection } => {
             let nodes = Endpoints::find(connection)?.all_nodes().await;
-            let answers = clear(&nodes, id.as_deref().unwrap_or_default()).await;
+            let mut answers = clear(&nodes, id.as_deref().unwrap_or_default()).await;
             style::print(report(&answers, "cleared"))?;
+            if answers.iter().any(|(_, answer)| answer.is_ok()) {
+                // The id is right, so a node that does not know it was away or has restarted.
+                answers.retain(|(_, answer)| !answer.as_ref().is_err_and(is_unknown));
+            }
             verdict(answers)
         }
     }
+}
+
+async fn apply_unless_interrupted(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment) -> Result<(), Failure> {
+    let mut signals = Signals::new()?;
+    let mut applying = pin!(apply(nodes, text, experiment));
+    tokio::select! {
+        (told, verdict) = &mut applying => return style::print(told).and(verdict),
+        () = signals.next() => style::note(&format!("interrupted; clearing experiment {}", experiment.id)),
+    }
+    // Order: the end of an experiment must not overtake its beginning. The answers take a few seconds at most.
+    let _ = applying.await;
+    let left = left_after(&clear(nodes, &experiment.id).await, experiment);
+    Err(Failure::failed("interrupted")
+        .hint(left.unwrap_or_else(|| "The experiment is cleared at all nodes.".to_owned())))
+}
+
+/// Where the experiment may go on after these answers to its end, and what to do about that.
+fn left_after(cleared: &[Answer<FaultStatus>], experiment: &Experiment) -> Option<String> {
+    // A node that answers either has ended the experiment, or does not run it.
+    let unsure = cleared.iter().filter(|(_, answer)| answer.as_ref().is_err_and(is_silence));
+    let names: Vec<String> = unsure.map(|(node, _)| one_line(&node.name)).collect();
+    (!names.is_empty()).then(|| format!("The experiment may go on at {}. {}", names.join(", "), way_out(experiment)))
+}
+
+fn is_silence(error: &admin::Error) -> bool {
+    Failure::from(error).exit == Exit::Unavailable
+}
+
+fn is_unknown(error: &admin::Error) -> bool {
+    matches!(error, admin::Error::Call { status, .. } if status.code() == tonic::Code::NotFound)
+}
+
+fn way_out(experiment: &Experiment) -> String {
+    let clear = program::command(&format!("chaos clear {}", shell(experiment.id.as_bytes())));
+    format!("It ends after {}, or with:\n  {clear}", duration(experiment.for_ms))
 }
 
 /// Injects `text` at every node, or at none if one refuses. Returns in words what each node did.
@@ -60,17 +99,23 @@ pub async fn apply(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment)
         async move { client.apply_faults(request).await }
     };
     let answers = admin::ask_all(nodes, question).await;
-    let is_refusal = |error: &admin::Error| Failure::from(error).exit != Exit::Unavailable;
-    if answers.iter().any(|(_, answer)| answer.as_ref().is_err_and(is_refusal)) {
-        clear(&admin::awake(&answers), &experiment.id).await;
+    if answers.iter().any(|(_, answer)| answer.as_ref().is_err_and(|error| !is_silence(error))) {
+        // A node that was silent may have begun it all the same.
+        let begun = answers.iter().filter(|(_, answer)| answer.as_ref().err().is_none_or(is_silence));
+        let cleared = clear(&begun.map(|(node, _)| node.clone()).collect::<Vec<_>>(), &experiment.id).await;
+        let left = left_after(&cleared, experiment).unwrap_or_default();
         let told = report(&answers, "applied, and cleared again because another node refused");
-        return (told, verdict(answers));
+        return (told, verdict(answers).map_err(|failure| failure.and_hint(&left)));
     }
+    let left = match admin::awake(&answers).is_empty() {
+        true => String::new(),
+        false => format!("The experiment runs at the others. {}", way_out(experiment)),
+    };
     let mut out = format!("experiment {} for {}\n", experiment.id, duration(experiment.for_ms));
     for fault in &experiment.faults {
         out += &format!("  {}\n", one_line(&fault.describe()));
     }
-    (out + &report(&answers, "applied"), verdict(answers))
+    (out + &report(&answers, "applied"), verdict(answers).map_err(|failure| failure.and_hint(&left)))
 }
 
 /// Ends one experiment, or all if `id` is empty.

@@ -17,6 +17,7 @@ use crate::cluster_file::ClusterFile;
 use crate::connector::connector;
 use crate::error::Failure;
 use crate::program;
+use crate::up::lock;
 
 /// The data directory of `up` unless `--data` names another.
 pub const DATA_DEFAULT: &str = ".driftkv";
@@ -38,11 +39,17 @@ pub struct Endpoints {
 
 impl Endpoints {
     /// Finds the nodes by flags, else by `DRIFTKV_ENDPOINTS`, else in the data directory.
+    ///
+    /// Errors: among others, nothing runs on that directory. Its ports may then be those of another cluster.
     pub fn find(connection: &Connection) -> Result<Self, Failure> {
         program::reach(connection);
         let connector = connector(connection.admin_token_file.as_deref())?;
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
-        Self::choose(connection, &environment, connector)
+        let found = Self::choose(connection, &environment, connector)?;
+        if let Some((data, file)) = found.data.as_ref().zip(found.file.as_ref()) {
+            lock::check_runs(data, file)?;
+        }
+        Ok(found)
     }
 
     fn choose(connection: &Connection, environment: &str, connector: Connector) -> Result<Self, Failure> {
@@ -117,7 +124,7 @@ impl Endpoints {
 #[cfg(feature = "lab")]
 impl Endpoints {
     /// Like [`Self::find`], but returns `None` if no nodes were named and `up` left no cluster in
-    /// the default directory.
+    /// the default directory. The nodes need not run, so they may only be counted.
     pub fn find_any(connection: &Connection) -> Result<Option<Self>, Failure> {
         let connector = connector(connection.admin_token_file.as_deref())?;
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();

@@ -91,6 +91,12 @@ impl Failure {
         Self { hint: lines(&hint), ..self }
     }
 
+    /// The same failure with more advice, below what it has.
+    pub fn and_hint(self, more: &str) -> Self {
+        let hint = format!("{}\n{more}", self.hint);
+        self.hint(hint.trim_matches('\n'))
+    }
+
     /// A failure to use a file or directory.
     pub fn io(path: &std::path::Path, error: &std::io::Error) -> Self {
         let (exit, what) = match error.kind() {

@@ -2,13 +2,15 @@
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
 //! and the watch over the nodes.
-//! Not here: what each step does (`plan`, `data_dir`, `group`, `resume`, `resize`).
+//! Not here: what each step does (`plan`, `data_dir`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod data_dir;
 pub mod group;
+pub mod lock;
 pub mod plan;
 pub mod process;
 mod resize;
+mod restoring;
 mod resume;
 
 use std::path::Path;
@@ -27,6 +29,7 @@ use data_dir::DataDir;
 use group::{Event, Group};
 use plan::Plan;
 use process::End;
+use restoring::Restoring;
 use resume::Resumed;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
@@ -51,15 +54,20 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
         return Err(Failure::usage(format!("{}: there is no cluster to restore", path.display()))
             .hint("Give --data the copy of a whole data directory. Nothing was started."));
     }
+    if !path.join(lock::NAME).exists() {
+        // Opening would create the directory and its lock, which a refusal must not leave behind.
+        make_plan(args, &manifest, &path)?.0.check_ports()?;
+        process::find_program()?;
+    }
     let data = DataDir::open(&path)?;
     let (mut plan, before) = make_plan(args, &manifest, data.path())?;
     plan.check_ports()?;
     plan.check_idle()?;
     let program = process::find_program()?;
     let mut signals = Signals::new()?;
+    let restore = Restoring::find(data.path(), &plan, args.restore)?;
     plan.make_dirs()?;
-    let restore = data.restore(args.restore)?;
-    if let Some(name) = &restore {
+    if let Some(Restoring { name, .. }) = &restore {
         plan.nodes.iter_mut().for_each(|node| node.arguments.extend(["--restore".into(), name.into()]));
     }
     // A cluster can start again on a full disk, if there is nothing new to write.
@@ -67,26 +75,55 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     if before.as_ref() != Some(&cluster) {
         cluster.write(data.path())?;
     }
+    data.claim()?;
     style::print_text(&plan.headline(before.is_some()))?;
-    let mut group = Group::start(&plan, &program);
+    let outcome = run_nodes(&plan, &program, &mut signals, restore.as_ref(), args.accept_loss).await;
+    // After a start that has failed, the next one must still see what the manifest and the flags change.
+    if let Some(before) = before.filter(|before| outcome.is_err() && restore.is_none() && *before != cluster) {
+        before.write(data.path())?;
+    }
+    outcome
+}
+
+/// Starts the nodes, and stops them when a signal comes or they cannot become a cluster.
+async fn run_nodes(
+    plan: &Plan,
+    program: &Path,
+    signals: &mut Signals,
+    restore: Option<&Restoring>,
+    accepts_loss: bool,
+) -> Result<(), Failure> {
+    let mut group = Group::start(plan, program);
     let outcome = tokio::select! {
-        resumed = resume::resume(&plan, &mut group, restore.map(|_| args.accept_loss)) => {
-            resumed.and_then(|resumed| data.end_restore().map(|()| Some(resumed)))
+        resumed = resume::resume(plan, &mut group, restore.map(|_| accepts_loss)) => {
+            resumed.and_then(|resumed| restore.map_or(Ok(()), Restoring::end).map(|()| Some(resumed)))
         }
         () = signals.next() => Ok(None),
     };
-    let outcome = match outcome {
-        Ok(Some(resumed)) => {
-            watch(&plan, &mut group, &mut signals, resumed).await;
+    let mut has_changed_no_node = false;
+    let outcome = match (outcome, restore) {
+        (Ok(Some(resumed)), _) => {
+            watch(plan, &mut group, signals, resumed).await;
             Ok(())
         }
-        Ok(None) => Ok(()),
-        Err(failure) => Err(failure),
+        (Ok(None), None) => Ok(()),
+        (Ok(None), Some(_)) => {
+            style::note(Restoring::UNFINISHED);
+            Ok(())
+        }
+        (Err(failure), None) => Err(failure),
+        (Err(failure), Some(restore)) => {
+            has_changed_no_node = restore.has_changed_no_node(plan).await;
+            Err(failure)
+        }
     };
-    let killed = group.stop(&mut signals).await;
+    let killed = group.stop(signals).await;
     let late = killed.iter().map(|name| format!("{name} did not stop in time and was killed\n"));
     say(&(late.collect::<String>() + "all nodes stopped\n"));
-    outcome
+    match restore {
+        Some(restore) => outcome.map_err(|failure| restore.give_up(plan, has_changed_no_node, failure)),
+        None => outcome,
+    }
 }
 
 /// Prints for whoever still reads it. The nodes must not stop because a terminal is gone, or because

@@ -20,7 +20,7 @@ pub struct UpArgs {
     #[arg(long)]
     pub dry_run: bool,
     /// The data directory is a copy that was made under `driftkv backup hold`: restore it. Give this
-    /// flag only at its first start
+    /// flag only at its first start. A restore that is refused changes nothing
     #[arg(long, conflicts_with = "dry_run")]
     pub restore: bool,
     /// Restore although directories of nodes are missing, or were not copied under one hold

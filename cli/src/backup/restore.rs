@@ -10,11 +10,13 @@ use driftkv_proto::v1::{Layout, Member, RestoreRequest, RestoredMember, StatusRe
 use crate::args::backup::RestoreArgs;
 use crate::bootstrap::Remote;
 use crate::endpoints::Endpoints;
-use crate::error::Failure;
+use crate::error::{Exit, Failure};
 use crate::layout::{join, named};
 use crate::style::{self, count, hex};
 
 const START: &str = "Start each node on its copy with --restore NAME, with a name that no earlier restore had.";
+/// A restore raises the version of the layout by this much, so a lower version was never restored.
+const VERSION_LEAP: u64 = 1_000;
 
 /// Runs the command.
 pub async fn run(args: &RestoreArgs) -> Result<(), Failure> {
@@ -23,7 +25,16 @@ pub async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let statuses = settle::wait_for(&unknown, args.timeout, "answers", |_| true).await?;
     let nodes = endpoints.iter().zip(&statuses).map(|(at, status)| Remote::of(at, status));
     let nodes: Vec<Remote> = nodes.collect::<Result<_, _>>()?;
-    style::print_text(&(restore(&nodes, &statuses, args.accept_loss).await? + "\n"))
+    let is_untouched = statuses.iter().all(|status| matches!(status.state(), NodeState::Restoring | NodeState::Empty));
+    let words = restore(&nodes, &statuses, args.accept_loss).await.map_err(|failure| {
+        let left = match failure.exit {
+            Exit::Unavailable => "The restore may be half done. Repeat this command to finish it.",
+            _ if is_untouched => "Nothing was changed. A node that is no copy runs as before without --restore.",
+            _ => "Nothing was changed.",
+        };
+        failure.and_hint(left)
+    })?;
+    style::print_text(&(words + "\n"))
 }
 
 /// Restores the cluster, or finishes that, and waits until its members serve. Returns what happened, in words.
@@ -46,6 +57,11 @@ pub async fn restore<N: Candidate>(
         let request = RestoreRequest { members: members(nodes, statuses, &layout)?, accept_loss };
         admin::ask(&at[0], |mut client| async move { client.restore(request).await }).await?;
         layout = admin::layout(&at).await?;
+    } else if layout.version < VERSION_LEAP {
+        let id = hex(&layout.cluster_id);
+        return Err(
+            Failure::usage(format!("no node waits for a restore, and cluster {id} was never restored")).hint(START)
+        );
     }
     let members = pairs().filter(|(_, status)| has(&layout, status.incarnation));
     let members: Vec<N> = members.map(|(node, _)| node.clone()).collect();

@@ -104,7 +104,8 @@ impl Heir<'_> {
             Heir::Local(at, data) => (at, data),
         };
         let order = data.join(START_ANEW);
-        fs::create_dir_all(&data).and_then(|()| fs::write(&order, "")).map_err(|error| Failure::io(&order, &error))?;
+        crate::up::data_dir::make(&data)?;
+        fs::write(&order, "").map_err(|error| Failure::io(&order, &error))?;
         style::note(&lines(&format!("starting {} anew; its old data stays in {}/aside-*", at.name, data.display())));
         // A node that was only slow must not find the order at some later start.
         let _removed_on_drop = TempPath::try_from_path(&order).map_err(|error| Failure::io(&order, &error))?;

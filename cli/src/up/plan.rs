@@ -16,6 +16,7 @@ use driftkv_operator::manifest::{Manifest, parse_manifest};
 use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
+use super::{data_dir, lock};
 use crate::cluster_file::{ClusterFile, NodeEntry};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
@@ -173,11 +174,7 @@ impl Plan {
 
     /// Refuses if nodes of an earlier `up` still run on this data, and names one.
     pub fn check_idle(&self) -> Result<(), Failure> {
-        let locked = self.nodes.iter().find(|node| {
-            let lock = fs::File::open(node.data.join("LOCK"));
-            lock.is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
-        });
-        let Some(node) = locked else { return Ok(()) };
+        let Some(node) = self.nodes.iter().find(|node| lock::is_in_use(&node.data)) else { return Ok(()) };
         Err(Failure::failed(format!("{} still runs on {}", node.name, node.data.display())).hint(
             "Nothing was started. Stop the nodes of the killed `driftkv up`: `pgrep -a driftkv-node` shows them.",
         ))
@@ -206,10 +203,7 @@ impl Plan {
 
     /// Creates the nodes' directories.
     pub fn make_dirs(&self) -> Result<(), Failure> {
-        for node in &self.nodes {
-            fs::create_dir_all(&node.data).map_err(|error| Failure::io(&node.data, &error))?;
-        }
-        Ok(())
+        self.nodes.iter().try_for_each(|node| data_dir::make(&node.data))
     }
 
     /// What other commands need to know about this cluster.

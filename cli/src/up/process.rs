@@ -63,7 +63,7 @@ impl NodeProcess {
     pub fn start(program: &Path, node: &NodePlan) -> Result<Self, Failure> {
         let io = |error| Failure::io(&node.log, &error);
         // Somebody may have deleted the directory since the last start.
-        fs::create_dir_all(&node.data).map_err(|error| Failure::io(&node.data, &error))?;
+        super::data_dir::make(&node.data)?;
         let log = OpenOptions::new().create(true).append(true).open(&node.log).map_err(io)?;
         let errors = log.try_clone().map_err(io)?;
         let mut command = Command::new(program);

@@ -8,7 +8,7 @@ use driftkv_proto::v1;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Response, Status};
 
-use crate::{AdminEndpoint, Error};
+use crate::{AdminEndpoint, Error, NodeState};
 
 /// The generated client of `Admin`. It tells the node who asks.
 pub type AdminClient = AdminAs;
@@ -137,7 +137,10 @@ pub async fn layout(nodes: &[AdminEndpoint]) -> Result<v1::Layout, Error> {
 pub async fn all_nodes(connector: &Connector, named: &[AdminEndpoint]) -> Vec<AdminEndpoint> {
     let mut nodes = Vec::new();
     let answers = statuses(named).await;
-    let awake = awake(&answers);
+    // The layout of a copy has the addresses of the original cluster, which is not meant.
+    let is_copy = |status: &v1::StatusReply| status.state() == NodeState::Restoring;
+    let has_copy = answers.iter().any(|(_, answer)| answer.as_ref().is_ok_and(is_copy));
+    let awake = if has_copy { Vec::new() } else { awake(&answers) };
     for (node, answer) in answers {
         let name = answer.ok().map(|status| status.name).filter(|name| !name.is_empty());
         nodes.push(AdminEndpoint { name: name.unwrap_or(node.name), ..node });

@@ -300,6 +300,13 @@ pub fn wait_for_peers(count: usize, status: impl Fn() -> Outcome) {
     });
 }
 
+/// The words after `driftkv` in the first command that `text` advises on a line of its own.
+#[track_caller]
+pub fn advised(text: &str) -> Vec<&str> {
+    let line = text.lines().find_map(|line| line.strip_prefix("    driftkv "));
+    line.unwrap_or_else(|| panic!("no command is advised: {text}")).split(' ').collect()
+}
+
 /// Copies a file or a directory with all in it.
 pub fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());

@@ -35,7 +35,7 @@ fn a_port_in_use_is_named_before_anything_starts() {
     let outcome = run(&words, directory.path(), b"").ended(1);
     let told = format!("port {} (admin of t-1)", base_port + 12);
     outcome.told(&[&told, "--base-port", "Nothing was started"]);
-    assert!(!directory.path().join(".driftkv/t-0").exists());
+    assert!(!directory.path().join(".driftkv").exists());
 }
 
 #[test]

@@ -1,0 +1,72 @@
+//! Tests that a start of `driftkv-node` with a wrong flag, or on a system that refuses it, costs no data.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Stdio};
+
+use driftkv_tests::binaries::program;
+
+use crate::harness::{driftkv, free_base_port, wait_for};
+use crate::node::Node;
+
+const ALONE: [&str; 8] = ["--replicas", "1", "--replication-factor", "1", "--read-quorum", "1", "--write-quorum", "1"];
+
+#[test]
+fn a_node_has_its_data_after_a_refused_restore_and_after_errors_of_the_system() {
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_base_port());
+    let data = directory.path().join("n0");
+    let start = |flags: &[&str]| Node::start(directory.path(), "n0", port, &[&ALONE[..], flags].concat());
+    let read = |node: &Node| driftkv(&["get", "k", "--endpoint", &node.client]).ended(0).stdout;
+    let incarnation = || fs::read_to_string(data.join("incarnation")).unwrap();
+    let node = start(&[]);
+    driftkv(&["bootstrap", "--endpoint", &node.client]).ended(0);
+    driftkv(&["put", "k", "kept", "--endpoint", &node.client]).ended(0);
+    assert_eq!(fs::metadata(&data).unwrap().permissions().mode() & 0o027, 0);
+    let first = incarnation();
+    drop(node);
+
+    // Returns what a start with so many open files has said, if it ends by itself.
+    let attempt = |files: u32, flags: &[&str]| {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", &format!("ulimit -n {files}; exec \"$0\" \"$@\"")]).arg(program("driftkv-node"));
+        command.args(["--name", "n0", "--data", data.to_str().unwrap()]).args(ALONE).args(flags);
+        for (offset, name) in (0..).zip(["client", "peer", "admin", "metrics"]) {
+            command.args([format!("--listen-{name}"), format!("127.0.0.1:{}", port + offset)]);
+        }
+        let output = command.stdin(Stdio::null()).output().unwrap();
+        assert!(!output.status.success());
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    // The wrong number of partitions ends each start that comes as far as to compare it.
+    let said: Vec<String> =
+        (12..32).map(|files| attempt(files, &["--partitions", "32", "--start-anew", "--restore", "slip"])).collect();
+    assert!(said.iter().any(|said| said.contains("says nothing about the data")), "{said:?}");
+    assert!(attempt(1_024, &["--partitions", "32", "--restore", "slip"]).contains("--partitions is 32"));
+    assert!(["aside-1", "restored", "restoring"].iter().all(|name| !data.join(name).exists()), "{said:?}");
+
+    let node = start(&["--restore", "slip"]);
+    driftkv(&["restore", "--endpoint", &node.client]).ended(1).told(&["one hold", "as before without --restore"]);
+    drop(node);
+    let node = start(&[]);
+    assert_eq!((read(&node), incarnation()), (b"kept".to_vec(), first.clone()));
+    drop(node);
+
+    let node = start(&["--restore", "meant"]);
+    driftkv(&["restore", "--accept-loss", "--endpoint", &node.client]).ended(0);
+    let trial = data.join("restoring");
+    wait_for("the restore to be final", || if trial.exists() { Err(incarnation()) } else { Ok(()) });
+    drop(node);
+    // This is what a crash leaves between the new layout and its note.
+    let second = incarnation();
+    fs::write(&trial, format!("{} meant\n", second.trim())).unwrap();
+    fs::write(data.join("incarnation"), &first).unwrap();
+    fs::remove_file(data.join("restored")).unwrap();
+    for flags in [&[][..], &["--restore", "meant"]] {
+        assert_eq!((read(&start(flags)), incarnation()), (b"kept".to_vec(), second.clone()));
+    }
+    assert_ne!(first, second);
+
+    fs::write(data.join("start-anew"), "").unwrap();
+    let _empty = start(&[]);
+    assert_eq!(fs::read_to_string(data.join("aside-1/incarnation")).unwrap(), second);
+}
