@@ -31,7 +31,7 @@ fix: ## write all generated files anew, apply what clippy can, format
 test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
 	@tests/run '$(T)'
 
-sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys
+sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 
 planted: ## plants bugs one by one and shows what catches each

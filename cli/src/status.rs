@@ -74,6 +74,10 @@ impl Seen {
     async fn look(endpoints: &Endpoints) -> Seen {
         let nodes = endpoints.all_nodes().await;
         let seen = Self::look_at(&nodes).await;
+        // The layout of a copy has the addresses of the original cluster.
+        if known(&seen.answers).iter().all(|status| status.displacement.is_some()) {
+            return seen;
+        }
         // `layout add` may have brought members that `driftkv up` does not run.
         let members = seen
             .layout

@@ -7,6 +7,7 @@
 pub mod data_dir;
 pub mod group;
 pub mod lock;
+mod original;
 pub mod plan;
 pub mod process;
 mod resize;
@@ -63,6 +64,9 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     let (mut plan, before) = make_plan(args, &manifest, data.path())?;
     plan.check_ports()?;
     plan.check_idle()?;
+    if let Some(before) = before.as_ref().filter(|_| !args.restore) {
+        original::check_absent(&plan, before).await?;
+    }
     let program = process::find_program()?;
     let mut signals = Signals::new()?;
     let restore = Restoring::find(data.path(), &plan, args.restore)?;

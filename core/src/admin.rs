@@ -72,6 +72,7 @@ impl Node {
             _ if self.shared.restoring().is_some() => NodeState::Restoring,
             _ if self.is_retired() => NodeState::Retired,
             _ if self.shared.is_former() => NodeState::Retiring,
+            (_, Some(_)) if self.shared.is_displaced => NodeState::Displaced,
             (_, Some(_)) => NodeState::Fencing,
             (_, None) => NodeState::Serving,
         };

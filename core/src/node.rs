@@ -25,7 +25,7 @@ mod operations;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
 use crate::base::recent::Recent;
 pub use crate::base::settings::Settings;
@@ -93,14 +93,15 @@ impl Node {
     /// Errors: the store failed.
     pub fn open(settings: Settings, store: &mut dyn Store, now: Time) -> Result<Node, StoreError> {
         let commit_at_boot = store.last_commit();
-        let minting = Minting::boot(settings.incarnation, store)?;
+        let minting = Minting::boot(settings.incarnation, settings.seed, store)?;
         let fence = RollbackFence::open(store, minting.boot, settings.seed, commit_at_boot)?;
+        let process = Process { boot: minting.boot, nonce: settings.seed };
         let mut node = Node {
             covered: Covered::open(store, &settings, now)?,
             hints: Hints::open(store, &settings)?,
             antientropy: AntiEntropy::new(&settings),
             reaping: Reaping::new(&settings, now),
-            shared: Shared::new(settings, Outbox::new(minting.boot, commit_at_boot, now), Peers::open(store)?),
+            shared: Shared::new(settings, Outbox::new(process, commit_at_boot, now), Peers::open(store)?),
             minting,
             commit_at_boot,
             fence,
@@ -206,6 +207,16 @@ impl Node {
         self.minting.boot
     }
 
+    /// What tells this run from all others of its incarnation.
+    pub fn process(&self) -> Process {
+        Process { boot: self.minting.boot, nonce: self.shared.settings.seed }
+    }
+
+    /// Notes whether the driver keeps this node from its peers, because it does not run at its address.
+    pub fn set_displaced(&mut self, is_displaced: bool) {
+        self.shared.is_displaced = is_displaced;
+    }
+
     /// The layout this node uses, if it has one.
     pub fn layout(&self) -> Option<&Layout> {
         self.shared.layout.as_ref()
@@ -245,11 +256,9 @@ impl Node {
         self.operations() == 0
     }
 
-    /// Writes the clean-stop marker as the last commit, so that epochs stay valid over the restart.
-    /// That commit also has what was last seen of the peers. Nothing may be stepped afterwards.
+    /// Writes what was last seen of the peers as the last commit. Nothing may be stepped afterwards.
     pub fn finish(&mut self, store: &mut dyn Store) -> Result<CommitNo, StoreError> {
         self.shared.peers.save(store);
-        self.minting.mark_clean_stop(store);
         store.commit()
     }
 
@@ -286,7 +295,7 @@ impl Node {
         match input {
             Input::Client { token, at, request } => self.on_client(store, token, at, request),
             Input::Peer { from, at, envelope } => self.on_peer(store, from, at, envelope),
-            Input::LinkUp { peer, boot, synced, level } => self.on_link_up(store, peer, boot, synced, level),
+            Input::LinkUp { peer, process, synced, level } => self.on_link_up(store, peer, process, synced, level),
             Input::LinkDown { peer } => self.on_link_down(store, peer),
             Input::Admin { token, request } => self.on_admin(store, token, request),
             Input::Tick => self.on_tick(store),

@@ -51,6 +51,8 @@ pub(crate) struct Shared {
     /// The commit that holds the boot count. Nothing leaves before it is synced.
     pub(crate) boot_commit: CommitNo,
     pub(crate) has_passed_fence: bool,
+    /// Whether this node is not at the address of its member. It may be a copy.
+    pub(crate) is_displaced: bool,
     /// Why this incarnation must not serve again (`fence`).
     pub(crate) halted: Option<String>,
     /// The leader that this node has chosen without a vote (`lead/unvoted`).
@@ -72,6 +74,7 @@ impl Shared {
             opened: Vec::new(),
             boot_commit: CommitNo(u64::MAX),
             has_passed_fence: false,
+            is_displaced: false,
             halted: None,
             unvoted: None,
             leftovers: BTreeMap::new(),

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Reply, Request};
-use driftkv_core::id::{CommitNo, Incarnation};
+use driftkv_core::id::{CommitNo, Incarnation, Process};
 use driftkv_core::message::Envelope;
 use driftkv_core::time::Time;
 use driftkv_wire::traceparent::Caller;
@@ -107,8 +107,8 @@ pub enum Job {
     LinkUp {
         /// The peer.
         peer: Incarnation,
-        /// Its boot count, from its handshake.
-        boot: u32,
+        /// The process that answered, from its handshake.
+        process: Process,
         /// Its last synced commit, from its handshake.
         synced: CommitNo,
         /// What its program can do with layouts, from its handshake.
@@ -119,7 +119,7 @@ pub enum Job {
         /// The peer.
         peer: Incarnation,
     },
-    /// Refuse new requests, finish those in flight, write the mark of a clean stop and end.
+    /// Refuse new requests, finish those in flight, sync the last commit and end.
     Stop {
         /// When to give up on the requests that are still in flight.
         until: Instant,

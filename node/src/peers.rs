@@ -9,8 +9,8 @@
 //! Invariants: nothing is queued while a stream is down. Every queue is bounded, and a message that
 //! does not fit is dropped, because core can cope with lost messages. Nothing here blocks the
 //! engine.
-//! Not here: the life of one stream (`peers/link`), the messages that arrive (`peers/inbound`), and
-//! the service that accepts streams (`api/peer`).
+//! Not here: the life of one stream (`peers/link`), the messages that arrive (`peers/inbound`),
+//! whether this node may dial at all (`peers/place`), and the service that accepts streams (`api/peer`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,6 +31,7 @@ pub mod frames;
 pub mod identity;
 pub mod inbound;
 pub(crate) mod link;
+pub mod place;
 
 pub use identity::Identity;
 use link::Link;
@@ -140,6 +141,10 @@ impl Peers {
     /// Queues a message, or drops it if the stream is down or its queue is full. Core can cope with
     /// lost messages.
     pub fn send(&self, to: Incarnation, class: Class, envelope: Envelope) {
+        if matches!(envelope.message, Message::FenceAnswer { is_behind: true, .. }) {
+            // An outdated copy was declared as moved. It halts, and its original may return.
+            self.identity.forget_move(to);
+        }
         let Some(outlet) = self.outlets.get(&to) else {
             // Only members are dialled, and none without a layout.
             return self.send_back(to, envelope);
@@ -172,6 +177,11 @@ impl Peers {
     /// Records that `commit` is durable. Every message from now on says so.
     pub fn set_synced(&self, commit: CommitNo) {
         self.identity.set_synced(commit);
+    }
+
+    /// Whether this node dials nobody, because it is a copy or has moved.
+    pub fn is_displaced(&self) -> bool {
+        self.identity.place.is_displaced()
     }
 
     /// The name of a peer, or its incarnation if the layout does not have it.

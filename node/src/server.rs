@@ -5,7 +5,7 @@
 //! first because a port in use must not cost the node a boot.
 //!
 //! A stop has this order: on SIGTERM or SIGINT the engine refuses new requests and finishes those
-//! in flight, for at most 8 seconds. Then it writes the mark of a clean stop and syncs it. Only
+//! in flight, for at most 8 seconds. Then it writes its last commit and syncs it. Only
 //! then do the services close their ports and streams, so that every answer of the engine still
 //! reaches its client.
 //!
@@ -17,7 +17,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::id::Incarnation;
 use driftkv_core::node::{Node, Settings};
 use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::v1::peer_server::PeerServer;
@@ -41,6 +40,7 @@ use crate::config::Config;
 use crate::connections;
 use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
+use crate::peers::place::{self, Place};
 use crate::peers::{Identity, Peers, Quorums};
 use crate::store::anew::{self, OldData};
 use crate::store::dir::{DataDir, DirError};
@@ -123,9 +123,10 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         client = %config.listen_client, peer = %config.listen_peer, admin = %config.listen_admin,
         metrics = %config.listen_metrics, "starting"
     );
-    note_move(&node, lineage.incarnation, &config);
     let faults = Faults::new(&config.name, config.allow_faults);
-    let identity = Arc::new(Identity::new(lineage.incarnation, node.boot()));
+    let place = Place::of(node.layout(), lineage.incarnation, &config);
+    let identity = Arc::new(Identity::new(lineage.incarnation, node.process(), place));
+    tokio::spawn(place::search(Arc::clone(&identity)));
     let (handle, inbox) = Handle::new();
     if let Err(error) = handle.volume().watch(&config.data, config.disk_bytes_reserved) {
         tracing::warn!(%error, "the free space is not known: no put is refused before the disk is full");
@@ -277,20 +278,6 @@ fn start_engine(parts: Parts) -> Result<oneshot::Receiver<Result<End, ServeError
     };
     thread.spawn(life).map_err(ServeError::Thread)?;
     Ok(end)
-}
-
-/// Says so if the layout has another address of this node. Its peers then look for it in vain, and it
-/// cannot serve.
-fn note_move(node: &Node, me: Incarnation, config: &Config) {
-    let known = node.layout().and_then(|layout| layout.member(me));
-    let Some(known) = known.map(|member| member.peer_address.as_str()) else { return };
-    let listens = (!config.listen_peer.ip().is_unspecified()).then(|| config.listen_peer.to_string());
-    if let Some(now) = config.advertise_peer.clone().or(listens).filter(|now| now != known) {
-        tracing::warn!(
-            %known, %now,
-            "the other nodes know another address of this one; if it has moved, run `driftkv bootstrap` with all nodes"
-        );
-    }
 }
 
 async fn start_services(

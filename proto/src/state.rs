@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use crate::v1::StatusReply;
+use crate::v1::{Displacement, StatusReply};
 
 /// What a node does for its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub enum NodeState {
     Empty,
     /// It waits for its peers to confirm that its disk is current.
     Fencing,
+    /// It is a copy of a member or has moved, and talks to no peer.
+    Displaced,
     /// It takes requests.
     Serving,
     /// It was asked to stop.
@@ -37,6 +39,7 @@ impl NodeState {
         match self {
             Self::Empty => "empty",
             Self::Fencing => "fencing",
+            Self::Displaced => "displaced",
             Self::Serving => "serving",
             Self::Stopping => "stopping",
             Self::Halted => "halted",
@@ -53,6 +56,7 @@ impl From<&str> for NodeState {
         match word {
             "empty" => Self::Empty,
             "fencing" => Self::Fencing,
+            "displaced" => Self::Displaced,
             "serving" => Self::Serving,
             "stopping" => Self::Stopping,
             "halted" => Self::Halted,
@@ -77,13 +81,33 @@ impl StatusReply {
     }
 }
 
+impl Displacement {
+    /// What `node` is, and what a person can do about it.
+    pub fn advice(&self, node: &str) -> String {
+        let address = &self.member_address;
+        let restore = "start all copies with --restore NAME, and run `driftkv restore`";
+        if self.is_original_running {
+            return format!(
+                "{node} is a copy of the member that runs at {address}, and talks to no peer. \
+                 To use it beside its original, {restore}"
+            );
+        }
+        format!(
+            "{node} is a copy or has moved: its cluster looks for it at {address}. It talks to no peer. \
+             If it has moved, run `driftkv bootstrap` with all nodes. If it is a copy, {restore}"
+        )
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{NodeState, StatusReply};
 
     #[test]
     fn each_released_word_is_known_and_stays_as_it_is() {
-        for word in ["empty", "fencing", "serving", "stopping", "halted", "restoring", "retiring", "retired"] {
+        for word in
+            ["empty", "fencing", "serving", "stopping", "halted", "restoring", "retiring", "retired", "displaced"]
+        {
             let state = NodeState::from(word);
             assert!(!matches!(state, NodeState::Unknown(_)), "{word}");
             assert_eq!(state.to_string(), word);

@@ -35,6 +35,7 @@ fn exit(error: &Error) -> Exit {
         | Error::Overdue { .. } => Exit::Unavailable,
         Error::BrokenOff { .. }
         | Error::Restoring { .. }
+        | Error::Displaced { .. }
         | Error::MixedDirectories { .. }
         | Error::NoMember { .. }
         | Error::EmptiedDirectory { .. }
@@ -65,6 +66,7 @@ fn hint(error: &Error) -> String {
         }
         Error::Nobody(errors) => return hint_for_all(errors),
         Error::Restoring { .. } => "Finish the restore first.",
+        Error::Displaced { .. } => "Nothing was changed.",
         Error::NoProposer { .. } => "A majority of the members must run with their data.",
         Error::Overdue { log: Some(log), .. } => return log_tail(log),
         Error::Overdue { log: None, .. } => {

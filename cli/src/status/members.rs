@@ -14,7 +14,7 @@ use crate::style::shell;
 
 /// Whether a node has a reason to talk to nobody. What it says about peers and hints then means nothing.
 pub fn is_apart(status: &StatusReply) -> bool {
-    matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring)
+    matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring | NodeState::Displaced)
 }
 
 /// The lines below the table.
@@ -55,6 +55,7 @@ fn has_lost_its_data(layout: &Layout, status: &StatusReply) -> bool {
 fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<String> {
     let name = &status.name;
     Some(match status.state() {
+        NodeState::Displaced => status.displacement.as_ref()?.advice(name),
         _ if has(layout, status.incarnation) => return None,
         NodeState::Restoring => format!("{name} runs on a copy from a backup, and waits for the restore"),
         NodeState::Retiring => format!("{name} has left, and must run until most members know that"),

@@ -39,6 +39,9 @@ pub enum Error {
     /// The node runs on a copy from a backup. The restore must be finished first.
     #[error("{node} waits to be restored; nothing was changed")]
     Restoring { node: String },
+    /// The nodes are copies or have moved, so their layout may name another cluster.
+    #[error("{advice}")]
+    Displaced { advice: String },
     /// The nodes at these two addresses were named together by mistake.
     #[error("{one} and {other} belong to different clusters")]
     DifferentClusters { one: String, other: String },

@@ -118,7 +118,8 @@ pub fn edits<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layou
     nodes.iter().zip(statuses).filter_map(edit).collect()
 }
 
-/// Tells all nodes where those are that have moved. Until then nobody can dial them.
+/// Tells all nodes where those are that have moved. Until then nobody can dial them, and they dial nobody.
+/// The nodes refuse while an original still answers.
 pub async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(), Error> {
     let address = |edit: &MemberEdit| {
         Some(PeerAddress { incarnation: edit.incarnation, peer_address: edit.peer_address.clone()? })
@@ -240,6 +241,12 @@ fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &L
                 true => Error::EmptiedDirectory { node: now.name, place: node.place() },
                 false => Error::SwappedDirectory { node: now.name, place: node.place() },
             });
+        }
+        // A copy that claims the address of its original has no new address to declare.
+        if let Some(copy) = status.displacement.as_ref().filter(|it| it.is_original_running)
+            && expected.peer_address == now.peer_address
+        {
+            return Err(Error::Displaced { advice: copy.advice(&now.name) });
         }
         if expected.peer_address != now.peer_address && !node.knows_its_addresses() {
             return Err(Error::Moved { node: now.name, known: expected.peer_address.clone(), now: now.peer_address });

@@ -32,12 +32,19 @@ impl View {
     /// Asks the nodes `named`, before a change. With a connector for `others`, it also asks the members that only
     /// the layout names.
     ///
-    /// Errors: as for [`View::look`], or a node waits for a restore.
+    /// Errors: as for [`View::look`], a node waits for a restore, or all are displaced.
     pub async fn of(named: &[AdminEndpoint], others: Option<&Connector>) -> Result<View, Error> {
         let view = View::look(named).await?;
         // The layout of a copy has the addresses of the original cluster, which is not meant.
         if let Some((copy, _)) = view.nodes.iter().find(|(_, status)| status.state() == NodeState::Restoring) {
             return Err(Error::Restoring { node: copy.name.clone() });
+        }
+        let mut with_layouts = view.nodes.iter().filter(|(_, status)| status.layout_version > 0);
+        if let Some(advice) =
+            with_layouts.clone().find_map(|(at, status)| Some(status.displacement.as_ref()?.advice(&at.name)))
+            && with_layouts.all(|(_, status)| status.state() == NodeState::Displaced)
+        {
+            return Err(Error::Displaced { advice });
         }
         let Some(connector) = others else { return Ok(view) };
         let is_new = |member: &&Member| {

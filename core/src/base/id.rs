@@ -21,6 +21,23 @@ impl std::fmt::Display for Incarnation {
     }
 }
 
+/// One run of a node. It tells a node from a copy of its disk, which has the same incarnation and may have
+/// the same boot count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct Process {
+    /// The boot count.
+    pub boot: u32,
+    /// The random number of this boot; 0 if it is not known.
+    pub nonce: u64,
+}
+
+impl Process {
+    /// Whether nothing tells the two apart.
+    pub fn may_be(self, other: Process) -> bool {
+        self.boot == other.boot && (self.nonce == other.nonce || self.nonce == 0 || other.nonce == 0)
+    }
+}
+
 /// The identity of a cluster, chosen at bootstrap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ClusterId(pub u128);

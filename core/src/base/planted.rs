@@ -15,8 +15,10 @@ pub enum Bug {
     LoneValue,
     /// A put on an absent key reuses epoch 0 of this boot (Causality).
     NoFreshEpochOnAbsentKey,
-    /// `own_epoch` of an earlier boot stays valid after a crash (Causality).
+    /// `own_epoch` of an earlier boot stays valid (Causality).
     EpochSurvivesCrash,
+    /// The epochs of every boot have the same numbers (Causality).
+    EpochsBeginAtOne,
     /// A hint is deleted on any acknowledgement, even if it has changed on the way (Hints).
     HintDeletedUnchecked,
     /// The answers of one node are counted each time they arrive (Put).
@@ -47,6 +49,10 @@ pub enum Bug {
     /// A node announces a commit to its peers before it is synced (Identity and the rollback
     /// fence).
     AnnouncesUnsynced,
+    /// A node notes the boot of a process that it has not dialled (Copies).
+    CopyFenced,
+    /// A node takes the messages of a copy for those of its original (Copies).
+    CopyHeard,
     /// A node forgets in a restart which puts were covered (Put).
     RequestIdsForgotten,
     /// A put that has the request id of another put is taken for its retry (Put).

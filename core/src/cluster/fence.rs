@@ -9,7 +9,7 @@
 //!   has answered.
 //! - A peer that remembers something the marks do not contain answers `is_behind`, and the node
 //!   halts for good. The disk has lost a boot, or the last commits of one. Otherwise the peer notes
-//!   the new boot.
+//!   the new boot. It does either only for the process that its own link leads to, and never for a copy.
 //! - Until a majority of members, itself included, has denied that, the node does not coordinate,
 //!   answer reads or take handoffs. It does keep other states that it is sent. It also waits a moment
 //!   for the other linked members, because any of them may be the one that has seen more.
@@ -25,7 +25,8 @@ use std::collections::BTreeSet;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Process};
+use crate::base::planted::{Bug, planted};
 use crate::node::Node;
 use crate::shared::effect::{Effect, Event};
 use crate::shared::message::{BootMark, Message, Seen};
@@ -106,7 +107,10 @@ impl Node {
             self.shared.outbox.observe(Event::MalformedMessage(from));
             return;
         };
-        let Some(seen) = self.shared.peers.seen(from) else { return };
+        // The answer goes to the process at the member's address, which must not be judged by the marks of a copy.
+        let is_dialled = self.shared.peers.is_linked_to(from, Process { boot, nonce: last.nonce });
+        let seen = self.shared.peers.seen(from).filter(|_| is_dialled || planted(Bug::CopyFenced));
+        let Some(seen) = seen else { return };
         let is_behind = has_lost(boots, seen);
         if !is_behind && !self.may_vouch_for(from) {
             return;

@@ -1,16 +1,15 @@
-//! Who may mint which dot: the boot count, epochs, and the clean-stop marker that lets epochs
-//! outlive a boot. See `docs/design.md`, Causality.
+//! Who may mint which dot: the boot count and epochs. See `docs/design.md`, Causality.
 //!
 //! Invariant: no dot is minted twice. This includes a dot that left the node before its sync and
-//! was lost in a crash.
+//! was lost in a crash, and one that a rollback of the disk has taken away.
 //!
 //! - An epoch names a boot and a number in that boot's memory. The boot count is raised and synced
-//!   before the node serves, so an epoch is never reused.
+//!   before the node serves. A rollback can repeat a count, so the numbers begin at random.
 //! - A record stores `own_epoch`, the only epoch under which this node may mint for the key. The
 //!   next counter is then the highest known one plus 1.
 //! - The node takes a fresh epoch if the key has no record, if the record has no epoch, or if the
-//!   client's context shows more of our events than the record does. It also does so if a boot
-//!   since that epoch ended in a crash, because the crash may have lost dots that others have seen.
+//!   client's context shows more of our events than the record does. It also does so if the epoch
+//!   is of an earlier boot, because a crash or a rollback may have lost dots that others have seen.
 //! - A fallback mints on the merge of its hints. These vanish when they are handed over, so it
 //!   remembers the epoch and the last counter in memory, and reuses the epoch only while the merge
 //!   shows exactly that counter.
@@ -29,8 +28,12 @@ mod fallback;
 use fallback::FallbackEpochs;
 
 /// In clusters with a leader, the number of an epoch begins with the term, so that dots have an order. The
-/// rest lasts for a trillion epochs, and the term for 16 million changes of the layout.
+/// term lasts for 16 million changes of the layout.
 const TERM_SHIFT: u32 = 40;
+/// The numbers of a boot begin below this. That leaves at least half a trillion for each term.
+const FIRST_NUMBER_MAX: u64 = 1 << (TERM_SHIFT - 1);
+/// How many of the next epochs a context must not name.
+const COMING_EPOCHS: u64 = 1 << 20;
 
 /// The term in which the dots of `epoch` were minted; 0 in a leaderless cluster.
 pub(crate) fn term_of(epoch: Epoch) -> u64 {
@@ -38,8 +41,6 @@ pub(crate) fn term_of(epoch: Epoch) -> u64 {
 }
 
 const BOOT: &[u8] = b"boot";
-const CLEAN_SINCE: &[u8] = b"clean_since";
-const CLEAN_STOP: &[u8] = b"clean_stop";
 /// No counter grows this far by minting. A context that names a higher one is forged, and an epoch
 /// that shows a higher one is no longer used.
 pub(crate) const COUNTER_MAX: u64 = 1 << 48;
@@ -49,8 +50,8 @@ pub(crate) const COUNTER_MAX: u64 = 1 << 48;
 pub(crate) struct Minting {
     pub(crate) incarnation: Incarnation,
     pub(crate) boot: u32,
-    /// The smallest boot from which on every boot ended cleanly.
-    clean_since: u32,
+    /// Where the numbers of this boot begin in each term.
+    first_number: u64,
     next_epoch: u64,
     pub(crate) fallback: FallbackEpochs,
     /// The newest requests that this node minted for or took from others.
@@ -58,20 +59,17 @@ pub(crate) struct Minting {
 }
 
 impl Minting {
-    /// Starts a new boot in the open batch.
-    pub(crate) fn boot(incarnation: Incarnation, store: &mut dyn Store) -> Result<Minting, StoreError> {
-        let last = number(store, BOOT)?;
-        let was_clean = last == 0 || number(store, CLEAN_STOP)? == last;
-        let boot = last + 1;
-        let clean_since = if was_clean { number(store, CLEAN_SINCE)?.max(1) } else { boot };
-        put_number(store, BOOT, boot);
-        put_number(store, CLEAN_SINCE, clean_since);
-        store.delete(Space::Meta, Bytes::from_static(CLEAN_STOP));
+    /// Starts a new boot in the open batch. `nonce` is random, and another one in each boot.
+    pub(crate) fn boot(incarnation: Incarnation, nonce: u64, store: &mut dyn Store) -> Result<Minting, StoreError> {
+        let boot = last_boot(store)? + 1;
+        store.put(Space::Meta, Bytes::from_static(BOOT), Bytes::copy_from_slice(&boot.to_be_bytes()));
+        let random = twox_hash::XxHash3_64::oneshot(&nonce.to_be_bytes()) % FIRST_NUMBER_MAX;
+        let first_number = if planted(Bug::EpochsBeginAtOne) { 1 } else { random };
         Ok(Minting {
             incarnation,
             boot,
-            clean_since,
-            next_epoch: 1,
+            first_number,
+            next_epoch: first_number,
             fallback: FallbackEpochs::default(),
             recent: Recent::default(),
         })
@@ -79,17 +77,12 @@ impl Minting {
 
     /// From now on, epochs carry this term.
     pub(crate) fn begin_term(&mut self, term: u64) {
-        self.next_epoch = self.next_epoch.max(term << TERM_SHIFT);
+        self.next_epoch = self.next_epoch.max(term << TERM_SHIFT | self.first_number);
     }
 
     /// Whether a dot of `epoch` was minted by this boot in `term`.
     pub(crate) fn is_of(&self, actor: Actor, term: u64) -> bool {
         (actor.incarnation, actor.epoch.boot, term_of(actor.epoch)) == (self.incarnation, self.boot, term)
-    }
-
-    /// Marks the end of a clean boot. It must be the last write of that boot.
-    pub(crate) fn mark_clean_stop(&self, store: &mut dyn Store) {
-        put_number(store, CLEAN_STOP, self.boot);
     }
 
     /// Covers what `cover` has seen, and adds `payload` under a new dot. Returns whether this took
@@ -99,8 +92,8 @@ impl Minting {
             let actor = self.actor(*epoch);
             let top = record.state.top(actor);
             let is_known = cover.0.get(&actor).is_none_or(|seen| *seen <= top) && top < COUNTER_MAX;
-            let is_clean = epoch.boot >= self.clean_since || planted(Bug::EpochSurvivesCrash);
-            is_present && is_known && is_clean
+            let is_of_this_boot = epoch.boot == self.boot || planted(Bug::EpochSurvivesCrash);
+            is_present && is_known && is_of_this_boot
         });
         record.state.cover(cover);
         let epoch = valid.unwrap_or_else(|| self.fresh_epoch(&record.state, is_present));
@@ -152,20 +145,23 @@ impl Minting {
         }
     }
 
-    /// Whether this node can have minted under `epoch`.
-    pub(crate) fn has_made(&self, epoch: Epoch) -> bool {
-        epoch.boot < self.boot || (epoch.boot == self.boot && epoch.number < self.next_epoch)
+    /// Whether this node is about to mint under `epoch`. Any other one may be real, even if this node
+    /// does not know it, because a rollback may have taken its boot away.
+    pub(crate) fn is_coming(&self, epoch: Epoch) -> bool {
+        epoch.boot == self.boot && (self.next_epoch..self.next_epoch + COMING_EPOCHS).contains(&epoch.number)
+    }
+
+    /// The epoch that this node takes next.
+    #[cfg(test)]
+    pub(crate) fn next(&self) -> Epoch {
+        Epoch { boot: self.boot, number: self.next_epoch }
     }
 }
 
-fn number(store: &dyn Store, name: &'static [u8]) -> Result<u32, StoreError> {
-    let Some(bytes) = store.get(Space::Meta, name)? else { return Ok(0) };
+fn last_boot(store: &dyn Store) -> Result<u32, StoreError> {
+    let Some(bytes) = store.get(Space::Meta, BOOT)? else { return Ok(0) };
     let bytes: [u8; 4] = bytes.as_ref().try_into().map_err(|_| StoreError("damaged boot facts".to_owned()))?;
     Ok(u32::from_be_bytes(bytes))
-}
-
-fn put_number(store: &mut dyn Store, name: &'static [u8], value: u32) {
-    store.put(Space::Meta, Bytes::from_static(name), Bytes::copy_from_slice(&value.to_be_bytes()));
 }
 
 #[cfg(test)]
@@ -186,31 +182,40 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_outlives_a_clean_stop_and_no_crash() {
+    fn an_epoch_ends_with_its_boot() {
         let mut store = MemStore::default();
-        let mut first = Minting::boot(Incarnation(1), &mut store).unwrap();
+        let mut first = Minting::boot(Incarnation(1), 1, &mut store).unwrap();
         let mut record = Record::default();
         let epoch = minted(&mut first, &mut record, false);
-        first.mark_clean_stop(&mut store);
-        let mut second = Minting::boot(Incarnation(1), &mut store).unwrap();
-        assert_eq!(minted(&mut second, &mut record, true), epoch);
-        let mut third = Minting::boot(Incarnation(1), &mut store).unwrap();
-        assert_ne!(minted(&mut third, &mut record, true), epoch);
-        assert_eq!((second.boot, third.boot), (2, 3));
+        assert_eq!(minted(&mut first, &mut record, true), epoch);
+        let mut second = Minting::boot(Incarnation(1), 2, &mut store).unwrap();
+        assert_eq!(minted(&mut second, &mut record, true).boot, 2);
+    }
+
+    #[test]
+    fn two_boots_with_one_count_share_no_epoch_in_any_term() {
+        for term in [0, 1, 7] {
+            let [lost, again] = [1, 2].map(|nonce| {
+                let mut minting = Minting::boot(Incarnation(1), nonce, &mut MemStore::default()).unwrap();
+                minting.begin_term(term);
+                (0..100).map(|_| minted(&mut minting, &mut Record::default(), false)).collect::<Vec<_>>()
+            });
+            assert!(lost.iter().all(|epoch| !again.contains(epoch) && term_of(*epoch) == term));
+        }
     }
 
     #[test]
     fn an_absent_key_takes_a_fresh_epoch() {
-        let mut minting = Minting::boot(Incarnation(1), &mut MemStore::default()).unwrap();
+        let mut minting = Minting::boot(Incarnation(1), 1, &mut MemStore::default()).unwrap();
         let first = minted(&mut minting, &mut Record::default(), false);
         assert_ne!(minted(&mut minting, &mut Record::default(), false), first);
     }
 
     #[test]
     fn epochs_of_which_a_state_shows_something_are_passed_over() {
-        let mut minting = Minting::boot(Incarnation(1), &mut MemStore::default()).unwrap();
+        let mut minting = Minting::boot(Incarnation(1), 1, &mut MemStore::default()).unwrap();
         let mut forged = Context::default();
-        for number in 0..9 {
+        for number in minting.next_epoch..minting.next_epoch + 9 {
             forged.0.insert(Actor { incarnation: Incarnation(1), epoch: Epoch { boot: 1, number } }, u64::MAX);
         }
         for is_fallback in [false, true] {
@@ -226,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_context_that_knows_more_of_us_than_we_do_ends_the_epoch() {
-        let mut minting = Minting::boot(Incarnation(1), &mut MemStore::default()).unwrap();
+        let mut minting = Minting::boot(Incarnation(1), 1, &mut MemStore::default()).unwrap();
         let mut record = Record::default();
         let epoch = minted(&mut minting, &mut record, false);
         let actor = Actor { incarnation: Incarnation(1), epoch };

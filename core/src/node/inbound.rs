@@ -1,10 +1,11 @@
 //! Hands what peers send to the protocol that it belongs to, if this node may hear it.
 
 use super::Node;
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
+use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message, Move};
 use crate::shared::outbox::Hold;
 
@@ -19,6 +20,10 @@ impl Node {
         if self.shared.halted.is_some() {
             return Ok(());
         }
+        if self.shared.peers.is_elsewhere(from, envelope.sender()) {
+            self.shared.outbox.observe(Event::OtherProcess(from));
+            return Ok(());
+        }
         if self.shared.restoring().is_some() {
             return self.on_peer_while_restoring(store, from, envelope);
         }
@@ -26,7 +31,7 @@ impl Node {
             return self.on_farewell(store, from, envelope);
         }
         self.ask_stranger(from, &envelope);
-        self.shared.peers.hear(from, envelope.boot, envelope.synced);
+        self.shared.peers.hear(from, envelope.sender(), envelope.synced);
         if envelope.message.is_answer() {
             self.shared.peers.hear_answer(from, self.shared.now());
         }
@@ -50,12 +55,13 @@ impl Node {
             && envelope.layout_version > 0)
             || planted(Bug::OldLeaderObeyed)
             || planted(Bug::RowsNotCompared);
+        let sender = envelope.sender();
         match envelope.message {
             Message::FenceAsk { boots } => self.on_fence_ask(from, envelope.boot, envelope.synced, &boots),
             Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit } => {
                 self.on_fence_answer(store, from, asked_boot, is_behind, (seen_boot, seen_commit));
             }
-            Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, data),
+            Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, sender, data),
             Message::LayoutAsk => self.give_layout(from),
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
             // The envelope has said it all.
@@ -105,14 +111,14 @@ impl Node {
         &mut self,
         store: &mut dyn Store,
         peer: Incarnation,
-        boot: u32,
+        process: Process,
         synced: CommitNo,
         level: u32,
     ) -> Result<(), StoreError> {
-        if self.shared.has_left(peer) || !self.shared.peers.link_up(peer, level, self.shared.now()) {
+        if self.shared.has_left(peer) || !self.shared.peers.link_up(peer, process, level, self.shared.now()) {
             return Ok(());
         }
-        self.shared.peers.hear(peer, boot, synced);
+        self.shared.peers.hear(peer, process, synced);
         self.ask_fence(peer);
         if self.shared.not_ready().is_none()
             && let Some(ring) = &self.shared.ring

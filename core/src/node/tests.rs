@@ -69,10 +69,7 @@ impl Net {
         }
         for i in 0..count {
             for j in (0..count).filter(|j| *j != i) {
-                net.input(
-                    i,
-                    Input::LinkUp { peer: Incarnation(j as u64 + 1), boot: 1, synced: CommitNo(0), level: LEVEL },
-                );
+                net.link(i, j);
             }
         }
         net
@@ -140,10 +137,15 @@ impl Net {
         let me = Incarnation(i as u64 + 1);
         for j in (0..self.nodes.len()).filter(|j| *j != i) {
             self.input(j, Input::LinkDown { peer: me });
-            self.input(j, Input::LinkUp { peer: me, boot: self.nodes[i].boot(), synced: CommitNo(0), level: LEVEL });
-            let peer = Incarnation(j as u64 + 1);
-            self.input(i, Input::LinkUp { peer, boot: self.nodes[j].boot(), synced: CommitNo(0), level: LEVEL });
+            self.link(j, i);
+            self.link(i, j);
         }
+    }
+
+    /// Tells node `from` that it has dialled node `to`.
+    fn link(&mut self, from: usize, to: usize) {
+        let (peer, process) = (Incarnation(to as u64 + 1), self.nodes[to].process());
+        self.input(from, Input::LinkUp { peer, process, synced: CommitNo(0), level: LEVEL });
     }
 
     fn sync(&mut self, i: usize) {
@@ -181,10 +183,7 @@ impl Net {
     fn heal(&mut self, i: usize) {
         self.cut.remove(&i);
         for j in (0..self.nodes.len()).filter(|j| *j != i) {
-            self.input(
-                j,
-                Input::LinkUp { peer: Incarnation(i as u64 + 1), boot: 1, synced: CommitNo(0), level: LEVEL },
-            );
+            self.link(j, i);
         }
     }
 
@@ -239,7 +238,16 @@ fn value(text: &'static str) -> Option<Bytes> {
 }
 
 fn envelope_of(boot: u32, message: Message) -> Envelope {
-    Envelope { layout_version: 1, boot, synced: CommitNo(1), trace: None, stamp: Default::default(), row: 1, message }
+    Envelope {
+        layout_version: 1,
+        boot,
+        nonce: 0,
+        synced: CommitNo(1),
+        trace: None,
+        stamp: Default::default(),
+        row: 1,
+        message,
+    }
 }
 
 #[test]
@@ -430,6 +438,7 @@ fn who_replaced_what_stand_ins_showed_does_not_call_that_strict() {
 }
 
 mod bounds;
+mod copies;
 mod layouts;
 mod led;
 mod liveness;

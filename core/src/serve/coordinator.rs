@@ -177,7 +177,7 @@ impl Node {
     /// member: it may have left, or have joined in a version that this node has not heard of.
     fn check_context(&self, context: &Context) -> Result<(), &'static str> {
         for (actor, top) in &context.0 {
-            if actor.incarnation == self.shared.me() && !self.minting.has_made(actor.epoch) {
+            if actor.incarnation == self.shared.me() && self.minting.is_coming(actor.epoch) {
                 return Err("it covers writes of this node that were never made");
             }
             if *top > COUNTER_MAX {

@@ -9,7 +9,7 @@ mod failure;
 
 use bytes::Bytes;
 
-use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, RequestId};
+use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use crate::base::time::Time;
 use crate::data::causality::Payload;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
@@ -26,9 +26,9 @@ pub enum Input {
     Client { token: u64, at: Time, request: Request },
     /// A message from a peer, which arrived at `at`.
     Peer { from: Incarnation, at: Time, envelope: Envelope },
-    /// A stream to this peer is open. Its handshake named the peer's boot and last synced commit, and
-    /// what its program can do (`chain::LEVEL`).
-    LinkUp { peer: Incarnation, boot: u32, synced: CommitNo, level: u32 },
+    /// A stream to this peer is open. Its handshake named the process at the peer's address, its last
+    /// synced commit, and what its program can do (`chain::LEVEL`).
+    LinkUp { peer: Incarnation, process: Process, synced: CommitNo, level: u32 },
     /// The stream to this peer is gone.
     LinkDown { peer: Incarnation },
     /// A request of an operator. The answer carries the same `token`.
@@ -307,6 +307,8 @@ pub enum NodeState {
     Empty,
     /// It waits for its peers to confirm that its disk is current.
     Fencing,
+    /// It is a copy of a member or has moved, and talks to no peer.
+    Displaced,
     /// It takes requests.
     Serving,
     /// It was asked to stop.

@@ -41,7 +41,7 @@ mod reap;
 
 use bytes::Bytes;
 
-use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
+use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use crate::base::time::Time;
 use crate::placement::chain::{Ballot, Vote};
 pub use moves::{Move, Seen};
@@ -64,6 +64,8 @@ pub struct Envelope {
     pub layout_version: u64,
     /// The sender's boot count.
     pub boot: u32,
+    /// The random number of that boot; 0 if the sender's release does not send it.
+    pub nonce: u64,
     /// The sender's last synced commit.
     pub synced: CommitNo,
     /// The trace that the message belongs to, if that trace is recorded.
@@ -75,6 +77,13 @@ pub struct Envelope {
     pub stamp: Mark,
     /// The message itself.
     pub message: Message,
+}
+
+impl Envelope {
+    /// The process that sent it.
+    pub fn sender(&self) -> Process {
+        Process { boot: self.boot, nonce: self.nonce }
+    }
 }
 
 /// Why a node is asked to keep a state.

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::shared::effect::{Effect, Event, Failure, Reply};
@@ -41,7 +41,7 @@ pub(crate) struct Outbox {
     pub(crate) mark_commit: CommitNo,
     /// How often each event has happened in this boot.
     pub(crate) counters: BTreeMap<&'static str, u64>,
-    boot: u32,
+    process: Process,
     last_op: u64,
     effects: Vec<(Hold, Effect)>,
     /// The clients that wait for a put of which an earlier attempt may have been applied.
@@ -49,8 +49,8 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    /// An empty outbox for the boot with this count. `synced`: the newest commit at its start.
-    pub(crate) fn new(boot: u32, synced: CommitNo, now: Time) -> Outbox {
+    /// An empty outbox for this process. `synced`: the newest commit at its start.
+    pub(crate) fn new(process: Process, synced: CommitNo, now: Time) -> Outbox {
         Outbox {
             now,
             synced,
@@ -59,8 +59,8 @@ impl Outbox {
             mark: Mark::default(),
             mark_commit: synced,
             counters: BTreeMap::new(),
-            boot,
-            last_op: u64::from(boot) << 40,
+            process,
+            last_op: u64::from(process.boot) << 40,
             effects: Vec::new(),
             in_doubt: BTreeSet::new(),
         }
@@ -98,7 +98,8 @@ impl Outbox {
         let envelope = Envelope {
             stamp: if is_stamped { self.mark } else { Mark::default() },
             layout_version: self.layout_version,
-            boot: self.boot,
+            boot: self.process.boot,
+            nonce: self.process.nonce,
             synced: CommitNo(self.synced.0 + u64::from(planted(Bug::AnnouncesUnsynced))),
             trace: None,
             row: self.rows.of(&message),

@@ -11,6 +11,7 @@
 //!
 //! For the rollback fence, the newest progress of each member is remembered and soon saved to disk.
 //! Nothing is saved for nodes that are not members.
+//! A member is the process that answers at its address, and not a copy of its disk that calls from elsewhere.
 //! Not here: what the fence makes of it (`fence`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Process};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::placement::layout::Layout;
@@ -46,6 +48,8 @@ struct Peer {
     answered_at: Time,
     /// What its program can do with layouts, by its last handshake. `None`: there was none yet.
     level: Option<u32>,
+    /// The process that the last link led to.
+    dialled: Option<Process>,
     /// When it was last given a layout that it had missed.
     told_at: Time,
     seen: Seen,
@@ -88,7 +92,7 @@ impl Peers {
 
     /// Notes a new link to `peer`. Returns `false` if there are too many links to nodes that no
     /// layout names.
-    pub(crate) fn link_up(&mut self, peer: Incarnation, level: u32, now: Time) -> bool {
+    pub(crate) fn link_up(&mut self, peer: Incarnation, process: Process, level: u32, now: Time) -> bool {
         // A link may be up before the layout names its peer. So peers that are no members are kept
         // too.
         let strangers = self.peers.values().filter(|peer| !peer.is_member).count();
@@ -96,7 +100,7 @@ impl Peers {
             return false;
         }
         let known = self.peers.entry(peer).or_default();
-        (known.is_linked, known.level) = (true, Some(level));
+        (known.is_linked, known.level, known.dialled) = (true, Some(level), Some(process));
         known.answered(now);
         true
     }
@@ -109,11 +113,27 @@ impl Peers {
         self.peers.retain(|node, known| known.is_member || *node != peer);
     }
 
+    /// Whether `process` is certainly not the one that runs at the address of `peer`. Without a link, a
+    /// higher boot count may be a restart that this node cannot dial yet.
+    pub(crate) fn is_elsewhere(&self, peer: Incarnation, process: Process) -> bool {
+        let Some(Peer { dialled: Some(dialled), is_linked, .. }) = self.peers.get(&peer) else { return false };
+        !dialled.may_be(process) && (*is_linked || process.boot <= dialled.boot) && !planted(Bug::CopyHeard)
+    }
+
+    /// Whether the link to `peer` leads to `process`.
+    pub(crate) fn is_linked_to(&self, peer: Incarnation, process: Process) -> bool {
+        let leads = |peer: &Peer| peer.is_linked && peer.dialled.is_some_and(|dialled| dialled.may_be(process));
+        self.peers.get(&peer).is_some_and(leads)
+    }
+
     /// Notes a peer's progress. Progress in a new boot is noted only after the peer has shown the
     /// marks of its boots (`fence`).
-    pub(crate) fn hear(&mut self, from: Incarnation, boot: u32, synced: CommitNo) {
+    pub(crate) fn hear(&mut self, from: Incarnation, process: Process, synced: CommitNo) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        if peer.seen.boot == boot {
+        let nonce = if planted(Bug::CopyHeard) { 0 } else { peer.seen.nonce };
+        // A process that hides its nonce is not the one that has shown its own.
+        let hides_nonce = process.nonce == 0 && peer.dialled.is_some_and(|dialled| dialled.nonce != 0);
+        if process.may_be(Process { boot: peer.seen.boot, nonce }) && !hides_nonce {
             peer.seen.commit = peer.seen.commit.max(synced);
         }
     }
@@ -153,7 +173,12 @@ impl Peers {
         self.peers.iter().filter_map(wanted).collect()
     }
 
-    pub(crate) fn on_swim(&mut self, outbox: &mut Outbox, from: Incarnation, data: Bytes) {
+    /// Takes gossip from a process that this node has dialled. A copy with a higher boot count would
+    /// otherwise take the place of its original in the rumours.
+    pub(crate) fn on_swim(&mut self, outbox: &mut Outbox, from: Incarnation, process: Process, data: Bytes) {
+        if !self.peers.get(&from).and_then(|peer| peer.dialled).is_some_and(|dialled| dialled.may_be(process)) {
+            return;
+        }
         let refused = self.membership.as_mut().is_some_and(|m| m.on_data(outbox.now, from, data).is_err());
         if refused {
             outbox.observe(Event::MalformedMessage(from));

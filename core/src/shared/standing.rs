@@ -25,6 +25,9 @@ impl Shared {
         if self.is_former() {
             return Some("it has left its cluster; ask another node");
         }
+        if self.is_displaced && !self.has_passed_fence {
+            return Some("it is a copy of a member, or has moved; `driftkv status` says what to do");
+        }
         (!self.has_passed_fence).then_some("it is asking a majority whether its disk is the newest they know of it")
     }
 

@@ -24,7 +24,7 @@ use tonic::{Request, Response, Status};
 use crate::config::{Config, unix_ms};
 use crate::driver::{Handle, Job};
 use crate::faults::{FaultError, Faults};
-use crate::peers::Identity;
+use crate::peers::{Identity, place};
 use crate::store::anew::{self, OldData};
 use crate::store::volume::Space;
 use driftkv_wire::admin::{self, About};
@@ -150,9 +150,8 @@ impl Admin for AdminApi {
             .iter()
             .try_for_each(|peer| admin::check_address("peer_address", &peer.peer_address))
             .map_err(Status::invalid_argument)?;
-        for peer in peers {
-            self.identity.meet(Incarnation(peer.incarnation), peer.peer_address);
-        }
+        let moves = peers.into_iter().map(|peer| (Incarnation(peer.incarnation), peer.peer_address)).collect();
+        place::declare(&self.identity, moves).await.map_err(Status::failed_precondition)?;
         Ok(Response::new(v1::MeetReply {}))
     }
 
@@ -200,6 +199,7 @@ impl Admin for AdminApi {
                 let disk = self.handle.volume().space().map(|(path, space)| disk(path, space));
                 let (syncs, written) = self.handle.metrics().syncs();
                 Ok(Response::new(v1::StatusReply {
+                    displacement: self.identity.place.displacement().filter(|_| status.state == NodeState::Displaced),
                     faults,
                     disk,
                     syncs,

@@ -49,7 +49,15 @@ impl PeerApi {
         // Order: the handshake is queued before any answer can be. The caller would hang up otherwise.
         let _ = answers.try_send(Ok(hello(self.identity.handshake(from, judged.clone().err().unwrap_or_default()))));
         match judged {
-            Ok(caller) => self.read(class, from, caller.name, frames, answers),
+            // This node or a copy of it wants to know who is here.
+            Ok(_) if from == self.identity.incarnation() => {}
+            Ok(caller) => {
+                // Those who only ask who is here use the background stream.
+                if class == Class::Foreground {
+                    self.identity.place.note_call(&theirs);
+                }
+                self.read(class, from, caller.name, frames, answers);
+            }
             Err(why) => tracing::warn!(caller = %from, %why, "a stream was refused"),
         }
         Ok(Response::new(ReceiverStream::new(outgoing)))

@@ -41,7 +41,7 @@ const SKEW_POLL: Duration = Duration::from_millis(50);
 /// How the engine ended.
 #[derive(Debug, PartialEq, Eq)]
 pub enum End {
-    /// It was told to stop, and the mark of a clean stop is durable.
+    /// It was told to stop, and its last commit is durable.
     Stopped,
     /// The rollback fence found that this incarnation must not serve again. The text says why.
     Halted(String),
@@ -200,6 +200,7 @@ impl Engine {
     fn step(&mut self, jobs: &mut Vec<Job>) {
         let at = Instant::now();
         self.look_at_disk();
+        self.node.set_displaced(self.peers.is_displaced());
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
         let mut inputs: Vec<Input> = Vec::with_capacity(jobs.len() + 1);
@@ -306,7 +307,7 @@ impl Engine {
                 }
                 Some(Input::Peer { from, at: self.clock.time(at), envelope })
             }
-            Job::LinkUp { peer, boot, synced, level } => Some(Input::LinkUp { peer, boot, synced, level }),
+            Job::LinkUp { peer, process, synced, level } => Some(Input::LinkUp { peer, process, synced, level }),
             Job::LinkDown { peer } => {
                 self.flights.lost(peer);
                 if let Some(spans) = &mut self.spans {
@@ -370,8 +371,8 @@ impl Engine {
         self.stop_at.is_some_and(|until| self.node.is_idle() || Instant::now() >= until)
     }
 
-    /// Refuses the requests that are still in flight. Then it makes everything durable, with the
-    /// mark of a clean stop last. Acknowledgements that waited for these syncs still leave.
+    /// Refuses the requests that are still in flight. Then it makes everything durable.
+    /// Acknowledgements that waited for these syncs still leave.
     async fn finish(&mut self) {
         let now = Instant::now();
         for (token, client) in std::mem::take(&mut self.clients) {

@@ -121,6 +121,7 @@ mod tests {
             stamp: Default::default(),
             layout_version: 1,
             boot: 2,
+            nonce: 5,
             synced: CommitNo(3),
             trace: None,
             row: 1,

@@ -1,5 +1,5 @@
 //! What this node tells others about itself in a handshake, and how it judges their handshakes.
-//! A handshake has the incarnation, the boot count and the last synced commit (`docs/design.md`,
+//! A handshake has the incarnation, the process and the last synced commit (`docs/design.md`,
 //! Identity and the rollback fence).
 //! Invariant: a stream is accepted only if the other node belongs to the same cluster and means to
 //! reach exactly this incarnation.
@@ -10,12 +10,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
 use driftkv_core::chain::LEVEL;
-use driftkv_core::id::{ClusterId, CommitNo, Incarnation};
+use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Process};
 use driftkv_core::layout::{Layout, Member};
 use driftkv_proto::PROTOCOL_VERSION;
 use driftkv_proto::v1::{Handshake, PeerFrame};
 use tokio::sync::mpsc;
 use tonic::Status;
+
+use super::place::Place;
 
 /// The way back to a node that called us: the replies of the stream that it opened.
 pub type Back = mpsc::Sender<Result<PeerFrame, Status>>;
@@ -25,8 +27,10 @@ pub const ANSWERS_MAX: usize = 256;
 
 /// What this node's handshakes say. All streams share it.
 pub struct Identity {
+    /// Whether this node runs where its peers look for it.
+    pub place: Place,
     incarnation: Incarnation,
-    boot: u32,
+    process: Process,
     synced: AtomicU64,
     known: RwLock<Option<Arc<Known>>>,
     /// The newest stream on which each node called us.
@@ -56,8 +60,8 @@ pub struct Caller {
     pub incarnation: Incarnation,
     /// Its name, or `None` if the layout of this node does not have it.
     pub name: Option<String>,
-    /// Its boot count.
-    pub boot: u32,
+    /// Its boot count and nonce.
+    pub process: Process,
     /// Its last synced commit.
     pub synced: CommitNo,
     /// What its program can do with layouts.
@@ -66,10 +70,11 @@ pub struct Caller {
 
 impl Identity {
     /// The identity of a node that has no layout yet.
-    pub fn new(incarnation: Incarnation, boot: u32) -> Identity {
+    pub fn new(incarnation: Incarnation, process: Process, place: Place) -> Identity {
         Identity {
+            place,
             incarnation,
-            boot,
+            process,
             synced: AtomicU64::new(0),
             known: RwLock::new(None),
             callers: Mutex::new(BTreeMap::new()),
@@ -80,6 +85,10 @@ impl Identity {
     /// The incarnation of this node.
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
+    }
+
+    pub(super) fn process(&self) -> Process {
+        self.process
     }
 
     pub(super) fn set_synced(&self, commit: CommitNo) {
@@ -102,8 +111,19 @@ impl Identity {
     }
 
     /// Notes where a peer is now. This counts until the process ends.
-    pub fn meet(&self, peer: Incarnation, address: String) {
+    pub(super) fn meet(&self, peer: Incarnation, address: String) {
         self.met.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, address);
+    }
+
+    /// Looks for a peer at its address in the layout again.
+    pub(super) fn forget_move(&self, peer: Incarnation) {
+        self.met.lock().unwrap_or_else(PoisonError::into_inner).remove(&peer);
+    }
+
+    /// The name of a member, or else its incarnation.
+    pub(super) fn name(&self, member: Incarnation) -> String {
+        let named = self.known().and_then(|known| Some(known.members.get(&member)?.name.clone()));
+        named.unwrap_or_else(|| member.to_string())
     }
 
     /// Where to dial a peer; `None` if it is no member.
@@ -125,7 +145,9 @@ impl Identity {
             protocol: PROTOCOL_VERSION,
             incarnation: self.incarnation.0,
             cluster_id: cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.0.to_be_bytes())),
-            boot: self.boot.into(),
+            boot: self.process.boot.into(),
+            nonce: self.process.nonce,
+            dialled: String::new(),
             synced_commit: self.synced.load(Ordering::Relaxed),
             layout_version: known.map_or(0, |known| known.version),
             to: to.0,
@@ -168,7 +190,7 @@ impl Identity {
             }
         };
         let (synced, level) = (CommitNo(theirs.synced_commit), theirs.level);
-        Ok(Caller { incarnation, name, boot, synced, level })
+        Ok(Caller { incarnation, name, process: Process { boot, nonce: theirs.nonce }, synced, level })
     }
 
     /// Remembers the way back to a caller.
@@ -219,7 +241,7 @@ mod tests {
     #[test]
     fn an_address_that_an_operator_gave_holds_until_the_layout_has_a_newer_one() {
         let first = Layout::first(ClusterId(7), 2, 2, vec![member(1), member(2)]).unwrap();
-        let (identity, peer) = (Identity::new(Incarnation(1), 1), Incarnation(2));
+        let (identity, peer) = (Identity::new(Incarnation(1), Process::default(), Place::default()), Incarnation(2));
         let address = || identity.address(peer).unwrap();
         identity.set_layout(&first);
         identity.meet(peer, "met:1".to_owned());

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use driftkv_core::id::Incarnation;
+use driftkv_core::id::{Incarnation, Process};
 use driftkv_core::message::{Class, Envelope, Message};
 use driftkv_proto::client::Connector;
 use driftkv_proto::peer;
@@ -67,6 +67,7 @@ impl Link {
         let mut backoff = BACKOFF_MIN;
         let mut last_complaint = String::new();
         loop {
+            self.identity.place.allows_dialling().await;
             match self.open().await {
                 Ok(open) => {
                     (backoff, last_complaint) = (BACKOFF_MIN, String::new());
@@ -95,27 +96,12 @@ impl Link {
     }
 
     async fn dial(&self) -> Result<Open, String> {
-        let patience = if self.class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
-        let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, patience);
-        let dialled = peer::dial(&connector, &self.address()).await;
-        let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
-        let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);
-        let hello =
-            PeerFrame { handshake: Some(self.identity.handshake(self.peer, String::new())), ..PeerFrame::default() };
-        frames.try_send(hello).map_err(|error| error.to_string())?;
-        let outgoing = ReceiverStream::new(outgoing);
-        let opened = match self.class {
-            Class::Foreground => client.foreground(outgoing).await,
-            Class::Background => client.background(outgoing).await,
-        };
-        let mut answers = opened.map_err(|status| status.message().to_owned())?.into_inner();
-        let first = answers.message().await.map_err(|status| status.message().to_owned())?;
-        let callee = self.judge(first.and_then(|frame| frame.handshake))?;
+        let (frames, answers, theirs) = greet(&self.identity, self.peer, &self.address(), self.class).await?;
+        let callee = self.judge(theirs)?;
         Ok(Open { frames, answers, callee })
     }
 
-    fn judge(&self, theirs: Option<Handshake>) -> Result<Caller, String> {
-        let theirs = theirs.ok_or("the peer sent no handshake")?;
+    fn judge(&self, theirs: Handshake) -> Result<Caller, String> {
         if !theirs.refusal.is_empty() {
             return Err(format!("the peer refuses the stream: {}", theirs.refusal));
         }
@@ -133,7 +119,7 @@ impl Link {
         queue: &mut mpsc::Receiver<Envelope>,
         urgent: &mut Option<mpsc::Receiver<Envelope>>,
     ) {
-        let Caller { boot, synced, level, .. } = open.callee;
+        let Caller { process, synced, level, .. } = open.callee;
         // Order: discard what the last stream left before the engine may queue for this one.
         while let Ok(stale) = queue.try_recv() {
             self.state.taken(std::slice::from_ref(&stale));
@@ -141,7 +127,7 @@ impl Link {
         self.state.set_up(true);
         let is_foreground = self.class == Class::Foreground;
         let peer = self.peer;
-        if is_foreground && !self.handle.send(Job::LinkUp { peer, boot, synced, level }).await {
+        if is_foreground && !self.handle.send(Job::LinkUp { peer, process, synced, level }).await {
             return;
         }
         tracing::debug!(peer = %self.name, class = ?self.class, "stream open");
@@ -158,6 +144,38 @@ impl Link {
             self.handle.send(Job::LinkDown { peer }).await;
         }
     }
+}
+
+/// Opens a stream to `peer` at `address`, and returns its two ends with the handshake of whoever answers.
+async fn greet(
+    identity: &Identity,
+    peer: Incarnation,
+    address: &str,
+    class: Class,
+) -> Result<(mpsc::Sender<PeerFrame>, Streaming<PeerFrame>, Handshake), String> {
+    let patience = if class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
+    let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, patience);
+    let dialled = peer::dial(&connector, address).await;
+    let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
+    let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);
+    let ours = Handshake { dialled: address.to_owned(), ..identity.handshake(peer, String::new()) };
+    frames.try_send(PeerFrame { handshake: Some(ours), ..PeerFrame::default() }).map_err(|error| error.to_string())?;
+    let outgoing = ReceiverStream::new(outgoing);
+    let opened = match class {
+        Class::Foreground => client.foreground(outgoing).await,
+        Class::Background => client.background(outgoing).await,
+    };
+    let mut answers = opened.map_err(|status| status.message().to_owned())?.into_inner();
+    let first = answers.message().await.map_err(|status| status.message().to_owned())?;
+    let theirs = first.and_then(|frame| frame.handshake).ok_or("the peer sent no handshake")?;
+    Ok((frames, answers, theirs))
+}
+
+/// The process that answers for `member` at `address`, if one does. Only handshakes are exchanged.
+pub(super) async fn process_at(identity: &Identity, member: Incarnation, address: &str) -> Option<Process> {
+    let (.., theirs) = timeout(OPEN_TIMEOUT, greet(identity, member, address, Class::Background)).await.ok()?.ok()?;
+    let boot = u32::try_from(theirs.boot).ok()?;
+    (theirs.incarnation == member.0).then_some(Process { boot, nonce: theirs.nonce })
 }
 
 /// Moves messages from the queue to the wire.

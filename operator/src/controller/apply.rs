@@ -72,6 +72,7 @@ async fn ask(admin: &dyn NodeAdmin, address: &str, request: Request) -> Result<(
     match request {
         Request::Edit(request) => admin.edit_layout(address, request).await.map(drop),
         Request::StartAnew(incarnation) => admin.start_anew(address, incarnation).await,
+        Request::Meet(request) => admin.meet(address, request).await,
         Request::Restore(request) => admin.restore(address, request).await,
     }
 }

@@ -20,6 +20,9 @@ pub const ANNOTATION_APPLIED: &str = "driftkv.io/applied";
 /// The annotation that pauses a KVCluster: its objects and nodes are not changed, but its status is
 /// updated. Every value except `"false"` pauses.
 pub const ANNOTATION_PAUSED: &str = "driftkv.io/paused";
+/// The annotation that declares that a cluster has moved with its volumes. Its value is the new namespace, so
+/// that a later copy of the KVCluster declares nothing.
+pub const ANNOTATION_MOVED: &str = "driftkv.io/moved-to";
 /// The annotation with the text of an experiment, on a KVCluster.
 pub const ANNOTATION_EXPERIMENT: &str = "chaos.driftkv.io/experiment";
 /// The label that allows experiments in a namespace, if it is `"true"`.

@@ -15,7 +15,7 @@ use driftkv_admin::{AdminEndpoint, Error, ask_within};
 use driftkv_client::{AdminAs, Caller, Connector, TERM_METADATA};
 use driftkv_proto::v1::{
     ApplyFaultsRequest, BootstrapReply, BootstrapRequest, ClearFaultsRequest, EditLayoutReply, EditLayoutRequest,
-    FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, RestoreRequest,
+    FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, MeetRequest, RestoreRequest,
     StartAnewRequest, StatusReply, StatusRequest,
 };
 use tonic::{Code, Response, Status};
@@ -90,6 +90,8 @@ pub trait NodeAdmin: Send + Sync {
     async fn lead(&self, address: &str, request: LeadRequest) -> Result<EditLayoutReply, NodeError>;
     /// Has the retired node with this incarnation start again with an empty directory.
     async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError>;
+    /// Tells the node where members have moved to. It refuses while their originals answer.
+    async fn meet(&self, address: &str, request: MeetRequest) -> Result<(), NodeError>;
     /// Begins or ends the hold of a backup at this node.
     async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError>;
     /// Makes a cluster of nodes that run on the copies of a backup. Sending it again is harmless.
@@ -219,6 +221,14 @@ impl NodeAdmin for Grpc {
 
     async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {
         let ask = |mut admin: AdminAs| async move { admin.start_anew(StartAnewRequest { incarnation }).await };
+        Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
+    }
+
+    async fn meet(&self, address: &str, request: MeetRequest) -> Result<(), NodeError> {
+        let ask = |mut admin: AdminAs| {
+            let request = request.clone();
+            async move { admin.meet(request).await }
+        };
         Ok(self.ask(address, self.speaker.term.get(), ask).await.map(drop)?)
     }
 

@@ -16,6 +16,7 @@ mod formation;
 mod handover;
 mod lost;
 mod members;
+mod moved;
 mod quantity;
 mod reaping;
 mod rollout;

@@ -80,6 +80,10 @@ reasons! {
     MixedClusters,
     /// The volume of a node is empty, or not the one that the layout knows. Nothing was changed.
     UnknownNodes,
+    /// The volumes are copies of those of a cluster in another namespace. The nodes talk to nobody.
+    CopiedVolumes,
+    /// The cluster was declared as moved, and its nodes learn their new addresses.
+    Relocating,
     /// The data belongs to a cluster that cannot take the size or the mode of the spec. Nothing was changed.
     OtherSize,
     /// Volumes are smaller than the spec says, or of another StorageClass. Or claims from an earlier

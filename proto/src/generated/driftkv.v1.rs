@@ -1060,6 +1060,12 @@ pub struct Handshake {
     /// from 2 on the node can change its layout, from 3 on it reaps
     #[prost(uint32, tag = "9")]
     pub level: u32,
+    /// of this boot, as in BootMark; 0: the release does not send it
+    #[prost(fixed64, tag = "10")]
+    pub nonce: u64,
+    /// from the dialling node: the address at which it looks for `to`
+    #[prost(string, tag = "11")]
+    pub dialled: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PeerFrame {
@@ -1102,6 +1108,9 @@ pub struct Envelope {
     /// In a message with a state or a put: the newest mark that the sender had when it made the message.
     #[prost(message, optional, tag = "6")]
     pub stamp: ::core::option::Option<ReapMark>,
+    /// as in the sender's Handshake
+    #[prost(fixed64, tag = "7")]
+    pub nonce: u64,
     #[prost(
         oneof = "envelope::Message",
         tags = "10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39"
@@ -2280,7 +2289,8 @@ pub struct StatusReply {
     #[prost(uint64, tag = "7")]
     pub layout_version: u64,
     /// "empty", "fencing", "serving", "stopping", "halted", "restoring" (it waits for Restore), "retiring" (it
-    /// was removed, but must run until enough members know that), "retired" (it may be switched off)
+    /// was removed, but must run until enough members know that), "retired" (it may be switched off),
+    /// "displaced" (it is a copy or has moved, and waits for Meet)
     #[prost(string, tag = "8")]
     pub state: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "9")]
@@ -2332,6 +2342,9 @@ pub struct StatusReply {
     /// missing: there is none
     #[prost(message, optional, tag = "26")]
     pub hold: ::core::option::Option<BackupHold>,
+    /// only while it is "displaced"
+    #[prost(message, optional, tag = "35")]
+    pub displacement: ::core::option::Option<Displacement>,
     /// while it is "restoring": the member whose disk this is a copy of
     #[prost(fixed64, tag = "27")]
     pub restored_from: u64,
@@ -2453,6 +2466,16 @@ pub struct StartedWith {
     pub admin_address: ::prost::alloc::string::String,
     #[prost(enumeration = "Mode", tag = "8")]
     pub mode: i32,
+}
+/// Why a node talks to no peer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Displacement {
+    /// where the cluster looks for this member
+    #[prost(string, tag = "1")]
+    pub member_address: ::prost::alloc::string::String,
+    /// another process with this incarnation answers there
+    #[prost(bool, tag = "2")]
+    pub is_original_running: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PeerStatus {
@@ -2892,7 +2915,8 @@ pub mod admin_client {
             self.inner.unary(req, path, codec).await
         }
         /// Tells this node where its peers are now, if that is not what the layout says. It dials them there
-        /// until it restarts. They must show the incarnations that the layout names.
+        /// until it restarts. They must show the incarnations that the layout names. If this node is among
+        /// them, it is no longer "displaced". The call fails while another process answers for one of them.
         pub async fn meet(
             &mut self,
             request: impl tonic::IntoRequest<super::MeetRequest>,
@@ -3169,7 +3193,8 @@ pub mod admin_server {
             request: tonic::Request<super::LeadRequest>,
         ) -> std::result::Result<tonic::Response<super::EditLayoutReply>, tonic::Status>;
         /// Tells this node where its peers are now, if that is not what the layout says. It dials them there
-        /// until it restarts. They must show the incarnations that the layout names.
+        /// until it restarts. They must show the incarnations that the layout names. If this node is among
+        /// them, it is no longer "displaced". The call fails while another process answers for one of them.
         async fn meet(
             &self,
             request: tonic::Request<super::MeetRequest>,

@@ -133,6 +133,7 @@ pub fn state(state: NodeState) -> driftkv_proto::NodeState {
     match state {
         NodeState::Empty => Wire::Empty,
         NodeState::Fencing => Wire::Fencing,
+        NodeState::Displaced => Wire::Displaced,
         NodeState::Serving => Wire::Serving,
         NodeState::Stopping => Wire::Stopping,
         NodeState::Halted => Wire::Halted,

@@ -35,6 +35,7 @@ pub fn to_wire(envelope: Envelope) -> v1::Envelope {
     v1::Envelope {
         layout_version: envelope.layout_version,
         boot: envelope.boot.into(),
+        nonce: envelope.nonce,
         synced_commit: envelope.synced.0,
         traceparent: envelope.trace.map(|trace| traceparent::format(&trace)).unwrap_or_default(),
         // Releases that cannot change the layout know only version 1, and do not send this.
@@ -52,6 +53,7 @@ pub fn from_wire(envelope: v1::Envelope) -> Result<Envelope, Malformed> {
     Ok(Envelope {
         layout_version: envelope.layout_version,
         boot: boot(envelope.boot)?,
+        nonce: envelope.nonce,
         synced: CommitNo(envelope.synced_commit),
         trace: traceparent::parse(&envelope.traceparent).recorded().map(Box::new),
         row: envelope.row.max(1),

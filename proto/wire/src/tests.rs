@@ -139,11 +139,12 @@ fn envelope() -> impl Strategy<Value = Envelope> {
     let message =
         prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap()];
     let trace = proptest::option::of((1..u128::MAX, 1..u64::MAX).prop_map(|(id, span)| Box::new(Trace { id, span })));
-    let envelope = (any::<u64>(), any::<u32>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
-    envelope.prop_map(|(layout_version, boot, synced, trace, row, stamp, message)| Envelope {
+    let envelope = (any::<u64>(), any::<(u32, u64)>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
+    envelope.prop_map(|(layout_version, (boot, nonce), synced, trace, row, stamp, message)| Envelope {
         stamp,
         layout_version,
         boot,
+        nonce,
         synced: CommitNo(synced),
         trace,
         row,

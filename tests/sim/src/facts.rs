@@ -69,6 +69,8 @@ pub struct Facts {
     pub also_lost: BTreeSet<usize>,
     /// The node whose disk was rolled back, and the first node that was created after that.
     pub rolled_back: Option<(usize, usize)>,
+    /// The node whose disk was rolled back while nobody could tell. It may serve, and it may halt.
+    pub set_back: Option<usize>,
     /// The version of the layout by which each node goes, and the newest one that its disk ever had.
     versions: Vec<(u64, u64)>,
     /// What the synced disk of each node holds now, by the place of the record.
@@ -113,6 +115,7 @@ impl Facts {
             reaped: BTreeMap::new(),
             clocks: vec![Time(0); count],
             rolled_back: None,
+            set_back: None,
             versions: vec![(0, 0); count],
             held: vec![BTreeMap::new(); count],
             layout,

@@ -211,6 +211,16 @@ impl Judge {
     /// Records a violation.
     pub fn breach(&mut self, invariant: Invariant, what: String) {
         let applies = match invariant {
+            // A disk that serves although it was rolled back shows less than before, and forgets retries.
+            Invariant::MonotonicReads
+            | Invariant::PromisesAreKept
+            | Invariant::RetriesAreRecognised
+            | Invariant::OneRequestOneWrite
+            | Invariant::CopiesAreKept
+                if self.facts.set_back.is_some() =>
+            {
+                false
+            }
             Invariant::HonestQuorums => !self.has_moves,
             Invariant::PromisesAreKept => !self.is_reaping,
             _ => true,

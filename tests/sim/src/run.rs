@@ -3,6 +3,7 @@
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
 //! changes of the layout (`operators`) and of the members (`keeper`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
+//! In others, disks are copied (`slips`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
@@ -24,6 +25,7 @@ mod losses;
 mod operators;
 mod sequel;
 mod shape;
+mod slips;
 use clients::Clients;
 use faults::Faults;
 pub(crate) use forger::FORGED;
@@ -34,6 +36,7 @@ use led::Led;
 use operators::Operators;
 use sequel::Cast;
 use shape::Shape;
+use slips::Slips;
 
 const SAFETY_MS: u64 = 4_000;
 
@@ -49,11 +52,13 @@ pub enum Mode {
     Members,
     /// With deleted keys and expired values that are reaped, mostly while members change.
     Reaping,
+    /// With copies of disks that run beside their originals, or are put back unnoticed.
+    Copies,
 }
 
 impl Mode {
     /// All of them.
-    pub const ALL: [Mode; 4] = [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping];
+    pub const ALL: [Mode; 5] = [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping, Mode::Copies];
 
     /// The value of `MODE` that chooses it.
     pub fn name(self) -> &'static str {
@@ -62,6 +67,7 @@ impl Mode {
             Mode::Leader => "leader",
             Mode::Members => "members",
             Mode::Reaping => "reaping",
+            Mode::Copies => "copies",
         }
     }
 }
@@ -148,8 +154,9 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         Mode::Leader => Shape::led(seed),
         Mode::Members => Shape::moving(seed),
         Mode::Reaping => Shape::reaping(seed),
+        Mode::Copies => Shape::slipping(seed),
     };
-    let shape = shape.with_hardships(seed);
+    let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_led {
         return run_led(seed, shape, watch);
     }
@@ -157,16 +164,22 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
-    let mut keeper = Keeper::new(shape);
+    let (mut keeper, mut slips) = (Keeper::new(shape), Slips::new(shape));
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
         forger.act(&mut world);
         keeper.act(&mut world);
+        slips.act(&mut world);
         operators.act(&mut world);
-        faults.disturb(&mut world);
+        if !slips.needs_calm() {
+            faults.disturb(&mut world);
+        }
     }
-    if world.judge.breaches.is_empty() {
+    if let Some(node) = world.judge.facts.set_back {
+        faults.recover(&mut world);
+        slips::judge_without(&mut world, node, shape.keys, |world| clients.only_hear(world));
+    } else if world.judge.breaches.is_empty() {
         faults.recover(&mut world);
         converge::converge(&mut world, shape.keys, |world| {
             clients.only_hear(world);
@@ -197,11 +210,12 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
-    let mut keeper = Keeper::new(shape);
+    let (mut keeper, mut slips) = (Keeper::new(shape), Slips::new(shape));
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         keeper.act(&mut world);
+        slips.act(&mut world);
         match &mut hunt {
             Some(hunt) => hunt.disturb(&mut world),
             None => {

@@ -23,6 +23,7 @@ use crate::invariants::Judge;
 use crate::trace::Trace;
 
 pub mod backups;
+pub mod copies;
 pub mod disk;
 mod events;
 pub mod faults;

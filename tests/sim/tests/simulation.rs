@@ -46,6 +46,12 @@ fn three_hundred_seeds_that_reap_revive_nothing() {
 }
 
 #[test]
+fn three_hundred_seeds_with_copied_disks_harm_no_original_and_lose_no_write() {
+    let broken: Vec<String> = (0..300).filter_map(|seed| check(seed, Mode::Copies).err()).collect();
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
     for seed in 0..5 {

@@ -1,6 +1,6 @@
-//! Tests `bootstrap` with nodes that came back at other addresses.
+//! Tests nodes that come back at other addresses, and copies of them.
 
-use crate::harness::{Outcome, driftkv, free_base_port};
+use crate::harness::{Outcome, Up, copy, driftkv, free_base_port, manifest, run, wait_for};
 use crate::node::Node;
 
 fn bootstrap(nodes: &[&str], timeout: &str) -> Outcome {
@@ -28,4 +28,73 @@ fn a_node_that_has_moved_is_taken_back_although_another_one_is_away() {
     assert!(outcome.text().contains("the new places of 1 node"), "{}", outcome.text());
     let status = driftkv(&["status", "--endpoint", &n0.client]).ended(0);
     assert!(status.text().contains("layout 2"), "{}", status.text());
+}
+
+fn wait_for_status(node: &Node, words: &str) {
+    wait_for(words, || {
+        let status = driftkv(&["status", "--endpoint", &node.client]);
+        let text = status.text().split_whitespace().collect::<Vec<_>>().join(" ");
+        if text.contains(words) { Ok(()) } else { Err(text) }
+    });
+}
+
+fn wait_for_put(node: &Node, key: &str) {
+    wait_for("a put on all three nodes", || {
+        let put = driftkv(&["put", key, "v", "-w", "3", "--endpoint", &node.client]);
+        if put.code == 0 { Ok(()) } else { Err(put.stderr) }
+    });
+}
+
+#[test]
+fn a_copy_says_what_it_is_and_takes_the_place_of_its_original_only_when_that_is_down() {
+    let (originals, copies, port) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap(), free_base_port());
+    let start = |name: &str, offset: u16| Node::start(originals.path(), name, port + offset, &[]);
+    let save = |name: &str| {
+        let _ = std::fs::remove_dir_all(copies.path().join(name));
+        copy(&originals.path().join(name), &copies.path().join(name));
+    };
+    let (n0, n1, n2) = (start("n0", 0), start("n1", 10), start("n2", 20));
+    bootstrap(&[&n0.client, &n1.client, &n2.client], "60s").ended(0);
+    drop(n2);
+    save("n2");
+
+    let twin = Node::start(copies.path(), "n2", port + 30, &[]);
+    wait_for_status(&twin, "n2 is a copy or has moved");
+    let n2 = start("n2", 20);
+    wait_for_put(&n2, "beside");
+    wait_for_status(&twin, &format!("n2 is a copy of the member that runs at 127.0.0.1:{}", port + 21));
+    driftkv(&["get", "beside", "--timeout", "1s", "--endpoint", &twin.client]).ended(4).told(&["a copy of a member"]);
+    driftkv(&["layout", "set", "n0", "--zone", "z", "--endpoint", &twin.client]).ended(1).told(&["is a copy"]);
+    bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).told(&["n2 still runs at", "--restore"]);
+    drop(twin);
+
+    // This copy has even the flags of its original.
+    let twin = Node::start(copies.path(), "n2", port + 30, &["--advertise-peer", &format!("127.0.0.1:{}", port + 21)]);
+    wait_for_status(&twin, "n2 is a copy of the member");
+    bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).told(&["is a copy of the member"]);
+    drop((twin, n2));
+    let n2 = start("n2", 20);
+    wait_for_put(&n2, "restarted");
+
+    drop(n2);
+    save("n2");
+    let heir = Node::start(copies.path(), "n2", port + 30, &[]);
+    bootstrap(&[&n0.client, &n1.client, &heir.client], "60s").ended(0).shows(&["the new places of 1 node"]);
+    assert_eq!(driftkv(&["get", "beside", "-r", "3", "--endpoint", &heir.client]).ended(0).text(), "v");
+    let n2 = start("n2", 20);
+    wait_for_put(&heir, "moved");
+    driftkv(&["get", "moved", "--timeout", "1s", "--endpoint", &n2.client]).ended(4);
+}
+
+#[test]
+fn up_leaves_a_copy_as_it_is_while_its_original_runs() {
+    let up = Up::start(&manifest(1, "  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n"));
+    let (other, port) = (tempfile::tempdir().unwrap(), free_base_port().to_string());
+    let file = |directory: &std::path::Path| std::fs::read(directory.join(".driftkv/cluster.json")).unwrap();
+    for name in ["cluster.yaml", ".driftkv"] {
+        copy(&up.directory.path().join(name), &other.path().join(name));
+    }
+    let refused = run(&["up", "-f", "cluster.yaml", "--base-port", &port], other.path(), b"");
+    refused.ended(1).told(&["is a copy", "--restore"]);
+    assert_eq!(file(other.path()), file(up.directory.path()));
 }

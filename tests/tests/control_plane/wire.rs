@@ -15,7 +15,7 @@ use bytes::Bytes;
 use driftkv_operator::controller::nodes::{FaultsError, NodeAdmin, NodeError, Speaker};
 use driftkv_proto::v1::{
     BootstrapReply, BootstrapRequest, EditLayoutReply, EditLayoutRequest, FaultStatus, HoldRequest, Layout,
-    LeadRequest, RestoreRequest, StatusReply,
+    LeadRequest, MeetRequest, RestoreRequest, StatusReply,
 };
 use kube::Client;
 use kube::client::Body;
@@ -283,6 +283,10 @@ impl NodeAdmin for Admin {
 
     async fn lead(&self, address: &str, _: LeadRequest) -> Result<EditLayoutReply, NodeError> {
         Err(NodeError(format!("{address}: this cluster has no leader")))
+    }
+
+    async fn meet(&self, address: &str, _: MeetRequest) -> Result<(), NodeError> {
+        Err(NodeError(format!("{address}: no node of this cluster has moved")))
     }
 
     async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {

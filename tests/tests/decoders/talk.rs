@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminRequest, Effect, Get, Input, Intent, Put, ReadMode, Request};
-use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, RequestId};
+use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use driftkv_core::layout::{Layout, Member, Progress};
 use driftkv_core::message::{Candidate, Envelope, Mark, Message, Move, Reap, Refusal};
 use driftkv_core::node::{Node, Settings};
@@ -64,7 +64,7 @@ impl Talk {
             self.input(
                 i,
                 if is_up {
-                    Input::LinkUp { peer, boot: 1, synced: CommitNo(0), level: 2 }
+                    Input::LinkUp { peer, process: Process { boot: 1, nonce: 0 }, synced: CommitNo(0), level: 2 }
                 } else {
                     Input::LinkDown { peer }
                 },
@@ -142,6 +142,7 @@ impl Talk {
         let envelope = |message| Envelope {
             layout_version: 1,
             boot: 1,
+            nonce: 0,
             synced: CommitNo(9),
             message,
             trace: None,

@@ -47,6 +47,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("a broken image and its repair", changes::broken_image),
     ("resources changed while a node is in a crash loop", changes::crash_loop),
     ("a backup under load, restored", backup::restored),
+    ("a copy in another namespace waits, and moves in when the original is gone", backup::copied_to_another_namespace),
     ("members: lost volumes are replaced", members::lost_volumes),
     ("members: a machine is gone with its volume", members::lost_machine),
     ("chaos: a kill in a restart, once; ids are used up", chaos::kill_and_ids),

@@ -118,6 +118,7 @@ fn hello(cluster: &Cluster, from: u64, to: u64) -> Handshake {
         to,
         refusal: String::new(),
         level: 2,
+        ..Handshake::default()
     }
 }
 

@@ -1,5 +1,6 @@
 //! The members change their layout while they serve.
 
+use crate::base::id::Process;
 use bytes::Bytes;
 
 use super::{Net, envelope_of, key, put_of, value};
@@ -189,7 +190,10 @@ fn requests_name_the_row_of_their_partition() {
 #[test]
 fn nothing_changes_while_a_member_runs_an_old_release() {
     let mut net = three();
-    net.input(0, Input::LinkUp { peer: Incarnation(3), boot: 1, synced: CommitNo(0), level: 1 });
+    net.input(
+        0,
+        Input::LinkUp { peer: Incarnation(3), process: Process { boot: 1, nonce: 0 }, synced: CommitNo(0), level: 1 },
+    );
     propose(&mut net, 0, 1, 1, zone(0, "new"));
     let AdminReply::Refused(why) = &net.told[&1] else { panic!("{:?}", net.told) };
     assert!(why.contains("upgrade n2,"), "{why}");

@@ -1,6 +1,7 @@
 //! Members come and go, lose their disks, and are restored from copies. The simulator adds faults to this.
 
 use super::*;
+use crate::base::id::Process;
 use crate::placement::layout::{Duty, Edit, Order, Restored, Slot};
 use crate::shared::effect::{List, NodeState};
 
@@ -145,7 +146,7 @@ fn a_cluster_restarts_without_another_member_as_soon_as_a_replacement_is_complet
     net.order(Order { lost: vec![member(2).incarnation], newcomers: vec![heir], ..Order::default() });
     // Its own links come up once the layout has told it whom to call.
     for peer in [0, 1].map(|node| member(node).incarnation) {
-        net.input(3, Input::LinkUp { peer, boot: 1, synced: CommitNo(0), level: LEVEL });
+        net.input(3, Input::LinkUp { peer, process: Process { boot: 1, nonce: 0 }, synced: CommitNo(0), level: LEVEL });
     }
     let is_complete = (0..1_000).any(|_| {
         net.pass(10);

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::base::config::Mode;
+use crate::base::id::Process;
 use crate::base::store::Space;
 use crate::placement::layout::Order;
 use crate::shared::effect::Blocker;
@@ -88,7 +89,15 @@ fn a_member_with_an_old_release_meets_no_mark_and_no_value_that_expires() {
     let mut net = deleted();
     for node in 0..4 {
         net.nodes[node].shared.settings.default_ttl_ms = 1_000;
-        net.input(node, Input::LinkUp { peer: Incarnation(5), boot: 1, synced: CommitNo(0), level: 0 });
+        net.input(
+            node,
+            Input::LinkUp {
+                peer: Incarnation(5),
+                process: Process { boot: 1, nonce: 0 },
+                synced: CommitNo(0),
+                level: 0,
+            },
+        );
     }
     seconds(&mut net, 130);
     assert!(net.nodes.iter().all(|node| node.shared.outbox.mark == Mark::default()));

@@ -2,6 +2,7 @@
 
 use super::{Net, envelope_of, five, key, member, put_of, value};
 use crate::base::config::ClusterConfig;
+use crate::base::id::Process;
 use crate::base::id::{ClusterId, CommitNo, Incarnation};
 use crate::base::store::{MemStore, Space, Store};
 use crate::base::time::Time;
@@ -85,7 +86,8 @@ fn a_member_that_did_not_answer_is_asked_again_after_a_majority_has() {
 fn nothing_leaves_before_the_boot_count_is_on_disk() {
     let mut store = MemStore::default();
     let mut node = Node::open(Settings::new(Incarnation(1), ClusterConfig::default()), &mut store, Time(0)).unwrap();
-    let up = Input::LinkUp { peer: Incarnation(2), boot: 1, synced: CommitNo(1), level: 2 };
+    let up =
+        Input::LinkUp { peer: Incarnation(2), process: Process { boot: 1, nonce: 0 }, synced: CommitNo(1), level: 2 };
     let (effects, commit) = node.run_batch(&mut store, Time(1), [up]).unwrap();
     assert!(effects.is_empty(), "{effects:?}");
     assert!(node.shared.not_ready().unwrap().contains("boot count"));
@@ -153,7 +155,12 @@ fn a_layout_from_a_peer_is_taken_only_if_it_names_both_and_fits() {
     let given = |from: u64, layout: &Layout| {
         let mut store = MemStore::default();
         let mut node = Node::open(Settings::new(Incarnation(1), cluster), &mut store, Time(0)).unwrap();
-        let up = Input::LinkUp { peer: Incarnation(from), boot: 1, synced: CommitNo(1), level: 2 };
+        let up = Input::LinkUp {
+            peer: Incarnation(from),
+            process: Process { boot: 1, nonce: 0 },
+            synced: CommitNo(1),
+            level: 2,
+        };
         let give = Message::LayoutGive(layout.encode());
         let give = Input::Peer { from: Incarnation(from), at: Time(0), envelope: envelope_of(1, give) };
         node.run_batch(&mut store, Time(0), [up, give]).unwrap();
@@ -171,7 +178,7 @@ fn a_stranger_is_neither_kept_nor_remembered_on_disk() {
     let mut net = five();
     for stranger in 100..110 {
         let peer = Incarnation(stranger);
-        net.input(0, Input::LinkUp { peer, boot: 7, synced: CommitNo(1_000), level: 2 });
+        net.input(0, Input::LinkUp { peer, process: Process { boot: 7, nonce: 0 }, synced: CommitNo(1_000), level: 2 });
         let boots = vec![BootMark { boot: 7, nonce: 2, end: CommitNo(0) }];
         net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope_of(7, Message::FenceAsk { boots }) });
     }
@@ -201,9 +208,10 @@ fn a_context_that_covers_what_was_never_written_is_refused() {
     let me = Incarnation(owners[0] as u64 + 1);
     let other = Incarnation(owners[1] as u64 + 1);
     let actor = |incarnation, boot, number| Actor { incarnation, epoch: Epoch { boot, number } };
+    let next = net.nodes[owners[0]].minting.next().number;
     let forged = [
-        vec![(actor(me, 1, 1), 1)],
-        vec![(actor(me, 2, 0), 1)],
+        vec![(actor(me, 1, next), 1)],
+        vec![(actor(me, 1, next + 1_000), 1)],
         vec![(actor(other, 1, 1), u64::MAX)],
         (0..5_000).map(|number| (actor(other, 1, number), 1)).collect(),
     ];
@@ -252,7 +260,8 @@ fn an_epoch_that_was_covered_before_it_was_made_hides_no_write() {
     let mut net = five();
     let (owners, _) = net.owners();
     let actor = |number| Actor { incarnation: Incarnation(owners[1] as u64 + 1), epoch: Epoch { boot: 1, number } };
-    let map = (0..20).map(|number| (actor(number), 1_000)).collect();
+    let next = net.nodes[owners[1]].minting.next().number;
+    let map = (next..next + 20).map(|number| (actor(number), 1_000)).collect();
     let context = Context(map).to_token(ClusterId(9), &key());
     net.put(owners[0], 1, Put { context, ..put_of("a", 1) });
     net.put(owners[1], 2, put_of("b", 2));

@@ -205,8 +205,8 @@ impl Owner {
         let mut protocol = AntiEntropy::new(&Settings::new(me, ClusterConfig::default()));
         protocol.set_partitions(&[ONLY]);
         let mut peers = Peers::default();
-        peers.link_up(peer, 2, Time(0));
-        let outbox = Outbox::new(1, CommitNo(0), Time(0));
+        peers.link_up(peer, Default::default(), 2, Time(0));
+        let outbox = Outbox::new(crate::base::id::Process { boot: 1, nonce: 1 }, CommitNo(0), Time(0));
         let mut owner = Owner { protocol, store: MemStore::default(), outbox, peers };
         for n in keys {
             let mut state = State::default();

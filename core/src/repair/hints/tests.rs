@@ -30,13 +30,20 @@ impl Holder {
         let limits = Limits { hint_bytes_max, ..Limits::default() };
         let settings = Settings::new(ME, ClusterConfig { limits, ..ClusterConfig::default() });
         let mut peers = Peers::default();
-        peers.link_up(A, 2, Time(0));
+        peers.link_up(A, Default::default(), 2, Time(0));
         let member = |(i, incarnation)| Member { incarnation, ..crate::node::tests::member(i) };
         let members = [ME, A, LAST].into_iter().enumerate().map(member).collect();
         let ring = Ring::new(&Layout::first(ClusterId(1), 4, 3, members).unwrap());
         let hints = Hints::open(&store, &settings).unwrap();
         let covered = Covered::open(&store, &settings, Time(0)).unwrap();
-        Holder { hints, covered, store, outbox: Outbox::new(1, CommitNo(0), Time(0)), peers, ring }
+        Holder {
+            hints,
+            covered,
+            store,
+            outbox: Outbox::new(crate::base::id::Process { boot: 1, nonce: 1 }, CommitNo(0), Time(0)),
+            peers,
+            ring,
+        }
     }
 
     /// Keeps a write of `bytes` bytes for `target`. Every `write` is another event.

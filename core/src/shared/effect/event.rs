@@ -30,6 +30,8 @@ pub enum Event {
     RetryRecognised,
     /// A message of this peer was refused because it is older than a round of reaping.
     OldMark(Incarnation),
+    /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
+    OtherProcess(Incarnation),
 }
 
 impl Event {
@@ -55,6 +57,7 @@ impl Event {
             Event::Forwarded(_) => "puts_forwarded",
             Event::MalformedMessage(_) => "messages_malformed",
             Event::OldMark(_) => "old_marks_refused",
+            Event::OtherProcess(_) => "other_processes_ignored",
             Event::FreshEpoch => "fresh_epochs",
             Event::RetryRecognised => "retries_recognised",
         }

@@ -16,7 +16,7 @@ use driftkv_admin::NodeState;
 use driftkv_proto::v1::{BootstrapRequest, Layout, Member, Mode, RestoreRequest, RestoredMember, StatusReply};
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
-use super::{Bootstrap, Inputs, Request, Step, lost, volumes};
+use super::{Bootstrap, Inputs, Request, Step, lost, moved, volumes};
 use crate::controller::reason::Reason;
 
 /// How far the nodes are on their way to one cluster.
@@ -26,7 +26,7 @@ pub enum Formation {
     Waiting(String),
     /// All nodes are empty, or some still are after an interrupted bootstrap.
     Bootstrap(Bootstrap),
-    /// Nodes run on the copies of a backup.
+    /// Nodes run on copies, which become a cluster of their own or take the place of their originals.
     Restoring(Step),
     /// All nodes that answer are members of one cluster, have left it, or can join it.
     Formed,
@@ -47,7 +47,7 @@ pub(super) fn form(inputs: &Inputs<'_>) -> Formation {
         }
         ([], _) => first(inputs),
         ([_], true) => match &inputs.observed.layout {
-            Some(layout) => adopt(inputs, layout),
+            Some(layout) => moved::displaced(inputs, layout).unwrap_or_else(|| adopt(inputs, layout)),
             None => Formation::Waiting("No node reports its layout yet. The operator keeps asking.".to_owned()),
         },
         ([id], false) => gone(inputs, id),

@@ -12,10 +12,12 @@
 use std::collections::BTreeSet;
 
 use driftkv_admin::NodeState;
-use driftkv_proto::v1::{Duty, EditLayoutRequest, Layout, Member, MemberEdit, RestoreRequest, StatusReply};
+use driftkv_proto::v1::{
+    Duty, EditLayoutRequest, Layout, MeetRequest, Member, MemberEdit, RestoreRequest, StatusReply,
+};
 
 use super::formation::member;
-use super::{Formation, Inputs, lost};
+use super::{Formation, Inputs, lost, moved};
 use crate::controller::reason::Reason;
 
 /// A change of the members that is under way.
@@ -38,6 +40,8 @@ pub enum Request {
     StartAnew(u64),
     /// A cluster from the copies of a backup.
     Restore(RestoreRequest),
+    /// New addresses of members that have moved.
+    Meet(MeetRequest),
 }
 
 impl Step {
@@ -53,7 +57,8 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
         Formation::Formed => inputs.observed.layout.as_ref()?,
         _ => return None,
     };
-    let step = replace(inputs, layout)
+    let step = moved::readdress(inputs, layout)
+        .or_else(|| replace(inputs, layout))
         .or_else(|| assign_duties(inputs, layout))
         .or_else(|| start_anew(inputs))
         .or_else(|| add(inputs, layout))
@@ -87,7 +92,7 @@ pub(super) fn serving<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &'a
 }
 
 /// Asks the member that reaches the most peers.
-fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request: EditLayoutRequest) -> Step {
+pub(super) fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request: EditLayoutRequest) -> Step {
     let reach = |node: &StatusReply| node.peers.iter().filter(|peer| peer.is_reachable).count();
     let stays = |ordinal: u32| ordinal < inputs.cluster.spec.replicas;
     let best = serving(inputs).max_by_key(|(ordinal, node)| (reach(node), stays(*ordinal), node.layout_version));

@@ -123,6 +123,14 @@ const REAPING: [(Bug, Invariant); 21] = [
     (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised),
 ];
 
+/// The same for the bugs that show only if disks are copied.
+const COPYING: [(Bug, Invariant); 4] = [
+    (Bug::CopyFenced, Invariant::NoFalseFence),
+    (Bug::CopyHeard, Invariant::NoFalseFence),
+    (Bug::EpochsBeginAtOne, Invariant::AcknowledgedWritesStay),
+    (Bug::EpochSurvivesCrash, Invariant::AcknowledgedWritesStay),
+];
+
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
 /// goes on from seed 0, and prints the seed to put here.
 const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
@@ -150,7 +158,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
 ];
 
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {
-    REAPING.into_iter().chain(MOVING).chain(PLANTED)
+    REAPING.into_iter().chain(MOVING).chain(COPYING).chain(PLANTED)
 }
 
 /// All bugs, or those whose names or invariants contain the word in `ONLY`.
@@ -164,6 +172,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
     plant(Some(bug));
     let mode = match invariant {
         _ if REAPING.contains(&(bug, invariant)) => Mode::Reaping,
+        _ if COPYING.contains(&(bug, invariant)) => Mode::Copies,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
         Invariant::Linearizable | Invariant::AgesAreTrue => Mode::Leader,
         _ if bug == Bug::EarlierLeaderForgotten => Mode::Leader,

@@ -1,6 +1,6 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
-//! members change, and `MODE=reaping` those that reap within a run.
+//! members change, `MODE=reaping` those that reap within a run, and `MODE=copies` those whose disks are copied.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -42,6 +42,10 @@ pub struct Shape {
     pub has_forger: bool,
     /// What happens after the cluster has come to rest for the first time.
     pub sequel: &'static [Act],
+    /// Whether copies of disks run beside their originals.
+    pub starts_copies: bool,
+    /// Whether a disk is rolled back while no node that could tell is up.
+    pub hides_rollback: bool,
 }
 
 impl Shape {
@@ -99,6 +103,23 @@ impl Shape {
         self
     }
 
+    /// The shape that belongs to this seed in clusters whose disks are copied. In half of them a rollback is
+    /// missed. These have no leader and no changes of the layout, which do not survive that (docs/design.md).
+    pub fn slipping(seed: u64) -> Shape {
+        let mut shape = match seed % 6 {
+            1 => Shape::led(seed / 6),
+            3 => Shape::moving(seed / 6),
+            _ => Shape::of(seed),
+        };
+        shape.starts_copies = true;
+        if seed.is_multiple_of(2) {
+            // A write with W=1 may be lost with one disk, which may also be the only one to know a writer.
+            (shape.hides_rollback, shape.changes_layout, shape.has_own_quorums) = (true, false, false);
+            shape.tuning.unknown_writers_max = 4_096;
+        }
+        shape
+    }
+
     /// The shape that belongs to this seed.
     pub fn of(seed: u64) -> Shape {
         let mut rng = SmallRng::seed_from_u64(seed ^ 0x5ea1);
@@ -141,6 +162,8 @@ impl Shape {
             is_thrifty: false,
             has_forger: false,
             sequel: &[],
+            starts_copies: false,
+            hides_rollback: false,
             changes_members: false,
             changes_layout: rng.random_range(0..3) == 0,
         }

@@ -129,6 +129,7 @@ impl World {
                 Effect::Halt(_) if self.judge.facts.rolled_back.is_some_and(|(lost, _)| lost == node) => {
                     self.machines[node].is_spent = true
                 }
+                Effect::Halt(_) if self.judge.facts.set_back == Some(node) => self.machines[node].is_spent = true,
                 Effect::Halt(why) => self.judge.breach(Invariant::NoFalseFence, format!("n{node}: {why}")),
                 Effect::AdminReply { token: BOOTSTRAP, reply: AdminReply::Refused(why) } => {
                     self.judge.breach(Invariant::NoFalseFence, format!("n{node} refused the bootstrap: {why}"));

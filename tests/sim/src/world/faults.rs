@@ -123,6 +123,14 @@ impl World {
         self.relink();
     }
 
+    /// What a node learns when it has dialled `to`, which runs.
+    pub(super) fn link_to(&self, to: usize) -> Input {
+        let machine = &self.machines[to];
+        let process = machine.node.as_ref().expect("only a node that runs answers").process();
+        let level = if machine.is_old { LAYOUT_LEVEL - 1 } else { LEVEL };
+        Input::LinkUp { peer: incarnation(to), process, synced: machine.disk.last_synced(), level }
+    }
+
     /// Tells each node which of its outgoing links opened or broke.
     fn relink(&mut self) {
         for from in 0..self.count() {
@@ -130,9 +138,7 @@ impl World {
                 let is_linked = self.is_up(from) && self.is_up(to) && self.network.is_connected(from, to);
                 let (peer, links) = (incarnation(to), &mut self.machines[from].links);
                 if is_linked && links.insert(to) {
-                    let (boot, synced) = (self.machines[to].boot, self.machines[to].disk.last_synced());
-                    let level = if self.machines[to].is_old { LAYOUT_LEVEL - 1 } else { LEVEL };
-                    self.input(from, Input::LinkUp { peer, boot, synced, level });
+                    self.input(from, self.link_to(to));
                 } else if !is_linked && links.remove(&to) {
                     self.input(from, Input::LinkDown { peer });
                 }

@@ -102,8 +102,7 @@ impl Machine {
         self.disk.crash(keep)
     }
 
-    /// Shuts the node down cleanly. All commits are synced, and the marker of a clean stop is the
-    /// last one. No further effect leaves the node.
+    /// Shuts the node down cleanly. All commits are synced. No further effect leaves the node.
     pub fn stop(&mut self) -> Vec<Write> {
         let Some(mut node) = self.node.take() else { return Vec::new() };
         let commit = node.finish(&mut self.disk).expect("the store works");

@@ -1,5 +1,5 @@
-//! Backs a cluster up under load, and restores it under another name.
-//! The test cluster has no storage driver that takes snapshots, so this scenario plays one. It stops a node
+//! Backs a cluster up under load, and restores it under another name. Also copies one to another namespace.
+//! The test cluster has no storage driver that takes snapshots, so these scenarios play one. They stop a node
 //! for as long as it takes to copy its directory.
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::kube::{apply, eventually, get, kubectl, run};
+use crate::kube::{apply, condition, eventually, get, kubectl, run};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::skip;
@@ -20,18 +20,14 @@ const RESTORE: Duration = Duration::from_secs(30);
 
 pub fn restored(_: &Operator) {
     let site = Site::with_cluster("backup");
-    let directory = |ordinal| site.volume(ordinal)["spec"]["hostPath"]["path"].as_str().unwrap_or_default().to_owned();
-    if !Path::new(&directory(0)).exists() {
-        skip("the volumes are not directories of this machine, so they cannot be copied");
-        return site.end();
-    }
+    let Some(directories) = directories(&site) else { return site.end() };
     if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
         apply("default", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
     }
     Load::run_for(&site, "before", 5, "--bucket before");
     let load = Load::start(&site, "load");
     kubectl(&["annotate", "kvcluster", &site.cluster, "-n", &site.namespace, "driftkv.io/backup=monday"]);
-    let copies = [0, 1, 2].map(|ordinal| take(&site, ordinal, &directory(ordinal)));
+    let copies = [0, 1, 2].map(|ordinal| take(&site, ordinal, &directories[ordinal as usize]));
     assert_eq!(site.says("BackedUp", "True", PATIENCE), "BackupDone");
     load.finish();
 
@@ -50,6 +46,66 @@ pub fn restored(_: &Operator) {
     site.end();
 }
 
+pub fn copied_to_another_namespace(_: &Operator) {
+    let site = Site::with_cluster("original");
+    let Some(directories) = directories(&site) else { return site.end() };
+    let nodes = [0, 1, 2].map(|ordinal| environment_of(&site, ordinal));
+    assert!(nodes.iter().all(|node| signalled("-STOP", node)));
+    let copied = directories.each_ref().map(|from| run("cp", &["-a", from, &format!("{from}-copy")], "").is_ok);
+    assert!(nodes.iter().all(|node| signalled("-CONT", node)) && copied == [true; 3]);
+
+    let copy = Site::new("copy");
+    let storage = json!({"size": "1Gi", "className": "played"});
+    let spec = json!({"replicas": 3, "partitions": 64, "image": image(), "storage": storage});
+    let object =
+        json!({"apiVersion": "driftkv.io/v1alpha1", "kind": "KVCluster", "metadata": {"name": "demo"}, "spec": spec});
+    apply(&copy.namespace, &object.to_string());
+    (0..).zip(&directories).for_each(|(ordinal, directory)| bind(&copy, ordinal, &format!("{directory}-copy")));
+    let (advice, _) = eventually("the copy says what it is", PATIENCE, || {
+        let seen = copy.seen();
+        let all = seen["status"]["nodes"].as_array().into_iter().flatten().filter(|node| node["state"] == "displaced");
+        match condition(&seen, "Ready") {
+            Some((_, reason)) if reason == "CopiedVolumes" && all.count() == 3 => {
+                Ok(seen["status"]["conditions"].clone())
+            }
+            _ => Err(seen["status"].to_string()),
+        }
+    });
+    // The originals now get the boot count that their copies have.
+    kubectl(&["delete", "pods", "--all", "-n", &site.namespace]);
+    eventually("the original serves again", PATIENCE, || {
+        let pods = site.pods();
+        let is_ready = |pod: &&Value| condition(pod, "Ready").is_some_and(|(status, _)| status == "True");
+        if pods.iter().filter(is_ready).count() == 3 { Ok(()) } else { Err(site.seen()["status"].to_string()) }
+    });
+    let ring = site.ring();
+    site.gone();
+
+    let mut messages = advice.as_array().into_iter().flatten().filter_map(|condition| condition["message"].as_str());
+    let (_, command) = messages.find_map(|message| message.split_once(": kubectl ")).expect("advice");
+    kubectl(&command.split(' ').collect::<Vec<_>>());
+    copy.ready(PATIENCE);
+    assert_eq!(copy.ring(), ring);
+    assert_eq!(copy.seen()["status"]["layoutVersion"], 2, "the layout has the new addresses");
+    copy.end();
+}
+
+/// The directories of the volumes. If they are not on this machine, the scenario is skipped.
+fn directories(site: &Site) -> Option<[String; 3]> {
+    let directory = |ordinal| site.volume(ordinal)["spec"]["hostPath"]["path"].as_str().unwrap_or_default().to_owned();
+    let directories = [0, 1, 2].map(directory);
+    if !Path::new(&directories[0]).exists() {
+        skip("the volumes are not directories of this machine, so they cannot be copied");
+        return None;
+    }
+    Some(directories)
+}
+
+/// A variable that only the process of this node has.
+fn environment_of(site: &Site, ordinal: u32) -> String {
+    format!("DRIFTKV_ADVERTISE_PEER=demo-{ordinal}.demo-nodes.{}.svc:7401", site.namespace)
+}
+
 fn made(site: &Site, kind: &str, name: &str) -> Value {
     let look = || get(&[kind, name, "-n", &site.namespace]).ok_or_else(|| site.seen()["status"].to_string());
     eventually(&format!("{kind} {name} exists"), PATIENCE, look).0
@@ -61,7 +117,7 @@ fn take(site: &Site, ordinal: u32, directory: &str) -> String {
     let source = made(site, "volumesnapshot", &name)["spec"]["source"].clone();
     assert_eq!(source["persistentVolumeClaimName"], format!("data-demo-{ordinal}"));
     std::thread::sleep(APART);
-    let node = format!("DRIFTKV_ADVERTISE_PEER=demo-{ordinal}.demo-nodes.{}.svc:7401", site.namespace);
+    let node = environment_of(site, ordinal);
     assert!(signalled("-STOP", &node));
     let copied = run("cp", &["-a", directory, &copy], "");
     assert!(signalled("-CONT", &node) && copied.is_ok, "{copied:?}");
@@ -72,9 +128,15 @@ fn take(site: &Site, ordinal: u32, directory: &str) -> String {
 
 /// Gives a claim of the restored cluster the copy that it asks for.
 fn provide(site: &Site, ordinal: u32, directory: &str) {
+    let claim = made(site, "pvc", &format!("data-{}-{ordinal}", site.cluster));
+    assert_eq!(claim["spec"]["dataSource"]["name"], format!("monday-{ordinal}"));
+    bind(site, ordinal, directory);
+}
+
+/// Makes `directory` the volume of a node.
+fn bind(site: &Site, ordinal: u32, directory: &str) {
     let name = format!("data-{}-{ordinal}", site.cluster);
     let claim = made(site, "pvc", &name);
-    assert_eq!(claim["spec"]["dataSource"]["name"], format!("monday-{ordinal}"));
     let volume = json!({
         "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": claim["metadata"]["uid"]},
         "spec": {

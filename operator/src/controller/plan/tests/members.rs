@@ -223,3 +223,28 @@ fn a_status_for_an_older_crd_has_no_new_fields() {
     let text = json!(status).to_string();
     assert!(!["\"replicas\"", "selector", "claimUid"].iter().any(|field| text.contains(field)), "{text}");
 }
+
+#[test]
+fn copied_volumes_wait_until_a_person_declares_the_move_to_this_namespace() {
+    let mut world = World::serving();
+    let member_address = "demo-0.demo-nodes.old.svc:7401".to_owned();
+    world.layout().members[0].peer_address = member_address.clone();
+    world.node(0).state = "displaced".to_owned();
+    world.node(0).displacement = Some(driftkv_proto::v1::Displacement { member_address, is_original_running: false });
+    let declare = |world: &mut World, namespace: &str| {
+        world.cluster.metadata.annotations = Some([("driftkv.io/moved-to".to_owned(), namespace.to_owned())].into());
+    };
+    declare(&mut world, "old");
+    let conditions = world.plan().status.conditions;
+    let ready = conditions.iter().find(|condition| condition.type_ == "Ready").unwrap();
+    assert!(ready.reason == "CopiedVolumes" && ready.message.contains("demo-nodes.old.svc"), "{ready:?}");
+    assert_eq!(world.request(), None);
+
+    let namespace = world.cluster.metadata.namespace.clone().unwrap();
+    declare(&mut world, &namespace);
+    let Some(Request::Meet(meet)) = world.request() else { panic!("{:?}", world.plan().status.conditions) };
+    let here = format!("demo-0.demo-nodes.{namespace}.svc:7401");
+    assert_eq!((meet.peers.len(), &meet.peers[0].peer_address), (3, &here));
+    (world.node(0).state, world.node(0).displacement) = ("serving".to_owned(), None);
+    assert_eq!(world.edit().edits[0].peer_address, Some(here));
+}
