@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_admin::settle::{self, Candidate, Fixed, Settled};
@@ -16,8 +17,12 @@ use serde_json::json;
 use crate::args::{BootstrapArgs, Output};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::layout::{reach, settings};
 use crate::leader;
 use crate::style::{self, count, hex};
+
+/// How long the nodes of a new cluster may take to reach each other.
+const REACH_MAX: Duration = Duration::from_secs(10);
 
 /// A node that runs somewhere.
 #[derive(Clone, Debug)]
@@ -45,6 +50,12 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
         });
     }
     let common = check(&nodes, &statuses)?;
+    if settle::common_cluster(&nodes, &statuses)?.is_none() {
+        check_reach(&nodes, &statuses, args.timeout.min(REACH_MAX)).await?;
+    }
+    for (_, line) in settings::differences(&statuses.iter().collect::<Vec<_>>()) {
+        style::note(&format!("warning: {line}"));
+    }
     let StartedWith { partitions, replication_factor, .. } = common;
     let settled = settle::settle(&nodes, Fixed { mode: common.mode(), partitions, replication_factor }).await?;
     style::print(match args.output {
@@ -116,6 +127,31 @@ fn check(nodes: &[Remote], statuses: &[StatusReply]) -> Result<StartedWith, Fail
     Ok(first)
 }
 
+/// Fails if a node of a new cluster cannot dial another one at the address that the layout would have.
+async fn check_reach(nodes: &[Remote], statuses: &[StatusReply], patience: Duration) -> Result<(), Failure> {
+    let members: Vec<Member> =
+        nodes.iter().zip(statuses).map(|(node, status)| node.member(status.incarnation)).collect();
+    let question = |(node, own): (&Remote, &Member)| {
+        (node.admin_endpoint(), members.iter().filter(|member| *member != own).cloned().collect())
+    };
+    let questions: Vec<reach::Question> = nodes.iter().zip(&members).map(question).collect();
+    let Some(gap) = reach::first_gap(&questions, patience).await else { return Ok(()) };
+    Err(gap.failure().hint(
+        "Open the peer ports between the nodes, or start that node with the right --advertise-peer. \
+         Nothing was bootstrapped.",
+    ))
+}
+
+/// The address at which others reach a port that a node reports as `address`. If it listens on all addresses,
+/// that has the host of `known`, which is another port of the node.
+pub fn reached_at(address: &str, known: &str) -> String {
+    let host = known.rsplit_once(':').map_or("", |(host, _)| host);
+    match address.parse::<SocketAddr>() {
+        Ok(listens) if listens.ip().is_unspecified() => format!("{host}:{}", listens.port()),
+        _ => address.to_owned(),
+    }
+}
+
 impl Remote {
     /// A node that has not answered yet. It is named by its address.
     pub fn unknown(endpoint: AdminEndpoint) -> Remote {
@@ -133,16 +169,6 @@ impl Remote {
         let endpoint = AdminEndpoint { name: status.name.clone(), ..endpoint.clone() };
         Ok(Remote { endpoint, zone: status.zone.clone(), started_with })
     }
-
-    /// The address at which others reach the node. If the node listens on all addresses, this is
-    /// the host at which it was asked.
-    fn reached_at(&self, address: &str) -> String {
-        let host = self.endpoint.address.rsplit_once(':').map_or("", |(host, _)| host);
-        match address.parse::<SocketAddr>() {
-            Ok(listens) if listens.ip().is_unspecified() => format!("{host}:{}", listens.port()),
-            _ => address.to_owned(),
-        }
-    }
 }
 
 impl Candidate for Remote {
@@ -157,9 +183,9 @@ impl Candidate for Remote {
             name: self.endpoint.name.clone(),
             zone: self.zone.clone(),
             capacity: with.capacity.max(1),
-            client_address: self.reached_at(&with.client_address),
-            peer_address: self.reached_at(&with.peer_address),
-            admin_address: self.reached_at(&with.admin_address),
+            client_address: reached_at(&with.client_address, &self.endpoint.address),
+            peer_address: reached_at(&with.peer_address, &self.endpoint.address),
+            admin_address: reached_at(&with.admin_address, &self.endpoint.address),
         }
     }
 

@@ -3,12 +3,16 @@
 //! Not here: who owns which partition (`ring`), and how the members agree (`docs/design.md`, Changing the
 //! layout).
 
+pub mod advice;
 mod history;
 pub mod join;
 pub mod order;
 pub mod preview;
 pub mod progress;
+pub mod reach;
 mod replace;
+mod set;
+pub mod settings;
 
 use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_proto::v1::{EditLayoutReply, Layout, LeadRequest, Member, SlotMove, StatusReply};
@@ -18,7 +22,7 @@ use crate::args::{LayoutCommand, Output};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::leader;
-use crate::style::{self, Paint, hex, one_line};
+use crate::style::{self, Paint, bytes, hex, one_line};
 
 /// Runs the command.
 pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoints) -> Result<(), Failure> {
@@ -40,22 +44,22 @@ pub async fn run<C: clap::Args>(command: &LayoutCommand<C>, endpoints: &Endpoint
             }
         }
         LayoutCommand::Lead { node, .. } => {
-            let layout = admin::layout(&endpoints.admin).await?;
-            let name = member(&layout, node)?.name.clone();
-            if leader_of(&layout) == name {
-                return style::print(format!("{} leads already\n", one_line(&name)));
+            let view = endpoints.view().await?;
+            let Member { name, incarnation, .. } = member(&view.layout, node)?;
+            if view.layout.leader == *incarnation && view.serves(*incarnation) {
+                return style::print(format!("{} leads already\n", one_line(name)));
             }
-            let done = lead(&endpoints.admin, &layout, &name).await?;
+            let done = lead(&view.asked, &view.layout, name).await?;
             style::print(match done.is_new {
-                true => format!("{} leads since version {}\n", one_line(&name), done.version),
-                false => format!("{} led before, in version {}\n", one_line(&name), done.version),
+                true => format!("{} leads since version {}\n", one_line(name), done.version),
+                false => format!("{} led before, in version {}\n", one_line(name), done.version),
             })
         }
-        LayoutCommand::Set { args, .. } => order::set(args, &endpoints.view().await?).await,
+        LayoutCommand::Set { args, .. } => set::run(args, &endpoints.view().await?).await,
         LayoutCommand::Add { args, .. } => join::add(args, &endpoints.connector, endpoints.view().await?).await,
         LayoutCommand::Remove { args, .. } => order::remove(args, &endpoints.view().await?).await,
         LayoutCommand::Drain { args, .. } => order::drain(args, &endpoints.view().await?).await,
-        LayoutCommand::Replace { args, .. } => replace::run(args, endpoints, &endpoints.view().await?).await,
+        LayoutCommand::Replace { args, .. } => replace::run(args, endpoints, endpoints.view().await?).await,
         LayoutCommand::Limit { bytes_per_second, .. } => {
             order::limit(*bytes_per_second, &endpoints.view().await?).await
         }
@@ -74,11 +78,12 @@ pub async fn moves(layout: &Layout, endpoints: &Endpoints) -> String {
 
 /// Has the members choose the node of that name as their leader.
 pub async fn lead(nodes: &[AdminEndpoint], layout: &Layout, name: &str) -> Result<EditLayoutReply, Failure> {
+    let incarnation = member(layout, name)?.incarnation;
     let answers = admin::statuses_soon(nodes, admin::GRACE).await;
-    let is_it = |answer: &&admin::Answer<StatusReply>| answer.1.as_ref().is_ok_and(|status| status.name == name);
+    let is_it = |answer: &&admin::Answer<StatusReply>| answer.1.as_ref().is_ok_and(|it| it.incarnation == incarnation);
     let Some((node, _)) = answers.iter().find(is_it) else {
-        return Err(Failure::unavailable(format!("{name}: none of the nodes that answer has this name"))
-            .hint("A node must run, and be among those that the command asks, to take over."));
+        return Err(Failure::unavailable(format!("{name} does not answer, so it cannot lead; nothing was changed"))
+            .hint("It must run with its data. If its admin port has another address from here, add that to --admin."));
     };
     let request = LeadRequest { expected_version: layout.version };
     Ok(admin::ask(node, |mut client| async move { client.lead(request).await }).await?)
@@ -126,7 +131,8 @@ fn table(paint: Paint, layout: &Layout) -> String {
     let headings = ["NODE", "ZONE", "CAPACITY", "CLIENTS", "PEERS", "OPERATORS", "MOVES"];
     let (id, version) = (hex(&layout.cluster_id), layout.version);
     let leader = leader::of_layout(layout);
-    format!("cluster {id}, layout {version}\n{leader}\n{}", style::table(paint, &headings, &rows))
+    let limit = format!("moves are limited to {}/s for each node", bytes(layout.move_bytes_per_second));
+    format!("cluster {id}, layout {version}\n{leader}{limit}\n\n{}", style::table(paint, &headings, &rows))
 }
 
 fn leader_of(layout: &Layout) -> String {

@@ -144,7 +144,10 @@ impl Seen {
         let node = |answer| answer_json(answer, &self.silent);
         let nodes: Vec<Value> = self.answers.iter().map(node).collect();
         let moves = self.layout.as_ref().map(|layout| members::json(layout, &known(&self.answers)));
-        json!({ "nodes": nodes, "divergence": divergence, "moves": moves })
+        let differing =
+            self.layout.iter().flat_map(|layout| members::different_settings(layout, &known(&self.answers)));
+        let differing: Vec<&str> = differing.map(|(flag, _)| flag).collect();
+        json!({ "nodes": nodes, "divergence": divergence, "moves": moves, "differentSettings": differing })
     }
 }
 
@@ -350,7 +353,7 @@ fn node_json(status: &StatusReply) -> Value {
         "layoutVersion": status.layout_version, "boot": status.boot, "syncedCommit": status.synced_commit,
         "keys": status.keys, "partitionsOwned": status.partitions_owned, "partitionsBuilt": status.partitions_built,
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
-        "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold,
+        "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,

@@ -31,6 +31,7 @@ use crate::base::recent::Recent;
 pub use crate::base::settings::Settings;
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
+use crate::cluster::bootstrap::settings_by_layout;
 use crate::cluster::change::Chain;
 use crate::cluster::fence::RollbackFence;
 use crate::cluster::moves::Moves;
@@ -92,6 +93,7 @@ impl Node {
     /// No effect leaves before the caller has synced that commit and called [`Node::synced`].
     /// Errors: the store failed.
     pub fn open(settings: Settings, store: &mut dyn Store, now: Time) -> Result<Node, StoreError> {
+        let settings = settings_by_layout(settings, store)?;
         let commit_at_boot = store.last_commit();
         let minting = Minting::boot(settings.incarnation, settings.seed, store)?;
         let fence = RollbackFence::open(store, minting.boot, settings.seed, commit_at_boot)?;

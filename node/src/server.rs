@@ -11,12 +11,13 @@
 //!
 //! Not here: what the services do (`api`) and how the streams between nodes work (`peers`).
 
+mod contradictions;
+
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driftkv_core::config::ClusterConfig;
 use driftkv_core::node::{Node, Settings};
 use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::v1::peer_server::PeerServer;
@@ -81,14 +82,16 @@ pub enum ServeError {
     Store(#[from] driftkv_core::store::StoreError),
     /// The flags contradict the layout in the data directory. Nothing was served. The operator
     /// should set the flag back.
-    #[error("{flag} is {asked}, but the cluster in the data directory was made with {stored}; this cannot change")]
-    OtherLayout {
-        /// The flag in question.
-        flag: &'static str,
-        /// The value in the layout.
-        stored: u32,
-        /// The value of the flag.
-        asked: u32,
+    #[error(
+        "data directory {}: {}. This cannot change: start the node with the settings of its data, or on another directory",
+        data.display(),
+        sentences.join("; ")
+    )]
+    Contradictions {
+        /// The data directory.
+        data: std::path::PathBuf,
+        /// For each flag in question, its value and that of the data.
+        sentences: Vec<String>,
     },
     /// The system cannot start another thread.
     #[error("cannot start the engine's thread: {0}")]
@@ -116,7 +119,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let ports = bind(&config).await?;
     let (clock, cluster) = (Clock::start(), config.cluster);
     let (node, store, syncer, lineage, _dir) = open_or_start_anew(&config, &clock)?;
-    check_layout(&node, &cluster)?;
+    contradictions::check(node.layout(), lineage.incarnation, &config)?;
     lineage.begin().map_err(|error| dir_failed(&config, error))?;
     tracing::info!(
         name = %config.name, incarnation = %lineage.incarnation, boot = node.boot(), data = ?config.data,
@@ -197,19 +200,6 @@ fn open_or_start_anew(config: &Config, clock: &Clock) -> Result<Opened, ServeErr
     tracing::warn!(%why, "the data cannot serve");
     anew::order(&config.data, OldData::Keep).map_err(|error| dir_failed(config, error))?;
     open(config, clock)
-}
-
-/// Refuses flags that contradict what the layout has fixed for the cluster's life.
-fn check_layout(node: &Node, cluster: &ClusterConfig) -> Result<(), ServeError> {
-    let Some(layout) = node.layout() else { return Ok(()) };
-    let fixed = [
-        ("--partitions", layout.partitions, cluster.partitions),
-        ("--replication-factor", layout.replication_factor, cluster.replication_factor),
-    ];
-    match fixed.into_iter().find(|(_, stored, asked)| stored != asked) {
-        Some((flag, stored, asked)) => Err(ServeError::OtherLayout { flag, stored, asked }),
-        None => Ok(()),
-    }
 }
 
 /// Waits for the engine to end. Asks it to stop when `stop` completes or a service ends.

@@ -47,7 +47,8 @@ pub enum LayoutCommand<C: ClapArgs> {
     },
     /// Make running, empty nodes members, and move their share of the partitions to them
     ///
-    /// A retired node starts anew for that. On Kubernetes, use `kubectl scale` instead.
+    /// The members first compare its settings with theirs, and try its peer address. A node that was removed
+    /// earlier starts anew. On Kubernetes, use `kubectl scale` instead.
     Add {
         #[command(flatten)]
         args: AddArgs,
@@ -73,8 +74,8 @@ pub enum LayoutCommand<C: ClapArgs> {
     },
     /// Put empty nodes in the place of members whose data is missing, damaged or rolled back
     ///
-    /// The new node has the name of the old one, and copies its partitions from the other owners.
-    /// Start it first. Under `driftkv up` this command does that, and puts the old data aside.
+    /// The new node copies the partitions of the old one from the other owners. It has the old name, unless
+    /// --with names it. Start it first. Under `driftkv up` this command does that, and puts the old data aside.
     Replace {
         #[command(flatten)]
         args: ReplaceArgs,
@@ -141,6 +142,9 @@ pub struct AddArgs {
     /// The admin address of each new node as HOST[:PORT], or its name if it is among the endpoints
     #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
     pub nodes: Vec<String>,
+    /// Go on although their quorums, limits or times to live differ from those of all members
+    #[arg(long)]
+    pub allow_other_settings: bool,
     #[command(flatten)]
     pub moves: MoveArgs,
 }
@@ -177,6 +181,13 @@ pub struct ReplaceArgs {
     /// The names of the members
     #[arg(value_name = "NODE", required = true, value_delimiter = ',')]
     pub nodes: Vec<String>,
+    /// The new node for each member, in the same order: its admin address as HOST[:PORT], or its name if it is
+    /// among the endpoints
+    #[arg(long, value_name = "NODE", value_delimiter = ',')]
+    pub with: Vec<String>,
+    /// Go on although the quorums, limits or times to live of a new node differ from those of all members
+    #[arg(long)]
+    pub allow_other_settings: bool,
     /// Go on although other copies are missing too, so that acknowledged writes may be lost
     #[arg(long)]
     pub accept_loss: bool,
@@ -190,7 +201,8 @@ pub struct MoveArgs {
     /// Show what would move and how long that would take, and change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Return once the members have agreed. The partitions move all the same, as after Ctrl-C
+    /// Return once the members have agreed. The partitions move all the same, as after Ctrl-C. For `add` and
+    /// `set`, a peer address that does not answer yet is then only a warning, if a majority serves without it
     #[arg(long)]
     pub no_wait: bool,
     /// Stop waiting after this time, with exit code 4 [default: no limit]

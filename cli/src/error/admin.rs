@@ -27,7 +27,7 @@ fn exit(error: &Error) -> Exit {
         Error::Address(error) => exit_of(error),
         Error::Call { status, .. } => exit_of_call(status),
         Error::Nobody(errors) => errors.first().map_or(Exit::Unavailable, exit),
-        Error::DifferentClusters { .. } => Exit::Usage,
+        Error::DifferentClusters { .. } | Error::NoAdminPort { .. } => Exit::Usage,
         Error::Silent { .. }
         | Error::Late { .. }
         | Error::NoLayout { .. }
@@ -61,8 +61,9 @@ fn exit_of_call(status: &Status) -> Exit {
 fn hint(error: &Error) -> String {
     let hint = match error {
         Error::Address(error) => return hint_of(error),
-        Error::Call { status, .. } if status.code() == Code::Unimplemented => {
-            "Upgrade it, and repeat this. If it is up to date, the address is not that of its admin port."
+        Error::Call { status, .. } if status.code() == Code::Unimplemented => "Upgrade it, and repeat this.",
+        Error::NoAdminPort { .. } => {
+            "--endpoint takes a client port, and --admin an admin port, which is usually the client port + 2."
         }
         Error::Nobody(errors) => return hint_for_all(errors),
         Error::Restoring { .. } => "Finish the restore first.",

@@ -1,7 +1,7 @@
 //! `layout history`: what people and elections have changed, from version to version.
 //! The nodes do not keep versions that only took steps of moves, so the numbers have gaps after such a change.
 
-use driftkv_admin::view::has;
+use driftkv_admin::view::{View, has};
 use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_proto::v1::{GetLayoutsRequest, Layout, Member};
 
@@ -23,6 +23,28 @@ pub async fn read(nodes: &[AdminEndpoint]) -> Result<Vec<Layout>, Failure> {
     layouts.sort_by_key(|layout| layout.version);
     layouts.dedup_by_key(|layout| layout.version);
     if layouts.is_empty() { Err(admin::Error::Nobody(failures).into()) } else { Ok(layouts) }
+}
+
+/// A member that has left.
+pub struct Departed {
+    /// The incarnation that it had.
+    pub incarnation: u64,
+    /// Whether it was lost, and a newcomer took its place in the same change.
+    pub is_replaced: bool,
+}
+
+/// The last member of this name, if it has left and the nodes remember it.
+pub async fn departed(view: &View, name: &str) -> Option<Departed> {
+    if named(&view.layout, name).is_some() {
+        return None;
+    }
+    let layouts = read(&view.members().map(|(at, _)| at.clone()).collect::<Vec<_>>()).await.ok()?;
+    layouts.iter().zip(layouts.iter().skip(1)).rev().find_map(|(before, after)| {
+        let incarnation = named(before, name)?.incarnation;
+        let former = after.former.iter().find(|former| former.incarnation == incarnation)?;
+        let has_newcomer = after.members.iter().any(|member| !has(before, member.incarnation));
+        Some(Departed { incarnation, is_replaced: former.is_lost && former.version == after.version && has_newcomer })
+    })
 }
 
 /// One line for each change. What changed is unknown where no node remembers the version before.

@@ -1,23 +1,24 @@
 //! `layout add`, and what every node must be like that joins a cluster.
-//! Invariant: a node is proposed only after it has answered that it is empty and fits the cluster. A member
-//! that never arrives would count against the majority.
+//! Invariant: a node is proposed only after it has answered that it is empty and fits the cluster, and after the
+//! members have tried its peer address. A member that never arrives would count against the majority.
 
 use std::time::Duration;
 
 use driftkv_admin::settle::Candidate;
-use driftkv_admin::view::{Node, View, has};
+use driftkv_admin::view::{Node, View, had, has};
 use driftkv_admin::{self as admin, AdminEndpoint, NodeState};
 use driftkv_client::Connector;
 use driftkv_proto::ADMIN_PORT;
-use driftkv_proto::v1::{EditLayoutRequest, Layout, Member, StartAnewRequest, StatusReply, StatusRequest};
+use driftkv_proto::v1::{EditLayoutRequest, Layout, Member, Mode, StartAnewRequest, StatusReply, StatusRequest};
 use tokio::time::{Instant, sleep};
 
 use super::progress::POLL;
-use super::{named, order};
-use crate::args::layout::AddArgs;
+use super::reach::{self, Gap};
+use super::{advice, named, order, settings};
+use crate::args::layout::{AddArgs, MoveArgs};
 use crate::bootstrap::Remote;
 use crate::endpoints;
-use crate::error::Failure;
+use crate::error::{Exit, Failure};
 use crate::style::{self, count, one_line, shell};
 use crate::{leader, program};
 
@@ -36,22 +37,36 @@ pub async fn add(args: &AddArgs, connector: &Connector, mut view: View) -> Resul
     }
     let names: Vec<String> = nodes.iter().map(|(_, status)| status.name.clone()).collect();
     view.asked.extend(nodes.iter().map(|(at, _)| at.clone()));
+    for (_, status) in &nodes {
+        check_arrival(&view, status.incarnation, args.moves).await?;
+    }
     nodes.retain(|(_, status)| !has(&view.layout, status.incarnation));
-    nodes.iter().try_for_each(|(_, status)| check_name(&view.layout, status).and(check(&view.layout, status)))?;
-    if nodes.len() > view.room() {
+    let mut request = EditLayoutRequest::default();
+    for (at, status) in &nodes {
+        check_name(&view.layout, status)?;
+        check(&view.layout, status)?;
+        settings::check(&view, status, args.allow_other_settings)?;
+        request.newcomers.push(Remote::of(at, status)?.member(stand_in()));
+    }
+    if nodes.len() > view.room() && view.has_majority() {
         let room = count(view.room() as u64, "node");
         return Err(Failure::usage(format!("only {room} can join at once, so that those that serve stay a majority"))
             .hint("Add the others afterwards. Nothing was changed."));
     }
-    let mut request = EditLayoutRequest::default();
-    for (at, status) in &nodes {
-        request.newcomers.push(Remote::of(at, status)?.member(stand_in()));
+    let preview = order::propose(&view, EditLayoutRequest { dry_run: true, ..request.clone() }).await;
+    preview.map_err(|failure| with_way_out(failure, &view, &nodes))?;
+    let may_come_later = args.moves.no_wait && keeps_majority(&view, nodes.len());
+    for (member, node) in request.newcomers.iter().zip(&nodes) {
+        match reach::of_newcomer(&view, node, member).await {
+            Some(gap) if may_come_later && !gap.is_taken => warn_of_absence(&gap, member),
+            Some(gap) => return Err(unreached(&gap)),
+            None => {}
+        }
     }
     if !args.moves.dry_run {
-        // Order: a retired node keeps its directory if the members would refuse.
-        view.propose(EditLayoutRequest { dry_run: true, ..request.clone() }).await?;
+        // Order: a retired node keeps its directory if anything above refuses.
         for (member, node) in request.newcomers.iter_mut().zip(&nodes) {
-            member.incarnation = emptied(node).await?;
+            member.incarnation = emptied(&view.layout, node).await?;
         }
     }
     match order::carry_out(&view, request, args.moves).await? {
@@ -60,8 +75,50 @@ pub async fn add(args: &AddArgs, connector: &Connector, mut view: View) -> Resul
     }
 }
 
+/// Whether the members that serve are a majority even if so many newcomers never arrive.
+fn keeps_majority(view: &View, newcomers: usize) -> bool {
+    view.serving().count() * 2 > view.layout.members.len() + newcomers
+}
+
+/// Adds advice to a refusal, if the newcomers could only join in the place of a member that is down.
+fn with_way_out(failure: Failure, view: &View, nodes: &[Node]) -> Failure {
+    let is_full = view.layout.mode() == Mode::Leader || !keeps_majority(view, nodes.len());
+    let absent = view.layout.members.iter().find(|member| !view.serves(member.incarnation));
+    match absent.zip(nodes.first()) {
+        Some((old, (new, _))) if is_full && failure.hint.is_empty() => {
+            failure.hint(advice::replacement(&old.name, &new.address))
+        }
+        _ => failure,
+    }
+}
+
+fn warn_of_absence(gap: &Gap, member: &Member) {
+    let (sentence, advice) = (&gap.sentence, advice::never_arrived(member));
+    style::note(&style::lines(&format!("warning: {sentence}\nIt will count as a member that is down: {advice}.")));
+}
+
+/// The refusal of a newcomer that cannot talk with the members.
+pub fn unreached(gap: &Gap) -> Failure {
+    gap.failure().hint(
+        "Open the peer ports between the nodes, or start the new one with the right --advertise-peer. \
+         `layout set --peer-address` corrects the address of a member. Nothing was changed.",
+    )
+}
+
+/// Fails if a command would wait in vain for this node, because it is a member that nobody can tell so.
+pub async fn check_arrival(view: &View, incarnation: u64, how: MoveArgs) -> Result<(), Failure> {
+    let is_empty = view.node(incarnation).is_some_and(|(_, status)| status.state() == NodeState::Empty);
+    let member = view.layout.members.iter().find(|member| member.incarnation == incarnation);
+    let Some(member) = member.filter(|_| is_empty && !how.no_wait) else { return Ok(()) };
+    let Some(gap) = reach::of_member(view, member).await else { return Ok(()) };
+    Err(gap.failure().hint(match view.has_majority() {
+        true => format!("It is a member, but has never arrived: {}.", advice::never_arrived(member)),
+        false => advice::no_majority(view),
+    }))
+}
+
 /// The node that has this name among those that were asked, or else this admin address.
-async fn find(word: &str, view: &View, connector: &Connector) -> Result<Node, Failure> {
+pub async fn find(word: &str, view: &View, connector: &Connector) -> Result<Node, Failure> {
     if let Some(node) = view.outsiders().chain(view.members()).find(|(_, status)| status.name == word) {
         return Ok(node.clone());
     }
@@ -71,14 +128,27 @@ async fn find(word: &str, view: &View, connector: &Connector) -> Result<Node, Fa
     };
     let hint = "Start the node first, and name its admin port, which is usually its client port + 2.";
     let status = status(&at).await.map_err(|failure| failure.hint(hint))?;
-    Ok((at, status))
+    check_copy(view, &status)?;
+    Ok((AdminEndpoint { name: one_line(&status.name), ..at }, status))
 }
 
-fn check_name(layout: &Layout, status: &StatusReply) -> Result<(), Failure> {
+/// Refuses a node that has the name of a member.
+pub fn check_name(layout: &Layout, status: &StatusReply) -> Result<(), Failure> {
     let Some(Member { name, .. }) = named(layout, &status.name) else { return Ok(()) };
     let replace = program::command(&format!("layout replace {}", shell(name)));
     Err(Failure::usage(format!("the cluster has a member {name} already"))
         .hint(format!("If that one has lost its data, use `{replace}`. Otherwise choose another --name.")))
+}
+
+/// Refuses a second process with the incarnation of a member.
+fn check_copy(view: &View, status: &StatusReply) -> Result<(), Failure> {
+    let member = view.layout.members.iter().find(|member| member.incarnation == status.incarnation);
+    let runs_twice = view.node(status.incarnation).is_some_and(|(_, other)| other.started_with != status.started_with);
+    let Some(Member { name, .. }) = member.filter(|member| runs_twice || member.name != status.name) else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!("{} cannot join: it runs on a copy of the data directory of {name}", status.name))
+        .hint("Start it with an empty directory and a name of its own. Nothing was changed."))
 }
 
 /// Refuses a node that cannot join this cluster, not even after it has started anew.
@@ -108,27 +178,34 @@ pub fn stand_in() -> u64 {
     rand::random_range(1..=u64::MAX)
 }
 
-/// The incarnation with which a node can join. A retired node starts anew for that.
-pub async fn emptied((at, status): &Node) -> Result<u64, Failure> {
-    if status.state() == NodeState::Empty {
-        return Ok(status.incarnation);
+/// The incarnation with which a node can join. A node that has been a member starts anew for that. It is still
+/// empty if it was removed before it ever got a layout.
+pub async fn emptied(layout: &Layout, (at, status): &Node) -> Result<u64, Failure> {
+    let (old, is_empty) = (status.incarnation, status.state() == NodeState::Empty);
+    if is_empty && !had(layout, old) {
+        return Ok(old);
     }
-    style::note(&format!("{} is retired; starting it anew", one_line(&status.name)));
-    let request = StartAnewRequest { incarnation: status.incarnation };
+    style::note(&format!("{} was removed earlier; starting it anew", one_line(&status.name)));
+    let request = StartAnewRequest { incarnation: old };
     let asked = admin::ask(at, |mut client| async move { client.start_anew(request).await }).await;
     match asked.map_err(Failure::from) {
         // The node may restart before its answer has left.
-        Err(failure) if failure.exit != crate::error::Exit::Unavailable => Err(failure),
-        _ => wait_until_empty(at).await,
+        Ok(_) | Err(Failure { exit: Exit::Unavailable, .. }) => wait_until_empty(at, old).await,
+        Err(failure) if is_empty => {
+            Err(failure.hint("Stop it, delete its data directory, which holds no data, and start it again."))
+        }
+        Err(failure) => Err(failure),
     }
 }
 
-/// Waits until a node answers that it is empty, and returns its incarnation.
-pub async fn wait_until_empty(at: &AdminEndpoint) -> Result<u64, Failure> {
+/// Waits until a node answers that it is empty with another incarnation than `old`, and returns that.
+pub async fn wait_until_empty(at: &AdminEndpoint, old: u64) -> Result<u64, Failure> {
     let deadline = Instant::now() + START_MAX;
     while Instant::now() < deadline {
         match status(at).await {
-            Ok(status) if status.state() == NodeState::Empty => return Ok(status.incarnation),
+            Ok(status) if status.state() == NodeState::Empty && status.incarnation != old => {
+                return Ok(status.incarnation);
+            }
             _ => sleep(POLL).await,
         }
     }

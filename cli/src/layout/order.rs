@@ -1,59 +1,64 @@
-//! `layout set`, `remove`, `drain` and `limit`, and what all changes share: a dry run, or a vote and the wait.
+//! `layout remove`, `drain` and `limit`, and what all changes share: a dry run, or a vote and the wait.
 //! Invariant: a command that is repeated changes nothing more, and waits for the same end.
 
+use driftkv_admin::NodeState;
 use driftkv_admin::view::{View, has};
-use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, MemberEdit};
+use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, MemberEdit, Mode};
 
-use super::{member, named, names, preview, progress};
-use crate::args::layout::{DrainArgs, MoveArgs, RemoveArgs, SetArgs};
-use crate::error::Failure;
+use super::{advice, history, member, names, preview, progress};
+use crate::args::layout::{DrainArgs, MoveArgs, RemoveArgs};
+use crate::error::{Exit, Failure};
 use crate::program;
-use crate::style::{self, Paint};
-
-/// `layout set`.
-pub async fn set(args: &SetArgs, view: &View) -> Result<(), Failure> {
-    let edit = MemberEdit {
-        incarnation: member(&view.layout, &args.node)?.incarnation,
-        zone: args.zone.clone(),
-        capacity: args.capacity,
-        duty: None,
-        client_address: args.client_address.clone(),
-        peer_address: args.peer_address.clone(),
-        admin_address: args.admin_address.clone(),
-    };
-    let expected_version = args.expected_version.unwrap_or_default();
-    let request = EditLayoutRequest { expected_version, edits: vec![edit], ..EditLayoutRequest::default() };
-    let moves_nothing = args.zone.is_none() && args.capacity.is_none();
-    carry_out(view, request, MoveArgs { no_wait: args.moves.no_wait || moves_nothing, ..args.moves }).await.map(drop)
-}
+use crate::style::{self, Paint, one_line, shell};
 
 /// `layout remove`.
 pub async fn remove(args: &RemoveArgs, view: &View) -> Result<(), Failure> {
     if !args.lost {
         refuse_on_kubernetes()?;
     }
-    let find = |name: &String| {
-        let has_left = |incarnation| view.layout.former.iter().any(|former| former.incarnation == incarnation);
-        match view.outsiders().find(|(_, status)| status.name == *name && has_left(status.incarnation)) {
-            Some((_, status)) if named(&view.layout, name).is_none() => Ok(status.incarnation),
-            _ => member(&view.layout, name).map(|member| member.incarnation),
-        }
-    };
-    let nodes: Vec<u64> = args.nodes.iter().map(find).collect::<Result<_, _>>()?;
-    let serving: Vec<u64> = nodes.iter().copied().filter(|node| view.serves(*node)).collect();
+    let mut nodes = Vec::new();
+    for name in &args.nodes {
+        nodes.push(match history::departed(view, name).await {
+            Some(departed) => departed.incarnation,
+            None => member(&view.layout, name)?.incarnation,
+        });
+    }
+    let serving: Vec<u64> =
+        nodes.iter().copied().filter(|node| has(&view.layout, *node) && view.serves(*node)).collect();
     if args.lost && !serving.is_empty() {
         return Err(Failure::usage(format!("not lost, but serving: {}", names(&view.layout, &serving)))
             .hint("Without --lost, a node hands over its data before it goes. Nothing was changed."));
     }
-    let request = match args.lost {
-        true => EditLayoutRequest { lost: nodes.clone(), accept_loss: args.accept_loss, ..Default::default() },
-        false => duties(&nodes, Duty::Leave),
-    };
+    // A member that has never arrived has nothing to hand over, and could not report that.
+    let is_empty = |node: u64| view.node(node).is_some_and(|(_, status)| status.state() == NodeState::Empty);
+    let (lost, leavers): (Vec<u64>, Vec<u64>) = nodes.iter().partition(|node| args.lost || is_empty(**node));
+    let request = EditLayoutRequest { lost, accept_loss: args.accept_loss, ..duties(&leavers, Duty::Leave) };
+    let preview = propose(view, EditLayoutRequest { dry_run: true, ..request.clone() }).await;
+    preview.map_err(|failure| with_way_out(failure, view, &nodes))?;
+    for absent in view.layout.members.iter().filter(|m| leavers.contains(&m.incarnation) && !view.serves(m.incarnation))
+    {
+        let (name, lost) = (&absent.name, program::command(&format!("layout remove {} --lost", shell(&absent.name))));
+        style::note(&one_line(&format!("{name} must run to hand over its data. If that is gone, use `{lost}`")));
+    }
     let Some(end) = carry_out(view, request, args.moves).await? else { return Ok(()) };
     if nodes.iter().any(|node| has(&end.layout, *node)) {
         return Err(Failure::conflict(format!("another change has kept {}", names(&end.layout, &nodes))));
     }
     args.nodes.iter().try_for_each(|name| style::print_text(&format!("{name} has left, and may be switched off\n")))
+}
+
+/// Adds advice to the refusal of a removal, if the cluster cannot be smaller than it is.
+fn with_way_out(failure: Failure, view: &View, nodes: &[u64]) -> Failure {
+    let layout = &view.layout;
+    let (going, staying): (Vec<_>, Vec<_>) = layout.members.iter().partition(|m| nodes.contains(&m.incarnation));
+    if !failure.hint.is_empty() || staying.len() >= layout.replication_factor as usize || program::is_plugin() {
+        return failure;
+    }
+    match going.into_iter().find(|member| !view.serves(member.incarnation)) {
+        Some(absent) => failure.hint(advice::replacement(&absent.name, "HOST:PORT")),
+        None if layout.mode() == Mode::Leaderless => failure.hint("Add another node first. Nothing was changed."),
+        None => failure,
+    }
 }
 
 /// `layout drain`.
@@ -71,12 +76,20 @@ pub async fn drain(args: &DrainArgs, view: &View) -> Result<(), Failure> {
 /// `layout limit`.
 pub async fn limit(bytes_per_second: u64, view: &View) -> Result<(), Failure> {
     let request = EditLayoutRequest { move_bytes_per_second: Some(bytes_per_second), ..Default::default() };
-    print_version(&view.propose(request).await?)
+    print_version(&propose(view, request).await?)
+}
+
+/// Has the members agree on a change, or preview it. If they fail for want of a majority, says how to get one.
+pub async fn propose(view: &View, request: EditLayoutRequest) -> Result<EditLayoutReply, Failure> {
+    view.propose(request).await.map_err(|error| match Failure::from(error) {
+        failure if view.has_majority() || !matches!(failure.exit, Exit::Failed | Exit::Unavailable) => failure,
+        failure => failure.hint(advice::no_majority(view)),
+    })
 }
 
 /// Makes a change, or shows what it would move. Returns the cluster at its end, if the flags ask to wait.
 pub async fn carry_out(view: &View, request: EditLayoutRequest, how: MoveArgs) -> Result<Option<View>, Failure> {
-    let reply = view.propose(EditLayoutRequest { dry_run: how.dry_run, ..request.clone() }).await?;
+    let reply = propose(view, EditLayoutRequest { dry_run: how.dry_run, ..request.clone() }).await?;
     if let Some(next) = &reply.preview {
         return style::print(preview::text(Paint::stdout(), view, next)).map(|()| None);
     }

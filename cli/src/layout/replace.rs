@@ -1,4 +1,4 @@
-//! `layout replace`: an empty node takes the place of the member of its name, whose data is lost.
+//! `layout replace`: an empty node takes the place of a member whose data is lost.
 //! Invariants: a member that serves is never replaced. No directory is put aside before the members have
 //! agreed to a dry run, and none with data is ever deleted.
 
@@ -6,31 +6,31 @@ use std::fs;
 use std::path::PathBuf;
 
 use driftkv_admin::settle::Candidate;
-use driftkv_admin::view::{Node, View};
+use driftkv_admin::view::{Node, View, has};
 use driftkv_admin::{AdminEndpoint, NodeState};
-use driftkv_proto::v1::{EditLayoutRequest, Member};
+use driftkv_proto::v1::{EditLayoutRequest, Layout, Member};
 use tempfile::TempPath;
 
-use super::{join, member, order};
+use super::{history, join, member, named, order, reach, settings};
 use crate::args::layout::ReplaceArgs;
 use crate::bootstrap::Remote;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::program;
 use crate::signals::Signals;
-use crate::style::{self, lines};
+use crate::style::{self, count, lines, shell};
 use crate::up::plan::{START_ANEW, node_data};
 
 /// Where the new member comes from.
-enum Heir<'a> {
+enum Heir {
     /// This node runs, and is empty or retired.
-    Running(&'a Node),
+    Running(Box<Node>),
     /// This node of `driftkv up` cannot run on that directory.
     Local(AdminEndpoint, PathBuf),
 }
 
 /// Runs the command.
-pub async fn run(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Result<(), Failure> {
+pub async fn run(args: &ReplaceArgs, endpoints: &Endpoints, view: View) -> Result<(), Failure> {
     // A signal must not end the process before the order to start anew is taken back.
     let mut signals = Signals::new()?;
     tokio::select! {
@@ -39,45 +39,118 @@ pub async fn run(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Resu
     }
 }
 
-async fn replace(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Result<(), Failure> {
+async fn replace(args: &ReplaceArgs, endpoints: &Endpoints, mut view: View) -> Result<(), Failure> {
+    let chosen = chosen(args, endpoints, &view).await?;
+    view.asked.extend(chosen.iter().map(|(at, _)| at.clone()));
     let mut request = EditLayoutRequest { accept_loss: args.accept_loss, ..EditLayoutRequest::default() };
-    let mut heirs = Vec::new();
-    for name in &args.nodes {
-        let old = member(&view.layout, name)?;
-        // A member that is empty has just replaced another one.
-        if view
-            .node(old.incarnation)
-            .is_some_and(|(_, status)| matches!(status.state(), NodeState::Serving | NodeState::Empty))
-        {
-            style::note(&lines(&format!("{name} runs on the directory that the layout names, so it is not replaced")));
-        } else if !request.lost.contains(&old.incarnation) {
-            let (heir, new) = find_heir(old, endpoints, view)?;
+    let (mut heirs, mut names) = (Vec::new(), Vec::new());
+    for (index, name) in args.nodes.iter().enumerate() {
+        let chosen = chosen.get(index);
+        let Some(old) = to_replace(name, chosen, args, &view).await? else {
+            names.extend(named(&view.layout, chosen.map_or(name, |(_, status)| &status.name)).map(|m| m.name.clone()));
+            continue;
+        };
+        if !request.lost.contains(&old.incarnation) {
+            let (heir, new) = match chosen {
+                Some(node) => running(old, node, &view)?,
+                None => find_heir(old, args, endpoints, &view)?,
+            };
+            names.push(new.name.clone());
             request.lost.push(old.incarnation);
             request.newcomers.push(Member { incarnation: join::stand_in(), ..new });
             heirs.push(heir);
         }
     }
-    if !args.moves.dry_run {
-        view.propose(EditLayoutRequest { dry_run: true, ..request.clone() }).await?;
-        for (member, heir) in request.newcomers.iter_mut().zip(heirs) {
-            member.incarnation = heir.emptied().await?;
+    order::propose(&view, EditLayoutRequest { dry_run: true, ..request.clone() }).await?;
+    for (member, heir) in request.newcomers.iter().zip(&heirs) {
+        if let Heir::Running(node) = heir {
+            settings::check(&view, &node.1, args.allow_other_settings)?;
+            reach::of_newcomer(&view, node, member).await.map_or(Ok(()), |gap| Err(join::unreached(&gap)))?;
         }
     }
-    match order::carry_out(view, request, args.moves).await? {
-        Some(end) => order::print_shares(&end, &args.nodes),
+    if !args.moves.dry_run {
+        for (member, heir) in request.newcomers.iter_mut().zip(heirs) {
+            member.incarnation = heir.emptied(&view.layout).await?;
+        }
+    }
+    match order::carry_out(&view, request, args.moves).await? {
+        Some(end) => order::print_shares(&end, &names),
         None => Ok(()),
     }
 }
 
-/// The node that takes the place of `old`, and its entry in the layout. It keeps zone and capacity.
-fn find_heir<'a>(old: &Member, endpoints: &Endpoints, view: &'a View) -> Result<(Heir<'a>, Member), Failure> {
+/// The nodes that --with names.
+async fn chosen(args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Result<Vec<Node>, Failure> {
+    if args.with.is_empty() {
+        return Ok(Vec::new());
+    }
+    order::refuse_on_kubernetes()?;
+    if args.with.len() != args.nodes.len() {
+        let (new, old) = (count(args.with.len() as u64, "node"), count(args.nodes.len() as u64, "member"));
+        return Err(Failure::usage(format!("--with names {new} for {old}")).hint("Name one for each, in their order."));
+    }
+    let mut nodes = Vec::new();
+    for word in &args.with {
+        nodes.push(join::find(word, view, &endpoints.connector).await?);
+    }
+    Ok(nodes)
+}
+
+/// The member of this name, or `None` if there is nothing left to do for it, as when the command is repeated.
+async fn to_replace<'a>(
+    name: &str,
+    chosen: Option<&Node>,
+    args: &ReplaceArgs,
+    view: &'a View,
+) -> Result<Option<&'a Member>, Failure> {
+    let chosen = chosen.map(|(_, status)| status.incarnation);
+    if chosen.is_none_or(|new| has(&view.layout, new))
+        && history::departed(view, name).await.is_some_and(|old| old.is_replaced)
+    {
+        style::note(&lines(&format!("{name} was replaced earlier")));
+        return Ok(None);
+    }
+    let old = member(&view.layout, name)?;
+    // A member that is empty has just joined.
+    let state = view.node(old.incarnation).map(|(_, status)| status.state());
+    match (state, chosen.is_some_and(|new| new != old.incarnation)) {
+        (Some(NodeState::Serving), true) => Err(Failure::usage(format!("not lost, but serving: {name}")).hint(
+            "Stop it first. Without a leader, you can also add the new node, and then remove this one. \
+             Nothing was changed.",
+        )),
+        (Some(NodeState::Serving | NodeState::Empty), false) => {
+            join::check_arrival(view, old.incarnation, args.moves).await?;
+            style::note(&lines(&format!("{name} runs on the directory that the layout names, so it is not replaced")));
+            Ok(None)
+        }
+        _ => Ok(Some(old)),
+    }
+}
+
+/// A node that runs as the heir of `old`, and its entry in the layout. It keeps the zone and the capacity of
+/// `old`, unless it has another name and was started with its own.
+fn running(old: &Member, node @ (at, status): &Node, view: &View) -> Result<(Heir, Member), Failure> {
+    join::check(&view.layout, status)?;
+    let remote = Remote::of(at, status)?;
+    let is_in_place = program::is_plugin() || (at.address == old.admin_address && !remote.knows_its_addresses());
+    let place = if is_in_place { old.clone() } else { remote.member(0) };
+    let mut new = Member { name: status.name.clone(), zone: old.zone.clone(), capacity: old.capacity, ..place };
+    if status.name != old.name {
+        join::check_name(&view.layout, status)?;
+        if !status.zone.is_empty() {
+            new.zone.clone_from(&status.zone);
+        }
+        let capacity = status.started_with.as_ref().map(|with| with.capacity).filter(|capacity| *capacity > 0);
+        new.capacity = capacity.unwrap_or(old.capacity);
+    }
+    Ok((Heir::Running(Box::new(node.clone())), new))
+}
+
+/// The node that takes the place of `old` if --with names none: one of its name, or else the only empty one.
+fn find_heir(old: &Member, args: &ReplaceArgs, endpoints: &Endpoints, view: &View) -> Result<(Heir, Member), Failure> {
     let namesakes = view.outsiders().filter(|(_, status)| status.name == old.name);
-    if let Some(node @ (at, status)) = namesakes.min_by_key(|(_, status)| status.state() != NodeState::Empty) {
-        join::check(&view.layout, status)?;
-        let remote = Remote::of(at, status)?;
-        let is_in_place = program::is_plugin() || (at.address == old.admin_address && !remote.knows_its_addresses());
-        let new = if is_in_place { old.clone() } else { remote.member(0) };
-        return Ok((Heir::Running(node), Member { zone: old.zone.clone(), capacity: old.capacity, ..new }));
+    if let Some(node) = namesakes.min_by_key(|(_, status)| status.state() != NodeState::Empty) {
+        return running(old, node, view);
     }
     let entry = endpoints.file.iter().flat_map(|file| &file.nodes).find(|node| node.name == old.name);
     if let Some((entry, data)) = entry.zip(endpoints.data.as_ref()) {
@@ -86,21 +159,36 @@ fn find_heir<'a>(old: &Member, endpoints: &Endpoints, view: &'a View) -> Result<
         let new = Member { client_address, peer_address, admin_address, ..old.clone() };
         return Ok((Heir::Local(AdminEndpoint::of(&endpoints.connector, &new), node_data(data, &old.name)), new));
     }
-    let hint = match program::is_plugin() {
-        true => "Delete its claim and its pod, so that it starts with an empty volume.",
-        false => {
-            "Start it with an empty data directory, or with --start-anew. If its address is new, add that to --endpoint."
-        }
-    };
-    Err(Failure::unavailable(format!("no empty node with the name {} answers; nothing was changed", old.name))
-        .hint(hint))
+    let silence =
+        Failure::unavailable(format!("no empty node with the name {} answers; nothing was changed", old.name));
+    if program::is_plugin() {
+        return Err(silence.hint("Delete its claim and its pod, so that it starts with an empty volume."));
+    }
+    let is_spare =
+        |(_, status): &&Node| status.state() == NodeState::Empty && named(&view.layout, &status.name).is_none();
+    let spares: Vec<&Node> = view.outsiders().filter(is_spare).collect();
+    // A member may serve although this command cannot reach it.
+    let mut links = view.serving().flat_map(|(_, status)| &status.peers);
+    let is_away = !links.any(|peer| peer.incarnation == old.incarnation && peer.is_connected);
+    if let ([node], [_], true) = (spares.as_slice(), args.nodes.as_slice(), is_away) {
+        style::note(&lines(&format!(
+            "{} is the only empty node, so it is the one to replace {}",
+            node.0.name, old.name
+        )));
+        return running(old, node, view);
+    }
+    Err(silence.hint(format!(
+        "Start it with an empty data directory, or with --start-anew. If the new node has another name or address, \
+         name its admin port:\n  {}",
+        program::command(&format!("layout replace {} --with HOST:PORT", shell(&old.name)))
+    )))
 }
 
-impl Heir<'_> {
+impl Heir {
     /// Has the node run with an empty directory, and returns its incarnation.
-    async fn emptied(self) -> Result<u64, Failure> {
+    async fn emptied(self, layout: &Layout) -> Result<u64, Failure> {
         let (at, data) = match self {
-            Heir::Running(node) => return join::emptied(node).await,
+            Heir::Running(node) => return join::emptied(layout, &node).await,
             Heir::Local(at, data) => (at, data),
         };
         let order = data.join(START_ANEW);
@@ -109,6 +197,6 @@ impl Heir<'_> {
         style::note(&lines(&format!("starting {} anew; its old data stays in {}/aside-*", at.name, data.display())));
         // A node that was only slow must not find the order at some later start.
         let _removed_on_drop = TempPath::try_from_path(&order).map_err(|error| Failure::io(&order, &error))?;
-        join::wait_until_empty(&at).await
+        join::wait_until_empty(&at, 0).await
     }
 }

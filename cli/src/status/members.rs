@@ -1,14 +1,15 @@
-//! What `status` says about members that come and go: moves, holds, and nodes that are no members.
+//! What `status` says about members that come and go: moves, holds, nodes that are no members, and
+//! settings that differ.
 //! Invariant: a node that joins or has left by plan is never reported as a problem.
 
 use std::collections::BTreeMap;
 
 use driftkv_admin::NodeState;
 use driftkv_admin::view::has;
-use driftkv_proto::v1::{Layout, StatusReply};
+use driftkv_proto::v1::{Layout, Member, StatusReply};
 use serde_json::{Value, json};
 
-use crate::layout::{named, progress, time};
+use crate::layout::{advice, named, progress, settings, time};
 use crate::program;
 use crate::style::shell;
 
@@ -23,6 +24,8 @@ pub fn remarks(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
     let can_vote = lost * 2 < layout.members.len();
     let mut lines: Vec<String> = known.iter().filter_map(|status| outsider(layout, status, can_vote)).collect();
     let members = members(layout, known);
+    lines.extend(layout.members.iter().filter_map(|member| never_arrived(member, &members)));
+    lines.extend(different_settings(layout, known).into_iter().map(|(_, line)| line));
     lines.extend(progress::line(layout, &members));
     let mut holds: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
     for hold in members.iter().filter_map(|status| status.hold) {
@@ -44,6 +47,24 @@ pub fn json(layout: &Layout, known: &[&StatusReply]) -> Value {
     })
 }
 
+/// The flags that differ between the members, each with a line that says how.
+pub fn different_settings<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec<(&'a str, String)> {
+    settings::differences(&members(layout, known))
+}
+
+/// A line for a member that has no layout, while no other member has a link to it.
+fn never_arrived(member: &Member, members: &[&StatusReply]) -> Option<String> {
+    let is_empty = members.iter().any(|it| it.incarnation == member.incarnation && it.state() == NodeState::Empty);
+    let mut links = members.iter().flat_map(|status| &status.peers);
+    (is_empty && !links.any(|peer| peer.incarnation == member.incarnation && peer.is_connected)).then(|| {
+        let Member { name, peer_address, .. } = member;
+        format!(
+            "{name} is a member, but nobody has reached it at {peer_address} yet: {}",
+            advice::never_arrived(member)
+        )
+    })
+}
+
 fn members<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec<&'a StatusReply> {
     known.iter().copied().filter(|status| has(layout, status.incarnation)).collect()
 }
@@ -61,7 +82,10 @@ fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<Str
         NodeState::Retiring => format!("{name} has left, and must run until most members know that"),
         NodeState::Retired => format!("{name} has left, and may be switched off"),
         _ if has_lost_its_data(layout, status) && !can_vote => {
-            format!("{name} has lost its data, and no majority is left to replace it; see `driftkv restore --help`")
+            format!(
+                "{name} has lost its data, and no majority is left to replace it; {}",
+                advice::rescue(program::is_plugin())
+            )
         }
         _ if has_lost_its_data(layout, status) => {
             let replace = program::command(&format!("layout replace {}", shell(name)));

@@ -31,10 +31,14 @@ pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
 }
 
 fn advice(ReapBlocker { name, reason, for_ms }: &ReapBlocker, known: &[&StatusReply]) -> String {
+    if let Some(empty) = known.iter().find(|status| status.name == *name && status.state() == NodeState::Empty) {
+        let is_member = known.iter().flat_map(|status| &status.peers).any(|peer| peer.incarnation == empty.incarnation);
+        return format!(
+            "  {name} blocks that until it is {}",
+            if is_member { "reached or removed" } else { "replaced" }
+        );
+    }
     match reason.as_str() {
-        _ if known.iter().any(|status| status.name == *name && status.state() == NodeState::Empty) => {
-            format!("  {name} blocks that until it is replaced")
-        }
         "old release" => format!("  {name} blocks that until it is upgraded"),
         "backup hold" => "  the backup hold blocks that until it ends".to_owned(),
         _ => {

@@ -65,7 +65,7 @@ async fn turn(plan: &Plan) -> Result<Option<String>, Failure> {
     for node in absent.iter().take(view.room()) {
         if let Some(found) = view.outsiders().find(|(_, status)| status.name == node.name) {
             join::check(&view.layout, &found.1)?;
-            request.newcomers.push(node.member(join::emptied(found).await?));
+            request.newcomers.push(node.member(join::emptied(&view.layout, found).await?));
         }
     }
     if request != EditLayoutRequest::default() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use driftkv_client::{AdminAs, Connector};
 use driftkv_proto::v1;
 use tokio::time::{Instant, timeout, timeout_at};
-use tonic::{Response, Status};
+use tonic::{Code, Response, Status};
 
 use crate::{AdminEndpoint, Error, NodeState};
 
@@ -38,11 +38,20 @@ where
     F: Future<Output = Result<Response<T>, Status>>,
 {
     let client = node.connector.admin(&node.address).map_err(Error::Address)?;
-    match timeout(limit, question(client)).await {
+    match timeout(limit, question(client.clone())).await {
         Ok(Ok(reply)) => Ok(reply.into_inner()),
+        Ok(Err(status)) if status.code() == Code::Unimplemented && is_other_port(client, limit).await => {
+            Err(Error::NoAdminPort { address: node.address.clone() })
+        }
         Ok(Err(status)) => Err(Error::Call { node: node.name.clone(), status }),
         Err(_) => Err(Error::Silent { node: node.name.clone(), address: node.address.clone(), limit }),
     }
+}
+
+/// Whether a port does not even know `Status`, which every release has.
+async fn is_other_port(mut client: AdminClient, limit: Duration) -> bool {
+    let answer = timeout(limit, client.status(v1::StatusRequest {})).await;
+    matches!(answer, Ok(Err(status)) if status.code() == Code::Unimplemented)
 }
 
 /// Asks all nodes at the same time. The answers are in the order of the nodes.

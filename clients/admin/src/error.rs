@@ -21,6 +21,9 @@ pub enum Error {
     /// The call ended with `status`. If the connection broke, the node may have done what it was asked.
     #[error("{}", call_sentence(node, status))]
     Call { node: String, status: Status },
+    /// Something else than an admin port listens at `address`. The caller must correct it.
+    #[error("{address} is not the admin port of a node")]
+    NoAdminPort { address: String },
     /// The node gave no answer within `limit`. It may still do what it was asked.
     #[error("{node}: no answer from {address} in {limit:?}")]
     Silent { node: String, address: String, limit: Duration },

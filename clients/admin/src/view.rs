@@ -96,6 +96,17 @@ impl View {
         self.nodes.iter().filter(|(_, status)| has(&self.layout, status.incarnation))
     }
 
+    /// The members that have answered that they serve.
+    pub fn serving(&self) -> impl Iterator<Item = &Node> {
+        self.members().filter(|(_, status)| status.state() == NodeState::Serving)
+    }
+
+    /// Whether a member that serves reaches a majority of the members.
+    pub fn has_majority(&self) -> bool {
+        let reached = |status: &StatusReply| status.peers.iter().filter(|peer| peer.is_connected).count() + 1;
+        self.serving().any(|(_, status)| reached(status) * 2 > self.layout.members.len())
+    }
+
     /// The nodes that have answered and are no members.
     pub fn outsiders(&self) -> impl Iterator<Item = &Node> {
         self.nodes.iter().filter(|(_, status)| !has(&self.layout, status.incarnation))
@@ -103,20 +114,18 @@ impl View {
 
     /// How many nodes can join at once. The members that serve must remain a majority.
     pub fn room(&self) -> usize {
-        let serving = self.members().filter(|(_, status)| status.state() == NodeState::Serving).count();
-        (serving * 2).saturating_sub(self.layout.members.len() + 1).max(1)
+        (self.serving().count() * 2).saturating_sub(self.layout.members.len() + 1).max(1)
     }
 
     /// Has the members agree on a change of this layout, unless the request expects another version. Asks the
     /// member that reaches most others.
     pub async fn propose(&self, mut request: EditLayoutRequest) -> Result<EditLayoutReply, Error> {
-        let stays =
-            |(_, status): &&Node| status.state() == NodeState::Serving && !request.lost.contains(&status.incarnation);
+        let stays = |(_, status): &&Node| !request.lost.contains(&status.incarnation);
         let rank = |(_, status): &&Node| {
             let reached = status.peers.iter().filter(|peer| peer.is_connected).count();
             (status.layout_version >= self.layout.decided, reached, status.partitions_owned)
         };
-        let Some((node, status)) = self.members().filter(stays).max_by_key(rank) else {
+        let Some((node, status)) = self.serving().filter(stays).max_by_key(rank) else {
             let states = self.nodes.iter().map(|(node, status)| (node.name.clone(), status.state()));
             return Err(Error::NoProposer { states: states.collect() });
         };
@@ -130,6 +139,11 @@ impl View {
         }
         ask::ask(node, |mut client| async move { client.edit_layout(request).await }).await
     }
+}
+
+/// Whether the node with this incarnation was a member, and can never be one again.
+pub fn had(layout: &Layout, incarnation: u64) -> bool {
+    layout.former.iter().any(|former| former.incarnation == incarnation)
 }
 
 /// Whether the node with this incarnation is a member.

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 
 use crate::base::id::Incarnation;
+use crate::base::settings::Settings;
 use crate::base::store::{Space, Store, StoreError};
 use crate::node::Node;
 use crate::placement::layout::Layout;
@@ -23,6 +24,18 @@ const HISTORY: &[u8] = b"layouts/";
 const HISTORY_END: &[u8] = b"layouts0";
 /// How many earlier layouts are kept. The first one always is, because a repeated bootstrap is compared with it.
 const HISTORY_MAX: usize = 32;
+
+/// The settings with the mode, the partitions and the replication factor of the stored layout, whatever the
+/// driver was told. A node without a layout takes only one that fits its settings. So no protocol ever sees
+/// settings that contradict the layout.
+pub(crate) fn settings_by_layout(mut settings: Settings, store: &dyn Store) -> Result<Settings, StoreError> {
+    if let Some(layout) = Node::stored_layout(store)? {
+        settings.cluster.mode = layout.mode();
+        settings.cluster.partitions = layout.partitions;
+        settings.cluster.replication_factor = layout.replication_factor;
+    }
+    Ok(settings)
+}
 
 impl Node {
     /// The layout that a node would have if it was opened on `store`. Nothing is changed.

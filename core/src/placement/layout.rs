@@ -147,7 +147,7 @@ pub enum LayoutError {
     NoMember(Incarnation),
     /// A newcomer has been a member before.
     #[error(
-        "the data directory of {0} has left this cluster for good; start that node with an empty one (--start-anew)"
+        "the data directory of {0} has left this cluster for good; that node needs a new one, which `layout add` and `layout replace` give it"
     )]
     WasMember(String),
     /// The change is not possible in this mode.

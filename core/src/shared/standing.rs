@@ -20,7 +20,7 @@ impl Shared {
             return Some("it has no layout yet; bootstrap the cluster");
         }
         if self.restoring().is_some() {
-            return Some("it runs on a copy of a disk, and waits for `driftkv restore`");
+            return Some("it runs on a copy of a disk, and waits for the restore of its cluster");
         }
         if self.is_former() {
             return Some("it has left its cluster; ask another node");

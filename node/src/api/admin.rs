@@ -8,13 +8,16 @@
 mod expected;
 mod fence;
 mod gate;
+mod probe;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use driftkv_core::config::REPLICAS_MAX;
 use driftkv_core::effect::{AdminReply, AdminRequest, NodeState};
 use driftkv_core::id::{Incarnation, PartitionId};
 use driftkv_proto::v1::admin_server::{Admin, AdminServer};
@@ -44,6 +47,7 @@ pub struct AdminApi {
     handle: Handle,
     faults: Faults,
     about: About,
+    settings: BTreeMap<String, String>,
     expected: Expected,
     fence: Fence,
     identity: Arc<Identity>,
@@ -58,7 +62,8 @@ impl AdminApi {
         let started_with = expected::started_with(config);
         let about = About { incarnation, name: config.name.clone(), zone, started_with };
         let (expected, fence) = (Expected::new(config, incarnation), Fence::default());
-        AdminApi { handle, faults, about, expected, fence, identity, data: config.data.clone() }
+        let settings = expected::shared_settings(config);
+        AdminApi { handle, faults, about, settings, expected, fence, identity, data: config.data.clone() }
     }
 
     /// The service with its limits for messages.
@@ -155,6 +160,19 @@ impl Admin for AdminApi {
         Ok(Response::new(v1::MeetReply {}))
     }
 
+    async fn probe(&self, request: Request<v1::ProbeRequest>) -> Result<Response<v1::ProbeReply>, Status> {
+        let addresses = request.into_inner().peer_addresses;
+        if addresses.len() > REPLICAS_MAX as usize {
+            let why = format!("peer_addresses: there are {}; allowed are {REPLICAS_MAX}", addresses.len());
+            return Err(Status::invalid_argument(why));
+        }
+        addresses
+            .iter()
+            .try_for_each(|address| admin::check_address("peer_address", address))
+            .map_err(Status::invalid_argument)?;
+        Ok(Response::new(v1::ProbeReply { results: probe::all(addresses).await }))
+    }
+
     async fn start_anew(&self, request: Request<v1::StartAnewRequest>) -> Result<Response<v1::StartAnewReply>, Status> {
         self.fence.admit(request.metadata())?;
         let (me, meant) = (self.about.incarnation, Incarnation(request.into_inner().incarnation));
@@ -163,9 +181,9 @@ impl Admin for AdminApi {
         else {
             return Err(wrong_kind());
         };
-        if me != meant || status.state != NodeState::Retired {
+        if me != meant || !matches!(status.state, NodeState::Retired | NodeState::Empty) {
             let state = admin::state(status.state);
-            let why = format!("this node is {me} and {state}; only {meant} may start anew, once it is retired");
+            let why = format!("this node is {me} and {state}; only {meant} may start anew, if it is retired or empty");
             return Err(Status::failed_precondition(why));
         }
         let has_handed_over = layout.is_some_and(|layout| layout.former(me).is_some_and(|former| !former.is_lost));
@@ -202,6 +220,7 @@ impl Admin for AdminApi {
                     displacement: self.identity.place.displacement().filter(|_| status.state == NodeState::Displaced),
                     faults,
                     disk,
+                    settings: self.settings.clone(),
                     syncs,
                     records_synced: written.records,
                     bytes_synced: written.bytes,

@@ -58,6 +58,8 @@ impl PeerApi {
                 }
                 self.read(class, from, caller.name, frames, answers);
             }
+            // A probe only asks who is here.
+            Err(_) if theirs.to == 0 => {}
             Err(why) => tracing::warn!(caller = %from, %why, "a stream was refused"),
         }
         Ok(Response::new(ReceiverStream::new(outgoing)))

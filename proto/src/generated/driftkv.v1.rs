@@ -2202,7 +2202,7 @@ pub struct EditLayoutReply {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartAnewRequest {
-    /// the retired one
+    /// the one that it has now
     #[prost(fixed64, tag = "1")]
     pub incarnation: u64,
 }
@@ -2268,6 +2268,27 @@ pub struct PeerAddress {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MeetReply {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeRequest {
+    /// host:port; at most 1,024
+    #[prost(string, repeated, tag = "1")]
+    pub peer_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// In the order of the addresses.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProbeReply {
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<Probed>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Probed {
+    /// of the node that answers; 0: none does
+    #[prost(fixed64, tag = "1")]
+    pub incarnation: u64,
+    /// why none does
+    #[prost(string, tag = "2")]
+    pub failure: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2351,6 +2372,13 @@ pub struct StatusReply {
     /// missing: the node runs a release that keeps deleted keys for ever
     #[prost(message, optional, tag = "28")]
     pub reaping: ::core::option::Option<ReapStatus>,
+    /// The settings that should be equal on all nodes, by their flags, such as `--read-quorum`. An empty value
+    /// means that the flag is not set. Releases before 0.3.0 report none.
+    #[prost(btree_map = "string, string", tag = "29")]
+    pub settings: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// What waits to be removed from the disk of this node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2466,6 +2494,9 @@ pub struct StartedWith {
     pub admin_address: ::prost::alloc::string::String,
     #[prost(enumeration = "Mode", tag = "8")]
     pub mode: i32,
+    /// where it listens for scrapers
+    #[prost(string, tag = "9")]
+    pub metrics_address: ::prost::alloc::string::String,
 }
 /// Why a node talks to no peer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2935,8 +2966,28 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Meet"));
             self.inner.unary(req, path, codec).await
         }
-        /// Tells a node whose state is "retired" to start again with an empty data directory, and so with a new
-        /// incarnation. If it was declared lost, its old data is moved aside.
+        /// Has this node dial peer ports once, and says who answers at each. It changes nothing. Use it before a
+        /// layout names an address, because a member that nobody reaches counts against the majority.
+        pub async fn probe(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ProbeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProbeReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Admin/Probe");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Probe"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tells a node whose state is "retired" or "empty" to start again with an empty data directory, and so with
+        /// a new incarnation. Unless it has handed over its data, the old directory is moved aside.
         pub async fn start_anew(
             &mut self,
             request: impl tonic::IntoRequest<super::StartAnewRequest>,
@@ -3199,8 +3250,14 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::MeetRequest>,
         ) -> std::result::Result<tonic::Response<super::MeetReply>, tonic::Status>;
-        /// Tells a node whose state is "retired" to start again with an empty data directory, and so with a new
-        /// incarnation. If it was declared lost, its old data is moved aside.
+        /// Has this node dial peer ports once, and says who answers at each. It changes nothing. Use it before a
+        /// layout names an address, because a member that nobody reaches counts against the majority.
+        async fn probe(
+            &self,
+            request: tonic::Request<super::ProbeRequest>,
+        ) -> std::result::Result<tonic::Response<super::ProbeReply>, tonic::Status>;
+        /// Tells a node whose state is "retired" or "empty" to start again with an empty data directory, and so with
+        /// a new incarnation. Unless it has handed over its data, the old directory is moved aside.
         async fn start_anew(
             &self,
             request: tonic::Request<super::StartAnewRequest>,
@@ -3582,6 +3639,49 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MeetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Admin/Probe" => {
+                    #[allow(non_camel_case_types)]
+                    struct ProbeSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::ProbeRequest>
+                    for ProbeSvc<T> {
+                        type Response = super::ProbeReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ProbeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::probe(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ProbeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -16,6 +16,7 @@ mod history;
 mod holds;
 mod idle;
 mod job;
+mod joining;
 mod load;
 mod load_faults;
 mod look;

@@ -9,18 +9,28 @@ use crate::node::Node;
 use crate::transfer::{records, sorted};
 
 /// The directory and the ports of a cluster. Commands name only its first node.
-struct Site {
-    directory: TempDir,
-    port: u16,
+pub struct Site {
+    pub directory: TempDir,
+    pub port: u16,
 }
 
 impl Site {
+    /// A place without nodes.
+    pub fn empty() -> Site {
+        Site { directory: tempfile::tempdir().unwrap(), port: free_base_port() }
+    }
+
     /// A cluster of `N` nodes with the usual records.
-    fn start<const N: usize>() -> (Site, [Node; N]) {
-        let site = Site { directory: tempfile::tempdir().unwrap(), port: free_base_port() };
-        let nodes = std::array::from_fn(|index| site.node(index as u16, &["--replicas", &N.to_string()]));
-        let others: Vec<&str> = nodes.iter().skip(1).map(|node| node.client.as_str()).collect();
-        site.driftkv(&format!("bootstrap --endpoint {}", others.join(","))).ended(0);
+    pub fn start<const N: usize>() -> (Site, [Node; N]) {
+        Site::start_with(&[])
+    }
+
+    /// The same with more flags for each node.
+    pub fn start_with<const N: usize>(flags: &[&str]) -> (Site, [Node; N]) {
+        let (site, replicas) = (Site::empty(), N.to_string());
+        let nodes = std::array::from_fn(|index| site.node(index as u16, &[flags, &["--replicas", &replicas]].concat()));
+        let others: Vec<String> = nodes.iter().skip(1).map(|node| format!(" --endpoint {}", node.client)).collect();
+        site.driftkv(&format!("bootstrap{}", others.concat())).ended(0);
         site.wait_for_peers(N - 1);
         fs::write(site.directory.path().join("records"), records()).unwrap();
         site.driftkv("import -f records").ended(0);
@@ -28,16 +38,16 @@ impl Site {
         (site, nodes)
     }
 
-    fn node(&self, index: u16, flags: &[&str]) -> Node {
+    pub fn node(&self, index: u16, flags: &[&str]) -> Node {
         Node::start(self.directory.path(), &format!("n{index}"), self.port + 10 * index, flags)
     }
 
-    fn driftkv(&self, line: &str) -> Outcome {
+    pub fn driftkv(&self, line: &str) -> Outcome {
         let line = format!("{line} --endpoint 127.0.0.1:{}", self.port);
         run(&line.split(' ').collect::<Vec<_>>(), self.directory.path(), b"")
     }
 
-    fn wait_for_peers(&self, count: usize) {
+    pub fn wait_for_peers(&self, count: usize) {
         wait_for_peers(count, || self.driftkv("status -o json"));
     }
 

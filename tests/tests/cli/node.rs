@@ -10,7 +10,7 @@ use crate::harness::{driftkv, wait_for};
 
 /// A running node.
 pub struct Node {
-    process: Child,
+    pub process: Child,
     pub client: String,
     pub admin: String,
 }
@@ -29,12 +29,17 @@ impl Node {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let node = Node { process, client: at(0), admin: at(2) };
+        let node = Node::of(process, port);
         wait_for("an answer of the node", || {
             let status = driftkv(&["status", "--endpoint", &node.client]);
             if status.code == 0 { Ok(()) } else { Err(status.stderr) }
         });
         node
+    }
+
+    /// The node in `process`, whose ports begin at `port`.
+    pub fn of(process: Child, port: u16) -> Node {
+        Node { process, client: format!("127.0.0.1:{port}"), admin: format!("127.0.0.1:{}", port + 2) }
     }
 }
 

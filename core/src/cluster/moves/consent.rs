@@ -62,13 +62,18 @@ impl Node {
         }
         if present * 2 <= layout.members.len() {
             return Err(format!(
-                "only {present} of {} members answer with their data, and a change needs a majority. Start the others; if their disks are gone, restore the cluster from those that are left (`driftkv restore --accept-loss`)",
+                "only {present} of {} members answer with their data, and a change needs a majority. Start the others, or restore the cluster if their disks are gone",
                 layout.members.len()
             ));
         }
+        let ways = [
+            (present < old.len()).then_some("start or replace those that are down"),
+            (new.len() > 1).then_some("add fewer nodes at a time"),
+        ];
         Err(format!(
-            "the {present} members that answer would be no majority of {}; start those that are down, or add fewer nodes at a time",
-            wish.members.len()
+            "the {present} members that answer would be no majority of {}; {}",
+            wish.members.len(),
+            ways.into_iter().flatten().collect::<Vec<_>>().join(", or ")
         ))
     }
 

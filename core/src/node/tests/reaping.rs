@@ -42,6 +42,26 @@ fn a_deleted_key_stays_for_retries_whatever_the_clock_does_and_then_nothing_is_l
 }
 
 #[test]
+fn reaping_goes_by_the_mode_of_the_layout_whatever_the_settings_say() {
+    let mut net = five();
+    let owner = net.owners().0.into_iter().min().unwrap();
+    net.put(owner, 1, put_of("old", 1));
+    let (_, context) = net.get(owner, 2, false);
+    net.put(owner, 3, Put { context: context.clone(), ..put_of("kept", 3) });
+    // Under a leader, the newest of these tombstones would beat the value.
+    for (token, node) in (4..).zip(net.owners().0.into_iter().filter(|node| *node != owner)) {
+        net.put(node, token, Put { value: None, context: context.clone(), ..put_of("", token.into()) });
+    }
+    for node in 0..5 {
+        net.nodes[node].shared.settings.cluster.mode = Mode::Leader;
+        net.restart(node, net.stores[node].clone());
+    }
+    seconds(&mut net, 260);
+    assert!(net.get(0, 9, false).0.contains(&value("kept")));
+    assert!(net.nodes.iter().all(|node| node.shared.fits_settings(node.layout().unwrap())));
+}
+
+#[test]
 fn a_copy_from_before_the_delete_is_refused_also_after_a_restart() {
     let mut net = deleted();
     let (from, to, message) = net.sent.iter().find(|(.., sent)| matches!(sent, Message::Replicate(_))).unwrap().clone();

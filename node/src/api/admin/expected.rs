@@ -3,11 +3,14 @@
 //! Invariant: all contradictions are reported at once, each with its flag.
 //! If a node was started without a zone, a capacity or an address, the bootstrap decides it.
 
+use std::collections::BTreeMap;
+
 use driftkv_core::config::Mode;
 use driftkv_core::id::Incarnation;
 use driftkv_core::layout::{Layout, Member};
 
 use driftkv_proto::v1::StartedWith;
+use driftkv_typed::duration;
 
 use crate::config::Config;
 
@@ -93,7 +96,31 @@ pub fn started_with(config: &Config) -> StartedWith {
         client_address: address(&config.advertise_client, &config.listen_client),
         peer_address: address(&config.advertise_peer, &config.listen_peer),
         admin_address: address(&config.advertise_admin, &config.listen_admin),
+        metrics_address: config.listen_metrics.to_string(),
     }
+}
+
+/// The settings that should be equal on all nodes although the layout does not have them, by their flags.
+pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
+    let (cluster, limits) = (&config.cluster, &config.cluster.limits);
+    let default_ttl = Some(config.default_ttl_ms).filter(|ms| *ms > 0).map(duration::written);
+    let mut settings = vec![
+        ("--key-bytes-max", limits.key_bytes_max.to_string()),
+        ("--value-bytes-max", limits.value_bytes_max.to_string()),
+        ("--siblings-max", limits.siblings_max.to_string()),
+        ("--hint-bytes-max", limits.hint_bytes_max.to_string()),
+        ("--default-ttl", default_ttl.unwrap_or_default()),
+        ("--reap-after", duration::written(config.reap_after_ms)),
+    ];
+    // A leader asks a majority, whatever these say.
+    if cluster.mode == Mode::Leaderless {
+        settings.extend([
+            ("--read-quorum", cluster.read_quorum.to_string()),
+            ("--write-quorum", cluster.write_quorum.to_string()),
+            ("--sloppy", cluster.sloppy.to_string()),
+        ]);
+    }
+    settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
 }
 
 fn compare<T: PartialEq + std::fmt::Display>(wrong: &mut Vec<String>, flag: &str, ours: &T, theirs: &T) {

@@ -2,7 +2,7 @@
 //! Rules, in their order:
 //! 1. A member whose volume is certainly lost is replaced by the empty node in its pod (`lost`).
 //! 2. Members beyond `spec.replicas` leave. The others stay, also if they were told to leave before.
-//! 3. A retired node that is needed again starts anew.
+//! 3. A node that has left and is needed again starts anew.
 //! 4. Empty nodes join, but so few at once that the serving members stay a majority.
 //!
 //! Invariants: each step follows from the newest layout alone, and can be repeated. The operator never
@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 
 use driftkv_admin::NodeState;
+use driftkv_admin::view::had;
 use driftkv_proto::v1::{
     Duty, EditLayoutRequest, Layout, MeetRequest, Member, MemberEdit, RestoreRequest, StatusReply,
 };
@@ -60,7 +61,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
     let step = moved::readdress(inputs, layout)
         .or_else(|| replace(inputs, layout))
         .or_else(|| assign_duties(inputs, layout))
-        .or_else(|| start_anew(inputs))
+        .or_else(|| start_anew(inputs, layout))
         .or_else(|| add(inputs, layout))
         .or_else(|| moves(inputs, layout))
         .or_else(|| retirement(inputs))?;
@@ -142,9 +143,11 @@ fn in_state<'a>(inputs: &Inputs<'a>, ordinal: u32, state: NodeState) -> Option<&
     inputs.observed.nodes.get(&ordinal).filter(|node| node.state() == state)
 }
 
-fn start_anew(inputs: &Inputs<'_>) -> Option<Step> {
+fn start_anew(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     outsiders(inputs).into_iter().find_map(|ordinal| {
-        let node = in_state(inputs, ordinal, NodeState::Retired)?;
+        // A node that was removed before it ever got a layout is still empty.
+        let unaware = in_state(inputs, ordinal, NodeState::Empty).filter(|node| had(layout, node.incarnation));
+        let node = in_state(inputs, ordinal, NodeState::Retired).or(unaware)?;
         let words = format!("{} was removed earlier, and starts anew in order to join.", node.name);
         let request = Some((inputs.ip(ordinal)?, Request::StartAnew(node.incarnation)));
         Some(Step { reason: Reason::Scaling, words, request })

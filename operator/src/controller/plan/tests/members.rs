@@ -144,8 +144,10 @@ fn a_change_of_mind_keeps_a_leaver_or_has_it_start_anew() {
     assert_eq!(world.edit().edits[0].duty, Some(Duty::Own.into()));
     world.dismiss_last("retiring");
     assert_eq!(world.request(), None);
-    world.node(3).state = "retired".to_owned();
-    assert_eq!(world.request(), Some(Request::StartAnew(103)));
+    for state in ["empty", "retired"] {
+        world.node(3).state = state.to_owned();
+        assert_eq!(world.request(), Some(Request::StartAnew(103)), "{state}");
+    }
     world.cluster.metadata.annotations = Some([("driftkv.io/paused".to_owned(), "true".to_owned())].into());
     assert_eq!(world.request(), None);
 }
