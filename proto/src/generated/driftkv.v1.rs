@@ -2285,7 +2285,7 @@ pub struct Probed {
     /// of the node that answers; 0: none does
     #[prost(fixed64, tag = "1")]
     pub incarnation: u64,
-    /// why none does
+    /// why none does, or that it is a copy of a member that runs elsewhere
     #[prost(string, tag = "2")]
     pub failure: ::prost::alloc::string::String,
 }
