@@ -141,7 +141,7 @@ impl Client {
                 self.request(GetRequest { reply_bytes_max: self.reply_bytes_max, max_age_ms: self.max_age_ms, ..get });
             async move { kv.get(request).await }
         };
-        self.attempts(Write::No, options.timeout, call).await
+        self.attempts(Write::No, options.timeout, None, call).await
     }
 
     /// Writes one value. Returns after W replicas have it on disk.
@@ -164,10 +164,13 @@ impl Client {
             let request = self.request(request);
             async move { kv.put(request).await }
         };
-        self.attempts(Write::new(options.is_retry), options.timeout, call).await
+        self.attempts(Write::new(options.is_retry), options.timeout, None, call).await
     }
 
-    /// Writes a tombstone. Errors as for [`Client::put`].
+    /// Writes a tombstone over what the context of `options` covers. `Intent::OverwriteAll` deletes whatever the
+    /// key holds.
+    ///
+    /// Errors as for [`Client::put`]. Without a leader, a delete that has neither is refused if the key has a value.
     pub async fn delete(&self, bucket: &str, key: impl Into<Bytes>, options: PutOptions) -> Result<PutReply, KvError> {
         let (key, options) = (key.into(), options.identified());
         options::check_size(&options.delete_request(bucket, key.clone(), 0))?;
@@ -177,24 +180,38 @@ impl Client {
             let request = self.request(request);
             async move { kv.delete(request).await }
         };
-        self.attempts(Write::new(options.is_retry), options.timeout, call).await
+        self.attempts(Write::new(options.is_retry), options.timeout, None, call).await
     }
 
     /// Returns one page of keys. Pass its `next_page_token` with the next request, until that is empty.
+    ///
+    /// Errors: the first page fails after [`TIMEOUT_DEFAULT`] if all nodes refuse it. Later ones are tried for longer.
     pub async fn list(&self, request: ListRequest) -> Result<ListReply, KvError> {
         let call = |mut kv: KvClient<Channel>, _| {
             let request = self.request(request.clone());
             async move { kv.list(request).await }
         };
-        self.attempts(Write::No, Some(LIST_TIMEOUT), call).await
+        let patience = request.page_token.is_empty().then_some(TIMEOUT_DEFAULT);
+        let mut reply = self.attempts(Write::No, Some(LIST_TIMEOUT), patience, call).await?;
+        // A node that does not know the field `prefix` returns all keys.
+        reply.keys.retain(|listed| listed.key.starts_with(&request.prefix));
+        Ok(reply)
     }
 
-    async fn attempts<T, F, Call>(&self, mut write: Write, limit: Option<Duration>, call: F) -> Result<T, KvError>
+    /// `limit`: the time for all attempts. `patience`: after this time, only silent nodes get the rest of it.
+    async fn attempts<T, F, Call>(
+        &self,
+        mut write: Write,
+        limit: Option<Duration>,
+        patience: Option<Duration>,
+        call: F,
+    ) -> Result<T, KvError>
     where
         F: Fn(KvClient<Channel>, Attempt) -> Call,
         Call: Future<Output = Result<Response<T>, Status>>,
     {
-        let deadline = Instant::now() + limit.unwrap_or(TIMEOUT_DEFAULT);
+        let began = Instant::now();
+        let deadline = began + limit.unwrap_or(TIMEOUT_DEFAULT);
         let mut route = Route::new(self.preferred.load(Ordering::Relaxed), self.nodes.len());
         loop {
             let Some(node) = self.nodes.get(route.index()) else {
@@ -218,7 +235,9 @@ impl Client {
             let error = write.after_failure(error);
             let pause = route.after_failure(is_silent, rand::random());
             // If every node is too old for a read, waiting hardly makes one of them younger.
-            let is_final = !error.is_retriable() || (error.code == ErrorCode::TooOld && route.has_asked_all());
+            let is_hopeless =
+                error.code == ErrorCode::TooOld || (!is_silent && patience.is_some_and(|time| began.elapsed() >= time));
+            let is_final = !error.is_retriable() || (is_hopeless && route.has_asked_all());
             if is_final || Instant::now() + pause + ATTEMPT_LEAST >= deadline {
                 return Err(error);
             }

@@ -41,6 +41,9 @@ pub const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// the limits of the cluster.
 pub const REPLY_BYTES_MAX: usize = 1024 * 1024 * 1024 + 16 * 1024 * 1024;
 
+/// The longest time to live, in milliseconds: a hundred years.
+pub const TTL_MS_MAX: u64 = 36_500 * 86_400_000;
+
 /// The length of a request id, in bytes.
 pub const REQUEST_ID_BYTES: usize = 16;
 

@@ -14,6 +14,7 @@
 //!
 //! - A [`Connector`] says how nodes are reached, and makes clients.
 //! - A [`Client`] sends single requests, and turns to other nodes while that may help.
+//! - [`Client::list`] returns the keys of a bucket page by page, or those with a prefix.
 //! - A [`Session`] has many requests in flight on one stream, and repeats none.
 //! - [`update`] reads a key, lets you merge its siblings, and writes the result in their place. A
 //!   plain put without a context adds a sibling. `examples/cart.rs` shows both.

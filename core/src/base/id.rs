@@ -128,3 +128,17 @@ impl Key {
         (bytes.get(..16)? == key.ring).then_some(key)
     }
 }
+
+/// The shortest position that is above the storage key `last`, and not above the greater one `next`. It is padded
+/// with zeros. A listing goes on there, so that its client learns neither of the two keys.
+pub fn position_between(last: &[u8], next: &[u8]) -> Bytes {
+    let equal_count = last.iter().zip(next).take_while(|(a, b)| a == b).count();
+    let mut position: Vec<u8> = next.iter().take(equal_count).copied().collect();
+    position.push(match (last.get(equal_count), next.get(equal_count)) {
+        // The bits after the first one that differs are dropped.
+        (Some(a), Some(b)) => b & (u8::MAX << (a ^ b).ilog2()),
+        _ => 0,
+    });
+    position.resize(position.len().max(16), 0);
+    position.into()
+}

@@ -439,8 +439,10 @@ fn who_replaced_what_stand_ins_showed_does_not_call_that_strict() {
 
 mod bounds;
 mod copies;
+mod deletes;
 mod layouts;
 mod led;
+mod listing;
 mod liveness;
 mod members;
 mod reaping;

@@ -1,13 +1,14 @@
 //! Lists keys. One step reads a part of one partition from R primaries, as a joiner does (`part`),
 //! and merges what they show. The driver makes pages of such steps.
 //!
-//! Invariant: a step ends where the shortest of its answers ends. So each key in it was read from all R.
+//! Invariants: a step ends where the shortest of its answers ends. So each key in it was read from all R.
+//! The position at which the next step begins names no key, because it may be in any bucket.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::base::id::{Incarnation, Key, PartitionId};
+use crate::base::id::{Incarnation, Key, PartitionId, position_between};
 use crate::base::store::{Pair, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
@@ -78,6 +79,13 @@ impl Node {
         let position = list.from.first_chunk().map_or(0, |start| u32::from_be_bytes(*start));
         let partition = PartitionId::at(position, q);
         let mut asked = if list.is_local { vec![me] } else { self.shared.primaries(partition) };
+        let peers = &self.shared.peers;
+        let may_answer = |node: &&Incarnation| **node == me || peers.is_reachable(**node) || peers.may_be_slow(**node);
+        let primaries = asked.iter().filter(may_answer).count() as u32;
+        if primaries < list.r {
+            self.end_list(token, Err(too_few(list.r, primaries)));
+            return Ok(());
+        }
         asked.sort_by_key(|node| (*node != me, !self.shared.peers.is_reachable(*node)));
         asked.truncate(if asks_all { usize::MAX } else { list.r as usize });
         let (from, bytes_max) = (list.from.clone(), self.shared.settings.part_bytes);
@@ -138,7 +146,9 @@ impl Node {
             Some((Key::from_storage_key(key)?, values)).filter(|(_, values)| !values.is_empty())
         };
         let (_, next_partition) = partition_range(op.partition, self.shared.settings.cluster.partitions);
-        let next = op.end.clone().or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
+        let last = whole.clone().last().map_or(&op.list.from, |(key, _)| key);
+        let end = op.end.as_ref().map(|end| position_between(last, end));
+        let next = end.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
         Listed { keys: whole.filter_map(live).collect(), next }
     }
 
@@ -148,15 +158,15 @@ impl Node {
         if self.shared.now() < op.deadline {
             return self.ask_for_list(store, op.token, op.list, op.deadline, true);
         }
-        let (needed, primaries) = (op.list.r, op.answered.len() as u32);
-        self.end_list(
-            op.token,
-            Err(Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false }),
-        );
+        self.end_list(op.token, Err(too_few(op.list.r, op.answered.len() as u32)));
         Ok(())
     }
 
     fn end_list(&mut self, token: u64, outcome: Result<Listed, Failure>) {
         self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
     }
+}
+
+fn too_few(needed: u32, primaries: u32) -> Failure {
+    Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false }
 }

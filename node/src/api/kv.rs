@@ -133,7 +133,7 @@ impl Kv for KvApi {
                 break;
             }
         }
-        held(page.finish(), extensions.get::<ConnectInfo>())
+        held(page.finish().map_err(|error| status::status(&error, None))?, extensions.get::<ConnectInfo>())
     }
 
     async fn session(

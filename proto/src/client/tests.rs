@@ -32,6 +32,14 @@ fn retries(fake: &Fake) -> Vec<bool> {
 }
 
 #[tokio::test]
+async fn a_listing_keeps_to_its_prefix_although_the_node_ignores_it() {
+    let fake = Fake::start(Vec::new()).await;
+    let client = Connector::default().client([fake.address()]).unwrap();
+    let reply = client.list(v1::ListRequest { prefix: "b/".into(), ..v1::ListRequest::default() }).await.unwrap();
+    assert_eq!(Vec::from_iter(reply.keys.into_iter().map(|listed| listed.key)), ["b/1"]);
+}
+
+#[tokio::test]
 async fn a_put_of_unknown_outcome_is_repeated_as_a_retry_with_the_same_id() {
     let fake = Fake::start(vec![Err(Status::unavailable("cut"))]).await;
     let client = Connector::default().client([fake.address()]).unwrap();

@@ -23,6 +23,13 @@ pub struct ListRequest {
     /// not serve, so the data of the last node of a cluster can be saved.
     #[prost(bool, tag = "7")]
     pub this_node_only: bool,
+    /// Only the keys that begin with these bytes. Such a listing takes as long as one of all keys.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub prefix: ::prost::bytes::Bytes,
+    /// The largest reply that the client takes, in bytes. A page ends before it gets larger. If its first key
+    /// alone is too large, the error is REPLY_TOO_LARGE. 0: no limit.
+    #[prost(uint32, tag = "9")]
+    pub reply_bytes_max: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListReply {
@@ -176,9 +183,11 @@ pub struct DeleteRequest {
     pub bucket: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub key: ::prost::bytes::Bytes,
+    /// What the delete covers. An empty context covers nothing, so WITH_CONTEXT is then refused
+    /// (INVALID_ARGUMENT) if R replicas show a live value. With a leader, it deletes that value instead.
     #[prost(bytes = "bytes", tag = "3")]
     pub context: ::prost::bytes::Bytes,
-    /// WITH_CONTEXT or OVERWRITE_ALL
+    /// WITH_CONTEXT, or OVERWRITE_ALL to delete whatever the key holds
     #[prost(enumeration = "Intent", tag = "4")]
     pub intent: i32,
     /// as in PutRequest
@@ -196,7 +205,7 @@ pub struct PutReply {
     /// read the key before the next put.
     #[prost(bytes = "bytes", tag = "1")]
     pub context: ::prost::bytes::Bytes,
-    /// live siblings that the coordinator now holds
+    /// live siblings that the coordinator now holds; after a delete, those that it missed
     #[prost(uint32, tag = "2")]
     pub siblings: u32,
     #[prost(message, optional, tag = "3")]
@@ -583,7 +592,7 @@ pub mod kv_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Kv", "Put"));
             self.inner.unary(req, path, codec).await
         }
-        /// Writes a tombstone, which is a put without a value.
+        /// Writes a tombstone, which is a put without a value. Send the context of a get, or INTENT_OVERWRITE_ALL.
         pub async fn delete(
             &mut self,
             request: impl tonic::IntoRequest<super::DeleteRequest>,
@@ -674,7 +683,7 @@ pub mod kv_server {
             &self,
             request: tonic::Request<super::PutRequest>,
         ) -> std::result::Result<tonic::Response<super::PutReply>, tonic::Status>;
-        /// Writes a tombstone, which is a put without a value.
+        /// Writes a tombstone, which is a put without a value. Send the context of a get, or INTENT_OVERWRITE_ALL.
         async fn delete(
             &self,
             request: tonic::Request<super::DeleteRequest>,

@@ -77,7 +77,7 @@ fn answerer(by: Answerer) -> v1::Answerer {
 
 /// The error for a reply of `bytes` to a client that takes fewer. `None`: the client takes it.
 ///
-/// `bytes_max`: what the client said in `GetRequest.reply_bytes_max`. 0 is no limit.
+/// `bytes_max`: what the client said in `reply_bytes_max`. 0 is no limit.
 pub fn exceeds(bytes: usize, bytes_max: u32) -> Option<v1::Error> {
     if bytes_max == 0 || bytes <= bytes_max as usize {
         return None;

@@ -1,11 +1,16 @@
 //! Makes one page of a listing from the steps in which core reads the ring.
-//! A page token is `1 (u8) | the storage key at which the next page begins`.
+//! A page token is `1 (u8) | the position at which the next page begins`.
+//! Invariant: that position lies between two keys, so a token names none of another bucket.
 
 use bytes::Bytes;
+use driftkv_core::causality::Payload;
 use driftkv_core::config::KEY_BYTES_CEILING;
 use driftkv_core::effect::{List, Listed};
+use driftkv_core::id::{Key, position_between};
 use driftkv_proto::v1;
+use prost::Message;
 
+use super::answer;
 use super::client::{self, Invalid};
 
 const TOKEN_VERSION: u8 = 1;
@@ -13,6 +18,8 @@ const LIMIT_DEFAULT: u32 = 1_000;
 const LIMIT_MAX: u32 = 10_000;
 /// The size at which a page ends. gRPC clients accept messages of up to 4 MiB by default.
 const BYTES_MAX: usize = 2 << 20;
+/// What a token adds to a reply.
+const TOKEN_BYTES: usize = 19;
 
 /// A page that is being filled.
 #[derive(Debug)]
@@ -21,17 +28,33 @@ pub struct Page {
     next: Option<List>,
     /// `None`: all buckets.
     bucket: Option<Bytes>,
+    prefix: Bytes,
     with_values: bool,
     limit: usize,
+    /// What the client takes; 0 is no limit.
+    reply_bytes_max: u32,
     keys: Vec<v1::ListedKey>,
-    bytes: usize,
+    /// The storage key of the last of them.
+    last: Bytes,
+    /// How many more bytes they may take in the reply.
+    bytes_left: usize,
 }
 
 impl Page {
     /// An empty page.
     /// Errors: a field of the request is wrong.
     pub fn new(request: v1::ListRequest) -> Result<Page, Invalid> {
-        let v1::ListRequest { bucket, all_buckets, page_token, limit, with_values, r, this_node_only } = request;
+        let v1::ListRequest {
+            bucket,
+            all_buckets,
+            page_token,
+            limit,
+            with_values,
+            r,
+            this_node_only,
+            prefix,
+            reply_bytes_max,
+        } = request;
         let invalid = |field, why: String| Err(Invalid { field, why });
         if limit > LIMIT_MAX {
             return invalid("limit", format!("it is {limit}; allowed is at most {LIMIT_MAX}"));
@@ -46,48 +69,67 @@ impl Page {
             }
             Some(_) => return invalid("page_token", "it is not from a listing; use that of the last page".to_owned()),
         };
+        let bytes_max = if reply_bytes_max == 0 { BYTES_MAX } else { BYTES_MAX.min(reply_bytes_max as usize) };
         Ok(Page {
             next: Some(List { from, r, is_local: this_node_only }),
             bucket: (!all_buckets).then(|| client::key(bucket, Bytes::new()).bucket().clone()),
+            prefix,
             with_values,
             limit: if limit == 0 { LIMIT_DEFAULT } else { limit } as usize,
+            reply_bytes_max,
             keys: Vec::new(),
-            bytes: 0,
+            last: Bytes::new(),
+            bytes_left: bytes_max.saturating_sub(TOKEN_BYTES),
         })
     }
 
     /// The step that adds to this page; `None` if it is full, or the last one.
     pub fn next_step(&self) -> Option<List> {
-        self.next.clone().filter(|_| self.keys.len() < self.limit && self.bytes < BYTES_MAX)
+        self.next.clone().filter(|_| self.keys.is_empty() || (self.keys.len() < self.limit && self.bytes_left > 0))
     }
 
-    /// Takes as much of a step as fits.
+    /// Takes as much of a step as fits, but at least one key for the page.
     pub fn add(&mut self, Listed { keys, mut next }: Listed) {
-        for (key, mut values) in keys {
-            if self.bucket.as_ref().is_some_and(|bucket| bucket != key.bucket()) {
+        let Some(step) = self.next.take() else { return };
+        for (key, values) in keys {
+            if self.bucket.as_ref().is_some_and(|bucket| bucket != key.bucket()) || !key.key().starts_with(&self.prefix)
+            {
                 continue;
             }
-            values.retain(|_| self.with_values);
-            let expires = values.iter().any(|payload| payload.expires_ms.is_some());
-            let expires_at_ms =
-                values.iter().filter(|_| expires).map(|payload| payload.expires_ms.unwrap_or(0)).collect();
-            let values: Vec<Bytes> = values.into_iter().filter_map(|payload| payload.value).collect();
-            self.bytes += key.bucket().len() + key.key().len() + values.iter().map(Bytes::len).sum::<usize>();
-            if self.keys.len() == self.limit || (self.bytes > BYTES_MAX && !self.keys.is_empty()) {
-                next = Some(key.storage_key());
+            let listed = listed(&key, if self.with_values { values } else { Vec::new() });
+            let length = listed.encoded_len();
+            let bytes = 1 + prost::length_delimiter_len(length) + length;
+            if self.keys.len() == self.limit || (bytes > self.bytes_left && !self.keys.is_empty()) {
+                next = Some(position_between(&self.last, &key.storage_key()).max(step.from.clone()));
+                self.bytes_left = 0;
                 break;
             }
-            // Copies keep a few wanted bytes from holding on to the buffers of whole steps.
-            let (bucket, key) = (String::from_utf8_lossy(key.bucket()).into_owned(), Bytes::copy_from_slice(key.key()));
-            let values = values.iter().map(|value| Bytes::copy_from_slice(value)).collect();
-            self.keys.push(v1::ListedKey { bucket, key, values, expires_at_ms });
+            (self.last, self.bytes_left) = (key.storage_key(), self.bytes_left.saturating_sub(bytes));
+            self.keys.push(listed);
         }
-        self.next = self.next.take().zip(next).map(|(step, from)| List { from, ..step });
+        self.next = next.map(|from| List { from, ..step });
     }
 
     /// The reply.
-    pub fn finish(self) -> v1::ListReply {
+    /// Errors: its only key makes it larger than the client takes.
+    pub fn finish(self) -> Result<v1::ListReply, v1::Error> {
         let token = self.next.map(|step| [&[TOKEN_VERSION], &step.from[..]].concat());
-        v1::ListReply { keys: self.keys, next_page_token: token.unwrap_or_default().into() }
+        let reply = v1::ListReply { keys: self.keys, next_page_token: token.unwrap_or_default().into() };
+        let Some(mut error) = answer::exceeds(reply.encoded_len(), self.reply_bytes_max) else { return Ok(reply) };
+        if self.with_values {
+            error.message += ", or pass this key with a page of limit 1 without values";
+        }
+        Err(error)
+    }
+}
+
+fn listed(key: &Key, values: Vec<Payload>) -> v1::ListedKey {
+    let expires = values.iter().any(|payload| payload.expires_ms.is_some());
+    // Copies keep a few wanted bytes from holding on to the buffers of whole steps.
+    v1::ListedKey {
+        bucket: String::from_utf8_lossy(key.bucket()).into_owned(),
+        key: Bytes::copy_from_slice(key.key()),
+        values: values.iter().filter_map(|payload| payload.value.as_deref()).map(Bytes::copy_from_slice).collect(),
+        expires_at_ms: values.iter().filter(|_| expires).map(|payload| payload.expires_ms.unwrap_or(0)).collect(),
     }
 }

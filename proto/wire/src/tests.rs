@@ -4,6 +4,7 @@
 
 mod admins;
 mod clients;
+mod pages;
 
 use bytes::Bytes;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};

@@ -8,6 +8,7 @@
 //! - A put with a context, or one that adds a sibling, is written at once. `CreateOnly`,
 //!   `OverwriteAll` and retries first read R replicas. So does a put whose context names many
 //!   writers that are unknown here, or any if the record has very many.
+//! - A delete without a context would delete nothing. It reads too, and is refused if the key has a value.
 //! - A retry asks these replicas for its request id. If one has applied it, the coordinator writes
 //!   nothing new. It replicates the merged state instead, and answers `was_applied`. If the id
 //!   belongs to a put of another value, the client gets an error.
@@ -34,6 +35,9 @@ use crate::shared::effect::{Event, Failure, Intent, Origin, Put};
 use crate::shared::outbox::Hold;
 pub(crate) use copies::PutOp;
 
+const BLIND_DELETE: &str = "context: it is empty, so this delete would leave the value that the key has; \
+    send the context of a get, or INTENT_OVERWRITE_ALL to delete whatever is there";
+
 /// A put that has been checked, with its deadline and our role in it.
 #[derive(Clone, Debug)]
 pub(crate) struct PutStart {
@@ -44,6 +48,13 @@ pub(crate) struct PutStart {
     pub(crate) deadline: Time,
     /// Whether enough owners showed what they hold, if they were asked.
     pub(crate) is_read_strict: bool,
+}
+
+impl PutStart {
+    /// Whether this is a delete that covers only its context, and has none.
+    fn is_blind_delete(&self) -> bool {
+        self.put.value.is_none() && self.put.intent == Intent::WithContext && self.context.0.is_empty()
+    }
 }
 
 impl Node {
@@ -98,7 +109,9 @@ impl Node {
         // value could come back after it was covered.
         let is_known = self.minting.recent.contains(start.put.request);
         start.put.is_retry |= is_known;
-        let reads = start.put.is_retry || matches!(start.put.intent, Intent::CreateOnly | Intent::OverwriteAll);
+        let reads = start.put.is_retry
+            || start.is_blind_delete()
+            || matches!(start.put.intent, Intent::CreateOnly | Intent::OverwriteAll);
         if reads && !(is_known && start.role == Role::Primary) {
             return self.fetch_for_put(store, start);
         }
@@ -131,6 +144,10 @@ impl Node {
         let failure = match evidence.judge(start.put.value.as_ref()) {
             Earlier::ThisPut => return self.put_again(store, start, local, seen, evidence.puts),
             Earlier::AnotherPut => Failure::RequestIdReused,
+            // It must not delete the value, because a client that found the key missing sends no context either.
+            Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
+                Failure::InvalidArgument(BLIND_DELETE.to_owned())
+            }
             Earlier::Nothing => match self.names_strangers(&start.context, &[&local.record.state, seen]) {
                 Some(why) => Failure::BadContext(why.to_owned()),
                 None => return self.put_minted(store, start, seen, local),

@@ -397,7 +397,8 @@ impl Node {
             // not seen the newer one.
             Answer::Written { was_applied } => {
                 let context = version::to_token(task.what.value(), cluster, &task.key);
-                Ok(Reply::Put { context, siblings: 1, achieved, was_applied, by: None })
+                let siblings = u32::from(task.what.value().is_some());
+                Ok(Reply::Put { context, siblings, achieved, was_applied, by: None })
             }
             Answer::Refused(failure) => Err(failure),
             Answer::Bury(tombstone) => {

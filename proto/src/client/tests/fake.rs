@@ -120,7 +120,8 @@ impl kv_server::Kv for Fake {
         &self,
         _: tonic::Request<crate::v1::ListRequest>,
     ) -> Result<tonic::Response<crate::v1::ListReply>, Status> {
-        Err(Status::unimplemented("nobody lists keys here"))
+        let keys = ["a/1", "b/1"].map(|key| v1::ListedKey { key: key.into(), ..v1::ListedKey::default() }).into();
+        self.scripted().map(|()| Response::new(v1::ListReply { keys, ..v1::ListReply::default() }))
     }
 
     async fn session(
