@@ -10,6 +10,7 @@ use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use driftkv_proto::v1::ReadMode;
 
 pub mod backup;
+mod delete;
 #[cfg(feature = "lab")]
 pub mod lab;
 pub mod layout;
@@ -17,6 +18,7 @@ pub mod mistakes;
 pub mod transfer;
 mod up;
 
+pub use delete::{DeleteArgs, DeleteIntent};
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
 pub use layout::LayoutCommand;
@@ -85,7 +87,7 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Delete a key
+    /// Delete a key, the keys with a prefix, or all keys of a bucket
     ///
     /// With --context, the command deletes what that context has seen. Without one, it deletes
     /// everything that a read finds.
@@ -225,8 +227,9 @@ pub struct BootstrapArgs {
 #[derive(Clone, Debug, ClapArgs)]
 pub struct KeyArgs {
     /// The key, which may have any bytes
-    #[arg(allow_negative_numbers = true)]
-    pub key: OsString,
+    // Only `delete` has flags that stand in for it.
+    #[arg(allow_negative_numbers = true, required = true)]
+    pub key: Option<OsString>,
     /// KEY is in base64, like `keyBase64` in the output of `-o json`. This is for keys that cannot
     /// be typed
     #[arg(long)]
@@ -337,7 +340,7 @@ pub struct PutArgs {
 
 /// Zero is refused, because people disagree on whether it means at once or never.
 fn parse_ttl(text: &str) -> Result<Duration, String> {
-    match driftkv_typed::duration::ms(text) {
+    match driftkv_typed::duration::ms_up_to(text, driftkv_proto::TTL_MS_MAX) {
         _ if text.trim().eq_ignore_ascii_case("never") => Ok(Duration::ZERO),
         Ok(0) => Err("a value lives for at least 1ms; write `never` for one that does not expire".to_owned()),
         read => read.map(Duration::from_millis),
@@ -355,25 +358,6 @@ pub enum PutIntent {
     /// succeed, unless the cluster has a leader
     CreateOnly,
     /// Reads R replicas and replaces everything that they show
-    OverwriteAll,
-}
-
-#[derive(Debug, ClapArgs)]
-pub struct DeleteArgs {
-    #[command(flatten)]
-    pub key: KeyArgs,
-    #[command(flatten)]
-    pub write: WriteArgs,
-    /// What to delete [default: with-context if a context is given, else overwrite-all]
-    #[arg(long, value_enum)]
-    pub intent: Option<DeleteIntent>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum DeleteIntent {
-    /// Deletes what the context has seen
-    WithContext,
-    /// Deletes everything that R replicas show
     OverwriteAll,
 }
 
@@ -452,10 +436,7 @@ pub fn parse_time(text: &str) -> Result<Duration, String> {
 /// Reads a duration that may be 0, which means not to wait.
 pub fn parse_patience(text: &str) -> Result<Duration, String> {
     // Requests carry their time as a number of milliseconds with 32 bits.
-    match driftkv_typed::duration::ms(text)? {
-        ms if ms <= u32::MAX.into() => Ok(Duration::from_millis(ms)),
-        _ => Err("a time is at most 49 days".to_owned()),
-    }
+    driftkv_typed::duration::ms_up_to(text, u32::MAX.into()).map(Duration::from_millis)
 }
 
 #[cfg(test)]

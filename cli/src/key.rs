@@ -27,7 +27,7 @@ pub struct Key {
 impl Key {
     /// The key that `args` name.
     pub fn of(args: &KeyArgs) -> Result<Self, Failure> {
-        Self::new(&args.bucket, &args.key, args.key_base64)
+        Self::new(&args.bucket, args.key.as_deref().unwrap_or_default(), args.key_base64)
     }
 
     /// The key of these words, as the shell passed them.

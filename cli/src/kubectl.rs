@@ -78,11 +78,11 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         }
         Command::Keys(args) => {
             let nodes = reach_also(&which, false, |pod| args.list.node == pod.metadata.name).await?;
-            nodes.explain(transfer::keys(&args, &nodes.endpoints()).await)
+            nodes.explain(transfer::keys::run(&args, &nodes.endpoints()).await)
         }
         Command::Export(args) => {
             let nodes = reach_also(&which, false, |pod| args.list.node == pod.metadata.name).await?;
-            nodes.explain(transfer::export(&args, &nodes.endpoints()).await)
+            nodes.explain(transfer::export::run(&args, &nodes.endpoints()).await)
         }
         Command::Import(args) => {
             let nodes = reach(&which, false).await?;

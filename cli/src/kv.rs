@@ -8,21 +8,23 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use driftkv_client::{Client, GetOptions, PutOptions};
+use driftkv_client::{Client, GetOptions, PutOptions, TIMEOUT_DEFAULT};
 use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::error::KvError;
-use driftkv_proto::v1::Intent;
+use driftkv_proto::v1::{Intent, ReadMode};
 
-use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, PutArgs, PutIntent, WriteArgs};
+use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, Output, PutArgs, PutIntent, WriteArgs};
 use crate::context::{announce, is_stdin};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::key::Key;
-use crate::{context, input, program, show, style, token};
+use crate::{context, input, program, show, style, token, transfer};
 
 /// The most bytes that are read for a value. It is more than any cluster takes, so that the cluster
 /// itself refuses most values that are too large, and names its own limit.
 const VALUE_BYTES_READ: usize = FRAME_BYTES_MAX / 2;
+/// The largest reply to a read that only asks whether there is a value.
+const LOOK_BYTES_MAX: u32 = 64 << 10;
 const VALUE_LIMIT: &str =
     "A cluster takes values of up to `limits.valueBytesMax` in its manifest, which is 1048576 bytes by default.";
 
@@ -65,11 +67,14 @@ pub async fn put(args: &PutArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let client = args.ttl.map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
     let reply = client.put(&key.bucket, key.bytes.clone(), value, options.clone()).await;
     let reply = reply.map_err(|error| write_failure(&error, &options))?;
-    show::put(&key, args.key.output, &reply, "written", std::io::stdout().is_terminal())
+    show::put(&key, args.key.output, &reply, std::io::stdout().is_terminal())
 }
 
 /// `driftkv delete`.
 pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Failure> {
+    if args.prefix.is_some() || args.all_keys {
+        return transfer::delete::run(args, endpoints).await;
+    }
     let intent = match args.intent {
         Some(DeleteIntent::WithContext) if !args.write.has_context() => {
             return Err(Failure::usage(format!("--intent with-context needs a {}", program::context_flag()))
@@ -82,9 +87,26 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
     };
     let key = Key::of(&args.key)?;
     let options = options(&args.key, &args.write, intent)?;
-    let reply = client(&args.key, endpoints)?.delete(&key.bucket, key.bytes.clone(), options.clone()).await;
-    let reply = reply.map_err(|error| write_failure(&error, &options))?;
-    show::put(&key, args.key.output, &reply, "deleted", std::io::stdout().is_terminal())
+    let client = client(&args.key, endpoints)?;
+    let delete = client.delete(&key.bucket, key.bytes.clone(), options.clone());
+    let is_plain = intent == Intent::OverwriteAll && !options.is_retry && args.key.output == Output::Text;
+    let was_missing = is_plain && is_missing(&endpoints.connect()?, &key, &options).await;
+    let reply = delete.await.map_err(|error| match write_failure(&error, &options) {
+        failure if error.message.contains("OVERWRITE_ALL") => {
+            failure.and_hint(&format!("Without {}, the command deletes whatever is there.", program::context_flag()))
+        }
+        failure => failure,
+    })?;
+    show::delete(&key, args.key.output, &reply, was_missing, std::io::stdout().is_terminal())
+}
+
+/// Whether a short look finds that the key has no value. The answer to a delete does not say that, and a person
+/// who has misspelt the key should hear of it.
+async fn is_missing(client: &Client, key: &Key, write: &PutOptions) -> bool {
+    let timeout = Some(write.timeout.unwrap_or(TIMEOUT_DEFAULT) / 10);
+    let options = GetOptions { mode: ReadMode::Monotonic, r: write.r, timeout };
+    let reply = client.limited(LOOK_BYTES_MAX).get(&key.bucket, key.bytes.clone(), options).await;
+    reply.is_ok_and(|reply| reply.siblings.is_empty())
 }
 
 fn client(key: &KeyArgs, endpoints: &Endpoints) -> Result<Client, Failure> {
@@ -123,9 +145,7 @@ fn write_failure(error: &KvError, options: &PutOptions) -> Failure {
     let (true, Some(id)) = (error.maybe_applied, &options.request_id) else {
         return failure;
     };
-    let retry = format!("To repeat it safely, run it again with --request-id {}", token::of_request_id(id));
-    let hint = if failure.hint.is_empty() { retry } else { format!("{}\n{retry}", failure.hint) };
-    failure.hint(hint)
+    failure.and_hint(&format!("To repeat it safely, run it again with --request-id {}", token::of_request_id(id)))
 }
 
 fn read_value(args: &PutArgs) -> Result<Bytes, Failure> {

@@ -1,12 +1,11 @@
 //! Completion scripts and manual pages, made from the same `args` as `--help`.
 //! Invariant: each page is written whole or not at all.
 
-use std::io::Write;
 use std::path::Path;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use tempfile::NamedTempFile;
+use driftkv_typed::file::Target;
 
 use crate::error::Failure;
 use crate::style::{self, count};
@@ -37,11 +36,9 @@ fn write_pages(directory: &Path, command: &clap::Command, written: &mut u64) -> 
     let page = clap_mangen::Man::new(command.clone());
     let path = directory.join(page.get_filename());
     let write = || {
-        let mut file = NamedTempFile::new_in(directory)?;
+        let mut file = Target::open(&path, 0o644)?;
         page.render(&mut file)?;
-        file.flush()?;
-        file.persist(&path).map_err(|error| error.error)?;
-        std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o644))
+        file.finish()
     };
     write().map_err(|error| Failure::io(&path, &error))?;
     *written += 1;

@@ -89,8 +89,42 @@ pub fn resolve_hint(key: &Key, reply: &v1::GetReply) -> String {
     format!("To resolve them, put the merged value:\n  {commands}")
 }
 
-/// Writes the answer of a put or delete. `done`: "written" or "deleted".
-pub fn put(key: &Key, output: Output, reply: &v1::PutReply, done: &str, is_terminal: bool) -> Result<(), Failure> {
+/// Writes the answer of a put.
+pub fn put(key: &Key, output: Output, reply: &v1::PutReply, is_terminal: bool) -> Result<(), Failure> {
+    write(key, output, reply, is_terminal, |paint| put_remarks(paint, key, reply))
+}
+
+/// Writes the answer of a delete. `was_missing`: the key had no value just before.
+pub fn delete(
+    key: &Key,
+    output: Output,
+    reply: &v1::PutReply,
+    was_missing: bool,
+    is_terminal: bool,
+) -> Result<(), Failure> {
+    write(key, output, reply, is_terminal, |paint| match values_left(reply) {
+        0 if was_missing => paint.yellow(&format!("nothing to delete: {} had no value", key.short_name())) + "\n",
+        0 => stored(reply, "deleted"),
+        left => {
+            let told = format!("the key still has {} that this delete had not seen", count(left.into(), "value"));
+            let delete = program::command(&format!("delete {}", key.words()));
+            format!("{}{}\nto delete all: {delete}\n", stored(reply, "tombstone"), paint.yellow(&told))
+        }
+    })
+}
+
+/// How many values a delete has left. Under a leader it leaves none, whatever an older node counts.
+pub fn values_left(reply: &v1::PutReply) -> u32 {
+    if reply.by.is_some() { 0 } else { reply.siblings }
+}
+
+fn write(
+    key: &Key,
+    output: Output,
+    reply: &v1::PutReply,
+    is_terminal: bool,
+    remarks: impl Fn(Paint) -> String,
+) -> Result<(), Failure> {
     let context = token::of_context(&reply.context);
     match (output, is_terminal) {
         (Output::Json | Output::Yaml, _) => style::print_value(output, &put_json(key, reply)),
@@ -98,20 +132,26 @@ pub fn put(key: &Key, output: Output, reply: &v1::PutReply, done: &str, is_termi
             let paint = Paint::stdout();
             let context =
                 if context.is_empty() { String::new() } else { paint.dim(&format!("context {context}")) + "\n" };
-            style::print(put_remarks(paint, key, reply, done) + &context)
+            style::print(remarks(paint) + &context)
         }
         (Output::Text, false) => {
-            style::note(put_remarks(Paint::stderr(), key, reply, done).trim_end());
+            style::note(remarks(Paint::stderr()).trim_end());
             if context.is_empty() { Ok(()) } else { style::print(format!("{context}\n")) }
         }
     }
 }
 
-fn put_remarks(paint: Paint, key: &Key, reply: &v1::PutReply, done: &str) -> String {
+/// Where a write is stored, after the word `done`.
+fn stored(reply: &v1::PutReply, done: &str) -> String {
     let mut out = format!("{}\n", achieved(reply.achieved.unwrap_or_default(), &format!("{done}: on disk at")));
     if reply.was_applied {
         out += "an earlier attempt with this request id had been applied already; it was not applied twice\n";
     }
+    out
+}
+
+fn put_remarks(paint: Paint, key: &Key, reply: &v1::PutReply) -> String {
+    let mut out = stored(reply, "written");
     if reply.siblings > 1 {
         let told = format!(
             "{} siblings now: a put replaces only what its {} has seen",
@@ -259,12 +299,8 @@ mod tests {
 
     #[test]
     fn a_put_beside_unseen_siblings_says_what_to_do() {
-        let remarks = put_remarks(
-            Paint::off(),
-            &key(),
-            &PutReply { siblings: 3, was_applied: true, ..PutReply::default() },
-            "written",
-        );
+        let remarks =
+            put_remarks(Paint::off(), &key(), &PutReply { siblings: 3, was_applied: true, ..PutReply::default() });
         for part in ["3 siblings now", "driftkv get -b b 'c 1'\n", "not applied twice"] {
             assert!(remarks.contains(part), "{remarks}");
         }

@@ -15,6 +15,12 @@ const MS_MAX: u64 = 1_000_000_000_000;
 /// Errors: a sentence that names the text and says what is allowed. A duration above zero, but
 /// below a millisecond, is refused. Rounding would change it too much.
 pub fn ms(text: &str) -> Result<u64, String> {
+    ms_up_to(text, MS_MAX)
+}
+
+/// Like [`ms`], with a limit of its own, which is many days.
+pub fn ms_up_to(text: &str, ms_max: u64) -> Result<u64, String> {
+    let too_long = || format!("`{text}` is too long; the limit is {} days", ms_max / 86_400_000);
     let wrong =
         || format!("`{text}` is not a duration: write numbers with ms, s, m, h or d, such as 500ms, 5s or 1m30s");
     let mut rest = text.trim();
@@ -33,7 +39,7 @@ pub fn ms(text: &str) -> Result<u64, String> {
         let (_, unit_ms) = units.find(|(name, _)| *name == unit).ok_or_else(wrong)?;
         is_zero &= whole.bytes().chain(part.bytes()).all(|digit| digit == b'0');
         let amount = multiplied(whole, part, unit_ms * 1_000).and_then(|amount| total_us.checked_add(amount));
-        total_us = amount.filter(|total| *total <= MS_MAX * 1_000).ok_or_else(|| format!("`{text}` is too long"))?;
+        total_us = amount.filter(|total| total.div_ceil(1_000) <= ms_max).ok_or_else(too_long)?;
         rest = next.trim_start();
     }
     match total_us {
@@ -92,7 +98,7 @@ mod tests {
         for wrong in ["", "5", "s", "-5s", "5w", "1e3s", "infs", "0.1ms", "1.2.3s", "30s1m", "1m1m", "1s5", ".5s"] {
             assert!(ms(wrong).unwrap_err().contains(&format!("`{wrong}`")), "{wrong}");
         }
-        assert!(ms("99999999999h").unwrap_err().contains("too long"));
+        assert!(ms("99999999999h").unwrap_err().ends_with("too long; the limit is 11574 days"));
     }
 
     #[test]

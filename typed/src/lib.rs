@@ -1,6 +1,7 @@
 //! Reads what people type and save, in one way for every flag and every file: text in its usual
 //! encodings, YAML with several documents, numbers, durations and sizes. Also the variables that a
-//! platform sets for all its programs, and words of commands that people may paste.
+//! platform sets for all its programs, and words of commands that people may paste. `file`
+//! writes the files that people name.
 //!
 //! Errors say what is wrong and what is allowed. The caller adds the name of the flag or the file.
 
@@ -10,6 +11,7 @@ pub mod copied;
 pub mod count;
 pub mod documents;
 pub mod duration;
+pub mod file;
 pub mod otel;
 pub mod shell;
 pub mod size;

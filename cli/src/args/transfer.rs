@@ -1,8 +1,10 @@
 //! The flags of `keys`, `export` and `import`, in `driftkv` and in `kubectl driftkv`.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
+use clap::builder::NonEmptyStringValueParser;
 
 use super::Output;
 
@@ -26,12 +28,18 @@ pub struct KeysArgs {
     /// List all buckets. As text, each line has the bucket, a tab and the key
     #[arg(short = 'A', long, conflicts_with = "bucket")]
     pub all_buckets: bool,
+    /// Only the keys that begin with this
+    #[arg(long)]
+    pub prefix: Option<OsString>,
     /// Stop after so many keys
     #[arg(long, value_name = "COUNT")]
     pub limit: Option<usize>,
-    /// Output format. Text escapes what cannot be printed; json has one exact object on each line
+    /// Output format. Text quotes a key that cannot be printed as $'…'; json has one exact object on each line
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Output,
+    /// Print each key as it is and end it with a zero byte, for `xargs -0`
+    #[arg(short = '0', long, conflicts_with_all = ["output", "all_buckets"])]
+    pub null: bool,
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -42,17 +50,45 @@ pub struct ExportArgs {
     #[arg(short, long, value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// Only this bucket [default: all]
-    #[arg(short, long)]
+    #[arg(short, long, value_parser = NonEmptyStringValueParser::new())]
     pub bucket: Option<String>,
+    /// Only the keys that begin with this
+    #[arg(long)]
+    pub prefix: Option<OsString>,
+    /// Compress with gzip [default: if the name of the file ends with .gz]
+    #[arg(long)]
+    pub gzip: bool,
+    /// Succeed although the bucket or the prefix has no keys, or an empty export replaces a file
+    #[arg(long)]
+    pub allow_empty: bool,
+    /// Leave out the field `export`, by which `import` recognises a file that has lost lines. The
+    /// `import` of driftkv 0.2.0 needs this
+    #[arg(long)]
+    pub no_marks: bool,
     #[command(flatten)]
     pub list: ListArgs,
 }
 
 #[derive(Debug, ClapArgs)]
 pub struct ImportArgs {
-    /// The file that `export` wrote, or `-` for stdin
+    /// The file that `export` wrote, or `-` for stdin. It may be compressed with gzip
     #[arg(short, long, value_name = "FILE")]
     pub file: PathBuf,
+    /// Only the keys that the file has in this bucket [default: all]
+    #[arg(short, long, value_parser = NonEmptyStringValueParser::new())]
+    pub bucket: Option<String>,
+    /// Write the keys into this bucket instead of their own
+    #[arg(long, value_name = "BUCKET", value_parser = NonEmptyStringValueParser::new())]
+    pub into: Option<String>,
+    /// Import all values as ones that never expire, also those that have expired
+    #[arg(long)]
+    pub no_expiry: bool,
+    /// Accept an export that was cut short or has lost lines
+    #[arg(long)]
+    pub partial: bool,
+    /// Succeed although there is no key to import
+    #[arg(long)]
+    pub allow_empty: bool,
     /// Replace other values of the file's keys, instead of keeping them as siblings
     #[arg(long)]
     pub overwrite: bool,

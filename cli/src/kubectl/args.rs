@@ -162,7 +162,7 @@ pub enum Command {
     #[command(mut_arg(CONTEXT_ID, |arg| arg.long(CONTEXT_ID)))]
     #[command(mut_arg(CONTEXT_FILE_ID, |arg| arg.long(CONTEXT_FILE_ID)))]
     Put(PutArgs),
-    /// Delete a key
+    /// Delete a key, the keys with a prefix, or all keys of a bucket
     ///
     /// With --causal-context, the command deletes what that context has seen. Without one, it
     /// deletes everything that a read finds.

@@ -1,188 +1,166 @@
 //! `driftkv import`: writes the records of an export into a cluster.
-//! Invariants: nothing is written before the whole file is checked. Each key is read first and gets only the
-//! values that it lacks, so an import can be repeated. Without `--overwrite`, no value is replaced.
+//! Invariants: nothing is written before the whole file is checked. A key that the cluster refuses is named, and
+//! does not stop the others.
+//! Not here: that check (`check`), and what happens to one key (`write`).
 
-use std::collections::HashMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+mod check;
+mod write;
 
-use bytes::Bytes;
-use driftkv_admin::ring;
-use driftkv_client::{Client, GetOptions, PutOptions};
-use driftkv_proto::error::KvError;
-use driftkv_proto::v1::{GetReply, Intent, ReadMode};
+use std::io::IsTerminal;
+use std::path::Path;
+
+use driftkv_client::{Client, KvError};
+use driftkv_proto::v1::ErrorCode;
 use tokio::task::JoinSet;
 
+use super::KEYS_IN_FLIGHT;
+use super::progress::Progress;
 use super::record::Record;
 use super::source::Source;
 use crate::args::transfer::ImportArgs;
-use crate::context;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::key::Key;
 use crate::style::{self, count};
+use crate::{context, input, program};
+use write::Outcome;
 
-/// How many keys are written at a time.
-const KEYS_IN_FLIGHT: usize = 32;
-/// The time for one request with its retries.
-const TIMEOUT: Option<Duration> = Some(Duration::from_secs(15));
-/// How much earlier a stored value may expire and still count as the file's. The clock of its node may be behind.
-const EXPIRY_SLACK_MS: u64 = 60_000;
-
-/// What happened to one key.
-enum Outcome {
-    Written,
-    /// It had all the values before.
-    Unchanged,
-    /// It has other values too, which are siblings now.
-    Merged,
-    /// It has another value, and a cluster with a leader has no siblings.
-    Refused,
-    /// All its values have expired since the export.
-    Expired,
-}
+/// How many expired keys an import names. A dry run names all.
+const EXPIRED_NAMED_MAX: u64 = 10;
+const NOTHING: &str = "Nothing was written.";
+const REPEAT: &str = "Other keys may be written too. It is safe to repeat the import.";
 
 #[derive(Default)]
 struct Tally {
+    done: u64,
     written: u64,
     unchanged: u64,
     merged: u64,
-    refused: u64,
     expired: u64,
-    first_refused_line: Option<usize>,
+    left_out: u64,
+    /// Why the last of them was left out.
+    refusal: Option<Failure>,
 }
 
 /// Runs the command.
 pub async fn run(args: &ImportArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let client = endpoints.connect()?;
     context::announce(&args.file, "export");
-    let mut source = Source::open(&args.file)?;
-    let keys = check(&mut source, &client).await.map_err(|failure| also(failure, "Nothing was written."))?;
+    let is_typed = args.file == Path::new(input::STDIN) && std::io::stdin().is_terminal();
+    let progress = Progress::start(!is_typed, None)?;
+    progress.leaves(NOTHING);
+    progress.set(0.0, "0 keys checked".to_owned());
+    let mut source = Source::open(&args.file, args.partial)?;
+    let found =
+        check::check(&mut source, &client, args, &progress).await.map_err(|failure| failure.and_hint(NOTHING))?;
+    source.missing.iter().for_each(|missing| progress.note(&missing.message));
     if args.dry_run {
-        return style::print(format!("the file has {}\ndry run: nothing was written\n", count(keys, "key")));
-    }
-    source.rewind()?;
-    let tally = write_all(&mut source, &client, args.overwrite).await;
-    let tally =
-        tally.map_err(|failure| also(failure, "Other keys may be written. It is safe to repeat the import."))?;
-    let Tally { written, unchanged, merged, refused, expired, first_refused_line } = tally;
-    style::print(format!("{}: {} written, {unchanged} there before\n", count(keys, "key"), written + merged))?;
-    if expired > 0 {
-        style::note(&format!("{} had expired since the export", count(expired, "key")));
-    }
-    if merged > 0 {
-        style::note(&format!(
-            "{} had other values, which stay as siblings; --overwrite replaces them",
-            count(merged, "key")
+        drop(progress);
+        let expired = if found.expired == 0 { String::new() } else { format!(", {} of them expired", found.expired) };
+        return style::print(format!(
+            "the file has {}{expired}\ndry run: nothing was written\n",
+            count(found.keys, "key")
         ));
     }
-    let Some(line) = first_refused_line else { return Ok(()) };
-    let why = format!("the key has another value; {} not written for this reason", count(refused, "key"));
-    Err(source
-        .at(line, Failure::conflict(why).hint("A cluster with a leader has no siblings. --overwrite replaces values.")))
+    let (mut source, mut tally) = (source.again()?, Tally::default());
+    progress.leaves(REPEAT);
+    let written = write_all(&mut source, &client, args, found.keys, &progress, &mut tally).await;
+    drop(progress);
+    written.map_err(|failure| failure.and_hint(&format!("{}. {REPEAT}", tally.words(found.keys))))?;
+    tally.tell()
 }
 
-/// Reads the whole file, and asks whether the cluster takes such keys. Returns their number.
-async fn check(source: &mut Source, client: &Client) -> Result<u64, Failure> {
-    let (mut lines, mut with_siblings) = (HashMap::new(), None);
-    // The longest key, the shortest one, and one of the longest bucket, each with its measure and its line.
-    let mut extremes: [Option<(usize, usize, Key)>; 3] = [None, None, None];
-    while let Some((line, Record { key, values })) = source.next()? {
-        if let Some(first) = lines.insert(ring::position(&key.bucket, &key.bytes), line) {
-            let twice = Failure::usage(format!("{} is in line {first} too", key.short_name()));
-            return Err(source.at(line, twice.hint("Import several exports one after the other.")));
-        }
-        with_siblings = with_siblings.or((values.len() > 1).then_some(line));
-        for (known, measure) in
-            extremes.iter_mut().zip([key.bytes.len(), usize::MAX - key.bytes.len(), key.bucket.len()])
-        {
-            if known.as_ref().is_none_or(|(most, ..)| measure > *most) {
-                *known = Some((measure, line, key.clone()));
-            }
+/// The next record that the flags choose, as they change it, with its line.
+fn next(source: &mut Source, args: &ImportArgs) -> Result<Option<(usize, Record)>, Failure> {
+    while let Some((line, mut record)) = source.next()? {
+        if args.bucket.as_ref().is_none_or(|bucket| *bucket == record.key.bucket) {
+            record.key.bucket = args.into.clone().unwrap_or(record.key.bucket);
+            record.values.iter_mut().filter(|_| args.no_expiry).for_each(|(_, at_ms)| *at_ms = 0);
+            return Ok(Some((line, record)));
         }
     }
-    for (_, line, key) in extremes.into_iter().flatten() {
-        let reply = read(client, &key).await.map_err(|error| source.at(line, Failure::kv(&error)))?;
-        if let Some(line) = with_siblings.filter(|_| reply.by.is_some()) {
-            let failure = Failure::conflict("the key has siblings, but a cluster with a leader keeps one value");
-            return Err(source.at(line, failure.hint("Leave one value in each line.")));
-        }
-    }
-    Ok(lines.len() as u64)
+    Ok(None)
 }
 
-async fn write_all(source: &mut Source, client: &Client, overwrites: bool) -> Result<Tally, Failure> {
-    let (mut tasks, mut tally) = (JoinSet::new(), Tally::default());
+/// Writes the `keys` that the check has found.
+async fn write_all(
+    source: &mut Source,
+    client: &Client,
+    args: &ImportArgs,
+    keys: u64,
+    progress: &Progress,
+    tally: &mut Tally,
+) -> Result<(), Failure> {
+    let mut tasks = JoinSet::new();
     loop {
+        progress.set(tally.done as f64 / keys.max(1) as f64, tally.words(keys));
         while tasks.len() < KEYS_IN_FLIGHT
-            && let Some((line, record)) = source.next()?
+            && let Some((line, record)) = next(source, args)?
         {
-            let client = client.clone();
-            tasks.spawn(async move { (line, write(&client, record, overwrites).await) });
+            let (client, overwrites) = (client.clone(), args.overwrite);
+            tasks.spawn(async move { (line, record.key.clone(), write::write(&client, record, overwrites).await) });
         }
-        let Some(ended) = tasks.join_next().await else { return Ok(tally) };
-        let (line, outcome) = ended.map_err(|error| Failure::failed(error.to_string()))?;
-        match outcome.map_err(|error| source.at(line, Failure::kv(&error).hint("")))? {
-            Outcome::Written => tally.written += 1,
-            Outcome::Unchanged => tally.unchanged += 1,
-            Outcome::Merged => tally.merged += 1,
-            Outcome::Expired => tally.expired += 1,
-            Outcome::Refused => {
-                tally.refused += 1;
-                tally.first_refused_line = Some(tally.first_refused_line.map_or(line, |first| first.min(line)));
+        let Some(ended) = tasks.join_next().await else { break };
+        let (line, key, outcome) = ended.map_err(|error| Failure::failed(error.to_string()))?;
+        if let Some(why) = tally.add(outcome.map_err(|error| source.at(line, failure(&error)))?) {
+            progress.note(&left_out(source, line, &key, &why));
+        }
+    }
+    if tally.done == keys { Ok(()) } else { Err(source.about("the file has changed since it was checked")) }
+}
+
+/// The line that names a key which is not imported.
+fn left_out(source: &Source, line: usize, key: &Key, why: &str) -> String {
+    source.at(line, Failure::failed(format!("{} is left out: {why}", key.short_name()))).message
+}
+
+/// The failure of a request, without advice about flags that `import` lacks.
+fn failure(error: &KvError) -> Failure {
+    match error.code {
+        ErrorCode::QuorumNotReached | ErrorCode::DeadlineExceeded => {
+            Failure::kv(error).hint(format!("`{}` shows which nodes are reachable.", program::command("status")))
+        }
+        _ => Failure::kv(error),
+    }
+}
+
+impl Tally {
+    /// Counts a key. Returns why it was left out, if the person should read that.
+    fn add(&mut self, outcome: Outcome) -> Option<String> {
+        self.done += 1;
+        match outcome {
+            Outcome::Written => self.written += 1,
+            Outcome::Unchanged => self.unchanged += 1,
+            Outcome::Merged => self.merged += 1,
+            Outcome::Expired => {
+                self.expired += 1;
+                return (self.expired <= EXPIRED_NAMED_MAX).then(|| check::EXPIRED.to_owned());
+            }
+            Outcome::Refused(refusal) => {
+                self.left_out += 1;
+                return Some(self.refusal.insert(refusal).message.clone());
             }
         }
+        None
     }
-}
 
-async fn write(client: &Client, Record { key, mut values }: Record, overwrites: bool) -> Result<Outcome, KvError> {
-    values.retain(|(_, at_ms)| time_left(*at_ms).is_some());
-    if values.is_empty() {
-        return Ok(Outcome::Expired);
+    fn words(&self, keys: u64) -> String {
+        format!("{} of {} done", self.done, count(keys, "key"))
     }
-    let found = read(client, &key).await?;
-    let end = |expires_at_ms: u64| if expires_at_ms == 0 { u64::MAX } else { expires_at_ms };
-    let mut others: Vec<(u64, &Bytes)> =
-        found.siblings.iter().map(|sibling| (end(sibling.expires_at_ms), &sibling.value)).collect();
-    // Of equal values, each takes the one that expires first and still lasts long enough.
-    others.sort_by_key(|(until, _)| *until);
-    let mut missing = values.clone();
-    missing.retain(|(value, at_ms)| {
-        let stands_in =
-            |(until, other): &(u64, &Bytes)| *other == value && until.saturating_add(EXPIRY_SLACK_MS) >= end(*at_ms);
-        others.iter().position(stands_in).map(|at| others.remove(at)).is_none()
-    });
-    let replaces = found.siblings.is_empty() || (overwrites && !others.is_empty());
-    let (values, mut context, outcome) = match replaces {
-        true => (values, found.context.clone(), Outcome::Written),
-        false if missing.is_empty() => return Ok(Outcome::Unchanged),
-        false if found.by.is_some() => return Ok(Outcome::Refused),
-        false => (missing, Bytes::new(), if others.is_empty() { Outcome::Written } else { Outcome::Merged }),
-    };
-    for (value, at_ms) in values {
-        let client = client.with_ttl(time_left(at_ms).unwrap_or(Duration::from_millis(1)));
-        // Only the first put has a context, so the others become its siblings.
-        let context = std::mem::take(&mut context);
-        let options = PutOptions { context, intent: Intent::WithContext, timeout: TIMEOUT, ..PutOptions::default() };
-        client.put(&key.bucket, key.bytes.clone(), value, options).await?;
+
+    fn tell(self) -> Result<(), Failure> {
+        let Tally { done, written, unchanged, merged, expired, left_out, refusal } = self;
+        style::print(format!("{}: {} written, {unchanged} there before\n", count(done, "key"), written + merged))?;
+        if expired > 0 {
+            let keys = count(expired, "key");
+            style::note(&format!("{keys} had expired; --dry-run names all such keys, and --no-expiry imports them"));
+        }
+        if merged > 0 {
+            let keys = count(merged, "key");
+            style::note(&format!("{keys} had other values, which stay as siblings; --overwrite replaces them"));
+        }
+        let Some(Failure { exit, hint, .. }) = refusal else { return Ok(()) };
+        Err(Failure::new(exit, format!("left out {}, named above; the others are done", count(left_out, "key")))
+            .hint(hint))
     }
-    Ok(outcome)
-}
-
-/// The time to live of a value with this expiry; `None` if it is over. A value without one gets none, whatever
-/// the default of the cluster is.
-fn time_left(expires_at_ms: u64) -> Option<Duration> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    match expires_at_ms {
-        0 => Some(Duration::ZERO),
-        _ => Duration::from_millis(expires_at_ms).checked_sub(now).filter(|left| !left.is_zero()),
-    }
-}
-
-async fn read(client: &Client, key: &Key) -> Result<GetReply, KvError> {
-    client.get(&key.bucket, key.bytes.clone(), GetOptions { mode: ReadMode::Monotonic, r: 0, timeout: TIMEOUT }).await
-}
-
-fn also(failure: Failure, advice: &str) -> Failure {
-    let hint = format!("{}\n{advice}", failure.hint);
-    failure.hint(hint.trim_start())
 }

@@ -1,4 +1,5 @@
 //! One line of an export: a key with all its values, as JSON with the field names of `get -o json`.
+//! People may also write a single value beside its key, without `siblings`.
 //! Invariant: a line is read back as the same bytes. Unknown fields are refused, because a misspelt `bucket`
 //! would put the key somewhere else.
 
@@ -8,8 +9,12 @@ use driftkv_proto::v1::ListedKey;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::marks::Mark;
 use crate::key::Key;
 use crate::{show, style, token};
+
+/// How much of a complaint is shown. It may quote a whole value.
+const COMPLAINT_CHARS_MAX: usize = 300;
 
 /// A key with its values.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,16 +31,19 @@ struct Line {
     bucket: Option<String>,
     key: Option<String>,
     key_base64: Option<String>,
-    siblings: Vec<Sibling>,
+    siblings: Option<Vec<Sibling>>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    expires_at_ms: Option<Value>,
+    export: Option<Mark>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `value` or `valueBase64`")]
 struct Sibling {
     value: Option<String>,
     value_base64: Option<String>,
-    #[serde(default)]
-    expires_at_ms: u64,
+    expires_at_ms: Option<Value>,
 }
 
 impl From<ListedKey> for Record {
@@ -50,7 +58,7 @@ impl From<ListedKey> for Record {
 
 impl Record {
     /// The line, with its end.
-    pub fn line(&self) -> String {
+    pub fn line(&self, mark: Mark) -> String {
         let sibling = |value: &Bytes| match std::str::from_utf8(value) {
             Ok(text) if !text.contains('\0') => json!({ "value": text }),
             _ => json!({ "valueBase64": token::of_bytes(value) }),
@@ -60,30 +68,44 @@ impl Record {
             "siblings".to_owned(),
             self.values.iter().map(|(value, at_ms)| show::with_expiry(sibling(value), *at_ms)).collect(),
         );
-        style::json(&format!("{}\n", Value::from(fields))).into_owned()
+        let mut text = Value::from(fields).to_string();
+        if mark != Mark::default() {
+            // The mark comes last, for scripts that find fields by their place in the line.
+            text.pop();
+            text += &format!(",\"export\":{}}}", json!(mark));
+        }
+        style::json(&(text + "\n")).into_owned()
     }
 
-    /// Reads a line.
+    /// Reads one JSON object.
     ///
     /// Errors: a sentence for the person.
-    pub fn parse(text: &str) -> Result<Record, String> {
-        if !text.trim_start().starts_with('{') {
-            return Err("each line must be one JSON object".to_owned());
-        }
-        let line: Line = serde_json::from_str(text).map_err(|error| match error.is_eof() {
-            true => "the line ends within its JSON object; the file was cut short, or is indented".to_owned(),
-            false => error.to_string().replace(" at line 1 column ", " at column "),
-        })?;
-        if line.siblings.is_empty() {
-            return Err("`siblings` needs at least one value".to_owned());
-        }
-        let bucket = line.bucket.filter(|name| !name.is_empty()).unwrap_or_else(|| BUCKET_DEFAULT.to_owned());
-        let key = Key { bucket, bytes: either("key", line.key, line.key_base64)? };
-        let values = line.siblings.into_iter().map(|sibling| {
-            either("value", sibling.value, sibling.value_base64).map(|value| (value, sibling.expires_at_ms))
+    pub fn parse(text: &str) -> Result<(Record, Mark), String> {
+        let line = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text));
+        let Line { bucket, key, key_base64, siblings, value, value_base64, expires_at_ms, export } =
+            line.map_err(|error| complaint(&error))?;
+        let single = Sibling { value, value_base64, expires_at_ms };
+        let siblings = match siblings {
+            None => vec![single],
+            Some(siblings) if siblings.is_empty() => return Err("`siblings` needs at least one value".to_owned()),
+            Some(siblings) if single == Sibling::default() => siblings,
+            Some(_) => return Err("with `siblings`, each value and its expiry belong in that list".to_owned()),
+        };
+        let bucket = bucket.filter(|name| !name.is_empty()).unwrap_or_else(|| BUCKET_DEFAULT.to_owned());
+        let key = Key { bucket, bytes: either("key", key, key_base64)? };
+        let values = siblings.into_iter().map(|sibling| {
+            Ok((either("value", sibling.value, sibling.value_base64)?, expiry_ms(sibling.expires_at_ms)?))
         });
-        Ok(Record { key, values: values.collect::<Result<_, _>>()? })
+        Ok((Record { key, values: values.collect::<Result<_, String>>()? }, export.unwrap_or_default()))
     }
+}
+
+fn complaint(error: &serde_path_to_error::Error<serde_json::Error>) -> String {
+    if error.inner().is_eof() {
+        return "the line ends within its JSON object; it was cut short, or a quote is missing".to_owned();
+    }
+    let text = error.to_string();
+    text.rsplit_once(" at line ").map_or(&*text, |(what, _)| what).chars().take(COMPLAINT_CHARS_MAX).collect()
 }
 
 fn either(field: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, String> {
@@ -94,9 +116,20 @@ fn either(field: &str, text: Option<String>, base64: Option<String>) -> Result<B
     }
 }
 
+/// Reads an expiry. Other programs write such a number with a fraction too, or as text.
+fn expiry_ms(field: Option<Value>) -> Result<u64, String> {
+    let ms = match field {
+        None => Some(0),
+        Some(Value::String(digits)) => digits.parse().ok(),
+        Some(other) => other.as_u64().or(other.as_f64().filter(|ms| *ms >= 0.0).map(|ms| ms.ceil() as u64)),
+    };
+    ms.ok_or_else(|| "`expiresAtMs` must be a number of milliseconds since 1970, or be left out".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{Bytes, Key, Record};
+    #![allow(clippy::unwrap_used)]
+    use super::{Bytes, Key, Mark, Record};
 
     #[test]
     fn any_bytes_are_read_back_from_one_line() {
@@ -106,8 +139,26 @@ mod tests {
                 key: Key { bucket: "b\n".to_owned(), bytes: bytes.clone() },
                 values: vec![(bytes.clone(), 0), (bytes, 7)],
             };
-            assert_eq!(record.line().lines().count(), 1);
-            assert_eq!(Record::parse(&record.line()), Ok(record));
+            let mark = Mark { is_first: true, key_count: Some(1) };
+            assert_eq!(record.line(mark).lines().count(), 1);
+            assert_eq!(Record::parse(&record.line(mark)), Ok((record, mark)));
+        }
+    }
+
+    #[test]
+    fn an_expiry_is_read_as_other_programs_write_it_and_a_wrong_field_is_named() {
+        let parse = |fields: &str| Record::parse(&format!(r#"{{"key":"k",{fields}}}"#));
+        for (text, ms) in [("null", 0), ("1800000000000.0", 1_800_000_000_000), ("\"17\"", 17), ("1.8e3", 1_800)] {
+            let (record, _) = parse(&format!(r#""value":"v","expiresAtMs":{text}"#)).unwrap();
+            assert_eq!(record.values, [(Bytes::from("v"), ms)]);
+        }
+        for (fields, named) in [
+            (r#""value":"v","expiresAtMs":-1"#, "`expiresAtMs`"),
+            (r#""value":"v","expiresAtMs":"2030-01-01""#, "`expiresAtMs`"),
+            (r#""siblings":[{"value":"v"},{"value":1}]"#, "siblings[1].value: "),
+            (r#""siblings":[{"value":"v"}],"expiresAtMs":1"#, "belong in that list"),
+        ] {
+            assert!(parse(fields).unwrap_err().contains(named), "{:?}", parse(fields));
         }
     }
 }

@@ -8,13 +8,14 @@ fn values_expire_also_after_an_import_and_status_names_who_keeps_them_on_the_dis
     let expiry = |key| up.driftkv(&["get", key, "-o", "json"]).ended(0).json()["siblings"][0]["expiresAtMs"].as_u64();
     up.driftkv(&["put", "k", "v", "--ttl", "0"]).ended(2).told(&["`never`"]);
     up.driftkv(&["put", "k", "v", "--ttl", "60"]).ended(2).told(&["not a duration"]);
+    up.driftkv(&["put", "k", "v", "--ttl", "36501d"]).ended(2).told(&["the limit is 36500 days"]);
     up.driftkv(&["put", "usual", "v"]).ended(0);
     up.driftkv(&["put", "stays", "v", "--ttl", "never"]).ended(0);
     up.driftkv(&["put", "short", "v", "--ttl", "1ms"]).ended(0);
     up.driftkv(&["get", "short"]).ended(3).told(&["has expired"]);
 
     let export = up.driftkv(&["export"]).ended(0).text().replace("usual", "copy").replace("stays", "kept");
-    let export = export + r#"{"key":"late","siblings":[{"value":"v","expiresAtMs":1}]}"#;
+    let export = export + r#"{"key":"late","siblings":[{"value":"v","expiresAtMs":1000000000000}]}"#;
     up.driftkv_reading(&["import", "-f", "-"], export.as_bytes())
         .ended(0)
         .shows(&["3 keys: 2 written"])
@@ -38,5 +39,5 @@ fn a_value_that_expires_does_not_stand_in_for_an_imported_one_that_stays() {
     import(up.driftkv(&["export"]).ended(0).text()).shows(&["0 written"]);
     let line = r#"{"bucket":"default","key":"k","siblings":[{"value":"v"}]}"#;
     import(line).shows(&["1 written"]);
-    assert_eq!(up.driftkv(&["export"]).ended(0).text().trim(), line);
+    assert_eq!(up.driftkv(&["export", "--no-marks"]).ended(0).text().trim(), line);
 }

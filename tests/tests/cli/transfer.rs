@@ -1,6 +1,13 @@
 //! Tests `keys`, `export` and `import`, and has the records that other tests fill their clusters with.
 
+mod deletes;
+mod exports;
+mod imports;
+
 use std::fs;
+use std::process::Command;
+
+use driftkv_tests::binaries;
 
 use crate::harness::{Outcome, Up, manifest};
 
@@ -26,13 +33,31 @@ pub fn filled(manifest: &str) -> Up {
     up
 }
 
-/// The lines of a command that has succeeded, sorted.
+/// The lines of a command that has succeeded, sorted, and without the marks of an export.
 #[track_caller]
 pub fn sorted(outcome: Outcome) -> String {
     let outcome = outcome.ended(0);
-    let mut lines: Vec<&str> = outcome.text().split_inclusive('\n').collect();
+    let unmarked =
+        |line: &str| line.split_once(",\"export\":{").map_or(line.to_owned(), |(rest, _)| format!("{rest}}}\n"));
+    let mut lines: Vec<String> = outcome.text().split_inclusive('\n').map(unmarked).collect();
     lines.sort_unstable();
     lines.concat()
+}
+
+/// A cluster of one node, with `more` lines in its spec.
+fn single(more: &str) -> Up {
+    Up::start(&manifest(1, &format!("  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n{more}")))
+}
+
+/// Runs a script in the directory of the cluster, with `driftkv` on its PATH.
+fn shell(up: &Up, script: &str) -> Outcome {
+    let program = binaries::program("driftkv");
+    let path = format!("{}:{}", program.parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let mut bash = Command::new("bash");
+    bash.args(["-euo", "pipefail", "-c", script]).current_dir(&up.directory).env("PATH", path);
+    let output = bash.env_remove("DRIFTKV_ENDPOINTS").output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    Outcome { code: output.status.code().unwrap_or(-1), stdout: output.stdout, stderr }
 }
 
 fn import(up: &Up, text: impl AsRef<[u8]>, flags: &[&str]) -> Outcome {
@@ -50,7 +75,7 @@ fn an_export_has_exactly_what_was_imported_however_often_and_in_whatever_encodin
         import(&up, text, &[]).ended(0).shows(&["0 written, 3 there before"]);
     }
     assert_eq!(sorted(up.driftkv(&["export"])), ODD);
-    assert_eq!(sorted(up.driftkv(&["keys"])), "a\\nb\nhöhe\n");
+    assert_eq!(sorted(up.driftkv(&["keys"])), "$'a\\012b'\nhöhe\n");
     up.driftkv(&["keys", "-A", "-o", "json"]).shows(&[r#"{"bucket":"other","keyBase64":"/wA="}"#]);
 
     up.driftkv(&["export", "-f", "saved"]).ended(0).told(&["exported 3 keys"]);
@@ -85,12 +110,14 @@ fn a_wrong_line_is_named_before_anything_is_written() {
     ] {
         import(&up, format!("{good}\n{line}"), &[]).ended(2).told(&["stdin:3: ", why, "Nothing was written"]);
     }
-    import(&up, [good.as_bytes(), b"h\xf6he"].concat(), &[]).ended(2).told(&["line 2", "UTF-8"]);
+    import(&up, [good.as_bytes(), b"{\"key\":\"h\xf6he\"}"].concat(), &[]).ended(2).told(&["stdin:2: ", "UTF-8"]);
     import(&up, ODD, &[]).ended(5).told(&["stdin:2: the key has siblings"]);
     assert_eq!(sorted(up.driftkv(&["keys", "-A"])), "");
 
     import(&up, record("k", "old"), &[]).ended(0);
-    import(&up, &good, &[]).ended(5).told(&["stdin:1: the key has another value", "--overwrite"]);
+    import(&up, &good, &[]).ended(5).told(&["stdin:1: key \"k\"", "it has another value", "--overwrite"]);
     import(&up, &good, &["--overwrite"]).ended(0);
     assert_eq!(sorted(up.driftkv(&["export"])), good);
+    up.driftkv(&["delete", "-b", "b", "--all-keys", "--yes"]).ended(0).shows(&["deleted 1 key"]);
+    assert_eq!(sorted(up.driftkv(&["export"])), "");
 }

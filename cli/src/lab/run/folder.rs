@@ -54,7 +54,9 @@ impl Folder {
         if out.is_none() {
             // The results must not be committed if this directory is inside a repository.
             let ignore = Path::new(PARENT).join(".gitignore");
-            fs::write(&ignore, "*\n").map_err(|error| Failure::io(&ignore, &error))?;
+            if ignore.symlink_metadata().is_err() {
+                fs::write(&ignore, "*\n").map_err(|error| Failure::io(&ignore, &error))?;
+            }
         }
         let about = About {
             started_unix_ms: u64::try_from(started.as_millis()).unwrap_or(u64::MAX),
