@@ -67,7 +67,8 @@ impl Net {
         for i in 0..count {
             net.input(i, Input::Admin { token: 0, request: AdminRequest::Bootstrap(layout.clone()) });
         }
-        for i in 0..count {
+        // A node answers the fence only over a link of its own, so the first questions come too early.
+        for i in (0..count).chain(0..count) {
             for j in (0..count).filter(|j| *j != i) {
                 net.link(i, j);
             }

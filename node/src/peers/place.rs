@@ -130,11 +130,13 @@ pub async fn declare(identity: &Arc<Identity>, moves: Vec<(Incarnation, String)>
     Ok(())
 }
 
-/// Refuses to look for `member` at `new` while another process of it answers where it has been.
+/// Refuses to look for `member` at `new` if one process of it answers there, and another where it has been.
 async fn check_move(identity: Arc<Identity>, member: Incarnation, new: String) -> Result<(), String> {
     let Some(old) = identity.address(member).filter(|old| *old != new) else { return Ok(()) };
     let (there, here) = tokio::join!(process_at(&identity, member, &old), process_at(&identity, member, &new));
-    if there.is_none() || there == here {
+    // This node may not reach itself under its new name yet.
+    let here = if member == identity.incarnation() { Some(identity.process()) } else { here };
+    if there.is_none() || here.is_none() || there == here {
         return Ok(());
     }
     let name = identity.name(member);
