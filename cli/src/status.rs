@@ -75,7 +75,7 @@ impl Seen {
         let nodes = endpoints.all_nodes().await;
         let seen = Self::look_at(&nodes).await;
         // The layout of a copy has the addresses of the original cluster.
-        if known(&seen.answers).iter().all(|status| status.displacement.is_some()) {
+        if known(&seen.answers).iter().all(|status| status.displacement.is_some() || status.restored_from != 0) {
             return seen;
         }
         // `layout add` may have brought members that `driftkv up` does not run.

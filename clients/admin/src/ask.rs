@@ -147,9 +147,9 @@ pub async fn all_nodes(connector: &Connector, named: &[AdminEndpoint]) -> Vec<Ad
     let mut nodes = Vec::new();
     let answers = statuses(named).await;
     // The layout of a copy has the addresses of the original cluster, which is not meant.
-    let is_copy = |status: &v1::StatusReply| status.state() == NodeState::Restoring;
-    let has_copy = answers.iter().any(|(_, answer)| answer.as_ref().is_ok_and(is_copy));
-    let awake = if has_copy { Vec::new() } else { awake(&answers) };
+    let is_copy = |status: &v1::StatusReply| status.state() == NodeState::Restoring || status.displacement.is_some();
+    let guides = answers.iter().filter(|(_, answer)| answer.as_ref().is_ok_and(|status| !is_copy(status)));
+    let awake: Vec<AdminEndpoint> = guides.map(|(node, _)| node.clone()).collect();
     for (node, answer) in answers {
         let name = answer.ok().map(|status| status.name).filter(|name| !name.is_empty());
         nodes.push(AdminEndpoint { name: name.unwrap_or(node.name), ..node });

@@ -56,6 +56,8 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
     driftkv(&["layout", "set", "t-0", "--zone", "z", "--endpoint", &all]).ended(1).told(&["waits to be restored"]);
     let asked = driftkv(&["chaos", "clear", "--endpoint", &nodes[0].client]).ended(0);
     assert_eq!(asked.text().trim(), "t-0  cleared");
+    let status = driftkv(&["status", "-o", "json", "--endpoint", &nodes[0].client]).ended(0).json();
+    assert_eq!(status["nodes"].as_array().unwrap().len(), 1, "{status}");
     driftkv(&["restore", "--endpoint", &nodes[0].client]).ended(1).told(&["there is no copy of", "--accept-loss"]);
     driftkv(&["restore", "--endpoint", &all]).ended(0).shows(&["restored cluster", "3 members"]);
     driftkv(&["restore", "--endpoint", &all]).ended(0).shows(&["nothing waits"]);

@@ -65,6 +65,7 @@ fn a_copy_says_what_it_is_and_takes_the_place_of_its_original_only_when_that_is_
     wait_for_status(&twin, &format!("n2 is a copy of the member that runs at 127.0.0.1:{}", port + 21));
     driftkv(&["get", "beside", "--timeout", "1s", "--endpoint", &twin.client]).ended(4).told(&["a copy of a member"]);
     driftkv(&["layout", "set", "n0", "--zone", "z", "--endpoint", &twin.client]).ended(1).told(&["is a copy"]);
+    assert_eq!(driftkv(&["chaos", "clear", "--endpoint", &twin.client]).ended(0).text().trim(), "n2  cleared");
     bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).told(&["n2 still runs at", "--restore"]);
     drop(twin);
 
