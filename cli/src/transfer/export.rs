@@ -42,7 +42,7 @@ pub async fn run(args: &ExportArgs, endpoints: &Endpoints) -> Result<(), Failure
     };
     let progress = Progress::start(!sink.target.file().is_terminal(), sink.target.draft())?;
     progress.leaves(&left);
-    let keys = write(pages, &mut sink, args, &progress).await.map_err(|failure| failure.and_hint(&left))?;
+    let keys = write(pages, &mut sink, args, endpoints, &progress).await.map_err(|failure| failure.and_hint(&left))?;
     drop(progress);
     let is_chosen = choice.bucket.is_some() || choice.prefix.is_some();
     if keys == 0 && !args.allow_empty && (is_chosen || sink.target.replaces_content()) {
@@ -57,7 +57,13 @@ pub async fn run(args: &ExportArgs, endpoints: &Endpoints) -> Result<(), Failure
 }
 
 /// Writes one line for each key, and returns how many there are.
-async fn write(mut pages: Pages, sink: &mut Sink<'_>, args: &ExportArgs, progress: &Progress) -> Result<u64, Failure> {
+async fn write(
+    mut pages: Pages,
+    sink: &mut Sink<'_>,
+    args: &ExportArgs,
+    endpoints: &Endpoints,
+    progress: &Progress,
+) -> Result<u64, Failure> {
     let line = |record: Record, number: u64, is_last: bool| match args.no_marks {
         true => record.line(Mark::default()),
         false => record.line(Mark { is_first: number == 1, key_count: is_last.then_some(number) }),
@@ -65,7 +71,7 @@ async fn write(mut pages: Pages, sink: &mut Sink<'_>, args: &ExportArgs, progres
     // A record waits for the next one, because only that shows that it is not the last.
     let (mut keys, mut waiting) = (0, None);
     progress.set(0.0, "0 keys exported".to_owned());
-    while let Some(page) = pages.next().await.map_err(|error| pages::failure(&args.list, &error))? {
+    while let Some(page) = pages.next().await.map_err(|error| pages::failure(&args.list, endpoints, &error))? {
         let mut lines = String::new();
         for listed in page {
             lines.extend(waiting.replace(Record::from(listed)).map(|record| line(record, keys, false)));

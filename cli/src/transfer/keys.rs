@@ -19,7 +19,7 @@ pub async fn run(args: &KeysArgs, endpoints: &Endpoints) -> Result<(), Failure> 
     let choice = Choice { bucket: (!args.all_buckets).then_some(&args.bucket), prefix: args.prefix.as_deref() };
     let mut pages = Pages::open(&args.list, choice, false, endpoints).await?;
     let (mut left, mut has_quoted) = (args.limit.unwrap_or(usize::MAX), false);
-    while let Some(mut page) = pages.next().await.map_err(|error| pages::failure(&args.list, &error))? {
+    while let Some(mut page) = pages.next().await.map_err(|error| pages::failure(&args.list, endpoints, &error))? {
         page.truncate(left);
         left -= page.len();
         let mut text = Vec::new();

@@ -2,8 +2,11 @@
 //! one says how many keys there are. So each line is still a key for the scripts that read exports.
 //! Marks are only counted, so exports may be sorted, joined and added to. A file without marks is taken as it is.
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
+use super::record::whole_number;
 use crate::style::count;
 
 /// The field `export` of a record. Most records have the default, which is not written.
@@ -14,7 +17,7 @@ pub struct Mark {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_first: bool,
     /// The number of keys in the export that this record ends.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "key_count")]
     pub key_count: Option<u64>,
 }
 
@@ -48,4 +51,8 @@ impl Marks {
             (self.firsts < self.lasts).then(|| "the first line of the export is missing".to_owned())
         }
     }
+}
+
+fn key_count<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+    whole_number(&Value::deserialize(field)?).map(Some).ok_or_else(|| D::Error::custom("it must be a number"))
 }

@@ -80,13 +80,16 @@ impl Pages {
     }
 }
 
-/// The failure of a command that has the flag `--node`. That flag helps only if a node answers.
-pub fn failure(args: &ListArgs, error: &KvError) -> Failure {
-    match error.code {
-        ErrorCode::QuorumNotReached | ErrorCode::NotReady if args.node.is_none() => Failure::kv(error)
-            .and_hint("If the cluster cannot serve any more, --node NODE reads what one running node has."),
-        _ => Failure::kv(error),
+/// The failure of a command that has the flag `--node`. That flag helps only if some node runs.
+pub fn failure(args: &ListArgs, endpoints: &Endpoints, error: &KvError) -> Failure {
+    let some_may_run = error.code != ErrorCode::Unspecified || endpoints.client.len() > 1;
+    if !(error.is_retriable() && some_may_run && args.node.is_none()) {
+        return Failure::kv(error);
     }
+    Failure::kv(error).and_hint(
+        "If the cluster cannot serve any more, --node NODE reads what one running node has.\n\
+         That may be less than your last export, so keep that file.",
+    )
 }
 
 /// Where clients reach the node of this name.

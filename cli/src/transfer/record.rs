@@ -116,13 +116,16 @@ fn either(field: &str, text: Option<String>, base64: Option<String>) -> Result<B
     }
 }
 
-/// Reads an expiry. Other programs write such a number with a fraction too, or as text.
+/// Reads a number that is not negative. Other programs write it with a fraction too, or as text.
+pub fn whole_number(field: &Value) -> Option<u64> {
+    match field {
+        Value::String(digits) => digits.parse().ok(),
+        _ => field.as_u64().or(field.as_f64().filter(|number| *number >= 0.0).map(|number| number.ceil() as u64)),
+    }
+}
+
 fn expiry_ms(field: Option<Value>) -> Result<u64, String> {
-    let ms = match field {
-        None => Some(0),
-        Some(Value::String(digits)) => digits.parse().ok(),
-        Some(other) => other.as_u64().or(other.as_f64().filter(|ms| *ms >= 0.0).map(|ms| ms.ceil() as u64)),
-    };
+    let ms = field.as_ref().map_or(Some(0), whole_number);
     ms.ok_or_else(|| "`expiresAtMs` must be a number of milliseconds since 1970, or be left out".to_owned())
 }
 
@@ -152,6 +155,7 @@ mod tests {
             let (record, _) = parse(&format!(r#""value":"v","expiresAtMs":{text}"#)).unwrap();
             assert_eq!(record.values, [(Bytes::from("v"), ms)]);
         }
+        assert_eq!(parse(r#""value":"v","export":{"keyCount":3.0}"#).unwrap().1.key_count, Some(3));
         for (fields, named) in [
             (r#""value":"v","expiresAtMs":-1"#, "`expiresAtMs`"),
             (r#""value":"v","expiresAtMs":"2030-01-01""#, "`expiresAtMs`"),

@@ -62,10 +62,8 @@ impl Source {
         let io = |error| Failure::io(name, &error);
         let (kept, bytes_read) = (copy.as_ref().unwrap_or(&file).try_clone().map_err(io)?, Rc::default());
         let bytes = file.metadata().map_err(io)?.len();
-        let text = text::open(Tap { file, copy, bytes_read: Rc::clone(&bytes_read) }).map_err(|flaw| match flaw {
-            Flaw::Io(error) => io(error),
-            other => Failure::usage(format!("{}: {other}", name.display())),
-        })?;
+        let text = text::open(Tap { file, copy, bytes_read: Rc::clone(&bytes_read) });
+        let text = text.map_err(|other| Failure::usage(format!("{}: {other}", name.display())))?;
         let (name, objects, marks) = (name.to_owned(), Objects::new(text), Marks::default());
         Ok(Source { name, kept, objects, bytes_read, bytes, marks, takes_partial, missing: None, is_over: false })
     }

@@ -14,16 +14,13 @@ const OBJECTS_MAX: usize = 1 << 20;
 const DEPTH_MAX: usize = 3;
 
 /// Why no more objects can be read.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 pub enum Flaw {
     /// The file ends early. All before this place is good.
-    #[error("{0}")]
     Cut(&'static str),
     /// The file holds something else.
-    #[error("{0}")]
     Wrong(String),
     /// The file cannot be read.
-    #[error("{0}")]
     Io(io::Error),
 }
 
@@ -167,7 +164,7 @@ mod tests {
         for (head, byte, why) in [("[", b'1', "array"), ("", 0, "zero"), ("", b'x', "object"), ("{\"", b'x', "16 MiB")]
         {
             let flaw = Objects::new(Box::new(BufReader::new(head.as_bytes().chain(repeat(byte))))).next().unwrap_err();
-            assert!(flaw.to_string().contains(why), "{flaw}");
+            assert!(format!("{flaw:?}").contains(why), "{flaw:?}");
         }
         assert_eq!(Objects::new(Box::new(BufReader::new(repeat(b'{')))).next().unwrap().unwrap(), "{{{{");
     }

@@ -7,8 +7,6 @@ use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 use driftkv_typed::text::{NotText, decode};
 use flate2::read::MultiGzDecoder;
 
-use super::objects::Flaw;
-
 /// How many bytes show the format. It is the header of a tar archive.
 const HEAD_BYTES: u64 = 512;
 
@@ -19,11 +17,14 @@ struct Wide {
     is_big_endian: bool,
 }
 
+/// The end of a stream that was read ahead, with the error that ended it.
+struct End(Option<io::Error>);
+
 /// The text in `file`.
-pub fn open(file: impl Read + 'static) -> Result<Box<dyn BufRead>, Flaw> {
-    let (mut head, mut from) = peek(Box::new(file))?;
+pub fn open(file: impl Read + 'static) -> Result<Box<dyn BufRead>, NotText> {
+    let (mut head, mut from) = peek(Box::new(file));
     if head.starts_with(&[0x1F, 0x8B]) {
-        (head, from) = peek(Box::new(MultiGzDecoder::new(from)))?;
+        (head, from) = peek(Box::new(MultiGzDecoder::new(from)));
     }
     let (unit_bytes, is_big_endian) = match head.as_slice() {
         // Order: the mark of UTF-32 begins with that of UTF-16.
@@ -33,7 +34,7 @@ pub fn open(file: impl Read + 'static) -> Result<Box<dyn BufRead>, Flaw> {
         [0xFE, 0xFF, ..] | [0, 1..0x80, 0, 1..0x80, ..] => (2, true),
         _ => {
             return match decode(head) {
-                Err(packed @ (NotText::Compressed(_) | NotText::Archive)) => Err(Flaw::Wrong(packed.to_string())),
+                Err(packed @ (NotText::Compressed(_) | NotText::Archive)) => Err(packed),
                 _ => Ok(Box::new(BufReader::new(from))),
             };
         }
@@ -41,13 +42,21 @@ pub fn open(file: impl Read + 'static) -> Result<Box<dyn BufRead>, Flaw> {
     Ok(Box::new(BufReader::new(Wide { from: BufReader::new(from), unit_bytes, is_big_endian })))
 }
 
-/// The first bytes, and a reader of all bytes.
-fn peek(mut from: Box<dyn Read>) -> io::Result<(Vec<u8>, Box<dyn Read>)> {
+/// The first bytes, and a reader of all bytes. An error comes after the bytes before it, which may be whole records.
+fn peek(mut from: Box<dyn Read>) -> (Vec<u8>, Box<dyn Read>) {
     let mut head = Vec::new();
-    from.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-    // A terminal would wait for its end a second time.
-    let rest = from.take(if head.len() as u64 == HEAD_BYTES { u64::MAX } else { 0 });
-    Ok((head.clone(), Box::new(Cursor::new(head).chain(rest))))
+    let rest: Box<dyn Read> = match from.by_ref().take(HEAD_BYTES).read_to_end(&mut head) {
+        Ok(count) if count as u64 == HEAD_BYTES => from,
+        // It is not read again, because a terminal would wait for its end a second time.
+        ended => Box::new(End(ended.err())),
+    };
+    (head.clone(), Box::new(Cursor::new(head).chain(rest)))
+}
+
+impl Read for End {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        self.0.take().map_or(Ok(0), Err)
+    }
 }
 
 impl Wide {

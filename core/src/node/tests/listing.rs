@@ -8,7 +8,7 @@ use crate::base::id::{Key, position_between};
 use crate::shared::effect::{AdminReply, AdminRequest, Failure, Input, List, Listed, Put};
 
 fn three() -> Net {
-    Net::new(3, ClusterConfig { replicas: 3, partitions: 1, ..ClusterConfig::default() })
+    Net::new(3, ClusterConfig { replicas: 3, partitions: 16, ..ClusterConfig::default() })
 }
 
 fn step(net: &mut Net, from: Bytes) -> Result<Listed, Failure> {
