@@ -176,6 +176,7 @@ fn a_key_that_lives_remembers_the_puts_of_the_writers_that_it_drops_also_after_a
     net.pass(5_000);
     for (token, (node, put)) in (10..).zip([3, 1].into_iter().flat_map(|node| puts.clone().map(|put| (node, put)))) {
         net.put(node, token, Put { is_retry: true, r: 1, ..put });
+        net.pass(100);
         assert!(matches!(net.replies[&token], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&token]);
     }
     assert_eq!(net.get(2, 20, true).0, [value("lives")]);

@@ -9,11 +9,13 @@ fn three_led() -> Net {
     net
 }
 
-/// The first leader has the put from node 1 on a majority, but cannot answer yet. Then node 2 leads.
+/// The first leader has the put from node 1 on all disks, but is cut off before it hears that. Then node 2 leads.
 fn put_across_an_election(net: &mut Net, put: Put) -> Failure {
-    net.unsynced.insert(0);
+    net.unsynced.extend([1, 2]);
     net.put(1, 9, put);
     net.cut.insert(0);
+    net.sync(1);
+    net.sync(2);
     net.input(2, Input::Admin { token: 1, request: AdminRequest::Lead { expected_version: 1 } });
     net.pass(6_000);
     net.replies[&9].clone().unwrap_err()
@@ -31,7 +33,6 @@ fn a_put_that_the_next_leader_refuses_may_have_been_applied_by_the_last_one() {
         hinder(&mut net.nodes[2]);
         let failure = put_across_an_election(&mut net, put_of("new", 2));
         assert!(matches!(failure, Failure::InDoubt(_)), "{failure:?}");
-        net.nodes[2].shared.settings.in_flight_max = 9;
         assert_eq!(net.get(1, 10, false).0, [value("new")]);
     }
 }

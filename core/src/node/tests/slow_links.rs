@@ -8,6 +8,7 @@ use crate::shared::message::{Class, Move};
 pub(super) struct SlowLink {
     to: usize,
     bytes_a_ms: usize,
+    latency_ms: u64,
     /// The messages under way, each with the time of its arrival.
     queue: VecDeque<(Time, Incarnation, Envelope)>,
     carried: usize,
@@ -15,7 +16,7 @@ pub(super) struct SlowLink {
 
 impl SlowLink {
     fn to(node: usize, bytes_a_ms: usize) -> Option<SlowLink> {
-        Some(SlowLink { to: node, bytes_a_ms, queue: VecDeque::new(), carried: 0 })
+        Some(SlowLink { to: node, bytes_a_ms, latency_ms: 0, queue: VecDeque::new(), carried: 0 })
     }
 
     pub(super) fn carries(&self, to: usize, envelope: &Envelope) -> bool {
@@ -26,12 +27,11 @@ impl SlowLink {
         let bytes = match &envelope.message {
             Message::Replicate(copy) => copy.state.len(),
             Message::Move(Move::CopyGive { states, .. }) => states.iter().map(|(_, state)| state.len()).sum(),
-            Message::TreeBranches { branches, .. } => branches.len() * 8,
-            Message::TreeLeaves { leaves, .. } => leaves.len() * 12,
             _ => 0,
         };
         self.carried += bytes;
-        let free_at = self.queue.back().map_or(now, |(at, ..)| now.max(*at));
+        let earliest = now.plus(self.latency_ms);
+        let free_at = self.queue.back().map_or(earliest, |(at, ..)| earliest.max(*at));
         self.queue.push_back((free_at.plus((bytes / self.bytes_a_ms) as u64), from, envelope));
     }
 
@@ -111,11 +111,11 @@ fn replicas_agree_although_a_round_of_anti_entropy_takes_longer_than_the_first_p
     let limits = crate::base::config::Limits { hint_bytes_max: 1, ..Default::default() };
     let mut net = Net::new(3, ClusterConfig { partitions: 16, limits, ..ClusterConfig::default() });
     net.cut(2);
-    fill(&mut net, 1_000, 1);
-    net.slow_link = SlowLink::to(2, 1);
+    fill(&mut net, 50, 1);
+    net.slow_link = SlowLink::to(2, 100).map(|link| SlowLink { latency_ms: 6_000, ..link });
     net.heal(2);
-    assert!((0..400).any(|_| {
+    assert!((0..200).any(|_| {
         net.pass(1_000);
-        net.nodes[2].status().keys == 1_000
+        net.nodes[2].status().keys == 50
     }));
 }

@@ -6,6 +6,7 @@
 //!
 //! On a slow link, a hint or a repair may take longer than a round, each time that it is sent. So a node takes
 //! those despite their stamps if it has not granted their key since. No round can then have reaped the key.
+//! If it has refused a hint, it stops granting that key for a while, so that the next attempt gets through.
 //!
 //! Invariants: the mark only rises, and is on disk before a stamp shows it. No other message teaches a mark.
 
@@ -14,13 +15,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::base::codec::{Malformed, Reader};
+use crate::base::flow::STRETCH_MAX;
 use crate::base::id::{CommitNo, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::shared::effect::Event;
-use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
+use crate::shared::message::{Class, Envelope, Mark, Message, Move, Purpose, Reap};
 use crate::shared::outbox::Hold;
 
 const MARK: &[u8] = b"reap_mark";
@@ -46,11 +48,24 @@ pub(super) struct Grants {
     /// The mark at the start. Nothing is known of the grants up to it.
     since: Mark,
     last: BTreeMap<u16, Mark>,
+    /// The keys of which a handoff was refused: when that last happened, and for how long they are not granted.
+    paused: BTreeMap<u16, (Time, u64)>,
 }
 
 impl Grants {
     pub(super) fn note(&mut self, key: &Key, mark: Mark) {
         self.last.insert(entry_of(key), mark);
+    }
+
+    /// Whether `key` must not be granted, because a hint of it is expected.
+    pub(super) fn is_paused(&self, key: &Key, now: Time) -> bool {
+        self.paused.get(&entry_of(key)).is_some_and(|(since, for_ms)| since.until(now) < *for_ms)
+    }
+
+    /// A handoff of `key` was refused. The pause doubles until one gets through.
+    fn pause(&mut self, key: &Key, now: Time, least_ms: u64) {
+        let (since, for_ms) = self.paused.entry(entry_of(key)).or_insert((now, least_ms));
+        (*since, *for_ms) = (now, (*for_ms).min(least_ms.saturating_mul(STRETCH_MAX)).saturating_mul(2));
     }
 
     /// The oldest stamp that is safe for `key`.
@@ -95,6 +110,20 @@ impl Node {
 
     /// Whether a message must not be used because it could bring back what was reaped. Tells its sender if so.
     pub(crate) fn refuses_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
+        let is_refused = self.refuses_old_stamp(from, envelope);
+        if let Message::Replicate(copy) = &envelope.message
+            && copy.purpose == Purpose::Handoff
+            && self.shared.is_member(from)
+        {
+            match is_refused {
+                true => self.reaping.grants.pause(&copy.key, self.shared.now(), self.shared.settings.hint_interval_ms),
+                false => _ = self.reaping.grants.paused.remove(&entry_of(&copy.key)),
+            }
+        }
+        is_refused
+    }
+
+    fn refuses_old_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
         let mark = self.shared.outbox.mark;
         if mark == Mark::default() || !envelope.message.is_stamped() {
             return false;
