@@ -98,7 +98,7 @@ fn moves_show_who_blocks_them_until_it_is_given_up() {
         site.driftkv(command).ended(0).shows(&["leaving, gives 12", "12 copies of partitions left", "8.0 MiB/s"]);
     }
     site.driftkv("layout remove n3 --timeout 1ms").ended(4).told(&["stopped waiting", "The change goes on"]);
-    site.driftkv("backup hold").ended(4).told(&["no hold at n3"]);
+    site.driftkv("backup hold").ended(4).told(&["no answer from n3", "Nothing is held"]);
     site.wait_for_peers(2);
     site.driftkv("layout remove n3 --lost").ended(0);
     assert_eq!(site.driftkv("status -o json").json()["moves"]["isSettled"], true);
@@ -116,7 +116,7 @@ fn a_node_that_dies_while_another_one_leaves_is_removed_as_the_refusal_advises()
     site.driftkv("layout remove n2 --lost").ended(1).told(&[advice]);
     site.driftkv(advice).ended(0);
     site.driftkv("layout remove n2 --lost").ended(0);
-    assert_eq!(sorted(site.driftkv("export --node n3")), records());
+    assert_eq!(sorted(site.driftkv("export --node n0")), records());
 }
 
 #[test]
