@@ -32,6 +32,7 @@ pub mod identity;
 pub mod inbound;
 pub(crate) mod link;
 pub mod place;
+pub mod probe;
 
 pub use identity::Identity;
 use link::Link;

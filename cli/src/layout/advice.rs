@@ -7,6 +7,9 @@ use driftkv_proto::v1::Member;
 use crate::program;
 use crate::style::shell;
 
+/// How to correct the address of a node without a majority.
+pub const READDRESS: &str = "start it with the right --advertise-peer, and run `driftkv bootstrap` with all nodes";
+
 /// What to do while no majority of the members serves.
 pub fn no_majority(view: &View) -> String {
     let absent = view.layout.members.iter().filter(|member| !view.serves(member.incarnation));
@@ -17,8 +20,7 @@ pub fn no_majority(view: &View) -> String {
         words += &format!(" These do not serve: {}.", names.join(", "));
     }
     if !program::is_plugin() {
-        words += "\nIf the layout has a wrong address of a node, start that node with the right --advertise-peer, \
-                  and run `driftkv bootstrap` with all nodes.";
+        words += &format!("\nIf the layout has a wrong address of a node, {READDRESS}.");
     }
     format!("{words}\nIf disks are gone, {}.", rescue(program::is_plugin()))
 }

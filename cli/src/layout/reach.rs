@@ -26,7 +26,7 @@ pub type Question = (AdminEndpoint, Vec<Member>);
 pub struct Gap {
     /// Who cannot reach whom, and why.
     pub sentence: String,
-    /// Whether another node answers at the address. Waiting does not help then.
+    /// Whether another node or a copy answers at the address. Waiting does not help then.
     pub is_taken: bool,
 }
 
@@ -89,9 +89,10 @@ async fn ask((at, members): Question) -> (String, Result<Vec<Gap>, Error>) {
     let reply = admin::ask(&at, |mut client| async move { client.probe(request).await }).await;
     let gap = |(member, probed): (&Member, Probed)| {
         let is_taken = probed.incarnation != 0;
-        let why = if is_taken { "another node answers there" } else { &probed.failure };
+        let is_other = is_taken && probed.incarnation != member.incarnation;
+        let why = if is_other { "another node answers there" } else { &probed.failure };
         let sentence = format!("{} cannot reach {} at {}: {why}", at.name, member.name, member.peer_address);
-        (probed.incarnation != member.incarnation).then(|| Gap { sentence: one_line(&sentence), is_taken })
+        (!why.is_empty()).then(|| Gap { sentence: one_line(&sentence), is_taken })
     };
     let gaps = reply.map(|reply| members.iter().zip(reply.results).filter_map(gap).collect());
     (at.name, gaps)

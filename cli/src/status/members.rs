@@ -24,7 +24,7 @@ pub fn remarks(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
     let can_vote = lost * 2 < layout.members.len();
     let mut lines: Vec<String> = known.iter().filter_map(|status| outsider(layout, status, can_vote)).collect();
     let members = members(layout, known);
-    lines.extend(layout.members.iter().filter_map(|member| never_arrived(member, &members)));
+    lines.extend(layout.members.iter().filter_map(|member| never_arrived(layout, member, &members)));
     lines.extend(different_settings(layout, known).into_iter().map(|(_, line)| line));
     lines.extend(progress::line(layout, &members));
     let mut holds: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
@@ -53,15 +53,17 @@ pub fn different_settings<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec
 }
 
 /// A line for a member that has no layout, while no other member has a link to it.
-fn never_arrived(member: &Member, members: &[&StatusReply]) -> Option<String> {
+fn never_arrived(layout: &Layout, member: &Member, members: &[&StatusReply]) -> Option<String> {
     let is_empty = members.iter().any(|it| it.incarnation == member.incarnation && it.state() == NodeState::Empty);
     let mut links = members.iter().flat_map(|status| &status.peers);
     (is_empty && !links.any(|peer| peer.incarnation == member.incarnation && peer.is_connected)).then(|| {
         let Member { name, peer_address, .. } = member;
-        format!(
-            "{name} is a member, but nobody has reached it at {peer_address} yet: {}",
-            advice::never_arrived(member)
-        )
+        let advice = match members.iter().filter(|it| it.state() == NodeState::Serving).count() {
+            serving if serving * 2 > layout.members.len() => advice::never_arrived(member),
+            _ if program::is_plugin() => "open its peer port".to_owned(),
+            _ => format!("open its peer port, or {}", advice::READDRESS),
+        };
+        format!("{name} is a member, but nobody has reached it at {peer_address} yet: {advice}")
     })
 }
 

@@ -123,7 +123,11 @@ impl View {
         let stays = |(_, status): &&Node| !request.lost.contains(&status.incarnation);
         let rank = |(_, status): &&Node| {
             let reached = status.peers.iter().filter(|peer| peer.is_connected).count();
-            (status.layout_version >= self.layout.decided, reached, status.partitions_owned)
+            // A member judges a loss by its own W. While that differs, the one with the most to lose must judge.
+            let risks_most = !request.lost.is_empty()
+                && !request.accept_loss
+                && status.settings.get("--write-quorum").is_some_and(|w| w == "1");
+            (status.layout_version >= self.layout.decided, risks_most, reached, status.partitions_owned)
         };
         let Some((node, status)) = self.serving().filter(stays).max_by_key(rank) else {
             let states = self.nodes.iter().map(|(node, status)| (node.name.clone(), status.state()));

@@ -8,7 +8,6 @@
 mod expected;
 mod fence;
 mod gate;
-mod probe;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +26,7 @@ use tonic::{Request, Response, Status};
 use crate::config::{Config, unix_ms};
 use crate::driver::{Handle, Job};
 use crate::faults::{FaultError, Faults};
-use crate::peers::{Identity, place};
+use crate::peers::{Identity, place, probe};
 use crate::store::anew::{self, OldData};
 use crate::store::volume::Space;
 use driftkv_wire::admin::{self, About};
@@ -170,7 +169,7 @@ impl Admin for AdminApi {
             .iter()
             .try_for_each(|address| admin::check_address("peer_address", address))
             .map_err(Status::invalid_argument)?;
-        Ok(Response::new(v1::ProbeReply { results: probe::all(addresses).await }))
+        Ok(Response::new(v1::ProbeReply { results: probe::all(&self.identity, addresses).await }))
     }
 
     async fn start_anew(&self, request: Request<v1::StartAnewRequest>) -> Result<Response<v1::StartAnewReply>, Status> {

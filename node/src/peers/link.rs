@@ -147,7 +147,7 @@ impl Link {
 }
 
 /// Opens a stream to `peer` at `address`, and returns its two ends with the handshake of whoever answers.
-async fn greet(
+pub(super) async fn greet(
     identity: &Identity,
     peer: Incarnation,
     address: &str,

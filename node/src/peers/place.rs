@@ -131,7 +131,7 @@ pub async fn declare(identity: &Arc<Identity>, moves: Vec<(Incarnation, String)>
 }
 
 /// Refuses to look for `member` at `new` if one process of it answers there, and another where it has been.
-async fn check_move(identity: Arc<Identity>, member: Incarnation, new: String) -> Result<(), String> {
+pub(super) async fn check_move(identity: Arc<Identity>, member: Incarnation, new: String) -> Result<(), String> {
     let Some(old) = identity.address(member).filter(|old| *old != new) else { return Ok(()) };
     let (there, here) = tokio::join!(process_at(&identity, member, &old), process_at(&identity, member, &new));
     // This node may not reach itself under its new name yet.

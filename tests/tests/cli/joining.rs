@@ -5,8 +5,9 @@ use std::io::Read;
 use std::process::{Command, Stdio};
 
 use driftkv_tests::binaries::program;
+use rustix::process::Signal;
 
-use crate::harness::{Outcome, run, wait_for};
+use crate::harness::{Outcome, copy, run, signal, wait_for};
 use crate::members::Site;
 use crate::node::Node;
 use crate::transfer::{records, sorted};
@@ -74,7 +75,7 @@ fn a_bootstrap_refuses_an_address_that_leads_to_another_node_and_warns_of_unequa
 
 #[test]
 fn newcomers_with_wrong_settings_or_addresses_are_refused_or_can_be_corrected() {
-    let (site, [_n0, _n1, n2]) = Site::start();
+    let (site, [_n0, n1, n2]) = Site::start();
     let add = format!("layout add {}", address(&site, 32));
     let n3 = site.node(3, &["--default-ttl", "1h", "--write-quorum", "1", "--advertise-peer", &address(&site, 39)]);
     site.driftkv(&format!("layout add {}", n3.client)).ended(2).told(&["is not the admin port"]);
@@ -99,12 +100,23 @@ fn newcomers_with_wrong_settings_or_addresses_are_refused_or_can_be_corrected() 
     set("client", format!("0.0.0.0:{}", site.port + 10)).ended(2).told(&["Name its host"]);
     set("peer", address(&site, 19)).ended(4).told(&["cannot reach n1", "Nothing was changed"]);
     set("peer", format!("localhost:{}", site.port + 11)).ended(0);
+    let copies = tempfile::tempdir().unwrap();
+    signal(n1.process.id(), Signal::STOP);
+    copy(&site.directory.path().join("n1"), &copies.path().join("n1"));
+    signal(n1.process.id(), Signal::CONT);
+    let twin = Node::start(copies.path(), "n1", site.port + 40, &[]);
+    set("peer", address(&site, 41)).ended(2).told(&["a copy answers there"]);
+    site.driftkv(&format!("layout add {}", twin.admin)).ended(2).told(&["a copy of the data directory of n1"]);
+    drop(twin);
 
     // The only empty node among the endpoints needs no --with.
     drop(n2);
     site.wait_for_peers(2);
     let n4 = site.node(4, &["--zone", "attic"]);
-    site.driftkv(&format!("layout replace n2 --endpoint {}", n4.client)).ended(0).shows(&["n4 owns"]);
+    let replace = format!("layout replace n2 --endpoint {}", n4.client);
+    // Puts through n3 were acknowledged with one copy, whichever member is asked.
+    site.driftkv(&replace).ended(1).told(&["W is 1", "--accept-loss"]);
+    site.driftkv(&format!("{replace} --accept-loss")).ended(0).shows(&["n4 owns"]);
     site.driftkv("layout show").shows(&["n4    attic", "32.0 MiB/s"]);
     assert_eq!(sorted(site.driftkv("export")), records());
 }
@@ -124,7 +136,7 @@ fn a_dead_node_of_three_is_replaced_by_one_of_another_name(site: &Site, n2: Node
     let remove = site.driftkv("layout remove n2 --lost").ended(1);
     follow(site, &add.stderr, "layout replace", "").ended(0).shows(&["n3 owns 16 partitions"]);
     follow(site, &remove.stderr, "layout replace", &n3.admin).ended(0).told(&["n2 was replaced earlier"]);
-    assert_eq!(sorted(site.driftkv("export --node n3")), records());
+    assert_eq!(sorted(site.driftkv(&format!("export --node n3 --endpoint {}", n3.client))), records());
 }
 
 #[test]
