@@ -84,8 +84,8 @@ impl Node {
                 self.antientropy.mark_dirty(partition);
             }
             let holds_other = differs || busy.has(key, partition) || self.has_hint(store, key)?;
-            let awaits_hint = self.reaping.grants.is_paused(key, self.shared.now());
-            let is_granted = !holds_other && !awaits_hint && self.is_over(candidate) && self.is_still(key);
+            let awaits_state = self.reaping.grants.is_paused(key, self.shared.now());
+            let is_granted = !holds_other && !awaits_state && self.is_over(candidate) && self.is_still(key);
             if is_granted {
                 self.reaping.grants.note(key, mark);
             }

@@ -6,7 +6,7 @@
 //!
 //! On a slow link, a hint or a repair may take longer than a round, each time that it is sent. So a node takes
 //! those despite their stamps if it has not granted their key since. No round can then have reaped the key.
-//! If it has refused a hint, it stops granting that key for a while, so that the next attempt gets through.
+//! If it has refused one, it stops granting that key for a while, so that the next attempt gets through.
 //!
 //! Invariants: the mark only rises, and is on disk before a stamp shows it. No other message teaches a mark.
 
@@ -22,7 +22,7 @@ use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::shared::effect::Event;
-use crate::shared::message::{Class, Envelope, Mark, Message, Move, Purpose, Reap};
+use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
 use crate::shared::outbox::Hold;
 
 const MARK: &[u8] = b"reap_mark";
@@ -48,7 +48,7 @@ pub(super) struct Grants {
     /// The mark at the start. Nothing is known of the grants up to it.
     since: Mark,
     last: BTreeMap<u16, Mark>,
-    /// The keys of which a handoff was refused: when that last happened, and for how long they are not granted.
+    /// The keys of which a hint or repair was refused: since when and for how long they are not granted.
     paused: BTreeMap<u16, (Time, u64)>,
 }
 
@@ -57,13 +57,16 @@ impl Grants {
         self.last.insert(entry_of(key), mark);
     }
 
-    /// Whether `key` must not be granted, because a hint of it is expected.
+    /// Whether `key` must not be granted, because a hint or repair of it is expected.
     pub(super) fn is_paused(&self, key: &Key, now: Time) -> bool {
         self.paused.get(&entry_of(key)).is_some_and(|(since, for_ms)| since.until(now) < *for_ms)
     }
 
-    /// A handoff of `key` was refused. The pause doubles until one gets through.
+    /// A hint or repair of `key` was refused. Each pause is twice as long as the last, until one gets through.
     fn pause(&mut self, key: &Key, now: Time, least_ms: u64) {
+        if self.is_paused(key, now) {
+            return;
+        }
         let (since, for_ms) = self.paused.entry(entry_of(key)).or_insert((now, least_ms));
         (*since, *for_ms) = (now, (*for_ms).min(least_ms.saturating_mul(STRETCH_MAX)).saturating_mul(2));
     }
@@ -112,7 +115,7 @@ impl Node {
     pub(crate) fn refuses_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
         let is_refused = self.refuses_old_stamp(from, envelope);
         if let Message::Replicate(copy) = &envelope.message
-            && copy.purpose == Purpose::Handoff
+            && envelope.message.class() == Class::Background
             && self.shared.is_member(from)
         {
             match is_refused {
