@@ -62,13 +62,16 @@ impl Grants {
         self.paused.get(&entry_of(key)).is_some_and(|(since, for_ms)| since.until(now) < *for_ms)
     }
 
-    /// A hint or repair of `key` was refused. Each pause is twice as long as the last, until one gets through.
+    /// A hint or repair of `key` was refused. While refusals go on, each pause is twice as long as the last. One
+    /// that gets through ends no pause, because a hint may need several nodes to take the same attempt.
     fn pause(&mut self, key: &Key, now: Time, least_ms: u64) {
         if self.is_paused(key, now) {
             return;
         }
-        let (since, for_ms) = self.paused.entry(entry_of(key)).or_insert((now, least_ms));
-        (*since, *for_ms) = (now, (*for_ms).min(least_ms.saturating_mul(STRETCH_MAX)).saturating_mul(2));
+        let most_ms = least_ms.saturating_mul(STRETCH_MAX);
+        let last = self.paused.get(&entry_of(key)).filter(|(since, for_ms)| since.plus(*for_ms).until(now) < most_ms);
+        let for_ms = last.map_or(least_ms, |(_, for_ms)| *for_ms).saturating_mul(2).min(most_ms);
+        self.paused.insert(entry_of(key), (now, for_ms));
     }
 
     /// The oldest stamp that is safe for `key`.
@@ -115,13 +118,11 @@ impl Node {
     pub(crate) fn refuses_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
         let is_refused = self.refuses_old_stamp(from, envelope);
         if let Message::Replicate(copy) = &envelope.message
+            && is_refused
             && envelope.message.class() == Class::Background
             && self.shared.is_member(from)
         {
-            match is_refused {
-                true => self.reaping.grants.pause(&copy.key, self.shared.now(), self.shared.settings.hint_interval_ms),
-                false => _ = self.reaping.grants.paused.remove(&entry_of(&copy.key)),
-            }
+            self.reaping.grants.pause(&copy.key, self.shared.now(), self.shared.settings.hint_interval_ms);
         }
         is_refused
     }
