@@ -27,13 +27,15 @@ fn generate(to: &Path) {
 #[test]
 fn the_generated_code_is_that_of_the_contract() {
     let kept = Path::new("src/generated");
-    if env::var_os("DRIFTKV_WRITE").is_some() {
-        generate(kept);
-    }
     let directory = tempfile::tempdir().unwrap();
     generate(directory.path());
     for name in GENERATED {
         let [old, new] = [kept, directory.path()].map(|at| fs::read(at.join(name)).unwrap());
-        assert!(old == new, "proto/src/generated/{name} is stale: make fix writes it anew");
+        // A file that is written again without need would make every crate compile again.
+        if old != new {
+            let may_write = env::var_os("DRIFTKV_WRITE").is_some();
+            assert!(may_write, "proto/src/generated/{name} is stale: make fix writes it anew");
+            fs::write(kept.join(name), new).unwrap();
+        }
     }
 }
