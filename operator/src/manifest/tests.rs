@@ -126,9 +126,14 @@ fn a_value_of_the_wrong_type_is_reported_with_its_place() {
 
 #[test]
 fn the_limit_of_nesting_is_named_in_plain_words() {
-    let said = refused_spec(&format!("  zones: {}{}\n", "[".repeat(63), "]".repeat(63)));
+    // Commands read manifests on the main thread. A debug build needs more of its stack than a test has.
+    let nested = |depth: usize| {
+        let read = move || refused_spec(&format!("  zones: {}{}\n", "[".repeat(depth), "]".repeat(depth)));
+        std::thread::Builder::new().stack_size(8 << 20).spawn(read).unwrap().join().unwrap()
+    };
+    let said = nested(63);
     assert!(said.ends_with("lists and fields are nested too deeply; allowed are 64 levels"), "{said}");
-    let said = refused_spec(&format!("  zones: {}{}\n", "[".repeat(62), "]".repeat(62)));
+    let said = nested(62);
     assert!(said.ends_with("expected text"), "{said}");
 }
 
