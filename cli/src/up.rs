@@ -79,14 +79,21 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     if before.as_ref() != Some(&cluster) {
         cluster.write(data.path())?;
     }
-    data.claim()?;
+    let claim = data.claim()?;
     style::print_text(&plan.headline(before.is_some()))?;
     let outcome = run_nodes(&plan, &program, &mut signals, restore.as_ref(), args.accept_loss).await;
+    let (Err(failure), Some(before), None) = (&outcome, before, restore) else { return outcome };
     // After a start that has failed, the next one must still see what the manifest and the flags change.
-    if let Some(before) = before.filter(|before| outcome.is_err() && restore.is_none() && *before != cluster) {
+    if before != cluster {
         before.write(data.path())?;
     }
-    outcome
+    data.unclaim(&claim)?;
+    if before.base_port == cluster.base_port {
+        return outcome;
+    }
+    let advice = "The directory keeps its old ports. Start it without --base-port, and mend this there first.\n\
+                  If it is a copy, add --restore instead.";
+    Err(failure.clone().and_hint(advice))
 }
 
 /// Starts the nodes, and stops them when a signal comes or they cannot become a cluster.

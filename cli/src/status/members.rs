@@ -79,6 +79,17 @@ fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<Str
     let name = &status.name;
     Some(match status.state() {
         NodeState::Displaced => status.displacement.as_ref()?.advice(name),
+        // It reaches a majority, so only their calls can be missing.
+        NodeState::Fencing
+            if status.peers.iter().filter(|peer| peer.is_connected).count() >= layout.members.len() / 2 =>
+        {
+            let member = layout.members.iter().find(|member| member.incarnation == status.incarnation)?;
+            format!(
+                "{name} waits for a majority to call it at {}. If it has moved, start it with --advertise-peer and run \
+                 `driftkv bootstrap` with all nodes. If it is a copy, stop it, or start all copies with --restore NAME",
+                member.peer_address
+            )
+        }
         _ if has(layout, status.incarnation) => return None,
         NodeState::Restoring => format!("{name} runs on a copy from a backup, and waits for the restore"),
         NodeState::Retiring => format!("{name} has left, and must run until most members know that"),

@@ -42,13 +42,23 @@ impl DataDir {
     }
 
     /// Lets other commands reach the ports in `cluster.json`. Order: that file has our ports by now.
-    pub fn claim(&self) -> Result<(), Failure> {
+    /// Returns the claim from before, which tells a copy where it is from.
+    pub fn claim(&self) -> Result<Vec<u8>, Failure> {
         // The data must not be committed if this directory is inside a repository.
         let ignore = self.path.join(".gitignore");
         if !ignore.exists() {
             fs::write(&ignore, "*\n").map_err(|error| Failure::io(&ignore, &error))?;
         }
-        lock::sign(&self.lock, &self.path).map_err(|error| Failure::io(&self.path.join(lock::NAME), &error))
+        let file = self.path.join(lock::NAME);
+        let before = fs::read(&file).map_err(|error| Failure::io(&file, &error))?;
+        lock::sign(&self.lock, &self.path).map_err(|error| Failure::io(&file, &error))?;
+        Ok(before)
+    }
+
+    /// Puts back the claim from `before` a start that has failed.
+    pub fn unclaim(&self, before: &[u8]) -> Result<(), Failure> {
+        let file = self.path.join(lock::NAME);
+        fs::write(&file, before).map_err(|error| Failure::io(&file, &error))
     }
 
     /// Its absolute path.

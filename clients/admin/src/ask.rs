@@ -141,14 +141,18 @@ pub async fn layout(nodes: &[AdminEndpoint]) -> Result<v1::Layout, Error> {
     if newest.version == 0 { Err(Error::Nobody(failures)) } else { Ok(newest) }
 }
 
+/// Whether the addresses in a node's layout may be followed. Those of a copy lead to the original cluster,
+/// which is not meant. A node that has not passed the fence may be a copy without knowing it.
+pub(crate) fn may_guide(status: &v1::StatusReply) -> bool {
+    !matches!(status.state(), NodeState::Restoring | NodeState::Displaced | NodeState::Fencing | NodeState::Halted)
+}
+
 /// All nodes of the cluster: the `named` ones, under the names that they report, and those that
 /// only the layout names. `connector` reaches the latter.
 pub async fn all_nodes(connector: &Connector, named: &[AdminEndpoint]) -> Vec<AdminEndpoint> {
     let mut nodes = Vec::new();
     let answers = statuses(named).await;
-    // The layout of a copy has the addresses of the original cluster, which is not meant.
-    let is_copy = |status: &v1::StatusReply| status.state() == NodeState::Restoring || status.displacement.is_some();
-    let guides = answers.iter().filter(|(_, answer)| answer.as_ref().is_ok_and(|status| !is_copy(status)));
+    let guides = answers.iter().filter(|(_, answer)| answer.as_ref().is_ok_and(may_guide));
     let awake: Vec<AdminEndpoint> = guides.map(|(node, _)| node.clone()).collect();
     for (node, answer) in answers {
         let name = answer.ok().map(|status| status.name).filter(|name| !name.is_empty());

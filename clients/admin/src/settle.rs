@@ -142,6 +142,8 @@ pub async fn meet<N: Candidate>(nodes: &[N], edits: &[MemberEdit]) -> Result<(),
 async fn update<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Result<(), Error> {
     let is_linked = |status: &StatusReply| status.peers.iter().all(|peer| peer.is_connected);
     let may_propose = |status: &StatusReply| status.state() == NodeState::Serving && is_linked(status);
+    // Order: a node that does not serve is the cause, and not those that lack their links to it.
+    wait_for(nodes, SERVING_MAX, "serves", |status| status.state() == NodeState::Serving).await?;
     wait_for(nodes, SERVING_MAX, "is connected to all others", may_propose).await?;
     let view = View::look(&admin_endpoints(nodes)).await?;
     view.propose(EditLayoutRequest { edits: edits(nodes, statuses, &view.layout), ..Default::default() }).await?;

@@ -30,7 +30,7 @@ pub struct View {
 
 impl View {
     /// Asks the nodes `named`, before a change. With a connector for `others`, it also asks the members that only
-    /// the layout names.
+    /// the layout names, if a named node has passed the fence.
     ///
     /// Errors: as for [`View::look`], a node waits for a restore, or all are displaced.
     pub async fn of(named: &[AdminEndpoint], others: Option<&Connector>) -> Result<View, Error> {
@@ -46,7 +46,8 @@ impl View {
         {
             return Err(Error::Displaced { advice });
         }
-        let Some(connector) = others else { return Ok(view) };
+        let has_guide = view.nodes.iter().any(|(_, status)| status.layout_version > 0 && ask::may_guide(status));
+        let Some(connector) = others.filter(|_| has_guide) else { return Ok(view) };
         let is_new = |member: &&Member| {
             view.node(member.incarnation).is_none() && view.asked.iter().all(|at| at.address != member.admin_address)
         };

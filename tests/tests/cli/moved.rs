@@ -74,6 +74,12 @@ fn a_copy_says_what_it_is_and_takes_the_place_of_its_original_only_when_that_is_
     wait_for_status(&twin, "n2 is a copy of the member");
     bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).told(&["is a copy of the member"]);
     drop((twin, n2));
+    // While its original is down, such a copy cannot know what it is.
+    let twin = Node::start(copies.path(), "n2", port + 30, &["--advertise-peer", &format!("127.0.0.1:{}", port + 21)]);
+    wait_for_status(&twin, "If it is a copy, stop it");
+    driftkv(&["layout", "set", "n0", "--zone", "z", "--endpoint", &twin.client]).ended(4);
+    driftkv(&["status", "--endpoint", &n0.client]).shows(&["layout 1"]);
+    drop(twin);
     let n2 = start("n2", 20);
     wait_for_put(&n2, "restarted");
 
@@ -98,4 +104,23 @@ fn up_leaves_a_copy_as_it_is_while_its_original_runs() {
     let refused = run(&["up", "-f", "cluster.yaml", "--base-port", &port], other.path(), b"");
     refused.ended(1).told(&["is a copy", "--restore"]);
     assert_eq!(file(other.path()), file(up.directory.path()));
+}
+
+#[test]
+fn a_move_that_a_hold_refuses_leaves_a_copy_recognisable_and_names_the_way_out() {
+    let up = Up::start(&manifest(1, "  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n"));
+    up.driftkv(&["backup", "hold"]).ended(0);
+    let (old_port, port, other) = (up.base_port, free_base_port(), tempfile::tempdir().unwrap());
+    let (_, _, directory) = up.stop();
+    for name in ["cluster.yaml", ".driftkv"] {
+        copy(&directory.path().join(name), &other.path().join(name));
+    }
+    for place in [other.path(), directory.path()] {
+        let refused = run(&["up", "-f", "cluster.yaml", "--base-port", &port.to_string()], place, b"");
+        refused.ended(1).told(&["release the hold", "without --base-port", "--restore"]);
+    }
+    run(&["get", "k"], other.path(), b"").ended(4).told(&["it is a copy of"]);
+    let up = Up::start_in(directory, old_port);
+    up.driftkv(&["backup", "release"]).ended(0);
+    Up::start_in(up.stop().2, port).driftkv(&["put", "k", "v"]).ended(0);
 }
