@@ -52,6 +52,11 @@ fn three_hundred_seeds_with_copied_disks_harm_no_original_and_lose_no_write() {
 }
 
 #[test]
+fn a_stand_in_may_confirm_the_retry_of_a_put_whose_writer_was_reaped() {
+    assert_eq!(check(1243, Mode::Reaping).err(), None);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
     for seed in 0..5 {

@@ -133,7 +133,10 @@ fn counted(achieved: Achieved, facts: &Facts) -> u32 {
 fn check_put(node: usize, put: &Put, achieved: Achieved, facts: &Facts) -> Option<String> {
     let w = if put.w == 0 { facts.config.write_quorum } else { put.w };
     let (primaries, fallbacks) = facts.holders(&put.key, put.request);
-    let is_backed = achieved.primaries <= primaries && achieved.fallbacks <= fallbacks;
+    // A retry whose writer was reaped is confirmed with the present state, which no longer names its dot.
+    let is_reaped = |reaped: &State| facts.mints_of(&put.key, put.request).any(|(dot, _)| reaped.knows(dot));
+    let is_backed = achieved.primaries <= primaries && achieved.fallbacks <= fallbacks
+        || facts.reaped.get(&put.key).is_some_and(is_reaped);
     // A put that replaces what it finds may have read a sloppy quorum before.
     let may_have_read = facts.config.sloppy && matches!(put.intent, Intent::CreateOnly | Intent::OverwriteAll);
     let is_strict = achieved.primaries >= w && (achieved.is_strict || !may_have_read);
