@@ -86,7 +86,8 @@ pub fn copied_to_another_namespace(_: &Operator) {
     kubectl(&command.split(' ').collect::<Vec<_>>());
     copy.ready(PATIENCE);
     assert_eq!(copy.ring(), ring);
-    assert_eq!(copy.seen()["status"]["layoutVersion"], 2, "the layout has the new addresses");
+    // Pods that run in other zones than their originals cause a further change.
+    assert!(copy.seen()["status"]["layoutVersion"].as_u64() > Some(1), "the layout has the new addresses");
     copy.end();
 }
 
