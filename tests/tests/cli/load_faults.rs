@@ -2,7 +2,6 @@
 //! stored, and how the command ends.
 
 use std::fs;
-use std::net::TcpStream;
 
 use serde_json::Value;
 
@@ -51,8 +50,9 @@ fn a_node_that_crashed_has_forgotten_the_experiment_which_ended_it() {
     let up = Up::start(&manifest(3, ""));
     fs::write(up.directory.path().join("crash.yaml"), "id: bang\nfor: 60s\nfaults: [{kind: crash, node: t-2}]\n")
         .unwrap();
-    let (first, admin) = (up.pid("t-2"), format!("127.0.0.1:{}", up.base_port + 22));
-    let is_back = || up.pid("t-2") != first && TcpStream::connect(&admin).is_ok();
+    let (first, client) = (up.pid("t-2"), format!("127.0.0.1:{}", up.base_port + 20));
+    // A node opens its ports long before it answers on them.
+    let is_back = || up.pid("t-2") != first && up.driftkv(&["status", "--endpoint", &client]).code == 0;
     let words = words("--rate 50 --duration 30m --chaos crash.yaml --chaos-at 500ms --out run -o json");
     let outcome = up.interrupted(&words, is_back).ended(0).told(&["experiment bang began on 3 nodes"]);
     assert!(!outcome.stderr.contains("may go on"), "{}", outcome.stderr);
