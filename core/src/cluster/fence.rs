@@ -138,7 +138,8 @@ impl Node {
         if is_behind {
             let why = format!(
                 "this disk was rolled back: {from} has seen this incarnation at boot {}, commit {}, which the disk does not \
-                 know. It began boot {boot} at commit {}. Do not use any copy of this disk. This node is lost to its cluster; \
+                 know. It began boot {boot} at commit {}. If this is a copy and its original is intact, start that \
+                 instead. Otherwise use no copy of this disk. This node is then lost to its cluster; \
                  keep the others running. Start it with --start-anew, and run `driftkv layout replace` for it",
                 seen.0, seen.1.0, self.commit_at_boot.0
             );
