@@ -304,10 +304,12 @@ impl Facts {
     }
 
     /// Whether `put` must be recognised if it is sent again now. It must if its read shares an
-    /// owner with an earlier success. In a sloppy cluster the read may meet stand-ins only.
+    /// owner with an earlier success. In a sloppy cluster the read may meet stand-ins only. A disk
+    /// that was set back unnoticed may be the shared owner, and has forgotten the put.
     pub fn must_recognise(&self, put: &Put, sent: &Sent) -> bool {
         let r = if put.r == 0 { self.config.read_quorum } else { put.r };
-        put.is_retry && !self.config.sloppy && sent.primaries + r > self.config.replication_factor
+        let forgetful = u32::from(self.set_back.is_some());
+        put.is_retry && !self.config.sloppy && sent.primaries + r > self.config.replication_factor + forgetful
     }
 
     /// The write events of a put, with their dots.

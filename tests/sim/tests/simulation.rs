@@ -57,6 +57,11 @@ fn a_stand_in_may_confirm_the_retry_of_a_put_whose_writer_was_reaped() {
 }
 
 #[test]
+fn a_disk_that_was_set_back_may_forget_a_put_that_is_repeated() {
+    assert_eq!(check(986, Mode::Copies).err(), None);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
     for seed in 0..5 {
