@@ -201,6 +201,8 @@ pub enum Bug {
     ExpiryWithoutTombstone,
     /// Under a leader, a tombstone is reaped without the unfinished writes that it has beaten.
     BeatenValueOutlivesReap,
+    /// A node believes the mode that it was started with, although its layout has another.
+    ModeFromFlag,
 }
 
 #[cfg(feature = "planted")]

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 
 use crate::base::id::Incarnation;
+use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
 use crate::base::store::{Space, Store, StoreError};
 use crate::node::Node;
@@ -29,7 +30,7 @@ const HISTORY_MAX: usize = 32;
 /// driver was told. A node without a layout takes only one that fits its settings. So no protocol ever sees
 /// settings that contradict the layout.
 pub(crate) fn settings_by_layout(mut settings: Settings, store: &dyn Store) -> Result<Settings, StoreError> {
-    if let Some(layout) = Node::stored_layout(store)? {
+    if let Some(layout) = Node::stored_layout(store)?.filter(|_| !planted(Bug::ModeFromFlag)) {
         settings.cluster.mode = layout.mode();
         settings.cluster.partitions = layout.partitions;
         settings.cluster.replication_factor = layout.replication_factor;

@@ -99,7 +99,7 @@ const MOVING: [(Bug, Invariant); 27] = [
 ];
 
 /// The same for the bugs of reaping.
-const REAPING: [(Bug, Invariant); 21] = [
+const REAPING: [(Bug, Invariant); 22] = [
     (Bug::OnlyReadersAsked, Invariant::NothingIsRevived),
     (Bug::GrantsWithHints, Invariant::NothingIsRevived),
     (Bug::GrantsWithOperations, Invariant::NothingIsRevived),
@@ -121,6 +121,7 @@ const REAPING: [(Bug, Invariant); 21] = [
     (Bug::ExpiryWithoutTombstone, Invariant::Linearizable),
     (Bug::BeatenValueOutlivesReap, Invariant::Linearizable),
     (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised),
+    (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules),
 ];
 
 /// The same for the bugs that show only if disks are copied.
@@ -153,6 +154,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::LeaderTrustsItsDisk, Invariant::Linearizable, 51),
     (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 50),
     (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 113),
+    (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules, 28),
     (Bug::MonotonicSkipsRepair, Invariant::MonotonicReads, 69),
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, 1408),
     (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 1695),

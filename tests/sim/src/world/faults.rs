@@ -3,7 +3,9 @@
 //! Not here: which fault happens when (`run/faults.rs`).
 
 use driftkv_core::chain::{LAYOUT_LEVEL, LEVEL};
+use driftkv_core::config::Mode;
 use driftkv_core::effect::Input;
+use driftkv_core::node::Node;
 use rand::RngExt;
 
 use super::network::Cut;
@@ -19,7 +21,10 @@ impl World {
         if self.machines[node].is_old && self.machines[node].boot > 0 {
             self.machines[node].is_old = self.rng.random_range(0..2) == 0;
         }
-        let settings = self.settings(node);
+        let mut settings = self.settings(node);
+        if self.has_wrong_mode(node) {
+            settings.cluster.mode = if self.config.mode == Mode::Leaderless { Mode::Leader } else { Mode::Leaderless };
+        }
         let (durable, effects) = self.machines[node].start(settings, self.now);
         let is_old = self.machines[node].is_old;
         self.judge.booted(node, is_old);
@@ -30,6 +35,12 @@ impl World {
             self.after(TICK_MS, Due::Tick { node });
         }
         self.relink();
+    }
+
+    /// Whether somebody starts this node with another mode than its data has. A real node refuses that, but
+    /// the protocols must not depend on it.
+    fn has_wrong_mode(&self, node: usize) -> bool {
+        self.seed % 5 == 3 && Node::stored_layout(&self.machines[node].disk).expect("the store works").is_some()
     }
 
     /// Crashes a node. A random prefix of its unsynced commits survives.
