@@ -67,6 +67,8 @@ pub struct Facts {
     pub lost: Option<usize>,
     /// Further ones. The cluster has come to rest after each of them, or had just done so.
     pub also_lost: BTreeSet<usize>,
+    /// The last put that was sent before two disks were lost at once. They may have been the only ones to know it.
+    pub forgotten_up_to: Option<RequestId>,
     /// The node whose disk was rolled back, and the first node that was created after that.
     pub rolled_back: Option<(usize, usize)>,
     /// The node whose disk was rolled back while nobody could tell. It may serve, and it may halt.
@@ -112,6 +114,7 @@ impl Facts {
             layouts: BTreeMap::from([(layout.version, layout.clone())]),
             lost: None,
             also_lost: BTreeSet::new(),
+            forgotten_up_to: None,
             reaped: BTreeMap::new(),
             clocks: vec![Time(0); count],
             rolled_back: None,
@@ -309,7 +312,8 @@ impl Facts {
     pub fn must_recognise(&self, put: &Put, sent: &Sent) -> bool {
         let r = if put.r == 0 { self.config.read_quorum } else { put.r };
         let forgetful = u32::from(self.set_back.is_some());
-        put.is_retry && !self.config.sloppy && sent.primaries + r > self.config.replication_factor + forgetful
+        let is_owed = put.is_retry && !self.config.sloppy && Some(put.request) > self.forgotten_up_to;
+        is_owed && sent.primaries + r > self.config.replication_factor + forgetful
     }
 
     /// The write events of a put, with their dots.

@@ -62,6 +62,26 @@ fn a_disk_that_was_set_back_may_forget_a_put_that_is_repeated() {
 }
 
 #[test]
+fn a_disk_that_was_set_back_may_number_its_forwards_as_before() {
+    assert_eq!(check(4334, Mode::Copies).err(), None);
+}
+
+#[test]
+fn a_joiner_may_take_a_part_that_it_asked_for_under_the_leader_before() {
+    assert_eq!(check(7671, Mode::Members).err(), None);
+}
+
+#[test]
+fn a_put_may_be_forgotten_with_the_only_two_disks_that_had_it() {
+    assert_eq!(check(3037, Mode::Members).err(), None);
+}
+
+#[test]
+fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
+    assert_eq!(check(4301, Mode::Reaping).err(), None);
+}
+
+#[test]
 fn the_same_seed_gives_the_same_trace() {
     let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
     for seed in 0..5 {

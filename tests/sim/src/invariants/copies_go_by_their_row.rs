@@ -62,7 +62,8 @@ impl Questions {
                 self.asked.insert((from, write.op), (write.key.partition(PARTITIONS), envelope.row));
             }
             Message::Move(Move::CopyAsk { op, partition, cursor, .. }) => {
-                self.asked.insert((from, *op), (*partition, envelope.row));
+                // A question may be repeated under the next leader, and the answer to the first one still counts.
+                self.asked.entry((from, *op)).or_insert((*partition, envelope.row));
                 if cursor.is_empty() {
                     let row = self.begun.entry((from, *partition, to)).or_default();
                     *row = envelope.row.max(*row);

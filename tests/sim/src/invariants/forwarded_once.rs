@@ -32,8 +32,9 @@ impl Forwards {
             return Some(format!("n{from} forwards something that is not a put"));
         };
         let request = put.request;
-        // A forward whose stamp was refused is sent again under its number.
-        if self.puts.insert((from, *op), put).is_some() {
+        // A forward whose stamp was refused is sent again under its number. A disk that was set back gives the
+        // same numbers to other puts.
+        if self.puts.insert((from, *op), put).is_some_and(|before| before.request == request) {
             return None;
         }
         let count = self.sent.entry((from, request)).or_default();

@@ -66,8 +66,12 @@ impl Reaps {
     }
 }
 
-/// The value that a write brings back, if any.
+/// The value that a write brings back, if any. A disk that was rolled back has its old values until its node halts.
+/// That node must still not show them or hand them on.
 pub fn check(node: usize, write: &Write, facts: &Facts) -> Option<String> {
+    if facts.rolled_back.is_some_and(|(rolled_back, _)| rolled_back == node) {
+        return None;
+    }
     let (key, new) = state_of(write.space, &write.key, write.new.as_ref().filter(|_| !facts.reaped.is_empty()))?;
     let (dot, payload) =
         new.dots().find(|(dot, payload)| payload.value.is_some() && is_reaped(node, &key, *dot, facts))?;

@@ -19,6 +19,7 @@ pub fn lose_two(cast: &mut Cast<'_>, world: &mut World) {
         return;
     }
     world.judge.has_moves = true;
+    world.judge.facts.forgotten_up_to = world.judge.facts.sent.keys().next_back().copied();
     let mut order = Order { accepts_loss: true, ..Order::default() };
     let owners = members.iter().filter(|node| world.judge.facts.layout.duty(incarnation(**node)) == Default::default());
     let needs_heirs = cast.shape.is_led || owners.count() < 5;
