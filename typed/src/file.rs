@@ -3,6 +3,8 @@
 //! Invariants: a regular file is whole or as it was before. It keeps its owner and its permissions. A link is
 //! followed and never replaced. Devices, pipes and names of open descriptors, such as `/dev/stdout`, are written
 //! through.
+//! A regular file is written as a draft beside its place. The writer locks its draft, so one without a lock was left
+//! by a process that was killed. The next writer in that directory removes it.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write};
@@ -14,6 +16,8 @@ use tempfile::TempPath;
 
 /// How many links may lead to a file, as in Linux.
 const LINKS_MAX: usize = 40;
+/// How the names of drafts begin.
+const DRAFT_PREFIX: &str = ".driftkv-draft-";
 
 /// A file that is being written. If it is dropped before [`Target::finish`], a regular file stays as it was.
 #[derive(Debug)]
@@ -68,10 +72,18 @@ impl Target {
     }
 
     fn beside(directory: &Path, place: PathBuf, mode: u32) -> io::Result<Target> {
-        let permissions = Permissions::from_mode(mode);
-        let draft = tempfile::Builder::new().prefix(".driftkv-draft-").permissions(permissions).tempfile_in(directory);
-        let (file, path) = draft?.into_parts();
-        Ok(Target { file, draft: Some((path, place)) })
+        remove_abandoned(directory);
+        let mut drafts = tempfile::Builder::new();
+        drafts.prefix(DRAFT_PREFIX).permissions(Permissions::from_mode(mode));
+        loop {
+            let (file, path) = drafts.tempfile_in(directory)?.into_parts();
+            // Where the file system has no locks, no draft counts as abandoned.
+            let _ = file.lock();
+            // Another writer may have removed it before it was locked.
+            if path.try_exists()? {
+                return Ok(Target { file, draft: Some((path, place)) });
+            }
+        }
     }
 
     fn like(self, old: &fs::Metadata) -> io::Result<Target> {
@@ -121,6 +133,19 @@ impl Write for Target {
     }
 }
 
+/// Removes the drafts that nobody writes any more, as far as that is allowed.
+fn remove_abandoned(directory: &Path) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_name().as_encoded_bytes().starts_with(DRAFT_PREFIX.as_bytes())
+            && entry.file_type().is_ok_and(|kind| kind.is_file())
+            && let Ok(draft) = File::open(entry.path())
+            && draft.try_lock_shared().is_ok()
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::fd::AsRawFd;
@@ -141,6 +166,19 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "new");
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
         assert!(replace(&directory.path().join("folder/"), "").is_err() && replace(directory.path(), "").is_err());
+    }
+
+    #[test]
+    fn an_abandoned_draft_is_removed_and_one_that_is_being_written_stays() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
+        let mut slow = Target::open(&at("slow"), 0o600).unwrap();
+        slow.write_all(b"whole").unwrap();
+        fs::write(at(".driftkv-draft-a1B2c3"), "half").unwrap();
+        replace(&at("quick"), "").unwrap();
+        slow.finish().unwrap();
+        assert_eq!(fs::read_to_string(at("slow")).unwrap(), "whole");
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 2);
     }
 
     #[test]
