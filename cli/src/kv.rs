@@ -18,6 +18,7 @@ use crate::context::{announce, is_stdin};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::key::Key;
+use crate::signals::{Signals, end_with};
 use crate::{context, input, program, show, style, token, transfer};
 
 /// The most bytes that are read for a value. It is more than any cluster takes, so that the cluster
@@ -65,8 +66,8 @@ pub async fn put(args: &PutArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let options = options(&args.key, &args.write, intent)?;
     let (client, value) = (client(&args.key, endpoints)?, read_value(args)?);
     let client = args.ttl.map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
-    let reply = client.put(&key.bucket, key.bytes.clone(), value, options.clone()).await;
-    let reply = reply.map_err(|error| write_failure(&error, &options))?;
+    let put = client.put(&key.bucket, key.bytes.clone(), value, options.clone());
+    let reply = unless_interrupted(put, &options).await?.map_err(|error| write_failure(&error, &options))?;
     show::put(&key, args.key.output, &reply, std::io::stdout().is_terminal())
 }
 
@@ -91,13 +92,22 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
     let delete = client.delete(&key.bucket, key.bytes.clone(), options.clone());
     let is_plain = intent == Intent::OverwriteAll && !options.is_retry && args.key.output == Output::Text;
     let was_missing = is_plain && is_missing(&endpoints.connect()?, &key, &options).await;
-    let reply = delete.await.map_err(|error| match write_failure(&error, &options) {
+    let reply = unless_interrupted(delete, &options).await?.map_err(|error| match write_failure(&error, &options) {
         failure if error.message.contains("OVERWRITE_ALL") => {
             failure.and_hint(&format!("Without {}, the command deletes whatever is there.", program::context_flag()))
         }
         failure => failure,
     })?;
     show::delete(&key, args.key.output, &reply, was_missing, std::io::stdout().is_terminal())
+}
+
+/// Waits for the answer to a write. A signal ends the process, but cannot take the request back.
+async fn unless_interrupted<T>(write: impl Future<Output = T>, options: &PutOptions) -> Result<T, Failure> {
+    let mut signals = Signals::new()?;
+    tokio::select! {
+        answer = write => Ok(answer),
+        () = signals.next() => end_with(&in_doubt(Failure::failed("interrupted; the write may still be applied"), options)),
+    }
 }
 
 /// Whether a short look finds that the key has no value. The answer to a delete does not say that, and a person
@@ -142,9 +152,11 @@ fn options(key: &KeyArgs, write: &WriteArgs, intent: Intent) -> Result<PutOption
 
 fn write_failure(error: &KvError, options: &PutOptions) -> Failure {
     let failure = Failure::kv(error);
-    let (true, Some(id)) = (error.maybe_applied, &options.request_id) else {
-        return failure;
-    };
+    if error.maybe_applied { in_doubt(failure, options) } else { failure }
+}
+
+fn in_doubt(failure: Failure, options: &PutOptions) -> Failure {
+    let Some(id) = &options.request_id else { return failure };
     failure.and_hint(&format!("To repeat it safely, run it again with --request-id {}", token::of_request_id(id)))
 }
 

@@ -5,10 +5,12 @@
 //! terminal does not count for a program that was started to outlive it, as `nohup` does.
 
 use std::io;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use driftkv_typed::terminal::ignores_hangup;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -20,6 +22,8 @@ const ECHO_MAX: Duration = Duration::from_secs(1);
 
 /// How many signals have counted since the catcher began. `None` before the first [`Signals`].
 static COUNT: Mutex<Option<watch::Receiver<u64>>> = Mutex::new(None);
+/// The number of the last signal that has counted.
+static LAST: AtomicI32 = AtomicI32::new(SIGINT);
 
 /// Waits for signals from its creation on.
 #[derive(Debug)]
@@ -52,6 +56,18 @@ impl Signals {
     }
 }
 
+/// Reports `failure`, and ends the process by the signal that has come. A shell takes an exit code to mean that
+/// the program has dealt with Ctrl-C, and would go on with the next command of its script.
+pub fn end_with(failure: &Failure) -> ! {
+    crate::report(failure);
+    let number = LAST.load(Ordering::SeqCst);
+    // The first process of a container cannot end itself by a signal.
+    if std::process::id() != 1 {
+        let _ = signal_hook::low_level::emulate_default_handler(number);
+    }
+    std::process::exit(128 + number)
+}
+
 /// Starts the catcher in a thread of its own. There it hears of each signal at once, however busy
 /// the program is, and two signals do not become one.
 fn start() -> io::Result<watch::Receiver<u64>> {
@@ -79,8 +95,8 @@ struct Caught {
 }
 
 impl Caught {
-    /// Waits for any of them.
-    async fn next(&mut self) {
+    /// Waits for any of them, and returns its number.
+    async fn next(&mut self) -> i32 {
         let Caught { interrupt, terminate, hangup } = self;
         let hung_up = async {
             match hangup {
@@ -89,9 +105,9 @@ impl Caught {
             }
         };
         tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hung_up => {}
+            _ = interrupt.recv() => SIGINT,
+            _ = terminate.recv() => SIGTERM,
+            _ = hung_up => SIGHUP,
         }
     }
 }
@@ -110,8 +126,9 @@ fn catch(runtime: &Runtime, mut caught: Caught, count: &watch::Sender<u64>) {
     let mut echo = Echo::default();
     runtime.block_on(async {
         loop {
-            caught.next().await;
+            let number = caught.next().await;
             if echo.counts(Instant::now()) {
+                LAST.store(number, Ordering::SeqCst);
                 count.send_modify(|count| *count += 1);
             }
         }

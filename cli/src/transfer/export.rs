@@ -14,6 +14,7 @@ use super::marks::Mark;
 use super::pages::{self, Choice, Pages};
 use super::progress::Progress;
 use super::record::Record;
+use super::source::Source;
 use crate::args::transfer::ExportArgs;
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
@@ -43,6 +44,9 @@ pub async fn run(args: &ExportArgs, endpoints: &Endpoints) -> Result<(), Failure
     let progress = Progress::start(!sink.target.file().is_terminal(), sink.target.draft())?;
     progress.leaves(&left);
     let keys = write(pages, &mut sink, args, endpoints, &progress).await.map_err(|failure| failure.and_hint(&left))?;
+    if args.list.node.is_some() && sink.target.replaces_content() {
+        refuse_fewer(keys, sink.name).map_err(|failure| failure.and_hint(&left))?;
+    }
     drop(progress);
     let is_chosen = choice.bucket.is_some() || choice.prefix.is_some();
     if keys == 0 && !args.allow_empty && (is_chosen || sink.target.replaces_content()) {
@@ -54,6 +58,17 @@ pub async fn run(args: &ExportArgs, endpoints: &Endpoints) -> Result<(), Failure
     let from = args.list.node.as_ref().map(|node| format!(" from the disk of {} alone", style::one_line(node)));
     style::note(&format!("exported {}{}", count(keys, "key"), from.unwrap_or_default()));
     Ok(())
+}
+
+/// Keeps the `keys` of one node from replacing an export that has more, and may be the last copy of the others.
+fn refuse_fewer(keys: u64, file: &Path) -> Result<(), Failure> {
+    let Ok(mut old) = Source::open(file, true) else { return Ok(()) };
+    while let Ok(Some(_)) = old.next() {}
+    if old.count() <= keys {
+        return Ok(());
+    }
+    let why = format!("this node has {}, but {} has {}", count(keys, "key"), file.display(), old.count());
+    Err(Failure::conflict(why).hint("Keep that file, and give -f another name."))
 }
 
 /// Writes one line for each key, and returns how many there are.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::error::Failure;
-use crate::signals::Signals;
+use crate::signals::{Signals, end_with};
 use crate::style::{self, can_draw};
 
 /// The time between two lines where there is no terminal.
@@ -89,8 +89,7 @@ async fn watch(state: Arc<Mutex<Option<State>>>, bar: Option<ProgressBar>, has_l
         if is_interrupted {
             bar.iter().for_each(ProgressBar::finish_and_clear);
             draft.iter().for_each(|draft| drop(std::fs::remove_file(draft)));
-            crate::report(&Failure::failed(format!("interrupted with {done}")).hint(left));
-            std::process::exit(1);
+            end_with(&Failure::failed(format!("interrupted with {done}")).hint(left));
         }
         if has_lines {
             style::note(&format!("{:3.0} % {done}", (share * 100.0).floor()));

@@ -29,6 +29,7 @@ fn an_export_is_whole_or_is_recognised_and_replaces_nothing_by_less() {
     losses_are_recognised(&up);
     links_stay_and_names_say_the_format(&up);
     an_interrupted_export_leaves_the_old_file(&up);
+    what_one_node_has_replaces_no_larger_export(&up);
 }
 
 fn losses_are_recognised(up: &Up) {
@@ -69,9 +70,20 @@ fn an_interrupted_export_leaves_the_old_file(up: &Up) {
     let is_waiting = || silent.accept().is_ok_and(|accepted| connection.set(accepted).is_ok() && has_draft());
     let address = silent.local_addr().unwrap().to_string();
     let outcome = up.interrupted(&["export", "-f", "whole", "--endpoint", &address], is_waiting);
-    outcome.ended(1).told(&["interrupted with 0 keys exported", "whole was not written"]);
+    outcome.ended(-1).told(&["interrupted with 0 keys exported", "whole was not written"]);
     assert!(!has_draft());
     assert_eq!(sorted(shell(up, "cat whole")), lines());
+}
+
+fn what_one_node_has_replaces_no_larger_export(up: &Up) {
+    let rescue = |file: &str| up.driftkv(&["export", "-b", "b", "--node", "t-0", "-f", file]);
+    rescue("whole.gz").ended(0);
+    up.driftkv(&["delete", "-b", "b", "k0"]).ended(0);
+    for file in ["whole", "whole.gz"] {
+        rescue(file).ended(5).told(&["this node has 5 keys", "has 6", "another name"]);
+    }
+    assert_eq!(sorted(shell(up, "cat whole")), lines());
+    rescue("another").ended(0);
 }
 
 #[test]

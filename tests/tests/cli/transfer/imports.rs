@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 
 use driftkv_tests::skip;
@@ -57,7 +58,7 @@ fn an_import_that_waits_for_its_input_ends_at_ctrl_c_and_says_how_far_it_came() 
     let output = child.wait_with_output().unwrap();
     let told = String::from_utf8_lossy(&output.stderr);
     assert!(told.contains("interrupted with 1 key checked") && told.contains("Nothing was written"), "{told}");
-    assert_eq!(output.status.code(), Some(1));
+    assert!(output.status.signal().is_some(), "after an exit code, a shell goes on with its script");
 }
 
 #[test]
