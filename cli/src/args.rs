@@ -177,7 +177,11 @@ pub enum Command {
     },
     /// Show on five nodes of its own how the store works: write, cut, diverge, heal, resolve, kill,
     /// recover
-    Demo,
+    Demo {
+        /// Stop the nodes that a killed demo left behind in this directory
+        #[arg(long, value_name = "DIR", hide = true)]
+        guard: Option<PathBuf>,
+    },
 }
 
 /// The flags that name the nodes of a cluster.

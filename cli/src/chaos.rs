@@ -45,13 +45,18 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
         }
         ChaosCommand::Clear { id, connection } => {
             let nodes = Endpoints::find(connection)?.all_nodes().await;
-            let mut answers = clear(&nodes, id.as_deref().unwrap_or_default()).await;
+            let id = id.as_deref().unwrap_or_default();
+            let mut answers = clear(&nodes, id).await;
             style::print(report(&answers, "cleared"))?;
             if answers.iter().any(|(_, answer)| answer.is_ok()) {
                 // The id is right, so a node that does not know it was away or has restarted.
                 answers.retain(|(_, answer)| !answer.as_ref().is_err_and(is_unknown));
             }
-            verdict(answers)
+            let again = program::command(&clear_words(id));
+            let left = silent(&answers).map(|names| {
+                format!("Faults may go on at {names} until their time is up. To end them earlier, repeat:\n  {again}")
+            });
+            verdict(answers).map_err(|failure| failure.and_hint(&left.unwrap_or_default()))
         }
     }
 }
@@ -73,9 +78,14 @@ async fn apply_unless_interrupted(nodes: &[AdminEndpoint], text: &str, experimen
 /// Where the experiment may go on after these answers to its end, and what to do about that.
 fn left_after(cleared: &[Answer<FaultStatus>], experiment: &Experiment) -> Option<String> {
     // A node that answers either has ended the experiment, or does not run it.
-    let unsure = cleared.iter().filter(|(_, answer)| answer.as_ref().is_err_and(is_silence));
-    let names: Vec<String> = unsure.map(|(node, _)| one_line(&node.name)).collect();
-    (!names.is_empty()).then(|| format!("The experiment may go on at {}. {}", names.join(", "), way_out(experiment)))
+    silent(cleared).map(|names| format!("The experiment may go on at {names}. {}", way_out(experiment)))
+}
+
+/// The names of the nodes that did not answer, if there are any.
+fn silent(answers: &[Answer<FaultStatus>]) -> Option<String> {
+    let silent = answers.iter().filter(|(_, answer)| answer.as_ref().is_err_and(is_silence));
+    let names: Vec<String> = silent.map(|(node, _)| one_line(&node.name)).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn is_silence(error: &admin::Error) -> bool {
@@ -87,8 +97,17 @@ fn is_unknown(error: &admin::Error) -> bool {
 }
 
 fn way_out(experiment: &Experiment) -> String {
-    let clear = program::command(&format!("chaos clear {}", shell(experiment.id.as_bytes())));
-    format!("It ends after {}, or with:\n  {clear}", duration(experiment.for_ms))
+    how_it_ends(&experiment.id, experiment.for_ms, program::command)
+}
+
+/// Says how an experiment ends that has at most `left_ms` to go. `command` makes a command line for its cluster.
+pub fn how_it_ends(id: &str, left_ms: u64, command: impl Fn(&str) -> String) -> String {
+    format!("It ends within {}, or with:\n  {}", duration(left_ms), command(&clear_words(id)))
+}
+
+/// The command that ends one experiment, or all if `id` is empty.
+pub fn clear_words(id: &str) -> String {
+    if id.is_empty() { "chaos clear".to_owned() } else { format!("chaos clear {}", shell(id.as_bytes())) }
 }
 
 /// Injects `text` at every node, or at none if one refuses. Returns in words what each node did.
@@ -108,8 +127,8 @@ pub async fn apply(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment)
         return (told, verdict(answers).map_err(|failure| failure.and_hint(&left)));
     }
     let left = match admin::awake(&answers).is_empty() {
-        true => String::new(),
-        false => format!("The experiment runs at the others. {}", way_out(experiment)),
+        true => left_after(&answers, experiment).unwrap_or_default(),
+        false => format!("The experiment runs at the others, and is not sent again. {}", way_out(experiment)),
     };
     let mut out = format!("experiment {} for {}\n", experiment.id, duration(experiment.for_ms));
     for fault in &experiment.faults {
@@ -131,24 +150,32 @@ pub async fn clear(nodes: &[AdminEndpoint], id: &str) -> Vec<Answer<FaultStatus>
 /// Whether the experiment is active on every node.
 ///
 /// Errors: a node already had an experiment with this id, and would not begin another. Then only
-/// some nodes would take part.
+/// some nodes would take part, or other faults would run than those of `experiment`.
 pub async fn is_begun(nodes: &[AdminEndpoint], experiment: &Experiment) -> Result<bool, Failure> {
     let mut known = Vec::new();
-    let mut active = 0;
+    let (mut active, mut left_ms, mut is_changed) = (0, 0, false);
     for (node, answer) in admin::faults(nodes).await {
         let experiments = answer.map(|status| status.experiments).unwrap_or_default();
         if let Some(one) = experiments.into_iter().find(|one| one.id == experiment.id) {
             active += usize::from(one.state == "active");
+            left_ms = left_ms.max(one.remaining_ms);
+            is_changed |= Experiment::parse(&one.text).is_ok_and(|begun| begun != *experiment);
             known.push(format!("{} ({})", one_line(&node.name), one_line(&one.state)));
         }
     }
-    if known.is_empty() || active == nodes.len() {
+    if known.is_empty() || (active == nodes.len() && !is_changed) {
         return Ok(active > 0);
     }
-    let message = format!("experiment {} was begun before: {}", experiment.id, known.join(", "));
-    Err(Failure::usage(message).hint(
+    let how = if is_changed { " with other content" } else { "" };
+    let message = format!("experiment {} was begun before{how}: {}", experiment.id, known.join(", "));
+    let failure = Failure::usage(message).hint(
         "A node starts an id only once until it restarts. Change the file's id, or use `chaos apply --id NEW`. Nothing was injected.",
-    ))
+    );
+    if active == 0 {
+        return Err(failure);
+    }
+    let ends = how_it_ends(&experiment.id, left_ms, program::command);
+    Err(failure.and_hint(&format!("The earlier one still runs, and new faults would add to it. {ends}")))
 }
 
 /// The text and the experiment in `file`, under another id if one is given.
@@ -223,10 +250,7 @@ pub fn verdict<T>(answers: Vec<Answer<T>>) -> Result<(), Failure> {
         let nodes = count(asked, "node");
         return match failures.len() {
             0 => Ok(()),
-            silent => Err(Failure::unavailable(format!("{silent} of {nodes} did not answer")).hint(format!(
-                "`{}` shows which nodes are up. A node that comes back does not join the experiment.",
-                program::command("status")
-            ))),
+            silent => Err(Failure::unavailable(format!("{silent} of {nodes} did not answer")).hint(who_is_up())),
         };
     };
     let first = failures.iter().find(|failure| failure.exit == exit).map_or("", |failure| failure.message.as_str());
@@ -235,6 +259,11 @@ pub fn verdict<T>(answers: Vec<Answer<T>>) -> Result<(), Failure> {
     let is_forbidden = failures.iter().any(|failure| failure.message.contains("--allow-faults"));
     let hint = "Nodes inject faults only with allowFaults: true in the manifest (flag --allow-faults of driftkv-node).";
     Err(if is_forbidden { failure.hint(hint) } else { failure })
+}
+
+/// The advice for nodes that do not answer.
+pub fn who_is_up() -> String {
+    format!("`{}` shows which nodes are up.", program::command("status"))
 }
 
 /// One line per node.

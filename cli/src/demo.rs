@@ -3,7 +3,7 @@
 //! demo fails if the result is not what it announced. The commands that it prints would do the
 //! same.
 //! At the end the processes are stopped and their directory is deleted. After a failure the
-//! directory stays, for the logs in it.
+//! directory stays, for the logs in it. If this process is killed, `guard` cleans up.
 //! Reading order: this file, then `cut`, then `kill`.
 
 mod cut;

@@ -64,7 +64,7 @@ pub async fn run(command: &LabCommand) -> Result<(), Failure> {
         LabCommand::Explain(args) => run::explain_file(args),
         LabCommand::Report(args) => run::draw(args),
         LabCommand::Compare(args) => compare::run(args),
-        LabCommand::Guard(args) => run::guard::watch(args),
+        LabCommand::Guard(args) => crate::guard::watch(&args.directory),
         #[cfg(feature = "kubectl")]
         LabCommand::Job(args) => run::kubernetes::inside::job(args).await,
         #[cfg(feature = "kubectl")]
@@ -104,14 +104,13 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
         ..options(quorums, out.clone(), Arc::clone(&stop), &display)
     };
     let running = alongside(client::run(&plan, &clients, options), chaos, started, out.clone(), &cluster, &display);
-    let (outcome, injection) = tokio::select! {
-        both = running => both,
-        () = twice(&mut signals, &stop, &display) => {
-            display.clear();
-            return Err(Failure::failed("stopped at once; there are no results"));
-        }
+    let ended = tokio::select! {
+        both = running => Some(both),
+        () = twice(&mut signals, &stop, &display) => None,
     };
     display.clear();
+    cluster.tell_left(program::command);
+    let (outcome, injection) = ended.ok_or_else(|| Failure::failed("stopped at once; there are no results"))?;
     let outcome = outcome.map_err(|error| {
         // A run that did not begin leaves no directory. One that did begin has files in it, so it
         // stays.

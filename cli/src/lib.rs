@@ -20,6 +20,7 @@ mod context;
 mod demo;
 mod endpoints;
 mod error;
+mod guard;
 mod input;
 mod key;
 #[cfg(feature = "kubectl")]
@@ -136,6 +137,7 @@ async fn run(command: Command) -> Result<(), Failure> {
             .hint("`make up` builds all of it, and so does `cargo build -p driftkv`.")),
         Command::Completions { shell } => manual::completions::<Args>(shell),
         Command::Man { directory } => manual::pages::<Args>(&directory),
-        Command::Demo => demo::run().await,
+        Command::Demo { guard: None } => demo::run().await,
+        Command::Demo { guard: Some(directory) } => guard::watch(&directory),
     }
 }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::bootstrap::sentence;
 use crate::error::Failure;
+use crate::guard::{self, Guard};
 use crate::style::{self, Paint};
 use crate::up::group::STOP_MAX;
 use crate::up::plan::{self, NodePlan, Plan};
@@ -24,20 +25,22 @@ pub struct Stage {
     program: PathBuf,
     processes: Vec<Option<NodeProcess>>,
     directory: TempDir,
+    guard: Guard,
     steps: u32,
     started: Instant,
 }
 
 impl Stage {
-    /// Checks everything that the demo needs. Starts nothing yet.
+    /// Checks everything that the demo needs. Starts no node yet.
     pub fn open() -> Result<Self, Failure> {
         let program = process::find_program()?;
         let manifest = plan::example()?;
-        let directory = TempDir::with_prefix("driftkv-demo-");
+        let directory = TempDir::with_prefix(guard::DEMO_PREFIX);
         let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
         let plan = Plan::at_free_ports(&manifest, directory.path())?;
         plan.make_dirs()?;
-        Ok(Self { plan, program, processes: Vec::new(), directory, steps: 0, started: Instant::now() })
+        let guard = Guard::start(["demo", "--guard"], directory.path())?;
+        Ok(Self { plan, program, processes: Vec::new(), directory, guard, steps: 0, started: Instant::now() })
     }
 
     /// Starts all nodes and waits until they are a cluster.
@@ -108,6 +111,7 @@ impl Stage {
                 let _ = timeout(Duration::from_secs(1), process.ended()).await;
             }
         }
+        self.guard.let_go();
         if let Err(failure) = outcome {
             let path = self.directory.keep();
             let hint =

@@ -20,6 +20,7 @@ use super::target::KnownCluster;
 use crate::chaos;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::program;
 use crate::style::count;
 
 /// An experiment that waits for its time.
@@ -39,8 +40,9 @@ impl Chaos {
         let (text, experiment) = chaos::load(file, None)?;
         chaos::check(&experiment, from, &cluster.admin(), file)?;
         if chaos::is_begun(&cluster.admin(), &experiment).await? {
+            let clear = program::command(&chaos::clear_words(&experiment.id));
             return Err(Failure::usage(format!("experiment {} is active already", experiment.id))
-                .hint("End it with `driftkv chaos clear`, and give the run an experiment with a new id."));
+                .hint(format!("Give the run an experiment with a new id, and end this one with:\n  {clear}")));
         }
         Ok(Self { text, experiment, at })
     }

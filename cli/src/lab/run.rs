@@ -10,7 +10,6 @@
 
 mod ends;
 mod folder;
-pub(super) mod guard;
 #[cfg(feature = "kubectl")]
 pub mod kubernetes;
 pub(super) mod local;
@@ -91,7 +90,7 @@ async fn outcome(args: &RunArgs) -> Result<Verdict, Failure> {
     let mut clusters = Clusters::default();
     let outcome = tokio::select! {
         outcome = all(&experiment, &folder, &mut clusters, &progress, &stop) => outcome,
-        () = twice(&mut signals, &stop, &progress) => Err(Failure::failed("stopped at once; finished runs are kept")),
+        () = twice(&mut signals, &stop, &progress) => Err(Failure::failed("stopped at once")),
     };
     progress.clear();
     let stopped = clusters.stop().await;

@@ -3,7 +3,9 @@
 //! Faults reach nodes only through their own fault port. It limits them in time, refuses them where
 //! they are not allowed, and works in the same way for processes that somebody else supervises.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use driftkv_admin::{self as admin, AdminEndpoint};
@@ -17,6 +19,7 @@ use tonic::{Code, Response, Status};
 use crate::chaos;
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
+use crate::style::{self, one_line};
 use crate::up::plan::Plan;
 
 /// A running cluster.
@@ -25,6 +28,8 @@ pub struct KnownCluster {
     connector: Connector,
     nodes: Vec<TargetNode>,
     quorums: Quorums,
+    /// The ids and lengths in milliseconds of our experiments that some node may still run.
+    open: Mutex<BTreeMap<String, u64>>,
 }
 
 impl KnownCluster {
@@ -48,13 +53,12 @@ impl KnownCluster {
             r: file.read_quorum,
             w: file.write_quorum,
         });
-        Self { connector: endpoints.connector.clone(), nodes: nodes.collect(), quorums: quorums.unwrap_or_default() }
+        Self::new(endpoints.connector.clone(), nodes.collect(), quorums.unwrap_or_default())
     }
 
     /// A cluster whose nodes were found elsewhere.
-    #[cfg(feature = "kubectl")]
     pub fn new(connector: Connector, nodes: Vec<TargetNode>, quorums: Quorums) -> Self {
-        Self { connector, nodes, quorums }
+        Self { connector, nodes, quorums, open: Mutex::default() }
     }
 
     /// A cluster of processes on this machine.
@@ -65,8 +69,35 @@ impl KnownCluster {
             admin: node.admin(),
         });
         let [n, r, w] = plan.spec.quorums();
-        let quorums = Quorums { n, r, w };
-        Self { connector: plan.connector.clone(), nodes: nodes.collect(), quorums }
+        Self::new(plan.connector.clone(), nodes.collect(), Quorums { n, r, w })
+    }
+
+    /// Names the experiments that are active before we have begun any, such as those of a run that was killed.
+    pub async fn warn_of_active(&self) {
+        let statuses = admin::faults(&self.admin()).await.into_iter().filter_map(|(_, answer)| answer.ok());
+        let active = statuses.flat_map(|status| status.experiments).filter(|one| one.state == "active");
+        for (id, left_ms) in active.map(|one| (one_line(&one.id), one.remaining_ms)).collect::<BTreeMap<_, _>>() {
+            let ends = chaos::how_it_ends(&id, left_ms, |words| self.command(words));
+            style::note(&format!("warning: experiment {id} is active already, and affects the results. {ends}"));
+        }
+    }
+
+    /// Names our experiments that not every node is known to have ended. `command` makes a command line for
+    /// this cluster.
+    pub fn tell_left(&self, command: impl Fn(&str) -> String) {
+        for (id, for_ms) in self.open().iter() {
+            style::note(&format!("experiment {id} may go on. {}", chaos::how_it_ends(id, *for_ms, &command)));
+        }
+    }
+
+    /// The command line for these nodes. One experiment file may name several clusters.
+    pub fn command(&self, words: &str) -> String {
+        let addresses: Vec<&str> = self.nodes.iter().map(|node| node.admin.as_str()).collect();
+        format!("driftkv {words} --admin {}", style::shell(addresses.join(",")))
+    }
+
+    fn open(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn admin(&self) -> Vec<AdminEndpoint> {
@@ -92,12 +123,17 @@ impl Target for KnownCluster {
 
     async fn apply(&self, experiment: &str) -> Result<String, Failure> {
         let parsed = chaos::parse(experiment, Path::new("experiment"))?;
+        self.open().insert(parsed.id.clone(), parsed.for_ms);
         let (_, verdict) = chaos::apply(&self.admin(), experiment, &parsed).await;
-        if let Err(Failure { exit: Exit::Unavailable, .. }) = &verdict {
+        let Err(failure) = verdict else { return Ok(parsed.id) };
+        if failure.exit == Exit::Unavailable {
             // The nodes that answered have taken the experiment.
             self.clear(&parsed.id).await;
+            return Err(failure.hint(chaos::who_is_up()));
         }
-        verdict.map(|()| parsed.id)
+        // A refused experiment has been cleared, and the failure says where that is not certain.
+        self.open().remove(&parsed.id);
+        Err(failure)
     }
 
     async fn clear(&self, id: &str) -> Vec<Evidence> {
@@ -113,6 +149,9 @@ impl Target for KnownCluster {
             }
         };
         let answers = admin::ask_all(&self.admin(), question).await;
+        if answers.iter().all(|(_, answer)| answer.is_ok()) {
+            self.open().remove(id);
+        }
         let evidence = |(node, answer): admin::Answer<v1::FaultStatus>| match answer {
             Ok(status) => Evidence::from_status(&node.name, id, &status),
             Err(error) => Evidence::without_counters(&node.name, State::Unknown(Failure::from(error).message)),

@@ -121,6 +121,8 @@ fn an_experiment_is_applied_shown_and_cleared_on_all_nodes() {
     let again = up.driftkv_reading(&["chaos", "apply", "-f", "-", "--id", "again"], cut.as_bytes()).ended(0);
     assert!(again.text().contains("experiment again for 1m"), "{}", again.text());
     assert!(apply(&cut.replace("id: cut", "id: again")).ended(0).text().contains("active already"));
+    let longer = cut.replace("id: cut", "id: again").replace("for: 1m", "for: 2m");
+    apply(&longer).ended(2).told(&["begun before with other content", "driftkv chaos clear again"]);
     up.driftkv(&["chaos", "clear"]).ended(0);
     up.driftkv(&["chaos", "clear", "nobody"]).ended(1).told(&["no experiment `nobody` is known here"]);
 

@@ -5,6 +5,7 @@
 //! Reading order: `harness`, then one file for each part of the command.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
+mod advice;
 mod backup;
 mod check;
 mod compose;
@@ -15,6 +16,7 @@ mod harness;
 mod history;
 mod holds;
 mod idle;
+mod interrupted;
 mod job;
 mod joining;
 mod load;

@@ -1,9 +1,9 @@
 //! The folder of an experiment. It holds `spec.yaml` (resolved), `about.json`, the report, and for
 //! each run `cells/CELL/seed-N/` with its files and `run.json`.
 //! Invariants: `run.json` is there if and only if its run is over and judged. An unfinished run is
-//! repeated as a whole.
+//! repeated as a whole. Only one command at a time works in a folder.
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -31,6 +31,8 @@ const PARENT: &str = "lab-runs";
 pub struct Folder {
     path: PathBuf,
     about: About,
+    /// The locked directory.
+    _lock: File,
 }
 
 impl Folder {
@@ -51,6 +53,7 @@ impl Folder {
                 .hint("Give --out a new directory. Nothing was started."));
         }
         fs::create_dir_all(&path).map_err(|error| Failure::io(&path, &error))?;
+        let lock = lock(&path)?;
         if out.is_none() {
             // The results must not be committed if this directory is inside a repository.
             let ignore = Path::new(PARENT).join(".gitignore");
@@ -64,7 +67,7 @@ impl Folder {
             is_quick: experiment.is_quick,
             environment: environment(&experiment.spec.cluster),
         };
-        let folder = Self { path, about };
+        let folder = Self { path, about, _lock: lock };
         let spec = serde_saphyr::to_string(&experiment.resolved).map_err(|error| Failure::failed(error.to_string()))?;
         folder.write(ABOUT, &serde_json::to_string_pretty(&folder.about).unwrap_or_default())?;
         // Order: `spec.yaml` comes last, because it marks the folder as one that can be continued.
@@ -84,7 +87,7 @@ impl Folder {
             serde_json::from_str(&about).map_err(|error| bad(format!("{}: {error}", path.join(ABOUT).display())))?;
         let experiment = Experiment::read(&text, &file.display().to_string(), Changes::default(), WHOLE)
             .map_err(|error| bad(error.to_string()))?;
-        Ok((experiment, Self { path: path.to_owned(), about }))
+        Ok((experiment, Self { path: path.to_owned(), about, _lock: lock(path)? }))
     }
 
     /// The path of the folder.
@@ -142,7 +145,18 @@ impl Folder {
 
     fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
         let path = self.path.join(name);
-        fs::write(&path, text).map_err(|error| Failure::io(&path, &error))
+        driftkv_typed::file::replace(&path, text).map_err(|error| Failure::io(&path, &error))
+    }
+}
+
+/// Locks the folder. A second command would take the current run for an abandoned one, and delete its files.
+fn lock(path: &Path) -> Result<File, Failure> {
+    let directory = File::open(path).map_err(|error| Failure::io(path, &error))?;
+    match directory.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(bad(format!("{}: another `lab run` still works in it", path.display()))
+            .hint("Wait for its end, or stop it. Nothing was started.")),
+        // Some file systems cannot lock a directory.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(directory),
     }
 }
 

@@ -19,12 +19,12 @@ use tokio::task::JoinHandle;
 
 use super::super::target::KnownCluster;
 use super::ends::Ends;
-use super::guard::{self, Guard};
 #[cfg(feature = "kubectl")]
 use super::kubernetes;
 use super::place::{self, KUBERNETES, Place};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
+use crate::guard::{self, Guard};
 use crate::input;
 use crate::signals::Signals;
 use crate::style;
@@ -196,13 +196,17 @@ impl Clusters {
         }
     }
 
-    /// Stops the running cluster if it is ours.
+    /// Stops the running cluster if it is ours. Otherwise says which faults may be left in it.
     pub async fn stop(&mut self) -> Result<(), Failure> {
         let own = match self.now.take() {
             Some((_, Running::Own(_, own))) => own,
             #[cfg(feature = "kubectl")]
             Some((_, Running::Kubernetes(running))) => return running.stop().await,
-            Some((_, Running::Known(_))) | None => return Ok(()),
+            Some((_, Running::Known(cluster))) => {
+                cluster.tell_left(|words| cluster.command(words));
+                return Ok(());
+            }
+            None => return Ok(()),
         };
         let _ = own.stop.send(());
         let killed = own.task.await.map_err(|error| Failure::failed(error.to_string()))?;
@@ -247,16 +251,18 @@ async fn connect(fields: &Map<String, Value>) -> Result<Running, Failure> {
     let list = fields.get(ENDPOINTS).and_then(Value::as_array).cloned().unwrap_or_default();
     let words = list.iter().filter_map(Value::as_str).map(str::to_owned).collect();
     let endpoints = Endpoints::of_clients(words)?;
-    Ok(Running::Known(KnownCluster::find(&endpoints, true).await))
+    let cluster = KnownCluster::find(&endpoints, true).await;
+    cluster.warn_of_active().await;
+    Ok(Running::Known(cluster))
 }
 
 async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Running, Failure> {
-    let directory = TempDir::with_prefix(guard::PREFIX);
+    let directory = TempDir::with_prefix(guard::LAB_PREFIX);
     let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
     let plan = Plan::at_free_ports(manifest, directory.path())?;
     plan.make_dirs()?;
     plan.cluster_file().write(directory.path())?;
-    let guard = Guard::start(directory.path())?;
+    let guard = Guard::start(["lab", "guard"], directory.path())?;
     let mut group = Group::start(&plan, program);
     let settled = tokio::select! {
         settled = settle::settle(&plan.nodes, plan.fixed()) => settled.map(drop).map_err(Failure::from),

@@ -1,11 +1,11 @@
-//! Ends the nodes of a laboratory that was killed (by SIGKILL, or for lack of memory) and could not
-//! end them itself.
+//! Ends the nodes of a laboratory or a demo that was killed (by SIGKILL, or for lack of memory) and
+//! could not end them itself.
 //! The guard is another process of this program. It waits for the end of its standard input, which
-//! comes when the laboratory ends in any way. A laboratory that ends in order writes a byte first.
+//! comes when the command ends in any way. A command that ends in order writes a byte first.
 //! Invariant: the guard kills only processes whose `--data` is within the cluster's temporary
 //! directory, and deletes only that directory.
-//! Not here: the end in order (`local`). Without /proc, on systems other than Linux, no process is
-//! killed.
+//! Not here: the end in order (`lab::run::local`, `demo::stage`). Without /proc, on systems other
+//! than Linux, no process is killed.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -17,27 +17,29 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::args::lab::GuardArgs;
 use crate::error::Failure;
 
-/// How the names of the clusters' temporary directories begin.
-pub const PREFIX: &str = "driftkv-lab-";
+/// How the names of the laboratory's temporary directories begin.
+pub const LAB_PREFIX: &str = "driftkv-lab-";
+/// How the name of the demo's temporary directory begins.
+pub const DEMO_PREFIX: &str = "driftkv-demo-";
 
 /// How long processes that are being started may take to get their command line.
 const STARTING_MAX: Duration = Duration::from_secs(1);
 
 /// The guard process.
+#[derive(Debug)]
 pub struct Guard(Child);
 
 impl Guard {
-    /// Starts to watch over the nodes with data in `directory`.
-    pub fn start(directory: &Path) -> Result<Self, Failure> {
+    /// Starts to watch over the nodes with data in `directory`. `words` are a command that calls [`watch`].
+    pub fn start(words: [&str; 2], directory: &Path) -> Result<Self, Failure> {
         let failed = |error| Failure::failed(format!("cannot start the guard of the nodes: {error}"));
         let me = std::env::current_exe().map_err(failed)?;
-        // The guard has a process group of its own. Ctrl-C is for the laboratory, which then ends
+        // The guard has a process group of its own. Ctrl-C is for the command, which then ends
         // the nodes in order.
         let mut command = Command::new(me);
-        command.args(["lab", "guard"]).arg(directory).process_group(0);
+        command.args(words).arg(directory).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         command.spawn().map(Self).map_err(failed)
     }
@@ -52,21 +54,18 @@ impl Guard {
     }
 }
 
-/// `driftkv lab guard`: waits for the end of the laboratory, then cleans up if the laboratory could
-/// not.
-pub fn watch(args: &GuardArgs) -> Result<(), Failure> {
-    let name = args.directory.file_name().map(|name| name.as_bytes()).unwrap_or_default();
-    if !name.starts_with(PREFIX.as_bytes()) {
-        return Err(Failure::usage(format!(
-            "{}: this is not a directory with nodes of a laboratory",
-            args.directory.display()
-        )));
+/// Waits for the end of the command that has started this process, then cleans up if that could not.
+pub fn watch(directory: &Path) -> Result<(), Failure> {
+    let name = directory.file_name().map(|name| name.as_bytes()).unwrap_or_default();
+    if ![LAB_PREFIX, DEMO_PREFIX].iter().any(|prefix| name.starts_with(prefix.as_bytes())) {
+        let why = format!("{}: this is not a directory with nodes of a laboratory or a demo", directory.display());
+        return Err(Failure::usage(why));
     }
     let ended_in_order = !matches!(std::io::stdin().read(&mut [0]), Ok(0));
     if !ended_in_order {
         // Order: kill first, because a running node would write into the directory that is deleted.
-        end_all(&args.directory);
-        let _ = fs::remove_dir_all(&args.directory);
+        end_all(directory);
+        let _ = fs::remove_dir_all(directory);
     }
     Ok(())
 }
@@ -128,7 +127,7 @@ mod tests {
 
     #[test]
     fn no_other_directory_is_watched_over() {
-        let home = GuardArgs { directory: "/home".into() };
-        assert!(watch(&home).is_err(), "it would be deleted");
+        let home = tempfile::tempdir().unwrap();
+        assert!(watch(home.path()).is_err(), "it would be deleted");
     }
 }
