@@ -137,7 +137,11 @@ impl Admin for AdminApi {
         request: Request<v1::EditLayoutRequest>,
     ) -> Result<Response<v1::EditLayoutReply>, Status> {
         self.fence.admit(request.metadata())?;
+        let has_newcomers = !request.get_ref().newcomers.is_empty();
         let propose = admin::edit(request.into_inner(), unix_ms()).map_err(Status::invalid_argument)?;
+        if has_newcomers {
+            place::check_growth(&self.identity).await.map_err(Status::failed_precondition)?;
+        }
         self.change_layout(propose).await
     }
 

@@ -47,16 +47,20 @@ pub struct Place {
     layout_version: u64,
     /// Whether the flags name another address.
     is_contradicted: bool,
+    /// Whether it started as the only member, which serves at any address.
+    was_alone: bool,
 }
 
 impl Place {
     /// The place of a node that starts with `layout`. Only a member that has peers can disturb anybody.
     pub fn of(layout: Option<&Layout>, me: Incarnation, config: &Config) -> Place {
-        let Some(layout) = layout.filter(|layout| layout.members.len() > 1) else { return Place::default() };
+        let Some(layout) = layout else { return Place::default() };
         let Some(member) = layout.member(me) else { return Place::default() };
+        let was_alone = layout.members.len() == 1;
         let listens = (!config.listen_peer.ip().is_unspecified()).then(|| config.listen_peer.to_string());
         Place {
-            finding: watch::Sender::new(Finding::Pending),
+            finding: watch::Sender::new(if was_alone { Finding::Home } else { Finding::Pending }),
+            was_alone,
             member_address: member.peer_address.clone(),
             layout_version: layout.version,
             is_contradicted: config.advertise_peer.clone().or(listens).is_some_and(|now| now != member.peer_address),
@@ -113,6 +117,22 @@ pub async fn search(identity: Arc<Identity>) {
         }
         tokio::time::sleep(SEARCH_INTERVAL).await;
     }
+}
+
+/// Refuses newcomers at a single member that is a copy or has moved. They would call it at the address in its
+/// layout, and draw its original into the new layout.
+pub async fn check_growth(identity: &Identity) -> Result<(), String> {
+    let (place, me, address) = (&identity.place, identity.incarnation(), &identity.place.member_address);
+    if !place.was_alone || identity.address(me).as_ref() != Some(address) {
+        return Ok(());
+    }
+    let is_original_running = match process_at(identity, me, address).await {
+        Some(process) if process != identity.process() => true,
+        None if place.is_contradicted => false,
+        _ => return Ok(()),
+    };
+    let advice = Displacement { member_address: address.clone(), is_original_running }.advice(&identity.name(me));
+    Err(format!("no node can join, and nothing was changed: {advice}"))
 }
 
 /// Takes the word of a person that members have moved to these addresses. This node may be one of them.

@@ -23,8 +23,8 @@ fn address(site: &Site, offset: u16) -> String {
     format!("127.0.0.1:{}", site.port + offset)
 }
 
-/// What a node says that must not start on the directory of n0.
-fn refusal_to_start(site: &Site, flags: &str) -> String {
+/// What a node says that must not start on the directory of n0, and ends with `code`.
+pub fn refusal_to_start(site: &Site, flags: &str, code: i32) -> String {
     let mut command = Command::new(program("driftkv-node"));
     command.args(flags.split(' ')).arg("--data").arg(site.directory.path().join("n0"));
     for (offset, use_of) in (0..).zip(["client", "peer", "admin", "metrics"]) {
@@ -32,7 +32,7 @@ fn refusal_to_start(site: &Site, flags: &str) -> String {
     }
     let mut node = Node::of(command.stderr(Stdio::piped()).spawn().unwrap(), site.port);
     let end = wait_for("the end of the node", || node.process.try_wait().unwrap().ok_or("it runs".to_owned()));
-    assert_eq!(end.code(), Some(1));
+    assert_eq!(end.code(), Some(code));
     let mut said = String::new();
     node.process.stderr.take().unwrap().read_to_string(&mut said).unwrap();
     said
@@ -52,7 +52,7 @@ fn a_single_node_refuses_flags_against_its_data_and_a_newcomer_that_would_cost_i
 
     drop(n0);
     let flags = format!("--replicas 1 {} --name n7 --mode leader --partitions 32", alone.join(" "));
-    let said = refusal_to_start(&site, &flags);
+    let said = refusal_to_start(&site, &flags, 1);
     for (flag, stored) in [("--name is n7", "n0"), ("--mode is leader", "leaderless"), ("--partitions is 32", "16")] {
         assert!(said.contains(&format!("{flag}, but the data has {stored}")), "{said}");
     }

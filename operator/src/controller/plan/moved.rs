@@ -37,9 +37,11 @@ pub(super) fn displaced(inputs: &Inputs<'_>, layout: &Layout) -> Option<Formatio
 }
 
 /// Has the members write their new addresses into the layout, because a restart forgets what they were told.
+/// A single member needs no declaration, because it talks to nobody. It takes no newcomers under its old address.
 pub(super) fn readdress(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     let names = &inputs.names;
-    let has_moved = |member: &&Member| is_declared(inputs) && member.peer_address != names.peer_address(&member.name);
+    let may_move = is_declared(inputs) || layout.members.len() == 1;
+    let has_moved = |member: &&Member| may_move && member.peer_address != names.peer_address(&member.name);
     let edit = |member: &Member| MemberEdit {
         incarnation: member.incarnation,
         client_address: Some(names.address(&member.name, CLIENT_PORT)),

@@ -250,3 +250,17 @@ fn copied_volumes_wait_until_a_person_declares_the_move_to_this_namespace() {
     (world.node(0).state, world.node(0).displacement) = ("serving".to_owned(), None);
     assert_eq!(world.edit().edits[0].peer_address, Some(here));
 }
+
+#[test]
+fn the_copy_of_a_single_node_gets_its_own_address_before_another_node_joins() {
+    let mut world = World::serving();
+    world.layout().members.truncate(1);
+    world.layout().replication_factor = 1;
+    world.layout().members[0].peer_address = "demo-0.demo-nodes.old.svc:7401".to_owned();
+    world.node(0).peers.clear();
+    (1..3).for_each(|ordinal| world.wipe(ordinal));
+    let (edit, here) = (world.edit(), world.names().peer_address("demo-0"));
+    assert_eq!((edit.edits[0].peer_address.as_ref(), edit.newcomers.len()), (Some(&here), 0));
+    world.layout().members[0].peer_address = here;
+    assert_eq!(world.edit().newcomers.len(), 1);
+}
