@@ -1,6 +1,6 @@
 //! The services of a node: `Kv` for clients, `Peer` for other nodes, `Admin` for operators, health
 //! and reflection beside `Kv` and `Admin`, and metrics over HTTP.
-//! A request is converted (`convert`) and handed to the engine (`driver`). The answer goes back as
+//! A request is converted (`driftkv_wire`) and handed to the engine (`driver`). The answer goes back as
 //! a reply, or as an error with all its numbers.
 //! Not here: what a request does, which core decides, and which port has which service (`server`).
 

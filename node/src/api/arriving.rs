@@ -16,7 +16,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use driftkv_proto::v1::{self, ErrorCode};
 use hyper::body::{Body as _, Frame};
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::Status;
@@ -31,9 +30,9 @@ const ROOM_BYTES_MIN: usize = 64 << 20;
 /// How long a request that has begun may go without another byte.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// gRPC puts a flag and a length before each message.
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 /// The methods whose callers send a stream of messages.
-const STREAMS: [&str; 4] = ["Session", "Foreground", "Background", "ServerReflectionInfo"];
+pub(super) const STREAMS: [&str; 4] = ["Session", "Foreground", "Background", "ServerReflectionInfo"];
 
 /// The service of a port. It gets only whole messages.
 #[derive(Clone)]
@@ -195,7 +194,7 @@ impl Drop for Arriving {
 }
 
 /// The length of the message with which `bytes` begin, if its prefix is there.
-fn length(bytes: &[u8]) -> Option<usize> {
+pub(super) fn length(bytes: &[u8]) -> Option<usize> {
     let [_, length @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()?;
     Some(u32::from_be_bytes(length) as usize)
 }
@@ -206,6 +205,5 @@ fn crowded_out() -> Status {
 
 /// Clients may send such a request again, as after any overload.
 fn dropped(why: String) -> Status {
-    let message = format!("{why}; it was dropped and had no effect");
-    status::status(&v1::Error { code: ErrorCode::Overloaded.into(), message, ..v1::Error::default() }, None)
+    status::overloaded(format!("{why}; it was dropped and had no effect"))
 }

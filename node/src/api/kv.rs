@@ -4,6 +4,7 @@
 //! Not here: decisions about a request, which core makes.
 
 mod oversize;
+mod service;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -14,10 +15,9 @@ use std::time::{Duration, Instant};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Put, Request};
 use driftkv_core::id::RequestId;
-use driftkv_proto::v1::ErrorCode;
-use driftkv_proto::v1::kv_server::{Kv, KvServer};
+use driftkv_proto::v1::kv_server::Kv;
 use driftkv_proto::v1::session_reply::Reply as Wire;
-use driftkv_proto::{FRAME_BYTES_MAX, REPLY_BYTES_MAX, v1};
+use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use prost::Message;
 use tokio::sync::Semaphore;
 use tonic::metadata::MetadataMap;
@@ -31,8 +31,7 @@ use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::page::Page;
 use driftkv_wire::traceparent::{self, Caller};
-use oversize::Explained;
-use session::Session;
+use service::KvService;
 
 /// How many bytes a request may have besides its bucket, key and value, for the context, ids and
 /// framing.
@@ -71,10 +70,8 @@ impl KvApi {
     }
 
     /// The service with its limits for messages.
-    pub fn into_service(self) -> Explained<KvServer<KvApi>> {
-        let (limits, request_bytes_max) = (self.cluster.limits, self.request_bytes_max());
-        let service = KvServer::new(self).max_decoding_message_size(request_bytes_max);
-        Explained::new(service.max_encoding_message_size(REPLY_BYTES_MAX), limits)
+    pub fn into_service(self) -> KvService {
+        KvService::new(self)
     }
 
     async fn put(&self, mut put: Put, metadata: &MetadataMap) -> Result<Response<v1::PutReply>, Status> {
@@ -90,7 +87,7 @@ impl KvApi {
 
 #[tonic::async_trait]
 impl Kv for KvApi {
-    type SessionStream = Session;
+    type SessionStream = tokio_stream::Empty<Result<v1::SessionReply, Status>>;
 
     async fn get(&self, request: tonic::Request<v1::GetRequest>) -> Result<Response<v1::GetReply>, Status> {
         let (metadata, extensions, request) = request.into_parts();
@@ -138,9 +135,10 @@ impl Kv for KvApi {
 
     async fn session(
         &self,
-        request: tonic::Request<Streaming<v1::SessionRequest>>,
-    ) -> Result<Response<Session>, Status> {
-        Ok(Response::new(Session::new(request.into_inner(), self.handle.clone(), self.cluster)))
+        _: tonic::Request<Streaming<v1::SessionRequest>>,
+    ) -> Result<Response<Self::SessionStream>, Status> {
+        // `KvService` takes sessions before they get here.
+        Err(Status::internal("a session has reached the generated server; this is a bug in driftkv"))
     }
 }
 
@@ -164,8 +162,7 @@ fn held<T: Message>(reply: T, connection: Option<&ConnectInfo>) -> Result<Respon
 }
 
 fn unread() -> Status {
-    let message = format!("this connection has left {} MiB of replies unread", UNSENT_BYTES_MAX >> 20);
-    status::status(&v1::Error { code: ErrorCode::Overloaded.into(), message, ..v1::Error::default() }, None)
+    status::overloaded(format!("this connection has left {} MiB of replies unread", UNSENT_BYTES_MAX >> 20))
 }
 
 /// What the client says about the trace of its call.

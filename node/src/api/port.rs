@@ -1,12 +1,13 @@
 //! The services of one port: `Kv` or `Admin`, and beside it health and reflection. The path of a
 //! call says which one it is for.
-//! For three services a comparison is enough. The router of tonic would add a web framework to the
-//! dependencies.
+//! Invariant: at most `STREAMS_MAX` streams are open, because each of them may rest for ever.
 //! Not here: the socket, and what the services do.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
@@ -15,11 +16,14 @@ use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::HealthService;
 use tonic_reflection::server::{v1, v1alpha};
 
+use super::arriving::STREAMS;
 use super::reflection::Reflection;
-use super::replies;
+use super::{replies, status};
 
 /// The largest request to health or reflection. Theirs have only a name, and they need no token.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
+/// How many sessions, watches of health and streams of reflection a port has open at most.
+const STREAMS_MAX: usize = 16_384;
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
@@ -29,6 +33,7 @@ pub struct Port<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> {
     service: S,
     health: HealthServer<HealthService>,
     reflection: Reflection<R, A>,
+    streams: Arc<Semaphore>,
 }
 
 impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
@@ -38,14 +43,16 @@ impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
             v1: reflection.v1.max_decoding_message_size(QUESTION_BYTES_MAX),
             v1alpha: reflection.v1alpha.max_decoding_message_size(QUESTION_BYTES_MAX),
         };
-        Port { service, health: health.max_decoding_message_size(QUESTION_BYTES_MAX), reflection }
+        let streams = Arc::new(Semaphore::new(STREAMS_MAX));
+        Port { service, health: health.max_decoding_message_size(QUESTION_BYTES_MAX), reflection, streams }
     }
 }
 
 impl<S: Clone, R: v1::ServerReflection, A: v1alpha::ServerReflection> Clone for Port<S, R, A> {
     /// A derived `Clone` would demand that `R` and `A` can be cloned too.
     fn clone(&self) -> Self {
-        Port { service: self.service.clone(), health: self.health.clone(), reflection: self.reflection.clone() }
+        let (reflection, streams) = (self.reflection.clone(), Arc::clone(&self.streams));
+        Port { service: self.service.clone(), health: self.health.clone(), reflection, streams }
     }
 }
 
@@ -66,6 +73,27 @@ where
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
+        let method = request.uri().path().rsplit('/').next().unwrap_or_default();
+        if method != "Watch" && !STREAMS.contains(&method) {
+            return self.route(request);
+        }
+        let Ok(place) = Arc::clone(&self.streams).try_acquire_owned() else {
+            let words = format!("this port has {STREAMS_MAX} streams open; close some, or use unary calls");
+            return Box::pin(std::future::ready(Ok(status::overloaded(words).into_http())));
+        };
+        let response = self.route(request);
+        Box::pin(async move { response.await.map(|response| replies::tie(response, place)) })
+    }
+}
+
+impl<S, R, A> Port<S, R, A>
+where
+    S: NamedService + Service<Request, Response = Response, Error = Infallible>,
+    S::Future: Send + 'static,
+    R: v1::ServerReflection,
+    A: v1alpha::ServerReflection,
+{
+    fn route(&mut self, request: Request) -> BoxFuture<Response, Infallible> {
         let name = request.uri().path().split('/').nth(1).unwrap_or_default();
         if name == S::NAME {
             let response = self.service.call(request);
@@ -89,15 +117,16 @@ where
 mod tests {
     #![allow(clippy::unwrap_used)]
     use driftkv_core::config::ClusterConfig;
+    use driftkv_proto::error::from_status;
     use driftkv_proto::v1::admin_client::AdminClient;
     use driftkv_proto::v1::kv_client::KvClient;
-    use driftkv_proto::v1::{GetRequest, StatusRequest, kv_server};
+    use driftkv_proto::v1::{ErrorCode, GetRequest, SessionRequest, StatusRequest, kv_server};
     use tokio::sync::watch;
     use tonic::Code;
     use tonic_health::pb::HealthCheckRequest;
     use tonic_health::pb::health_client::HealthClient;
 
-    use super::Port;
+    use super::{Port, STREAMS_MAX};
     use crate::api::health::Health;
     use crate::api::kv::KvApi;
     use crate::api::loopback::{connect, serve, soon};
@@ -120,5 +149,27 @@ mod tests {
         assert_eq!(stranger.code(), Code::Unimplemented);
         let words = "this port does not serve \"driftkv.v1.Admin\"; it serves driftkv.v1.Kv, health and reflection";
         assert_eq!(stranger.message(), words);
+    }
+
+    #[tokio::test]
+    async fn a_port_that_is_full_of_streams_serves_unary_calls_and_takes_a_stream_when_one_has_ended() {
+        let (handle, _inbox) = Handle::new();
+        let (_state, serving) = watch::channel(true);
+        let health = Health::new(serving, Turning::default(), Turning::default()).await;
+        let kv = KvApi::new(handle, ClusterConfig::default()).into_service();
+        let port = Port::new(kv, health.service(), reflection(kv_server::SERVICE_NAME).unwrap());
+        let streams = port.streams.clone();
+        streams.forget_permits(STREAMS_MAX - 2);
+        let channel = connect(&serve(port).await).await;
+        let (mut kv, mut health) = (KvClient::new(channel.clone()), HealthClient::new(channel));
+        let silence = tokio_stream::pending::<SessionRequest>;
+        let _session = soon(kv.session(silence())).await.unwrap();
+        let watching = soon(health.watch(HealthCheckRequest::default())).await.unwrap();
+        let refusal = from_status(&soon(kv.session(silence())).await.unwrap_err(), true);
+        assert_eq!((refusal.code, refusal.maybe_applied), (ErrorCode::Overloaded, false));
+        soon(health.check(HealthCheckRequest::default())).await.unwrap();
+        drop(watching);
+        drop(soon(streams.acquire()).await.unwrap());
+        soon(kv.session(silence())).await.unwrap();
     }
 }

@@ -50,18 +50,23 @@ impl Drop for Share {
 /// together.
 pub fn keep(mut response: http::Response<Body>) -> http::Response<Body> {
     match response.extensions_mut().remove::<Held>() {
-        Some(held) => response.map(|body| Body::new(Keeping { body, _held: held })),
+        Some(held) => tie(response, held),
         None => response,
     }
 }
 
-/// A body with its held bytes. The server drops it only after everything has left.
-struct Keeping {
-    body: Body,
-    _held: Held,
+/// Keeps `held` for as long as the body of `response`.
+pub fn tie<T: Send + Unpin + 'static>(response: http::Response<Body>, held: T) -> http::Response<Body> {
+    response.map(|body| Body::new(Keeping { body, _held: held }))
 }
 
-impl hyper::body::Body for Keeping {
+/// A body with what it holds. The server drops it only after everything has left.
+struct Keeping<T> {
+    body: Body,
+    _held: T,
+}
+
+impl<T: Unpin> hyper::body::Body for Keeping<T> {
     type Data = Bytes;
     type Error = tonic::Status;
 

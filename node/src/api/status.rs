@@ -41,6 +41,11 @@ pub fn failed(failure: &Failure) -> Status {
     status(&answer::error(failure), field)
 }
 
+/// The answer to a call that was refused for lack of room, and has had no effect.
+pub fn overloaded(message: String) -> Status {
+    status(&v1::Error { code: ErrorCode::Overloaded.into(), message, ..v1::Error::default() }, None)
+}
+
 /// The answer for `error`. If a field of the request is wrong, `field` has its name and what is
 /// wrong with it.
 pub fn status(error: &v1::Error, field: Option<(&str, String)>) -> Status {

@@ -10,6 +10,7 @@ mod half_sent;
 mod idle;
 mod one_way;
 mod proxy;
+mod resting;
 mod silent;
 mod slow;
 mod unary;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::task::Waker;
 
 use driftkv_proto::error::from_status;
+use driftkv_proto::v1::ErrorCode;
 use prost::Message;
 use prost_types::FileDescriptorSet;
 use tokio::sync::mpsc;

@@ -11,7 +11,6 @@ use driftkv_proto::error::ERROR_TRAILER;
 use driftkv_proto::v1::{self, ErrorCode};
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
-use tonic::server::NamedService;
 use tonic::{Code, Status};
 
 use crate::api::status;
@@ -28,10 +27,6 @@ impl<S> Explained<S> {
     pub fn new(service: S, limits: Limits) -> Explained<S> {
         Explained { service, limits }
     }
-}
-
-impl<S: NamedService> NamedService for Explained<S> {
-    const NAME: &'static str = S::NAME;
 }
 
 impl<S> Service<http::Request<Body>> for Explained<S>

@@ -10,6 +10,8 @@
 //! cannot be read or if the engine ends. No timer delays a reply. If a client uses a number for two
 //! requests at once, both are answered under that number.
 
+mod frames;
+
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -22,13 +24,14 @@ use driftkv_proto::v1::{SessionReply, SessionRequest};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::oversize;
 use crate::driver::{Handle, Outcome, ReplyTo};
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::traceparent;
+pub use frames::{Replies, Requests};
 
 /// How many requests of one session the engine may have at a time.
 pub const IN_FLIGHT_MAX: usize = 1_024;
@@ -43,7 +46,7 @@ const REPLY_BYTES_FIRST: usize = 256 << 10;
 pub struct Session {
     /// The client's requests. `None` means that the client has ended them or that they cannot be
     /// read any more.
-    requests: Option<Streaming<SessionRequest>>,
+    requests: Option<Requests>,
     /// Why the requests cannot be read. The client gets this error after all earlier requests are
     /// answered.
     end: Option<Status>,
@@ -60,7 +63,7 @@ pub struct Session {
 
 impl Session {
     /// A session that hands its requests to the engine behind `handle`, a node of `cluster`.
-    pub fn new(requests: Streaming<SessionRequest>, handle: Handle, cluster: ClusterConfig) -> Session {
+    pub fn new(requests: Requests, handle: Handle, cluster: ClusterConfig) -> Session {
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
         let mut serving = handle.serving();
         let engine = Box::pin(async move { while serving.changed().await.is_ok() {} });

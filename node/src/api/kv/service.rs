@@ -1,0 +1,66 @@
+//! Gives each call of `Kv` to what serves it. The generated server takes the unary calls, and a
+//! session reads and writes its own frames (`session/frames` says why).
+//! Not here: what the calls do.
+
+use std::convert::Infallible;
+use std::task::{Context, Poll};
+
+use driftkv_proto::REPLY_BYTES_MAX;
+use driftkv_proto::v1::kv_server::{KvServer, SERVICE_NAME};
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service, http};
+use tonic::metadata::GRPC_CONTENT_TYPE;
+use tonic::server::NamedService;
+
+use super::KvApi;
+use super::oversize::Explained;
+use super::session::{Replies, Requests, Session};
+
+const SESSION_PATH: &str = "/driftkv.v1.Kv/Session";
+
+/// The service with its limits for messages.
+#[derive(Clone, Debug)]
+pub struct KvService {
+    api: KvApi,
+    generated: Explained<KvServer<KvApi>>,
+}
+
+impl KvService {
+    pub(super) fn new(api: KvApi) -> KvService {
+        let generated = KvServer::new(api.clone())
+            .max_decoding_message_size(api.request_bytes_max())
+            .max_encoding_message_size(REPLY_BYTES_MAX);
+        KvService { generated: Explained::new(generated, api.cluster.limits), api }
+    }
+
+    fn session(&self, body: Body) -> http::Response<Body> {
+        let requests = Requests::new(body, self.api.request_bytes_max());
+        let session = Session::new(requests, self.api.handle.clone(), self.api.cluster);
+        let mut response = http::Response::new(Body::new(Replies::new(session)));
+        response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        response
+    }
+}
+
+impl NamedService for KvService {
+    const NAME: &'static str = SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for KvService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<http::Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.generated.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        // The generated server refuses compression in the way that clients know.
+        let is_plain = request.headers().get("grpc-encoding").is_none_or(|encoding| encoding == "identity");
+        if is_plain && request.uri().path() == SESSION_PATH {
+            return Box::pin(std::future::ready(Ok(self.session(request.into_body()))));
+        }
+        self.generated.call(request)
+    }
+}
