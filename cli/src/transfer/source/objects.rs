@@ -8,8 +8,8 @@ use std::io::{self, BufRead, ErrorKind};
 const RECORD_BYTES_MAX: usize = 512 << 20;
 /// The most bytes of one string or number. No cluster takes values above 16 MiB, which base64 makes a third longer.
 const WORD_BYTES_MAX: usize = 24 << 20;
-/// The most objects in one record.
-const OBJECTS_MAX: usize = 1 << 20;
+/// The most objects and commas in one record. Each part takes far more memory than its text once it is parsed.
+const PARTS_MAX: usize = 1 << 20;
 /// A record has a list, which has objects.
 const DEPTH_MAX: usize = 3;
 
@@ -38,7 +38,7 @@ pub struct Objects {
 struct Object {
     bytes: Vec<u8>,
     depth: usize,
-    objects: usize,
+    parts: usize,
     word_bytes: usize,
     is_in_string: bool,
     is_escaped: bool,
@@ -89,9 +89,9 @@ impl Objects {
 
 impl Object {
     fn reserve(&mut self, bytes: usize) -> Result<(), Flaw> {
-        if self.bytes.len() + bytes > RECORD_BYTES_MAX || self.objects > OBJECTS_MAX {
+        if self.bytes.len() + bytes > RECORD_BYTES_MAX || self.parts > PARTS_MAX {
             let mebibytes = RECORD_BYTES_MAX >> 20;
-            return Err(Flaw::Wrong(format!("a record has at most {mebibytes} MiB and {OBJECTS_MAX} values")));
+            return Err(Flaw::Wrong(format!("a record has at most {mebibytes} MiB and {PARTS_MAX} fields and values")));
         }
         if self.word_bytes > WORD_BYTES_MAX {
             return Err(Flaw::Wrong("a key or a value is above 16 MiB, which no cluster takes".to_owned()));
@@ -105,9 +105,10 @@ impl Object {
             0 => return Err(Flaw::Cut("the file has zero bytes here, as after a crash")),
             b'\n' | b'\r' if self.is_in_string => return Ok(true),
             _ if self.is_in_string => self.take_in_string(byte),
-            b'{' => (self.depth, self.objects) = (self.depth + 1, self.objects + 1),
+            b'{' => (self.depth, self.parts) = (self.depth + 1, self.parts + 1),
             _ if self.bytes.is_empty() => return between(byte).map(|()| false),
             b'[' => self.depth += 1,
+            b',' => self.parts += 1,
             b'}' | b']' => self.depth -= 1,
             b'"' => (self.is_in_string, self.word_bytes) = (true, 0),
             b' ' | b'\t' | b'\n' | b'\r' => {
@@ -157,6 +158,13 @@ mod tests {
             assert_eq!((objects.next().unwrap().unwrap().as_str(), objects.first_line), (expected, line));
         }
         assert_eq!(objects.next().unwrap(), None);
+    }
+
+    #[test]
+    fn a_long_list_is_refused_before_it_is_parsed() {
+        let text = format!(r#"{{"expiresAtMs":[{}1]}}"#, "1,".repeat(2 * super::PARTS_MAX));
+        let flaw = Objects::new(Box::new(BufReader::new(std::io::Cursor::new(text)))).next().unwrap_err();
+        assert!(format!("{flaw:?}").contains("fields and values"), "{flaw:?}");
     }
 
     #[test]
