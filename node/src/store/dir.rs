@@ -50,6 +50,11 @@ pub enum DirError {
         "data directory {0} has a database but no file `incarnation`. Put back a copy of the file, which never changes. If there is none: {LOST}"
     )]
     NoIncarnation(PathBuf),
+    /// The directory has a `db`, but no node has ever opened it.
+    #[error(
+        "data directory {0} holds a `db` that no node has made. Choose another directory. If it is a node's database, put back the file `incarnation`"
+    )]
+    Foreign(PathBuf),
 }
 
 /// An open, locked data directory.
@@ -64,6 +69,10 @@ impl DataDir {
     /// Opens `path`. If it is empty or absent, it is created with a fresh incarnation.
     pub fn open(path: &Path) -> Result<DataDir, DirError> {
         let io = |error| DirError::Io { path: path.to_owned(), error };
+        let has = |name: &str| path.join(name).exists();
+        if has("db") && !["LOCK", INCARNATION, WRITTEN].into_iter().any(has) && !super::anew::is_ordered(path) {
+            return Err(DirError::Foreign(path.to_owned()));
+        }
         make(path).map_err(io)?;
         let lock = File::create(path.join("LOCK")).map_err(io)?;
         take(&lock).map_err(|error| match error {

@@ -70,3 +70,21 @@ fn a_node_has_its_data_after_a_refused_restore_and_after_errors_of_the_system() 
     let _empty = start(&[]);
     assert_eq!(fs::read_to_string(data.join("aside-1/incarnation")).unwrap(), second);
 }
+
+#[test]
+fn a_node_leaves_a_directory_alone_whose_db_is_none_of_its_own() {
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_base_port());
+    fs::create_dir(directory.path().join("db")).unwrap();
+    fs::write(directory.path().join("db/schema.sql"), "mine").unwrap();
+    let mut command = Command::new(program("driftkv-node"));
+    command.args(["--name", "n0", "--start-anew", "--data"]).arg(directory.path()).stderr(Stdio::piped());
+    for (offset, name) in (0..).zip(["client", "peer", "admin", "metrics"]) {
+        command.args([format!("--listen-{name}"), format!("127.0.0.1:{}", port + offset)]);
+    }
+    let mut node = Node::of(command.spawn().unwrap(), port);
+    let end = wait_for("the end of the node", || node.process.try_wait().unwrap().ok_or("it runs".to_owned()));
+    let said = std::io::read_to_string(node.process.stderr.take().unwrap()).unwrap();
+    assert!(end.code() == Some(1) && said.contains("Choose another directory"), "{said}");
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
+    assert_eq!(fs::read_to_string(directory.path().join("db/schema.sql")).unwrap(), "mine");
+}
