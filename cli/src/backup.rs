@@ -117,10 +117,14 @@ async fn release(view: &View, meant: Option<u64>) -> Result<(), Failure> {
         if let Some(names) = end(&holders, id).await {
             let failure = Failure::unavailable(format!("hold {id:016x} could not be released at {names}"));
             outcome = Err(failure.hint(format!("When they answer again, run:\n  {}", to_release(id))));
-        } else if let Some(names) = unheld(view, id) {
+        } else if unheld(view, id).is_some() {
+            let lacks = |node| view.node(node).is_some_and(|(_, status)| status.hold.is_none_or(|hold| hold.id != id));
+            let missing = members_without(view, |node| !lacks(node)).map(|names| format!("was not found at {names}"));
+            let unknown = silent(view).map(|names| format!("is not confirmed by {names}, which did not answer"));
+            let what = missing.into_iter().chain(unknown).collect::<Vec<_>>().join(", and ");
             let released =
                 if holders.is_empty() { String::new() } else { format!(" is released at {}, but", listed(&holders)) };
-            let failure = Failure::failed(format!("hold {id:016x}{released} was not found at {names}"));
+            let failure = Failure::failed(format!("hold {id:016x}{released} {what}"));
             outcome = outcome.and(Err(failure.hint(no_backup(silent(view)))));
         } else {
             style::print(format!("hold {id:016x} is released; it lasted at all members\n"))?;

@@ -4,7 +4,7 @@
 //! configured twice, and nothing can differ.
 //! Not here: the steps of a bootstrap (`driftkv_admin::settle`), which this command shares with `up`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::args::{BootstrapArgs, Output};
 use crate::endpoints::Endpoints;
-use crate::error::Failure;
+use crate::error::{Exit, Failure};
 use crate::layout::{reach, settings};
 use crate::leader;
 use crate::style::{self, count, hex};
@@ -57,7 +57,14 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
         style::note(&format!("warning: {line}"));
     }
     let StartedWith { partitions, replication_factor, .. } = common;
-    let settled = settle::settle(&nodes, Fixed { mode: common.mode(), partitions, replication_factor }).await?;
+    let settled = settle::settle(&nodes, Fixed { mode: common.mode(), partitions, replication_factor }).await;
+    let settled = settled.map_err(|error| match Failure::from(error) {
+        failure if failure.exit == Exit::Unavailable => {
+            failure.and_hint("Some nodes may have the layout or the new addresses. Repeat this command to finish.")
+        }
+        failure => failure,
+    })?;
+    warn_of_unnamed(&statuses);
     style::print(match args.output {
         Output::Text => {
             let nodes = count(nodes.len() as u64, "node");
@@ -75,6 +82,17 @@ pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
             style::one_for_programs(args.output, &json)?
         }
     })
+}
+
+/// Names the members that were left out, because the result says nothing about them.
+fn warn_of_unnamed(statuses: &[StatusReply]) {
+    let peers = statuses.iter().flat_map(|status| &status.peers);
+    let unnamed = peers.filter(|peer| statuses.iter().all(|status| status.incarnation != peer.incarnation));
+    let names: BTreeSet<&str> = unnamed.map(|peer| peer.name.as_str()).collect();
+    if !names.is_empty() {
+        let names = names.into_iter().collect::<Vec<_>>().join(", ");
+        style::note(&style::one_line(&format!("warning: these members were not named, and so not asked: {names}")));
+    }
 }
 
 /// How the nodes became a cluster, for a person. `who` is the word for those that serve.

@@ -47,6 +47,9 @@ pub struct NodeEntry {
     pub name: String,
     /// The node's zone; may be empty.
     pub zone: String,
+    /// Whether the layout may not have this zone yet, so that the next start must see to that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_zone_new: bool,
     /// `HOST:PORT` for clients.
     pub client: String,
     /// `HOST:PORT` for peers.

@@ -4,6 +4,7 @@
 //! and the watch over the nodes.
 //! Not here: what each step does (`plan`, `data_dir`, `group`, `restoring`, `resume`, `resize`).
 
+pub mod anew;
 pub mod data_dir;
 pub mod group;
 pub mod lock;
@@ -14,13 +15,14 @@ mod resize;
 mod restoring;
 mod resume;
 
+use std::fs;
 use std::path::Path;
 use std::pin::pin;
 
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX};
 
 use crate::args::UpArgs;
-use crate::cluster_file::ClusterFile;
+use crate::cluster_file::{self, ClusterFile};
 use crate::endpoints;
 use crate::error::Failure;
 use crate::input;
@@ -43,6 +45,7 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     };
     let path = endpoints::data_dir(args.data.as_deref());
     if args.dry_run {
+        data_dir::check_ours(&path)?;
         let words = match make_plan(args, &manifest, &path)? {
             (plan, Some(before)) => resize::preview(&plan, &before).await,
             (plan, None) => {
@@ -62,13 +65,15 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     }
     let data = DataDir::open(&path)?;
     let (mut plan, before) = make_plan(args, &manifest, data.path())?;
-    plan.check_ports()?;
+    // Order: nodes that still run have taken the ports, and other ports would not help.
     plan.check_idle()?;
+    plan.check_ports()?;
     if let Some(before) = before.as_ref().filter(|_| !args.restore) {
         original::check_absent(&plan, before).await?;
     }
     let program = process::find_program()?;
     let mut signals = Signals::new()?;
+    let has_data = !data_dir::nodes_in(data.path()).is_empty();
     let restore = Restoring::find(data.path(), &plan, args.restore)?;
     plan.make_dirs()?;
     if let Some(Restoring { name, .. }) = &restore {
@@ -82,7 +87,8 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     let claim = data.claim()?;
     style::print_text(&plan.headline(before.is_some()))?;
     let outcome = run_nodes(&plan, &program, &mut signals, restore.as_ref(), args.accept_loss).await;
-    let (Err(failure), Some(before), None) = (&outcome, before, restore) else { return outcome };
+    let (Err(failure), None) = (&outcome, restore) else { return outcome };
+    let Some(before) = before else { return Err(give_up_first(data.path(), has_data, failure.clone())) };
     // After a start that has failed, the next one must still see what the manifest and the flags change.
     if before != cluster {
         before.write(data.path())?;
@@ -94,6 +100,20 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     let advice = "The directory keeps its old ports. Start it without --base-port, and mend this there first.\n\
                   If it is a copy, add --restore instead.";
     Err(failure.clone().and_hint(advice))
+}
+
+/// Adds to the `failure` of a start without a `cluster.json` what is left. If the directory `had_data`, the
+/// manifest may not be the one of that data, and the new file would keep the right one out.
+fn give_up_first(data: &Path, had_data: bool, failure: Failure) -> Failure {
+    let file = data.join(cluster_file::NAME);
+    let left = match had_data.then(|| fs::remove_file(&file)) {
+        None => {
+            format!("{} is left, with nodes that have no keys. The same command goes on with them.", data.display())
+        }
+        Some(Ok(())) => "The nodes keep their data. Give -f the manifest that it was made with.".to_owned(),
+        Some(Err(error)) => format!("{} is left ({error}). Delete it.", file.display()),
+    };
+    failure.and_hint(&left)
 }
 
 /// Starts the nodes, and stops them when a signal comes or they cannot become a cluster.
@@ -152,6 +172,8 @@ fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, O
         plan.check_resumes(before)?;
         plan.keep_surplus(before)?;
         plan.note_zones(before);
+    } else {
+        data_dir::check_names(data, &plan)?;
     }
     Ok((plan, before))
 }
@@ -159,6 +181,9 @@ fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, O
 /// Prints what happens until a signal comes.
 async fn watch(plan: &Plan, group: &mut Group, signals: &mut Signals, resumed: Resumed) {
     let paint = Paint::stdout();
+    if !resumed.needs_resize && plan.nodes.iter().any(|node| node.is_zone_new) {
+        end_changes(plan, group);
+    }
     say(&plan.table(paint, group.pids()));
     say(&style::lines(&format!("{}\n{}", resumed.words, plan.next_steps())));
     let (mut resize, mut is_resizing) = (pin!(resize::run(plan)), resumed.needs_resize);
@@ -168,17 +193,18 @@ async fn watch(plan: &Plan, group: &mut Group, signals: &mut Signals, resumed: R
             event = group.next() => say(&(told(paint, plan, &event) + "\n")),
             outcome = &mut resize, if is_resizing => {
                 is_resizing = false;
-                end_resize(plan, group);
+                end_changes(plan, group);
                 say(&outcome);
             }
         }
     }
 }
 
-/// Stops the nodes that have left. If `cluster.json` cannot be written, the next `up` starts and stops them again.
-fn end_resize(plan: &Plan, group: &Group) {
+/// Notes that the layout is that of the manifest, and stops the nodes that have left. If `cluster.json` cannot
+/// be written, the next `up` starts and stops them again.
+fn end_changes(plan: &Plan, group: &Group) {
     group.truncate(plan.wanted().len());
-    if let Err(failure) = plan.forget_surplus() {
+    if let Err(failure) = plan.note_settled() {
         say(&format!("{failure}\n"));
     }
     for node in plan.surplus() {

@@ -95,6 +95,12 @@ fn members<N: Candidate>(
             style::note(&style::one_line(&format!("{name} is left out, because it was no member at the backup")));
             continue;
         };
+        if old.name != *name {
+            style::note(&style::one_line(&format!(
+                "warning: {name} has the copy of {}, and takes its place",
+                old.name
+            )));
+        }
         // Other zones and capacities would move partitions. `layout set` can change them afterwards.
         let member = Some(Member { zone: old.zone.clone(), capacity: old.capacity, ..node.member(status.incarnation) });
         members.push(RestoredMember {

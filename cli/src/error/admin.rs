@@ -66,7 +66,11 @@ fn hint(error: &Error) -> String {
             "--endpoint takes a client port, and --admin an admin port, which is usually the client port + 2."
         }
         Error::Nobody(errors) => return hint_for_all(errors),
-        Error::Restoring { .. } => "Finish the restore first.",
+        Error::Restoring { .. } if program::is_plugin() => "Finish the restore first.",
+        Error::Restoring { .. } => {
+            "Finish the restore first: run `driftkv restore` with all nodes. If the node is no copy, start it \
+             without --restore."
+        }
         Error::Displaced { .. } => "Nothing was changed.",
         Error::NoProposer { .. } => "A majority of the members must run with their data.",
         Error::Overdue { log: Some(log), .. } => return log_tail(log),

@@ -159,18 +159,20 @@ pub fn check(layout: &Layout, status: &StatusReply) -> Result<(), Failure> {
     };
     let has = flags(with.mode(), with.partitions, with.replication_factor);
     let needs = flags(layout.mode(), layout.partitions, layout.replication_factor);
-    let why = if status.moves.is_none() {
-        format!("it runs release {}, whose members cannot change", status.version)
+    let (why, way_out) = if status.moves.is_none() {
+        (format!("it runs release {}, whose members cannot change", status.version), "Upgrade it.")
     } else if !status.cluster_id.is_empty() && status.cluster_id != layout.cluster_id {
-        "it belongs to another cluster".to_owned()
+        ("it belongs to another cluster".to_owned(), "Name another node, or start one with an empty directory.")
     } else if !matches!(status.state(), NodeState::Empty | NodeState::Retired) {
-        format!("it is {}, and must be empty or retired", status.state)
+        let way_out = "A node that was removed retires once it reaches most members, so repeat this then. \
+                       Otherwise start it with an empty directory.";
+        (format!("it is {}, and must be empty or retired", status.state), way_out)
     } else if has != needs {
-        format!("it was started with {has}, and the cluster needs {needs}")
+        (format!("it was started with {has}, and the cluster needs {needs}"), "Start it with those flags.")
     } else {
         return Ok(());
     };
-    Err(Failure::usage(format!("{name} cannot join: {why}")).hint("Nothing was changed."))
+    Err(Failure::usage(format!("{name} cannot join: {why}")).hint(format!("{way_out} Nothing was changed.")))
 }
 
 /// An incarnation for dry runs, in place of one that may not exist yet.

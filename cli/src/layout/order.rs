@@ -3,7 +3,7 @@
 
 use driftkv_admin::NodeState;
 use driftkv_admin::view::{View, has};
-use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, MemberEdit, Mode};
+use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, Member, MemberEdit, Mode};
 
 use super::{advice, history, member, names, preview, progress};
 use crate::args::layout::{DrainArgs, MoveArgs, RemoveArgs};
@@ -100,7 +100,23 @@ pub async fn carry_out(view: &View, request: EditLayoutRequest, how: MoveArgs) -
     let joiners: Vec<u64> = request.newcomers.iter().map(|member| member.incarnation).collect();
     let leavers = request.edits.iter().filter(|edit| edit.duty() == Duty::Leave);
     let leavers: Vec<u64> = leavers.map(|edit| edit.incarnation).collect();
-    progress::follow(&view.asked, reply.version, [&joiners, &leavers], how.timeout).await.map(Some)
+    let warning = goes_on(view, &request);
+    progress::follow(&view.asked, reply.version, [&joiners, &leavers], how.timeout, &warning).await.map(Some)
+}
+
+/// Says that Ctrl-C does not undo a change, and what does if members give up their partitions. A signal needs
+/// no handler then, and still ends a script that runs the command in a loop.
+fn goes_on(view: &View, request: &EditLayoutRequest) -> String {
+    let gives_up = |member: &&Member| {
+        let mut edits = request.edits.iter().filter(|edit| edit.incarnation == member.incarnation);
+        edits.any(|edit| matches!(edit.duty(), Duty::Leave | Duty::Drain))
+    };
+    let givers: Vec<String> = view.layout.members.iter().filter(gives_up).map(|member| shell(&member.name)).collect();
+    let words = "waiting; the change goes on even if this command is stopped";
+    if givers.is_empty() {
+        return words.to_owned();
+    }
+    format!("{words}, and `{}` undoes it", program::command(&format!("layout drain {} --undo", givers.join(" "))))
 }
 
 /// Prints how many partitions these members own.

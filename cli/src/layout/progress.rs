@@ -38,13 +38,15 @@ impl Ticker {
 }
 
 /// Waits until a layout from `version` on is settled, the `joiners` serve and the `leavers` may be switched
-/// off. Reports the progress on stderr.
+/// off. Reports the progress on stderr, after a `warning` if there is anything to wait for.
 pub async fn follow(
     nodes: &[AdminEndpoint],
     version: u64,
     [joiners, leavers]: [&[u64]; 2],
     limit: Option<Duration>,
+    warning: &str,
 ) -> Result<View, Failure> {
+    let mut warning = Some(warning);
     let (began, mut heard, mut ticker) = (Instant::now(), Instant::now(), Ticker::default());
     let goes_on = format!("The change goes on. `{}` shows how far it is.", program::command("status"));
     loop {
@@ -59,6 +61,9 @@ pub async fn follow(
         };
         if heard.elapsed() >= SILENCE_MAX || limit.is_some_and(|limit| began.elapsed() >= limit) {
             return Err(Failure::unavailable(format!("stopped waiting: {open}")).hint(goes_on));
+        }
+        if let Some(warning) = warning.take() {
+            style::note(&one_line(warning));
         }
         // Nobody has reached a newcomer in its first moments, and that is no reason to worry.
         if began.elapsed() >= PAUSE / 2 && ticker.admits(&open) {

@@ -2,14 +2,12 @@
 //! Invariants: a member that serves is never replaced. No directory is put aside before the members have
 //! agreed to a dry run, and none with data is ever deleted.
 
-use std::fs;
 use std::path::PathBuf;
 
 use driftkv_admin::settle::Candidate;
 use driftkv_admin::view::{Node, View, has};
 use driftkv_admin::{AdminEndpoint, NodeState};
 use driftkv_proto::v1::{EditLayoutRequest, Layout, Member};
-use tempfile::TempPath;
 
 use super::{history, join, member, named, order, reach, settings};
 use crate::args::layout::ReplaceArgs;
@@ -19,7 +17,8 @@ use crate::error::Failure;
 use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, count, lines, shell};
-use crate::up::plan::{START_ANEW, node_data};
+use crate::up::plan::node_data;
+use crate::up::{anew, lock};
 
 /// Where the new member comes from.
 enum Heir {
@@ -35,7 +34,10 @@ pub async fn run(args: &ReplaceArgs, endpoints: &Endpoints, view: View) -> Resul
     let mut signals = Signals::new()?;
     tokio::select! {
         outcome = replace(args, endpoints, view) => outcome,
-        () = signals.next() => Err(Failure::failed("interrupted; a change that the members have agreed to goes on")),
+        () = signals.next() => {
+            let failure = Failure::failed("interrupted; a change that the members have agreed to goes on");
+            Err(failure.hint("Repeat this command to finish the replacement."))
+        }
     }
 }
 
@@ -63,20 +65,35 @@ async fn replace(args: &ReplaceArgs, endpoints: &Endpoints, mut view: View) -> R
     }
     order::propose(&view, EditLayoutRequest { dry_run: true, ..request.clone() }).await?;
     for (member, heir) in request.newcomers.iter().zip(&heirs) {
-        if let Heir::Running(node) = heir {
-            settings::check(&view, &node.1, args.allow_other_settings)?;
-            reach::of_newcomer(&view, node, member).await.map_or(Ok(()), |gap| Err(join::unreached(&gap)))?;
+        match heir {
+            Heir::Running(node) => {
+                settings::check(&view, &node.1, args.allow_other_settings)?;
+                reach::of_newcomer(&view, node, member).await.map_or(Ok(()), |gap| Err(join::unreached(&gap)))?;
+            }
+            Heir::Local(at, data) => anew::check(&at.name, data).await?,
         }
     }
+    let mut aside = Vec::new();
     if !args.moves.dry_run {
-        for (member, heir) in request.newcomers.iter_mut().zip(heirs) {
-            member.incarnation = heir.emptied(&view.layout).await?;
+        for (member, heir) in request.newcomers.iter_mut().zip(&heirs) {
+            member.incarnation = heir.emptied(&view.layout).await.map_err(|failure| with_rest(failure, &aside))?;
+            if matches!(heir, Heir::Local(..)) {
+                aside.push(member.name.clone());
+            }
         }
     }
-    match order::carry_out(&view, request, args.moves).await? {
+    match order::carry_out(&view, request, args.moves).await.map_err(|failure| with_rest(failure, &aside))? {
         Some(end) => order::print_shares(&end, &names),
         None => Ok(()),
     }
+}
+
+/// Adds to a failure that these nodes have put their data `aside`.
+fn with_rest(failure: Failure, aside: &[String]) -> Failure {
+    if aside.is_empty() {
+        return failure;
+    }
+    failure.and_hint(&format!("The old data of {} is aside already. Repeat this command to finish.", aside.join(", ")))
 }
 
 /// The nodes that --with names.
@@ -154,6 +171,11 @@ fn find_heir(old: &Member, args: &ReplaceArgs, endpoints: &Endpoints, view: &Vie
     }
     let entry = endpoints.file.iter().flat_map(|file| &file.nodes).find(|node| node.name == old.name);
     if let Some((entry, data)) = entry.zip(endpoints.data.as_ref()) {
+        if lock::is_abandoned(data) {
+            let message = format!("no `driftkv up` runs on {}, so nothing would start {}", data.display(), old.name);
+            return Err(Failure::unavailable(message)
+                .hint("Stop the nodes that it has left, start it again, and repeat this. Nothing was changed."));
+        }
         let [client_address, peer_address, admin_address] =
             [&entry.client, &entry.peer, &entry.admin].map(String::clone);
         let new = Member { client_address, peer_address, admin_address, ..old.clone() };
@@ -186,17 +208,13 @@ fn find_heir(old: &Member, args: &ReplaceArgs, endpoints: &Endpoints, view: &Vie
 
 impl Heir {
     /// Has the node run with an empty directory, and returns its incarnation.
-    async fn emptied(self, layout: &Layout) -> Result<u64, Failure> {
+    async fn emptied(&self, layout: &Layout) -> Result<u64, Failure> {
         let (at, data) = match self {
-            Heir::Running(node) => return join::emptied(layout, &node).await,
+            Heir::Running(node) => return join::emptied(layout, node).await,
             Heir::Local(at, data) => (at, data),
         };
-        let order = data.join(START_ANEW);
-        crate::up::data_dir::make(&data)?;
-        fs::write(&order, "").map_err(|error| Failure::io(&order, &error))?;
+        let _taken_back_on_drop = anew::Order::give(&at.name, data).await?;
         style::note(&lines(&format!("starting {} anew; its old data stays in {}/aside-*", at.name, data.display())));
-        // A node that was only slow must not find the order at some later start.
-        let _removed_on_drop = TempPath::try_from_path(&order).map_err(|error| Failure::io(&order, &error))?;
-        join::wait_until_empty(&at, 0).await
+        join::wait_until_empty(at, 0).await
     }
 }

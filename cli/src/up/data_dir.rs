@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use super::lock;
+use super::plan::{Plan, node_data};
 use crate::cluster_file;
 use crate::error::Failure;
 
@@ -23,13 +24,7 @@ pub struct DataDir {
 impl DataDir {
     /// Opens `path`, and creates it if it is absent.
     pub fn open(path: &Path) -> Result<Self, Failure> {
-        let is_ours = [lock::NAME, cluster_file::NAME].iter().any(|name| path.join(name).exists());
-        if !is_ours && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
-            let message = format!("{}: this directory holds other things than a cluster", path.display());
-            return Err(
-                Failure::usage(message).hint("Give --data a directory that is empty or absent. Nothing was started.")
-            );
-        }
+        check_ours(path)?;
         make(path)?;
         let path = fs::canonicalize(path).map_err(|error| Failure::io(path, &error))?;
         match lock::take(&path).map_err(|error| Failure::io(&path.join(lock::NAME), &error))? {
@@ -65,6 +60,37 @@ impl DataDir {
     pub fn path(&self) -> &Path {
         &self.path
     }
+}
+
+/// Refuses a directory that holds something, unless `up` has run in it.
+pub fn check_ours(path: &Path) -> Result<(), Failure> {
+    let is_ours = [lock::NAME, cluster_file::NAME].iter().any(|name| path.join(name).exists());
+    if !is_ours && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
+        let message = format!("{}: this directory holds other things than a cluster", path.display());
+        return Err(
+            Failure::usage(message).hint("Give --data a directory that is empty or absent. Nothing was started.")
+        );
+    }
+    Ok(())
+}
+
+/// The sorted names of the nodes that have run in the directory `data`.
+pub fn nodes_in(data: &Path) -> Vec<String> {
+    let names = fs::read_dir(data).into_iter().flatten().flatten().filter_map(|it| it.file_name().into_string().ok());
+    let mut names: Vec<String> = names.filter(|name| node_data(data, name).join("incarnation").exists()).collect();
+    names.sort_unstable();
+    names
+}
+
+/// Refuses to make a new cluster beside the nodes of one that has lost its `cluster.json`.
+pub fn check_names(data: &Path, plan: &Plan) -> Result<(), Failure> {
+    let names = nodes_in(data);
+    if names.is_empty() || plan.nodes.iter().any(|node| names.contains(&node.name)) {
+        return Ok(());
+    }
+    let message =
+        format!("{} holds the nodes of another cluster than {}: {}", data.display(), plan.name, names.join(", "));
+    Err(Failure::usage(message).hint("Give -f their manifest, or use another --data DIR. Nothing was started."))
 }
 
 /// Makes a directory for data and its parents, unless they exist.

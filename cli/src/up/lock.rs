@@ -47,6 +47,23 @@ pub fn is_in_use(node: &Path) -> bool {
     is_locked(&node.join("LOCK")).unwrap_or_default()
 }
 
+/// Keeps a node from opening its directory `node` while the returned file lives. The node waits for a moment
+/// only. Returns `None` if it runs already.
+pub fn keep_idle(node: &Path) -> io::Result<Option<File>> {
+    let lock = OpenOptions::new().create(true).read(true).append(true).open(node.join("LOCK"))?;
+    match lock.try_lock_shared() {
+        Ok(()) => Ok(Some(lock)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// Whether an `up` has run on the directory `data`, and has ended.
+pub fn is_abandoned(data: &Path) -> bool {
+    let lock = data.join(NAME);
+    lock.exists() && is_locked(&lock).is_ok_and(|is_locked| !is_locked)
+}
+
 /// Refuses the directory `data` unless the cluster of its `file` runs on it.
 pub fn check_runs(data: &Path, file: &ClusterFile) -> Result<(), Failure> {
     let (path, io) = (data.join(NAME), |error| Failure::io(data, &error));

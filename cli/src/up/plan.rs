@@ -1,7 +1,7 @@
 //! What `up` will run: a name, a zone, four ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
-//! the checks, `make_dirs` and `forget_surplus` is pure.
+//! the checks, `make_dirs` and `note_settled` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 use std::ffi::OsString;
@@ -55,7 +55,7 @@ pub struct NodePlan {
     pub name: String,
     /// The node's zone; may be empty.
     pub zone: String,
-    /// Whether the manifest names another zone than before.
+    /// Whether the manifest has named another zone, which the layout may not have yet.
     pub is_zone_new: bool,
     /// Where the node keeps its data.
     pub data: PathBuf,
@@ -159,16 +159,17 @@ impl Plan {
         self.nodes.get(self.spec.replicas as usize..).unwrap_or_default()
     }
 
-    /// Takes the nodes that have left out of `cluster.json`.
-    pub fn forget_surplus(&self) -> Result<(), Failure> {
-        Plan { nodes: self.wanted().to_vec(), ..self.clone() }.cluster_file().write(&self.data)
+    /// Notes in `cluster.json` that the surplus nodes have left, and that the layout has the new zones.
+    pub fn note_settled(&self) -> Result<(), Failure> {
+        let nodes = self.wanted().iter().map(|node| NodePlan { is_zone_new: false, ..node.clone() }).collect();
+        Plan { nodes, ..self.clone() }.cluster_file().write(&self.data)
     }
 
-    /// Notes which nodes have another zone than `before`.
+    /// Notes which nodes have another zone than `before`, or got theirs in a start that was interrupted.
     pub fn note_zones(&mut self, before: &ClusterFile) {
         for node in &mut self.nodes {
             let known = before.nodes.iter().find(|known| known.name == node.name);
-            node.is_zone_new = known.is_some_and(|known| known.zone != node.zone);
+            node.is_zone_new = known.is_some_and(|known| known.is_zone_new || known.zone != node.zone);
         }
     }
 
@@ -176,7 +177,8 @@ impl Plan {
     pub fn check_idle(&self) -> Result<(), Failure> {
         let Some(node) = self.nodes.iter().find(|node| lock::is_in_use(&node.data)) else { return Ok(()) };
         Err(Failure::failed(format!("{} still runs on {}", node.name, node.data.display())).hint(
-            "Nothing was started. Stop the nodes of the killed `driftkv up`: `pgrep -a driftkv-node` shows them.",
+            "Nothing was started. Stop the nodes of the killed `driftkv up`. `pgrep -a driftkv-node` shows them, \
+             with this directory after --data.",
         ))
     }
 
@@ -211,6 +213,7 @@ impl Plan {
         let entry = |node: &NodePlan| NodeEntry {
             name: node.name.clone(),
             zone: node.zone.clone(),
+            is_zone_new: node.is_zone_new,
             client: node.client(),
             peer: node.peer(),
             admin: node.admin(),

@@ -235,6 +235,9 @@ pub fn common_cluster<N: Candidate>(nodes: &[N], statuses: &[StatusReply]) -> Re
 fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &Layout) -> Result<(), Error> {
     for (node, status) in nodes.iter().zip(statuses) {
         let now = node.member(status.incarnation);
+        if status.state() == NodeState::Restoring {
+            return Err(Error::Restoring { node: now.name });
+        }
         let Some(expected) = layout.members.iter().find(|member| member.name == now.name) else {
             return Err(Error::NoMember { node: now.name });
         };

@@ -54,6 +54,7 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
     let all = nodes.each_ref().map(|node| node.client.as_str()).join(",");
     // The layout of a copy has the addresses of the original.
     driftkv(&["layout", "set", "t-0", "--zone", "z", "--endpoint", &all]).ended(1).told(&["waits to be restored"]);
+    driftkv(&["bootstrap", "--endpoint", &all]).ended(1).told(&["waits to be restored", "`driftkv restore`"]);
     let asked = driftkv(&["chaos", "clear", "--endpoint", &nodes[0].client]).ended(0);
     assert_eq!(asked.text().trim(), "t-0  cleared");
     let status = driftkv(&["status", "-o", "json", "--endpoint", &nodes[0].client]).ended(0).json();

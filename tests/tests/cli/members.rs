@@ -74,6 +74,15 @@ fn a_node_joins_drains_leaves_and_joins_again() {
     site.driftkv(&add).ended(0).shows(&["nothing to change (layout version "]);
     site.driftkv("layout set n3 --capacity 3 --dry-run").ended(0).shows(&["copies of partitions would move"]);
 
+    // At this rate the node cannot leave before the command has stopped.
+    site.driftkv("layout limit 1KiB").ended(0);
+    let slip =
+        site.driftkv("layout remove n1 --timeout 3s").ended(4).told(&["goes on even if this command is stopped"]);
+    let undo = slip.stderr.split('`').nth(1).unwrap().split(' ').skip(1);
+    run(&undo.chain(["--no-wait"]).collect::<Vec<_>>(), site.directory.path(), b"").ended(0);
+    site.driftkv("layout limit 32MiB").ended(0);
+    site.driftkv("layout drain n1 --undo").ended(0).shows(&["nothing to change", "n1 owns 12 partitions"]);
+
     site.driftkv("layout drain n3").ended(0).shows(&["n3 owns 0 partitions"]);
     site.driftkv("layout show").shows(&["drained"]);
     site.driftkv("layout drain n3 --undo").ended(0).shows(&["n3 owns 12 partitions"]);
@@ -98,6 +107,7 @@ fn moves_show_who_blocks_them_until_it_is_given_up() {
         site.driftkv(command).ended(0).shows(&["leaving, gives 12", "12 copies of partitions left", "8.0 MiB/s"]);
     }
     site.driftkv("layout remove n3 --timeout 1ms").ended(4).told(&["stopped waiting", "The change goes on"]);
+    site.driftkv("backup release 1").ended(1).told(&["not found at n0, n1, n2, and is not confirmed by n3"]);
     site.driftkv("backup hold").ended(4).told(&["no answer from n3", "Nothing is held"]);
     site.wait_for_peers(2);
     site.driftkv("layout remove n3 --lost").ended(0);

@@ -1,7 +1,9 @@
 //! Tests nodes that come back at other addresses, and copies of them.
 
 use crate::harness::{Outcome, Up, copy, driftkv, free_base_port, manifest, run, wait_for};
+use crate::members::Site;
 use crate::node::Node;
+use crate::transfer::{records, sorted};
 
 fn bootstrap(nodes: &[&str], timeout: &str) -> Outcome {
     driftkv(&["bootstrap", "--timeout", timeout, "--endpoint", &nodes.join(",")])
@@ -28,6 +30,23 @@ fn a_node_that_has_moved_is_taken_back_although_another_one_is_away() {
     assert!(outcome.text().contains("the new places of 1 node"), "{}", outcome.text());
     let status = driftkv(&["status", "--endpoint", &n0.client]).ended(0);
     assert!(status.text().contains("layout 2"), "{}", status.text());
+}
+
+#[test]
+fn a_cluster_that_a_wrong_address_has_cost_its_majority_is_freed_by_the_advised_bootstrap() {
+    let pair = ["--replication-factor", "2"];
+    let (site, [_n0, n1]) = Site::start_with(&pair);
+    site.driftkv("layout limit 8MiB").ended(0);
+    site.driftkv("bootstrap").ended(0).told(&["not named, and so not asked: n1"]);
+    drop(n1);
+    let peer = format!("localhost:{}", site.port + 21);
+    let n1 =
+        Node::start(site.directory.path(), "n1", site.port + 20, &[&pair[..], &["--advertise-peer", &peer]].concat());
+    let stuck = site.driftkv(&format!("layout set n1 --peer-address {peer}")).ended(4);
+    stuck.told(&["These do not serve: n1", "run `driftkv bootstrap` with all nodes"]);
+    site.driftkv(&format!("bootstrap --endpoint {}", n1.client)).ended(0).shows(&["the new places of 1 node"]);
+    site.driftkv("layout limit 16MiB").ended(0);
+    assert_eq!(sorted(site.driftkv("export")), records());
 }
 
 fn wait_for_status(node: &Node, words: &str) {

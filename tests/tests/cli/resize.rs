@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use rustix::process::Signal;
 
@@ -105,13 +106,51 @@ fn a_cluster_with_a_leader_keeps_its_size_and_replaces_a_node_at_other_ports() {
 }
 
 #[test]
-fn an_interrupted_replacement_leaves_no_order_for_a_node_that_was_only_slow() {
-    let up = Up::start(&manifest(3, ""));
+fn a_replacement_leaves_no_order_for_a_node_that_was_only_slow_however_it_ends() {
+    let up = filled(&manifest(3, ""));
     up.wait_for_peers(2);
-    let order = up.directory.path().join(".driftkv/t-2/data/start-anew");
+    let (data, replace) = (up.directory.path().join(".driftkv/t-2/data"), ["layout", "replace", "t-2"]);
+    let (order, supervisor) = (data.join("start-anew"), parent(up.pid("t-2")));
     signal(up.pid("t-2"), Signal::STOP);
-    let outcome = up.interrupted(&["layout", "replace", "t-2"], || order.exists());
-    signal(up.pid("t-2"), Signal::CONT);
-    assert!(!order.exists());
-    outcome.ended(1).told(&["interrupted"]);
+    let refused = up.driftkv(&replace);
+
+    // While `up` stands still, it starts no node that would obey the order.
+    signal(supervisor, Signal::STOP);
+    up.kill("t-2");
+    let outcome = up.interrupted(&replace, || order.exists());
+    signal(supervisor, Signal::CONT);
+    refused.ended(4).told(&["t-2 still runs on", "kill -9"]);
+    outcome.ended(1).told(&["interrupted", "Repeat this command"]);
+    up.wait_for_line("t-2 runs again");
+    up.wait_for_peers(2);
+    assert!(!order.exists() && !data.join("aside-1").exists());
+    assert_eq!(sorted(up.driftkv(&["export", "-b", "b"])), records());
+}
+
+#[test]
+fn after_up_was_killed_the_refusals_lead_to_a_new_start() {
+    let mut up = Up::start(&manifest(3, ""));
+    up.wait_for_peers(2);
+    let nodes = ["t-0", "t-1", "t-2"].map(|node| up.pid(node));
+    let supervisor = parent(nodes[0]);
+    signal(supervisor, Signal::KILL);
+    wait_for("the end of `up`", || (parent(nodes[0]) != supervisor).then_some(()).ok_or("it runs".to_owned()));
+    up.kill("t-2");
+    let (replace, again) = (up.driftkv(&["layout", "replace", "t-2"]), up.driftkv(&["up", "-f", "cluster.yaml"]));
+    nodes[..2].iter().for_each(|node| signal(*node, Signal::TERM));
+    replace.ended(4).told(&["no `driftkv up` runs on", "Nothing was changed"]);
+    let again = again.ended(1).told(&["t-0 still runs on", "Stop the nodes"]);
+    assert!(!again.stderr.contains("--base-port"), "{}", again.stderr);
+    wait_for("the end of the nodes", || {
+        let status = up.driftkv(&["status"]);
+        if status.stderr.contains("its cluster is stopped") { Ok(()) } else { Err(status.stderr) }
+    });
+    let directory = std::mem::replace(&mut up.directory, tempfile::tempdir().unwrap());
+    Up::start_in(directory, up.base_port).wait_for_line("all nodes serve");
+}
+
+/// The process that has started this one.
+fn parent(pid: u32) -> u32 {
+    let output = Command::new("ps").args(["-o", "ppid=", "-p", &pid.to_string()]).output().unwrap();
+    String::from_utf8(output.stdout).unwrap().trim().parse().unwrap()
 }

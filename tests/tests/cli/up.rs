@@ -89,6 +89,42 @@ fn a_cluster_moves_to_other_ports_and_keeps_its_data() {
     up.driftkv(&["layout", "set", "t-1", "--zone", "x", "--expected-version", "2"]).ended(5).told(&["version 3 now"]);
 }
 
+#[test]
+fn without_its_cluster_file_a_directory_still_takes_only_the_manifest_of_its_data() {
+    let up = Up::start(&manifest(3, ""));
+    up.driftkv(&["put", "k", "kept"]).ended(0);
+    let port = up.base_port.to_string();
+    let up = up.restart(|path| {
+        let file = path.join(".driftkv/cluster.json");
+        let start = |text: String| {
+            fs::write(path.join("wrong.yaml"), text).unwrap();
+            run(&["up", "-f", "wrong.yaml", "--base-port", &port], path, b"")
+        };
+        fs::write(&file, "damaged").unwrap();
+        start(manifest(3, "")).ended(1).told(&["cluster.json aside"]);
+        fs::remove_file(&file).unwrap();
+        start(manifest(3, "").replace("name: t", "name: u")).ended(2).told(&["another cluster than u: t-0, t-1, t-2"]);
+        start(manifest(3, "  mode: Leader\n")).ended(1).told(&["but the data has leaderless", "keep their data"]);
+        assert!(!file.exists() && !path.join(".driftkv/u-0").exists());
+        run(&["up", "--data", ".", "--dry-run"], path, b"").ended(2).told(&["other things than a cluster"]);
+    });
+    assert_eq!(up.driftkv(&["get", "k"]).ended(0).stdout, b"kept");
+}
+
+#[test]
+fn a_new_zone_reaches_the_layout_although_its_first_start_was_interrupted() {
+    let one_copy = "  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n";
+    let zone = |up: &Up| up.driftkv(&["layout", "show", "-o", "json"]).ended(0).json()["members"][0]["zone"].clone();
+    let up = Up::start(&manifest(1, one_copy)).restart(|path| {
+        fs::write(path.join("cluster.yaml"), manifest(1, &format!("{one_copy}  zones: [attic]\n"))).unwrap();
+        let is_noted = || fs::read_to_string(path.join(".driftkv/cluster.json")).unwrap().contains("attic");
+        interrupted(&["up", "-f", "cluster.yaml"], path, is_noted).ended(0);
+    });
+    assert_eq!(zone(&up), "attic");
+    up.driftkv(&["layout", "set", "t-0", "--zone", "cellar"]).ended(0);
+    assert_eq!(zone(&up.restart(|_| ())), "cellar", "a zone of the manifest counts only once");
+}
+
 fn wait_for_second_boot(up: &Up, name: &str) {
     wait_for(&format!("{name} to serve in its second boot"), || {
         let status = up.driftkv(&["status", "-o", "json"]).ended(0).json();
