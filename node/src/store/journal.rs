@@ -194,13 +194,13 @@ fn later_batch(rest: &[u8]) -> Option<usize> {
 
 /// Whether only zeros follow.
 fn is_zero(from: &mut impl Read) -> io::Result<bool> {
-    let mut chunk = vec![0; 1 << 16];
+    let (mut chunk, zeros) = (vec![0; 1 << 16], vec![0; 1 << 16]);
     loop {
         let bytes = from.read(&mut chunk)?;
         if bytes == 0 {
             return Ok(true);
         }
-        if chunk.iter().take(bytes).any(|byte| *byte != 0) {
+        if chunk.get(..bytes) != zeros.get(..bytes) {
             return Ok(false);
         }
     }
