@@ -59,6 +59,28 @@ async fn expired(cluster: &Cluster, id: &str) {
     }
 }
 
+/// Measures while the faults are active, and waits until they have ended by themselves. If they end first, as on a
+/// busy machine, that is repeated with twice the time. `measure` gets the id of the plan, which is returned too.
+async fn under<T>(
+    cluster: &Cluster,
+    name: &str,
+    seconds: u32,
+    faults: &str,
+    measure: impl AsyncFn(&str) -> T,
+) -> (T, String) {
+    for seconds in [seconds, 2 * seconds, 4 * seconds] {
+        let id = format!("{name}-{seconds}");
+        inject(cluster, &id, &format!("{seconds}s"), faults).await;
+        let measured = measure(&id).await;
+        let is_valid = experiment(cluster, 0, &id).await.unwrap().state == "active";
+        expired(cluster, &id).await;
+        if is_valid {
+            return (measured, id);
+        }
+    }
+    panic!("{name} always ended before the measurement");
+}
+
 fn w(w: u32) -> PutOptions {
     PutOptions { w, timeout: Some(Duration::from_secs(20)), ..PutOptions::default() }
 }

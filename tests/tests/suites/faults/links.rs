@@ -4,28 +4,22 @@
 use driftkv_proto::client::PutOptions;
 use driftkv_tests::cluster::{Cluster, Shape, eventually};
 
-use super::{all_there_once, apply, counters, expired, inject, put_ms, three, values};
+use super::{all_there_once, apply, counters, expired, inject, put_ms, three, under, values};
 
 #[tokio::test]
 async fn a_constant_delay_shows_in_the_median_and_is_gone_after_its_time() {
     let cluster = three().await;
     let client = cluster.client_of(0);
     let (before, _) = put_ms(&client, "before", 40, 3).await;
-    inject(&cluster, "slow", "3s", "{kind: delay, from: n0, to: '*', mean: 20ms}").await;
-    let (during, _) = put_ms(&client, "during", 40, 3).await;
-    assert_eq!(
-        super::experiment(&cluster, 0, "slow").await.unwrap().state,
-        "active",
-        "it ended before the measurement"
-    );
-    expired(&cluster, "slow").await;
+    let delay = "{kind: delay, from: n0, to: '*', mean: 20ms}";
+    let ((during, _), id) = under(&cluster, "slow", 3, delay, async |id| put_ms(&client, id, 40, 3).await).await;
     let (after, _) = put_ms(&client, "after", 40, 3).await;
     println!(
         "delay, constant 20 ms one way: p50 of a put {before:.1} ms before, {during:.1} ms during, {after:.1} ms after"
     );
     assert!(during >= 20.0 && during - before >= 15.0, "{before} {during}");
     assert!(after < during - 10.0, "{during} {after}");
-    assert!(counters(&cluster, 0, "slow").await.delayed >= 80);
+    assert!(counters(&cluster, 0, &id).await.delayed >= 80);
 }
 
 #[tokio::test]
@@ -42,14 +36,7 @@ async fn each_law_delays_by_its_mean_and_stops() {
         // With W=2 of 3, a put does not notice that one link is slow. So the other replica is cut
         // off, and each put waits for exactly one drawn delay.
         let faults = format!("{{kind: delay, from: n0, to: n1, {law}}}, {{kind: partition, from: n0, to: n2}}");
-        inject(&cluster, name, "6s", &faults).await;
-        let (_, during) = put_ms(&client, name, 100, 2).await;
-        assert_eq!(
-            super::experiment(&cluster, 0, name).await.unwrap().state,
-            "active",
-            "it ended before the measurement"
-        );
-        expired(&cluster, name).await;
+        let ((_, during), _) = under(&cluster, name, 6, &faults, async |id| put_ms(&client, id, 100, 2).await).await;
         println!("delay, {name} mean 20 ms: mean of 100 puts {before:.1} ms before, {during:.1} ms during");
         // The mean of 100 exponential delays, which vary most, lies within 20 +- 8 ms (four
         // standard errors). The upper bound leaves room for what a busy machine adds.

@@ -8,7 +8,7 @@ use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::{ErrorCode, Options, PutRequest};
 use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually};
 
-use super::{all_there_once, apply, counters, experiment, expired, inject, put_ms, three, w};
+use super::{all_there_once, apply, counters, experiment, expired, inject, put_ms, three, under, w};
 
 #[tokio::test]
 async fn a_pause_makes_hints_that_drain_when_it_is_over() {
@@ -56,20 +56,22 @@ async fn a_slow_disk_shows_in_puts_that_need_it_and_only_in_its_time() {
     let cluster = three().await;
     let client = cluster.client_of(0);
     let (before, _) = put_ms(&client, "before", 30, 3).await;
-    inject(&cluster, "slow", "4s", "{kind: slow-disk, node: n2, mean: 50ms}").await;
-    let (without, _) = put_ms(&client, "without", 30, 2).await;
-    let (with, _) = put_ms(&client, "with", 20, 3).await;
-    assert_eq!(experiment(&cluster, 0, "slow").await.unwrap().state, "active", "it ended before the measurement");
-    expired(&cluster, "slow").await;
+    let measure = async |id: &str| {
+        (
+            put_ms(&client, &format!("without-{id}"), 30, 2).await.0,
+            put_ms(&client, &format!("with-{id}"), 20, 3).await.0,
+        )
+    };
+    let ((without, with), id) = under(&cluster, "slow", 4, "{kind: slow-disk, node: n2, mean: 50ms}", measure).await;
     let (after, _) = put_ms(&client, "after", 30, 3).await;
-    let seen = counters(&cluster, 2, "slow").await;
+    let seen = counters(&cluster, 2, &id).await;
     println!(
         "slow disk 50 ms at one of three: p50 of a put {before:.1} ms before, W=2 {without:.1} ms, W=3 {with:.1} ms, after {after:.1} ms; {} syncs delayed",
         seen.delayed
     );
     assert!(with >= 50.0 && without < with - 20.0 && after < with - 20.0, "{before} {without} {with} {after}");
     assert!(seen.delayed >= 20 && seen.delayed == seen.seen, "{seen:?}");
-    assert_eq!(counters(&cluster, 0, "slow").await.seen, 0);
+    assert_eq!(counters(&cluster, 0, &id).await.seen, 0);
 }
 
 #[tokio::test]
