@@ -24,7 +24,7 @@ use super::writes::{Covers, Write, Written};
 use super::{Found, Place, SHOWN_MAX, WriteAudit};
 
 /// Judges `keys`. Also returns the keys worth reading again, because a write is missing or a
-/// replaced value is still there.
+/// replaced value is still there. A key that others may have written is read again only once.
 pub(super) fn judge<'a>(
     written: &Written,
     keys: impl Iterator<Item = &'a String>,
@@ -36,7 +36,10 @@ pub(super) fn judge<'a>(
         let there = found.there.get(key).map(Vec::as_slice).unwrap_or_default();
         let before = found.before.get(key).into_iter().flatten().filter(|name| !there.contains(name));
         let before: BTreeSet<&str> = before.map(String::as_str).collect();
-        if judge_key(&mut verdict, key, writes, (there, &before), Known::from_written(written)) {
+        let unjudged_before = verdict.unjudged_count;
+        let may_get_better = judge_key(&mut verdict, key, writes, (there, &before), Known::from_written(written));
+        // The first reading may be stale. Under a leader, a key that a follower still lacks even looks deleted.
+        if may_get_better || (verdict.unjudged_count > unjudged_before && !found.before.contains_key(key)) {
             missing.push(key.clone());
         }
     }
@@ -326,6 +329,24 @@ mod tests {
         let early = Write { is_delete: true, ..write("r/0", &[], Status::Ok, 0) };
         let own = judge(&[early, write("r/1", &[], Status::Ok, 10)], &[DELETED]);
         assert_eq!((own.lost_count, own.unjudged_count), (1, 0), "an own delete that had not seen it takes nothing");
+    }
+
+    #[test]
+    fn what_seems_replaced_by_somebody_else_is_read_once_more_before_it_stays_unjudged() {
+        let writes = vec![write("r/1", &[], Status::Ok, 0)];
+        let written = Written { keys: [("k".to_owned(), writes)].into(), ..Written::default() };
+        let after = |readings: &[&str]| {
+            let mut found = Found::default();
+            readings.iter().for_each(|name| found.add([("k".to_owned(), vec![(*name).to_owned()])].into()));
+            let (verdict, again) = super::judge(&written, written.keys.keys(), &found);
+            (verdict.unjudged_count, verdict.lost_count, again.len())
+        };
+        for stale in [DELETED, "other/1"] {
+            assert_eq!(
+                [after(&[stale]), after(&[stale, "r/1"]), after(&[stale, stale])],
+                [(1, 0, 1), (0, 0, 0), (1, 0, 0)]
+            );
+        }
     }
 
     /// Writes without a line leave a value or a context. A key with neither has lost its writes.
