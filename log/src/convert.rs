@@ -1,0 +1,92 @@
+//! Makes a log from data that is stored in another way. It copies the data, opens the copy as after a restart, and
+//! compares it with the data.
+//!
+//! Invariant: until [`Converted::finish`], the anchor marks the log as unfinished, and nobody can open it. So after a
+//! crash there is either no log or the whole one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::anchor::{ANCHOR, Anchor};
+use crate::disk::Disk;
+use crate::planted::{Bug, planted};
+use crate::recover::{load_anchor, recover, segment_files};
+use crate::{Change, Error, Options, Writer, stored_bytes};
+
+/// How many bytes go into one frame.
+const FRAME_BYTES: u64 = 512 << 10;
+
+/// Why the data is asked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pass {
+    /// It is written to the log.
+    Copy,
+    /// It is compared with the log.
+    Compare,
+}
+
+/// Takes a shelf, a key and its value.
+pub type Visit<'a> = &'a mut dyn FnMut(u8, Bytes, Bytes) -> Result<(), Error>;
+
+/// A log that equals its source, and is not in force yet.
+pub struct Converted(Writer);
+
+/// Writes a log whose last commit is `commit`, which is not 0. `source` visits each key once, for each [`Pass`].
+///
+/// `disk` must be empty or hold an unfinished conversion, which is removed.
+pub fn convert(
+    disk: &Arc<dyn Disk>,
+    options: Options,
+    commit: u64,
+    source: &mut dyn FnMut(Pass, Visit) -> Result<(), Error>,
+) -> Result<Converted, Error> {
+    let anchor = begin(&**disk, options, commit)?;
+    let (_, mut writer) = recover(Arc::clone(disk), options, anchor, &|_, _| {})?;
+    let (mut changes, mut bytes) = (Vec::new(), 0);
+    source(Pass::Copy, &mut |shelf, key, value| {
+        bytes += stored_bytes(key.len(), value.len());
+        changes.push(Change { shelf, key, value: Some(value) });
+        if bytes >= FRAME_BYTES.min(options.segment_bytes / 8) {
+            bytes = 0;
+            writer.write(std::mem::take(&mut changes).iter(), commit, || {})?;
+        }
+        Ok(())
+    })?;
+    writer.write(changes.iter(), commit, || {})?;
+    drop(writer);
+    let anchor = load_anchor(&**disk)?.ok_or_else(|| disk.damaged(ANCHOR, 0, "it has vanished"))?;
+    let (log, writer) = recover(Arc::clone(disk), options, anchor, &|_, _| {})?;
+    let (mut keys, mut equal) = (0, 0);
+    source(Pass::Compare, &mut |shelf, key, value| {
+        keys += 1;
+        equal += u64::from(log.get(shelf, &key)? == Some(value));
+        Ok(())
+    })?;
+    if (equal, log.keys(), log.last_commit()) != (keys, keys, commit) && !planted(Bug::ComparisonSkipped) {
+        let found = log.keys();
+        return Err(Error::Conversion(format!(
+            "the data has {keys} keys, its copy has {found}, and {equal} are equal"
+        )));
+    }
+    Ok(Converted(writer))
+}
+
+fn begin(disk: &dyn Disk, options: Options, commit: u64) -> Result<Anchor, Error> {
+    let before = load_anchor(disk)?;
+    if commit == 0 || before.is_some_and(|anchor| !anchor.is_unfinished) {
+        return Err(Error::Conversion(format!("{} belongs to a log that is in use", disk.path(ANCHOR))));
+    }
+    for file in segment_files(disk)?.into_keys() {
+        disk.remove(file).map_err(disk.failed(file))?;
+    }
+    disk.sync_names().map_err(disk.failed(ANCHOR))?;
+    Anchor::create(disk, before, options.secret, commit)
+}
+
+impl Converted {
+    /// Puts the log in force. From then on, the source may go.
+    pub fn finish(self) -> Result<(), Error> {
+        self.0.finish_conversion()
+    }
+}

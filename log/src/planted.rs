@@ -1,0 +1,52 @@
+//! Bugs that the tests plant on purpose, to prove that they can fail. In every other build, [`planted`] is a
+//! constant `false`.
+
+/// One deliberate defect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bug {
+    /// A frame counts as durable once it is written.
+    FrameNotSynced,
+    /// The name of a new segment is not made durable.
+    NameNotSynced,
+    /// Recovery trusts what it finds in the system's cache.
+    RecoveryNotSynced,
+    /// Checksums are the same in each use of a file.
+    OldContentsCount,
+    /// Keys are told apart only by the bytes that the index knows.
+    PrefixIsKey,
+    /// Cleaning drops every grave.
+    GravesDropped,
+    /// Cleaning copies graves of keys that were put again.
+    GravesOutliveTheirKey,
+    /// Commits take the spare that is kept for cleaning.
+    LastSpareTaken,
+    /// Records are not compared with their checksum.
+    RecordsUnchecked,
+    /// A broken frame passes for the end although a later one follows.
+    LaterFrameIgnored,
+    /// The newest segment that is left passes for the head.
+    AnchorIgnored,
+    /// The background pass reads nothing.
+    ScrubSkipped,
+    /// A conversion is not compared with its source.
+    ComparisonSkipped,
+}
+
+#[cfg(test)]
+std::thread_local! {
+    /// The bug in all logs of this thread.
+    pub(crate) static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+}
+
+/// Whether `bug` is planted.
+#[cfg(test)]
+pub(crate) fn planted(bug: Bug) -> bool {
+    PLANTED.get() == Some(bug)
+}
+
+/// Whether `bug` is planted.
+#[cfg(not(test))]
+#[inline(always)]
+pub(crate) const fn planted(_: Bug) -> bool {
+    false
+}

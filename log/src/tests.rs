@@ -1,0 +1,126 @@
+//! Compares the log with a map in memory, on a simulated disk with tiny segments. Each *trial* returns what it finds
+//! wrong, so that `planted` can show that it finds something. `SEED` chooses other runs.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
+
+mod crashes;
+mod damage;
+mod planted;
+mod reads;
+mod space;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+
+use crate::disk::simulated::{Simulated, State};
+use crate::{Error, Log, Options, Shelf, Writer};
+
+const SEGMENT: u64 = 16 << 10;
+const SHELVES: [Shelf; 2] = [Shelf { is_grouped: false, tag }, Shelf { is_grouped: true, tag }];
+const OPTIONS: Options = Options { shelves: &SHELVES, segment_bytes_min: SEGMENT, segment_bytes: SEGMENT, secret: 7 };
+
+type Map = BTreeMap<(u8, Bytes), Bytes>;
+type Finding = Result<(), String>;
+
+fn tag(value: &[u8]) -> u64 {
+    value.len() as u64
+}
+
+fn setting(name: &str, or: u64) -> u64 {
+    std::env::var(name).ok().filter(|text| !text.is_empty()).map_or(or, |text| text.parse().unwrap())
+}
+
+fn ensure(holds: bool, otherwise: impl FnOnce() -> String) -> Finding {
+    if holds { Ok(()) } else { Err(otherwise()) }
+}
+
+fn open(disk: &Arc<Simulated>) -> Result<(Log, Writer), Error> {
+    crate::open(disk.clone(), OPTIONS, &|_, _| {})
+}
+
+/// Each four keys share their first 16 bytes, as keys with the same MD5 would.
+fn key(number: u64) -> Bytes {
+    let start = (number / 4).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    [&(start >> 62 << 62 | (number / 4 % 5)).to_be_bytes()[..], &start.to_be_bytes(), &[number as u8 % 4]]
+        .concat()
+        .into()
+}
+
+fn value(rng: &mut SmallRng, bytes: usize) -> Bytes {
+    rng.random::<[u8; 8]>().repeat(bytes / 8 + 1)[..bytes].to_vec().into()
+}
+
+/// Everything that a log holds.
+fn content(log: &Log) -> Result<Map, Error> {
+    let mut map = Map::new();
+    for shelf in 0..SHELVES.len() as u8 {
+        map.extend(log.scan(shelf, b"", None, usize::MAX)?.into_iter().map(|(key, value)| ((shelf, key), value)));
+    }
+    Ok(map)
+}
+
+/// What a log has committed, by the number of the commit.
+#[derive(Clone, Default)]
+struct History {
+    /// The older ones are kept only as long as they may come back.
+    maps: BTreeMap<u64, Arc<Map>>,
+    synced: u64,
+}
+
+impl History {
+    fn newest(&self) -> Map {
+        self.maps.last_key_value().map(|(_, map)| Map::clone(map)).unwrap_or_default()
+    }
+
+    /// Commits a few random changes. Most go to a few keys, so that some segments stay full and others become empty.
+    fn commit(&mut self, log: &mut Log, rng: &mut SmallRng) {
+        let mut map = self.newest();
+        for _ in 0..rng.random_range(1..6) {
+            let keys = if rng.random_ratio(1, 4) { 60 } else { 6 };
+            let (shelf, key) = (rng.random_range(0..2), key(rng.random_range(0..keys)));
+            let bytes =
+                if rng.random_ratio(1, 150) { rng.random_range(0..2 * SEGMENT) } else { rng.random_range(0..700) };
+            let value = rng.random_ratio(3, 4).then(|| value(rng, bytes as usize));
+            log.set(shelf, key.clone(), value.clone());
+            match value {
+                Some(value) => map.insert((shelf, key), value),
+                None => map.remove(&(shelf, key)),
+            };
+        }
+        self.maps.insert(log.commit(), Arc::new(map));
+    }
+
+    /// Commits, syncs and cleans once.
+    fn round(&mut self, log: &mut Log, writer: &mut Writer, rng: &mut SmallRng) -> Result<(), Error> {
+        (0..rng.random_range(1..4)).for_each(|_| self.commit(log, rng));
+        self.synced = writer.sync()?;
+        writer.clean(rng.random_ratio(1, 8))?;
+        Ok(())
+    }
+
+    /// Compares a log that was opened again, and goes on from its commit.
+    fn judge(&mut self, log: &Log) -> Finding {
+        let (last, empty) = (log.last_commit(), Arc::default());
+        ensure(last >= self.synced, || format!("commit {} was synced, but the log ends at {last}", self.synced))?;
+        let expected = self.maps.get(&last).or((last == 0).then_some(&empty)).ok_or("a commit that never was")?;
+        let found = content(log).map_err(|error| error.to_string())?;
+        ensure(found == **expected, || format!("the log differs from commit {last}"))?;
+        (self.maps, self.synced) = (BTreeMap::from([(last, Arc::clone(expected))]), last);
+        Ok(())
+    }
+}
+
+/// A disk after so many rounds, with every map that it has held.
+fn worked(rounds: u64, rng: &mut SmallRng) -> Result<(Arc<Simulated>, Log, Writer, History), String> {
+    let (disk, mut history) = (Simulated::with(State::default()), History::default());
+    let (mut log, mut writer) = open(&disk).unwrap();
+    (0..rounds).try_for_each(|_| history.round(&mut log, &mut writer, rng)).map_err(|error| error.to_string())?;
+    Ok((disk, log, writer, history))
+}
+
+fn seeded(number: u64) -> SmallRng {
+    SmallRng::seed_from_u64(setting("SEED", 1).wrapping_mul(1_000_003).wrapping_add(number))
+}

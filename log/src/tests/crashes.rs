@@ -1,0 +1,145 @@
+//! Ends the process or the power at every call, during commits, cleaning, recovery and conversions.
+
+use super::*;
+use crate::{Disk, Pass, convert};
+
+/// Opens the log, compares it and works on it, until a call fails or the rounds are over.
+fn live(disk: &Arc<Simulated>, history: &mut History, rounds: u64, rng: &mut SmallRng) -> Finding {
+    let outcome = match open(disk) {
+        Ok((mut log, mut writer)) => {
+            history.judge(&log)?;
+            let worked = (0..rounds).try_for_each(|_| history.round(&mut log, &mut writer, rng));
+            worked.and_then(|()| if rng.random() { writer.close() } else { Ok(()) })
+        }
+        Err(error) => Err(error),
+    };
+    match outcome {
+        Err(Error::Io { error, .. }) if error.to_string() == "simulated" => Ok(()),
+        outcome => outcome.map_err(|error| error.to_string()),
+    }
+}
+
+/// A disk on which the `call`th call from now on fails, and all later ones.
+fn failing(state: &State, call: u64) -> Arc<Simulated> {
+    let disk = Simulated::with(state.clone());
+    disk.state().fails_at = Some(state.calls + call);
+    disk
+}
+
+/// What the next start finds, after a power failure or after the end of the process alone.
+fn crashed(disk: &Simulated, rng: &mut SmallRng) -> State {
+    let mut state = disk.state().clone();
+    state.fails_at = None;
+    if rng.random_ratio(2, 3) {
+        state.lose_power(rng);
+    }
+    state
+}
+
+/// Crashes one life at each of its calls, crashes the next life at an early call, and judges the third. Then it goes
+/// on from one of these ends. Returns how many first crashes there were.
+fn crash_everywhere(seed: u64, points: u64) -> Result<u64, String> {
+    let (mut state, mut history, mut rng, mut count) = (State::default(), History::default(), seeded(seed), 0);
+    for life in 0..12 {
+        let (work, mut ends) = (rng.random(), Vec::new());
+        for call in 1.. {
+            let (disk, mut history) = (failing(&state, call), history.clone());
+            let place = |why| format!("seed {seed}, life {life}, call {call}: {why}");
+            live(&disk, &mut history, 16, &mut SmallRng::seed_from_u64(work)).map_err(place)?;
+            let is_whole = disk.state().calls < state.calls + call;
+            let disk = failing(&crashed(&disk, &mut rng), rng.random_range(1..16));
+            live(&disk, &mut history, 2, &mut rng).map_err(place)?;
+            let end = crashed(&disk, &mut rng);
+            live(&Simulated::with(end.clone()), &mut history.clone(), 0, &mut rng).map_err(place)?;
+            ends.push((end, history));
+            count += 1;
+            if is_whole {
+                break;
+            }
+        }
+        if count >= points {
+            break;
+        }
+        (state, history) = ends.swap_remove(rng.random_range(ends.len() / 2..ends.len()));
+    }
+    Ok(count)
+}
+
+pub(super) fn trial(points: u64) -> Finding {
+    let (mut count, mut seed) = (0, 0);
+    while count < points {
+        (count, seed) = (count + crash_everywhere(seed, points - count)?, seed + 1);
+    }
+    println!("{count} crash points, each with a second crash soon after it");
+    Ok(())
+}
+
+/// `CRASH_POINTS` asks for more.
+#[test]
+fn after_a_crash_at_any_call_the_log_has_a_commit_from_the_last_synced_one_on() {
+    trial(setting("CRASH_POINTS", 5_000)).unwrap();
+}
+
+/// Converts `copied`, compares it with `compared`, and puts it in force.
+fn converted(disk: &Arc<Simulated>, copied: &Map, compared: &Map) -> Result<(), Error> {
+    let disk: Arc<dyn Disk> = disk.clone();
+    let options = Options { secret: copied.len() as u128 + u128::from(disk.list().unwrap().len() as u64), ..OPTIONS };
+    let converted = convert(&disk, options, 99, &mut |pass, visit| {
+        let map = if pass == Pass::Copy { copied } else { compared };
+        map.iter().try_for_each(|((shelf, key), value)| visit(*shelf, key.clone(), value.clone()))
+    });
+    converted?.finish()
+}
+
+/// Converts unless that is done, as a node does when it starts.
+fn start(disk: &Arc<Simulated>, map: &Map) -> Result<Log, Error> {
+    if disk.list().unwrap().len() < 2 || matches!(open(disk), Err(Error::Unfinished)) {
+        converted(disk, map, map)?;
+    }
+    Ok(open(disk)?.0)
+}
+
+#[test]
+fn after_a_crash_at_any_call_of_a_conversion_there_is_no_log_or_the_whole_one() {
+    let mut rng = seeded(0);
+    let map = worked(100, &mut rng).unwrap().3.newest();
+    let whole = Simulated::with(State::default());
+    start(&whole, &map).unwrap();
+    let calls = whole.state().calls;
+    assert!(calls > 50, "{calls}");
+    for call in (1..=calls).cycle().take(10 * calls as usize) {
+        let mut state = State::default();
+        for call in [call, rng.random_range(1..=calls)] {
+            let disk = failing(&state, call);
+            drop(start(&disk, &map));
+            state = crashed(&disk, &mut rng);
+        }
+        let log = start(&Simulated::with(state), &map).unwrap_or_else(|error| panic!("call {call}: {error}"));
+        assert!(log.is_as_converted() && log.last_commit() == 99 && content(&log).unwrap() == map, "call {call}");
+    }
+}
+
+pub(super) fn comparison_trial() -> Finding {
+    let map = worked(20, &mut seeded(0))?.3.newest();
+    let (mut changed, mut shorter) = (map.clone(), map.clone());
+    changed.first_entry().unwrap().insert(Bytes::from_static(b"other"));
+    shorter.pop_last();
+    for (copied, compared) in [(&changed, &map), (&shorter, &map), (&map, &shorter)] {
+        let disk = Simulated::with(State::default());
+        ensure(matches!(converted(&disk, copied, compared), Err(Error::Conversion(_))), || "it passed".to_owned())?;
+        ensure(matches!(open(&disk), Err(Error::Unfinished)), || "it is in force".to_owned())?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_copy_that_differs_from_its_source_is_never_put_in_force() {
+    comparison_trial().unwrap();
+}
+
+#[test]
+fn a_conversion_never_replaces_a_log() {
+    let (disk, _, _, mut history) = worked(5, &mut seeded(0)).unwrap();
+    assert!(converted(&disk, &Map::new(), &Map::new()).is_err());
+    history.judge(&open(&disk).unwrap().0).unwrap();
+}

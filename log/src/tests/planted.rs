@@ -1,0 +1,33 @@
+//! Shows that the trials notice each planted bug.
+
+use super::{Finding, crashes, damage, reads, space};
+use crate::planted::{Bug, PLANTED};
+
+#[test]
+fn each_planted_bug_is_caught() {
+    let crashes: fn() -> Finding = || crashes::trial(20_000);
+    let catchers = [
+        (Bug::FrameNotSynced, crashes),
+        (Bug::NameNotSynced, crashes),
+        (Bug::RecoveryNotSynced, crashes),
+        (Bug::OldContentsCount, crashes),
+        (Bug::GravesDropped, crashes),
+        (Bug::GravesOutliveTheirKey, crashes),
+        (Bug::PrefixIsKey, reads::trial),
+        (Bug::LastSpareTaken, space::full_trial),
+        (Bug::RecordsUnchecked, damage::running_trial),
+        (Bug::ScrubSkipped, damage::running_trial),
+        (Bug::LaterFrameIgnored, damage::trial),
+        (Bug::AnchorIgnored, damage::trial),
+        (Bug::ComparisonSkipped, crashes::comparison_trial),
+    ];
+    let mut missed = Vec::new();
+    for (bug, trial) in catchers {
+        PLANTED.set(Some(bug));
+        match trial() {
+            Err(why) => println!("{bug:?}: {why}"),
+            Ok(()) => missed.push(bug),
+        }
+    }
+    assert_eq!(missed, []);
+}
