@@ -19,6 +19,8 @@ pub struct Settings {
     pub timeout_ms_max: u32,
     /// How long an operation waits for a replica before it asks another node as well.
     pub replica_timeout_ms: u64,
+    /// Whether every get asks all N owners at once, as in the Dynamo paper. Otherwise most ask only R.
+    pub gets_ask_all: bool,
     pub probe_interval_ms: u64,
     pub hint_interval_ms: u64,
     pub tree_interval_ms: u64,
@@ -66,6 +68,7 @@ impl Settings {
             timeout_ms: 5_000,
             timeout_ms_max: 60_000,
             replica_timeout_ms: 500,
+            gets_ask_all: false,
             probe_interval_ms: 250,
             hint_interval_ms: 1_000,
             tree_interval_ms: 50,

@@ -441,6 +441,7 @@ fn who_replaced_what_stand_ins_showed_does_not_call_that_strict() {
 mod bounds;
 mod copies;
 mod deletes;
+mod gets;
 mod layouts;
 mod led;
 mod listing;

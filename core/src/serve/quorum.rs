@@ -57,8 +57,13 @@ impl Quorum {
 
     /// Whether enough nodes have answered.
     pub fn is_reached(&self) -> bool {
+        self.lacking() == 0
+    }
+
+    /// How many more nodes must answer.
+    pub fn lacking(&self) -> u32 {
         let Achieved { primaries, fallbacks, .. } = self.achieved();
-        primaries + if self.is_sloppy { fallbacks } else { 0 } >= self.needed
+        self.needed.saturating_sub(primaries + if self.is_sloppy { fallbacks } else { 0 })
     }
 
     /// Whether enough nodes will have answered once all of `asked` have. With each goes the owner

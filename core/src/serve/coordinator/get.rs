@@ -2,7 +2,8 @@
 //! and so does a put that must read first.
 //! Follows Dynamo (SOSP 2007) 4.5; fallbacks follow 4.6. See `docs/design.md`, Get and delete.
 //!
-//! - Any node coordinates. It asks all N primaries, and the read is decided once R have answered.
+//! - Any node coordinates. The read is decided once R primaries have answered. Most gets ask only
+//!   R of them at first, and all other reads ask all N.
 //! - In sloppy mode a fallback is asked in place of a primary that is unreachable or late. It
 //!   answers from its hints.
 //! - A fallback that holds nothing of the key counts only when no other answer is awaited, or when
@@ -10,10 +11,12 @@
 //!   answer, and the read would miss an acknowledged write.
 //!
 //! Invariant: one node counts once.
-//! Not here: which replicas must hold the fold, before or after the answer (`repair`).
+//! Not here: whom to ask (`ask`), and which replicas must hold the fold, before or after the answer
+//! (`repair`).
 
-mod messages;
+mod ask;
 mod repair;
+mod reserve;
 mod restart;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -33,6 +36,7 @@ use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Rep
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
+use reserve::Reserve;
 
 /// Who needs the fold.
 #[derive(Debug)]
@@ -82,6 +86,7 @@ pub(crate) struct FetchOp {
     /// Stand-ins that hold nothing of the key, each with the owner it stands for.
     idle: Vec<(Incarnation, Incarnation)>,
     pub(crate) waiting: Waiting,
+    reserve: Reserve,
     fallbacks: VecDeque<Incarnation>,
     deadline: Time,
     /// Whether our own state is in the fold, or the fold was written to our store. If so, the
@@ -111,6 +116,11 @@ impl FetchOp {
         if self.waiting.is_patient() || now.plus(patience_ms) >= self.deadline {
             self.idle.drain(..).for_each(|(node, owner)| self.quorum.add(node, Some(owner)));
         }
+    }
+
+    /// When to ask one more owner; `None` if none is left or none is needed.
+    fn hedge_at(&self) -> Option<Time> {
+        self.reserve.due().filter(|_| !self.quorum.is_reached())
     }
 
     /// Whether all primaries that answered showed the same state, and no stand-in was needed.
@@ -204,6 +214,7 @@ impl Node {
             has_stand_in: false,
             idle: Vec::new(),
             waiting: Waiting::default(),
+            reserve: Reserve::default(),
             is_local_shown: false,
             fallbacks: self.shared.fallbacks(partition).into(),
             deadline,
@@ -211,7 +222,7 @@ impl Node {
             reader,
             key,
         };
-        let (primaries, me) = (self.shared.primaries(partition), self.shared.me());
+        let (mut primaries, me) = (self.shared.primaries(partition), self.shared.me());
         let is_missing = |p: &&Incarnation| **p != me && !self.shared.peers.is_reachable(**p);
         let missing: Vec<Incarnation> = primaries.iter().filter(is_missing).copied().collect();
         let mut stood_for = None;
@@ -221,13 +232,19 @@ impl Node {
             stood_for = missing.first().or(self.shared.named(partition).first()).copied();
             self.show_local(store, &mut op, stood_for)?;
         }
-        for primary in primaries.into_iter().filter(|p| *p != me) {
-            if !missing.contains(&primary) {
-                self.ask(&mut op, id, primary, None);
-            } else if stood_for != Some(primary) {
-                // Never ask a second stand-in for the owner that this node stands in for. It would
-                // add no copy and use up a fallback.
-                self.ask_other(store, &mut op, id, primary)?;
+        primaries.retain(|p| *p != me);
+        if missing.is_empty() && self.may_ask_few(&op) {
+            let count = op.reserve.fill(id, primaries, op.quorum.lacking() as usize);
+            self.ask_reserve(store, &mut op, id, count)?;
+        } else {
+            for primary in primaries {
+                if !missing.contains(&primary) {
+                    self.ask(&mut op, id, primary, None);
+                } else if stood_for != Some(primary) {
+                    // Never ask a second stand-in for the owner that this node stands in for. It would
+                    // add no copy and use up a fallback.
+                    self.ask_other(store, &mut op, id, primary)?;
+                }
             }
         }
         let unread = self.shared.moving(partition).iter().filter(|slot| slot.reader().is_none());
@@ -267,49 +284,6 @@ impl Node {
         Ok(())
     }
 
-    fn ask(&mut self, op: &mut FetchOp, id: u64, to: Incarnation, stands_for: Option<Incarnation>) {
-        op.waiting.ask(to, self.shared.now(), stands_for);
-        self.shared.outbox.send(Hold::Now, to, self.question_of(op, id, stands_for));
-    }
-
-    /// Asks the next live fallback in place of `owner`, which does not answer. Does nothing if
-    /// fallbacks do not count in this read.
-    fn ask_other(
-        &mut self,
-        store: &dyn Store,
-        op: &mut FetchOp,
-        id: u64,
-        owner: Incarnation,
-    ) -> Result<(), StoreError> {
-        if !self.shared.is_sloppy() || op.is_monotonic() || !matches!(op.phase, Phase::Asking) {
-            return Ok(());
-        }
-        while let Some(node) = op.fallbacks.pop_front() {
-            if node == self.shared.me() {
-                self.shared.opened_in_batch(Owner::Fetch.op(id));
-                return self.show_local(store, op, Some(owner));
-            }
-            if self.shared.peers.is_reachable(node) {
-                self.ask(op, id, node, Some(owner));
-                return Ok(());
-            }
-        }
-        Ok(())
-    }
-
-    /// Asks owners that are suspected, if the read needs them. They count as late from the start, so
-    /// stand-ins do not wait for them.
-    fn read_last_hopes(&mut self, op: &mut FetchOp, id: u64) {
-        if !matches!(op.phase, Phase::Asking) || self.shared.now() >= op.deadline {
-            return;
-        }
-        let idle = op.idle.iter().map(|(node, owner)| (*node, Some(*owner)));
-        for owner in self.last_hopes(self.shared.primaries(op.partition), &op.quorum, &op.waiting, idle) {
-            self.ask(op, id, owner, None);
-            op.waiting.replace(owner, false);
-        }
-    }
-
     pub(crate) fn on_fetch_shown(
         &mut self,
         store: &mut dyn Store,
@@ -346,9 +320,12 @@ impl Node {
         op.count(from, stands_for, hash);
         if is_primary {
             op.shown.insert(from, hash);
-            if matches!(op.phase, Phase::Repairing { .. }) {
-                self.repair_holder(reply.op, from, hash);
-            }
+        }
+        if is_primary && matches!(op.phase, Phase::Repairing { .. }) {
+            self.repair_holder(reply.op, from, hash);
+        } else if !op.reserve.is_empty() && !op.is_agreed() {
+            // The owners that were not asked may be behind too, or have what the others lack.
+            self.widen_fetch(store, reply.op, usize::MAX)?;
         }
         self.advance_fetch(store, reply.op)
     }
@@ -363,6 +340,8 @@ impl Node {
     ) -> Result<(), StoreError> {
         let Some(mut op) = self.fetches.remove(&id) else { return Ok(()) };
         if let Some(owner) = op.waiting.replace(from, is_gone) {
+            let count = usize::from(op.hedge_at().is_some());
+            self.ask_reserve(store, &mut op, id, count)?;
             self.ask_other(store, &mut op, id, owner)?;
             self.read_last_hopes(&mut op, id);
         }
@@ -394,7 +373,7 @@ impl Node {
             return self.repair_shown(store, id);
         }
         let late_at = op.waiting.next_late(self.shared.settings.replica_timeout_ms);
-        let mut at = late_at.map_or(op.deadline, |at| at.min(op.deadline));
+        let mut at = late_at.into_iter().chain(op.hedge_at()).fold(op.deadline, Time::min);
         if matches!(op.phase, Phase::Asking) && !op.idle.is_empty() {
             at = at.min(Time(op.deadline.0.saturating_sub(patience_ms)));
         }
@@ -468,7 +447,11 @@ impl Node {
             self.fail_fetch(id, failure);
             return Ok(());
         }
-        for (node, since) in op.waiting.late(self.shared.now(), self.shared.settings.replica_timeout_ms) {
+        let late = op.waiting.late(self.shared.now(), self.shared.settings.replica_timeout_ms);
+        if op.hedge_at().is_some_and(|at| at <= self.shared.now()) {
+            self.widen_fetch(store, id, 1)?;
+        }
+        for (node, since) in late {
             self.shared.peers.miss(&mut self.shared.outbox, node, since);
             self.replace_in_fetch(store, id, node, false)?;
         }
