@@ -17,6 +17,7 @@ spec:
   readQuorum: 2
   writeQuorum: 2
   sloppy: true              # fallbacks count while owners are away: available, but maybe stale
+  # getsAskAll: true        # a get asks all three owners at once, and not only two
 
   # The ring is divided into this many partitions, and each belongs to three nodes. The number is a
   # power of two and fixed for the life of the cluster.

@@ -155,6 +155,10 @@ pub struct KVClusterSpec {
     /// The default is true. With false, a request fails if too few owners answer.
     #[serde(default = "defaults::sloppy")]
     pub sloppy: bool,
+    /// Whether every get asks all N owners at once, as in the Dynamo paper.
+    /// By default most gets ask only R, which costs less.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gets_ask_all: Option<bool>,
     /// How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
     /// By default values never expire. A change applies to later puts only.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -99,5 +99,7 @@ mod tests {
         assert_eq!(differences("same.json", same), Vec::<String>::new());
         let other = differences("other.json", json!({"replicas": 3, "sloppy": false}));
         assert_eq!(other, ["cluster.sloppy: true, then false"]);
+        let few = differences("few.json", json!({"replicas": 3, "getsAskAll": false}));
+        assert_eq!(few, ["cluster.getsAskAll: true, then false"]);
     }
 }

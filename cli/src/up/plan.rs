@@ -425,6 +425,9 @@ fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
         duration.iter().for_each(|duration| flag(name, duration));
     }
     flag("--sloppy", &spec.sloppy.to_string());
+    if spec.gets_ask_all == Some(true) {
+        arguments.push("--gets-ask-all".into());
+    }
     if spec.allow_faults {
         arguments.push("--allow-faults".into());
     }

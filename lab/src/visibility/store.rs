@@ -5,8 +5,8 @@
 //!   is a replica. It has the write at once, and its own acknowledgement only waits for its disk.
 //! - A new put goes to all other owners as soon as it is committed in memory. Each of them
 //!   acknowledges when its disk has synced.
-//! - Any node coordinates a get. It asks all owners at once. If it is an owner, it needs no message
-//!   to ask itself, and with R=1 it answers from what it holds.
+//! - Any node coordinates a get. It asks all owners at once (`getsAskAll`). If it is an owner, it
+//!   needs no message to ask itself, and with R=1 it answers from what it holds.
 //! - Messages between the client and the nodes count twice in addition to t: from the
 //!   acknowledgement to the client, and from the client to the reader.
 //! - Links keep the order of their messages, so a message behind a delayed one waits too. The

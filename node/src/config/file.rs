@@ -66,6 +66,7 @@ settings! {
     read_quorum: u32,
     write_quorum: u32,
     sloppy: bool,
+    gets_ask_all: bool,
     key_bytes_max: Size<u32>,
     value_bytes_max: Size<u32>,
     siblings_max: u32,

@@ -160,6 +160,12 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_SLOPPY", help_heading = CLUSTER, action = ArgAction::Set,
           value_name = "BOOL", default_value_t = cluster().sloppy)]
     pub sloppy: bool,
+    /// Let every get ask all N owners at once, as in the Dynamo paper. By default most gets ask only R,
+    /// which costs less
+    #[arg(long, env = "DRIFTKV_GETS_ASK_ALL", help_heading = CLUSTER, action = ArgAction::Set,
+          value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false)]
+    pub gets_ask_all: bool,
 
     /// Longest key, and longest bucket name
     #[arg(long, env = "DRIFTKV_KEY_BYTES_MAX", help_heading = LIMITS, value_name = "BYTES",

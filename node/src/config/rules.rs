@@ -61,6 +61,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),
         replica_timeout_ms: milliseconds(flags.replica_timeout).into(),
+        gets_ask_all: flags.gets_ask_all,
         default_ttl_ms: flags.default_ttl.map_or(0, |ttl| ttl.0),
         reap_after_ms: flags.reap_after.map_or(2 * flags.request_timeout_max.0, |span| span.0),
         in_flight_max: flags.in_flight_max,

@@ -117,6 +117,14 @@ fn the_flags_that_up_passes_are_all_known() {
 }
 
 #[test]
+fn gets_ask_all_owners_only_if_a_flag_or_the_file_says_so() {
+    let asks_all = |config: Config| config.settings(Incarnation(9)).gets_ask_all;
+    assert!(!asks_all(load_with_needed(&[]).unwrap()));
+    assert!(asks_all(load_with_needed(&["--gets-ask-all"]).unwrap()));
+    assert!(asks_all(load_with_file("gets-ask-all: true\n", &NEEDED).unwrap()));
+}
+
+#[test]
 fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
     let text =
         "name: from-file\ndata: /file\nread-quorum: 1\nallow-faults: true\nrequest-timeout: 7s\nlog-format: json\n";

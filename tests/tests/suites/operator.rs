@@ -13,7 +13,8 @@ use driftkv_tests::cluster::{Cluster, Shape, eventually};
 #[test]
 fn nodes_take_the_configuration_that_the_operator_writes() {
     let manifest = "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {name: demo}\nspec:\n  replicas: 5\n  \
-        partitions: 64\n  readQuorum: 1\n  writeQuorum: 3\n  sloppy: false\n  allowFaults: true\n  limits: {siblingsMax: 7}\n";
+        partitions: 64\n  readQuorum: 1\n  writeQuorum: 3\n  sloppy: false\n  allowFaults: true\n  getsAskAll: true\n  \
+        limits: {siblingsMax: 7}\n";
     let spec = parse_manifest(manifest, "demo.yaml").unwrap().spec;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), config_text(&spec)).unwrap();
@@ -21,7 +22,7 @@ fn nodes_take_the_configuration_that_the_operator_writes() {
     let flags = ["driftkv-node", "--name", "demo-0", "--data", "/nowhere", "--config"].map(OsString::from);
     let config = Config::from_args(flags.into_iter().chain([path])).unwrap();
     assert_eq!(config.cluster, ClusterConfig::from(&spec));
-    assert!(config.allow_faults);
+    assert!(config.allow_faults && config.gets_ask_all);
 }
 
 #[tokio::test]

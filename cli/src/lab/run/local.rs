@@ -141,6 +141,8 @@ fn wanted(fields: &Map<String, Value>) -> Result<Wanted, Refused> {
     let name = spec.remove(NAME).unwrap_or_else(|| schedule::CLUSTER_NAME.into());
     if place.as_ref().is_none_or(|place| place.cluster.is_none()) {
         spec.entry("allowFaults").or_insert(true.into());
+        // The models of the laboratory assume that a get takes the fastest R of N answers.
+        spec.entry("getsAskAll").or_insert(true.into());
     }
     let manifest = json!({
         "apiVersion": API_VERSION,

@@ -28,6 +28,15 @@ fn the_example_becomes_five_nodes_ten_ports_apart() {
 }
 
 #[test]
+fn the_nodes_get_the_flag_to_ask_all_owners_only_if_the_manifest_says_so() {
+    for (line, has_flag) in [("", false), ("  getsAskAll: false\n", false), ("  getsAskAll: true\n", true)] {
+        let text = LOCAL.replace("  limits:\n", &format!("{line}  limits:\n"));
+        let plan = Plan::new(&manifest(&text, "local.yaml").unwrap(), Path::new("/data"), 7400).unwrap();
+        assert_eq!(plan.nodes.first().unwrap().arguments.contains(&"--gets-ask-all".into()), has_flag, "{line}");
+    }
+}
+
+#[test]
 fn the_space_to_keep_free_reaches_the_nodes() {
     let text = LOCAL.replace("  limits:\n", "  limits:\n    diskBytesReserved: 5000\n");
     let plan = Plan::new(&manifest(&text, "local.yaml").unwrap(), Path::new("/data"), 7400).unwrap();

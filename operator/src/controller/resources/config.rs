@@ -48,6 +48,7 @@ fn text(spec: &KVClusterSpec, founders: u32) -> String {
         .into_iter()
         .chain(disk)
         .chain(mode)
+        .chain((spec.gets_ask_all == Some(true)).then(|| ("gets-ask-all", true.to_string())))
         .chain(spec.default_ttl.clone().map(|ttl| ("default-ttl", ttl)))
         .chain(spec.reap_after.clone().map(|time| ("reap-after", time)))
         .chain(tracing)

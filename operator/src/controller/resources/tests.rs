@@ -66,6 +66,15 @@ fn what_differs_between_nodes_is_not_in_the_file_and_all_else_is() {
 }
 
 #[test]
+fn only_a_spec_that_lets_gets_ask_all_has_the_line_that_older_images_refuse() {
+    let text = |spec| config_text(&cluster(spec).spec);
+    let usual = text(json!({"replicas": 3}));
+    assert!(!usual.contains("gets-ask-all"), "{usual}");
+    assert_eq!(text(json!({"replicas": 3, "getsAskAll": false})), usual);
+    assert_eq!(text(json!({"replicas": 3, "getsAskAll": true})), format!("{usual}gets-ask-all: true\n"));
+}
+
+#[test]
 fn every_object_has_the_owner_and_the_labels_and_volumes_outlive_them() {
     let objects = objects(json!({"replicas": 3}));
     for wanted in &objects {

@@ -76,7 +76,9 @@ fn check_put(spans: &[Span], span: &Span, replicas: usize) {
 #[tokio::test]
 async fn one_trace_follows_a_put_from_its_client_through_the_coordinator_to_each_replica() {
     let (collector, address) = Collector::start().await;
-    let cluster = Cluster::start(shape(3, &address.to_string(), "0")).await;
+    // The get at the end must have a span at each replica too.
+    let shape = shape(3, &address.to_string(), "0").with_variable("DRIFTKV_GETS_ASK_ALL", "true");
+    let cluster = Cluster::start(shape).await;
     cluster.all_reach_each_other().await;
     let (trace, span, traceparent) = caller();
     let client = cluster.client_of(0).traced(&traceparent).unwrap();
