@@ -51,7 +51,7 @@ pub const WRITERS_MAX: usize = 256;
 const BOOTSTRAP: u64 = 0;
 
 /// Gets ask only R owners if the seed leaves one of these remainders of 31, and otherwise all. The seeds that
-/// scenarios and planted bugs name were found with gets that ask all, and the list leaves them out.
+/// scenarios and planted bugs name lose their meaning if their side changes.
 const ASKING_FEW: [u64; 16] = [0, 1, 2, 4, 5, 6, 9, 10, 11, 12, 15, 16, 17, 24, 27, 29];
 
 /// The time between two ticks of a node, in milliseconds.

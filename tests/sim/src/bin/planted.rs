@@ -148,6 +148,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::ForwardsTwice, Invariant::ForwardedOnce, 456),
     (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 44),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome, 34),
+    (Bug::LateHandoffsDropped, Invariant::HintsGoHome, 220),
     (Bug::LatePartsDropped, Invariant::MovesEnd, 84),
     (Bug::LeaderSkipsRewrite, Invariant::Linearizable, 417),
     (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 37),
@@ -159,6 +160,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, 1408),
     (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 1695),
     (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised, 307),
+    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 43),
     (Bug::StrangersPileUp, Invariant::RecordsStaySmall, 26),
 ];
 
