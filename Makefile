@@ -41,16 +41,17 @@ bench: ## three durable nodes under load beside a calibration of this machine: B
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
-race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 of each loop, RACE_PEERS='etcd cassandra'
+race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 of each loop, RACE_PEERS='etcd cassandra'; ONLY=grow, overwrite or cold measures the store of one node
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, 500 damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
 	tests/run rolling
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
-	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::tests::damage -- --nocapture
+	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::old -- --nocapture
+	CRASH_POINTS=1000000 DAMAGE_TRIALS=2000 cargo test --locked -p driftkv-log -- --nocapture
 	PROPTEST_CASES=20000 NEXTEST_PROFILE=long tests/run decoders
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
 	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged

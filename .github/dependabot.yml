@@ -5,7 +5,7 @@ updates:
   directory: /
   schedule: {interval: weekly}
   groups:
-    # The node depends on details of the storage engine, so its updates are reviewed by themselves.
+    # The conversion of old data depends on details of fjall, so its updates are reviewed by themselves.
     storage:
       patterns: [fjall, lsm-tree]
     compatible:

@@ -71,6 +71,12 @@ spec:
                   rule: self.matches('^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
                 - message: defaultTtl must be a duration of at least 1s, such as 90s, 1h30m or 7d
                   rule: self.matches('[1-9]')
+              getsAskAll:
+                description: |-
+                  Whether every get asks all N owners at once, as in the Dynamo paper.
+                  By default most gets ask only R, which costs less.
+                nullable: true
+                type: boolean
               image:
                 description: |-
                   The container image of the nodes, such as registry.example/driftkv:1.2.3.
@@ -914,6 +920,7 @@ spec:
                     state:
                       description: |-
                         What the node reports: empty, fencing, serving, stopping, halted, restoring, retiring or retired.
+                        It is opening while it reads or converts its data.
                         If it does not answer, the state of its pod: no pod, starting, silent, stuck or ending.
                       type: string
                     version:

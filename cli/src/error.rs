@@ -176,6 +176,9 @@ fn hint_of(error: &KvError) -> String {
             return format!("The node is starting, or was never bootstrapped. `{}` shows which.", status());
         }
         ErrorCode::Overloaded | ErrorCode::ShuttingDown => "Try again, perhaps through another node.",
+        ErrorCode::DiskFull if error.is_index_full() => {
+            return format!("Reads, overwrites and deletes go on. `{}` shows which nodes are full.", status());
+        }
         ErrorCode::DiskFull => {
             return format!("Reads and deletes go on. `{}` shows which node has how much space left.", status());
         }

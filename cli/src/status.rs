@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
+use driftkv_proto::Opening;
 use driftkv_proto::v1::{FaultStatus, Layout, StatusReply};
 use serde_json::{Value, json};
 
@@ -201,7 +202,7 @@ fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> Stri
     for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).map(Failure::from) {
         out += &format!("{}\n", paint.red(&wrapped(&failure.message, width)));
     }
-    for line in full(&known).into_iter().chain(away(&known)).chain(hints(&known)) {
+    for line in full(&known).into_iter().chain(indexes(&known)).chain(away(&known)).chain(hints(&known)) {
         out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
     }
     out
@@ -218,6 +219,17 @@ fn full(known: &[&StatusReply]) -> Vec<String> {
         };
         let needed = bytes(disk.bytes_reserved);
         Some(format!("{} refuses puts: {left} on the volume of {}, and puts need {needed}", status.name, disk.path))
+    };
+    known.iter().filter_map(line).collect()
+}
+
+/// One line for each node whose index takes more than three quarters of its limit.
+fn indexes(known: &[&StatusReply]) -> Vec<String> {
+    let line = |status: &&StatusReply| {
+        let index = status.index.filter(|index| index.is_full || index.bytes > index.bytes_max / 4 * 3)?;
+        let verb = if index.is_full { "refuses" } else { "will soon refuse" };
+        let (name, takes, limit) = (&status.name, bytes(index.bytes), bytes(index.bytes_max));
+        Some(format!("{name} {verb} new keys: its index takes {takes} of memory, and its limit is {limit}"))
     };
     known.iter().filter_map(line).collect()
 }
@@ -271,9 +283,18 @@ fn heading(paint: Paint, known: &[&StatusReply]) -> String {
     out + &leader::lines(paint, known)
 }
 
+/// The state of a node that has not told its status.
+pub fn unanswered<T>(answer: &Result<T, admin::Error>) -> &'static str {
+    match answer.as_ref().err().and_then(admin::Error::opening) {
+        Some(Opening::UnderWay(_)) => "opening",
+        Some(Opening::CannotConvert(_)) => "stuck",
+        None => "no answer",
+    }
+}
+
 fn row((node, answer): &Answer<StatusReply>, silent: &Silent, layout: Option<&Layout>) -> Vec<String> {
     let Ok(status) = answer else {
-        let mut row = vec![one_line(&node.name), String::new(), "no answer".to_owned()];
+        let mut row = vec![one_line(&node.name), String::new(), unanswered(answer).to_owned()];
         row.resize(HEADINGS.len() - 2, String::new());
         let role = layout.and_then(|layout| Some(progress::role(layout, named(layout, &node.name)?.incarnation)));
         row.push(role.unwrap_or_default());
@@ -346,6 +367,7 @@ fn node_json(status: &StatusReply) -> Value {
             "bytesCopied": moves.bytes_copied, "bytesStored": moves.bytes_stored, "blockedBy": moves.blocked_by,
         })
     });
+    let index = status.index.map(|it| json!({ "bytes": it.bytes, "bytesMax": it.bytes_max, "isFull": it.is_full }));
     let hold = status.hold.map(|hold| json!({ "id": format!("{:016x}", hold.id), "untilMs": hold.until_ms }));
     json!({
         "name": status.name, "zone": status.zone, "version": status.version, "state": status.state,
@@ -354,7 +376,7 @@ fn node_json(status: &StatusReply) -> Value {
         "keys": status.keys, "partitionsOwned": status.partitions_owned, "partitionsBuilt": status.partitions_built,
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
-        "reaping": status.reaping.as_ref().map(reaping::json),
+        "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,
     })
@@ -365,7 +387,7 @@ mod tests {
     use super::{Paint, Seen, Silent, text};
     use driftkv_admin::{AdminEndpoint, Error};
     use driftkv_proto::v1::{
-        ActiveExperiment, DiskStatus, FaultCounters, FaultStatus, HintStatus, PeerStatus, StatusReply,
+        ActiveExperiment, DiskStatus, FaultCounters, FaultStatus, HintStatus, IndexStatus, PeerStatus, StatusReply,
     };
 
     #[test]
@@ -411,6 +433,21 @@ mod tests {
         assert!(seen.text(Paint::off()).contains(line), "{}", seen.text(Paint::off()));
         assert_eq!(seen.json().pointer("/nodes/0/disk/bytesFree"), Some(&(512 << 20).into()));
         assert_eq!(seen.json().pointer("/nodes/0/disk/isFull"), Some(&true.into()));
+    }
+
+    #[test]
+    fn an_index_is_told_from_three_quarters_of_its_limit_on() {
+        let seen = |mib: u64, is_full| {
+            let index = Some(IndexStatus { bytes: mib << 20, bytes_max: 100 << 20, is_full });
+            let status = StatusReply { name: "demo-1".to_owned(), index, ..StatusReply::default() };
+            let answers = vec![(AdminEndpoint::new(&Default::default(), "demo-1", "a:1"), Ok(status))];
+            Seen { answers, silent: Silent::new(), layout: None, divergence: None }
+        };
+        assert!(!seen(75, false).text(Paint::off()).contains("index"));
+        assert!(seen(76, false).text(Paint::off()).contains("demo-1 will soon refuse new keys"));
+        let line = "demo-1 refuses new keys: its index takes 90.0 MiB of memory, and its limit is 100.0 MiB\n";
+        assert!(seen(90, true).text(Paint::off()).contains(line));
+        assert_eq!(seen(1, false).json().pointer("/nodes/0/index/bytes"), Some(&(1 << 20).into()));
     }
 
     #[test]

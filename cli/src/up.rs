@@ -8,6 +8,7 @@ pub mod anew;
 pub mod data_dir;
 pub mod group;
 pub mod lock;
+mod opening;
 mod original;
 pub mod plan;
 pub mod process;
@@ -226,6 +227,9 @@ fn told(paint: Paint, plan: &Plan, event: &Event) -> String {
             let wait = duration(wait.as_millis() as u64);
             let line = format!("{name} ended ({}); starting it again on its data in {wait}", end.how);
             paint.yellow(&line) + &paint.dim(&why(name, end))
+        }
+        Event::Ended { name, end, wait: None } if end.cannot_convert() => {
+            paint.red(&format!("{name} ended ({}); it is not started again", end.how)) + &paint.dim(&why(name, end))
         }
         Event::Ended { name, end, wait: None } => {
             let line = format!("{name} ended ({}); it is not started again", end.how);

@@ -92,6 +92,7 @@ impl Node {
             partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
             moves: self.move_status(),
             reaping: self.reap_status(),
+            index: self.room.index.status(),
             hold: self.hold,
             restoring: self.shared.restoring(),
             partitions_dirty: self.antientropy.count_dirty(),

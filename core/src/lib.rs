@@ -30,6 +30,7 @@ mod serve;
 mod shared;
 
 pub use base::{codec, config, id, planted, store, time};
+pub use data::applied::Regrouper;
 pub use data::{causality, record, tree};
 pub use placement::{chain, layout, membership, ring};
 pub use serve::room;

@@ -158,6 +158,7 @@ impl Node {
                 self.step(store, early)?;
             }
         }
+        self.covered.save(store);
         let commit = store.commit()?;
         for op in std::mem::take(&mut self.shared.opened) {
             self.set_gate(op, commit);
@@ -232,6 +233,11 @@ impl Node {
     /// Notes how many bytes are free on the volume now, and how many must stay free.
     pub fn look_at_disk(&mut self, free: u64, limit: u64) {
         self.room.look(free, limit);
+    }
+
+    /// Notes how much memory the index of the store takes now, and how much it may take.
+    pub fn look_at_index(&mut self, bytes: u64, bytes_max: u64) {
+        self.room.index.look(bytes, bytes_max);
     }
 
     /// Whether the node takes client requests: it has a layout that names it, has passed the
@@ -351,7 +357,7 @@ impl Node {
         let is_ready = self.shared.not_ready().is_none();
         let Some(ring) = &self.shared.ring else { return Ok(()) };
         if (is_ready || (self.shared.is_former() && planted(Bug::LostNodeHandsOver))) && self.hold.is_none() {
-            self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring))?;
+            self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring, &self.covered))?;
         }
         if !is_ready {
             return Ok(());

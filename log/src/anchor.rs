@@ -52,10 +52,9 @@ impl Anchor {
         Ok(Some(Anchor { count, secret, sequence, commit, origin, is_unfinished: rest.get_u8() != 0 }))
     }
 
-    /// Begins a log in a folder without segments. `before` is the anchor that it has, if any.
-    pub(crate) fn create(disk: &dyn Disk, before: Option<Anchor>, secret: u128, origin: u64) -> Result<Anchor, Error> {
-        let count = before.map_or(0, |before| before.count);
-        let mut anchor = Anchor { count, secret, sequence: 0, commit: origin, origin, is_unfinished: origin > 0 };
+    /// Begins a log in a folder that has none.
+    pub(crate) fn create(disk: &dyn Disk, secret: u128, origin: u64) -> Result<Anchor, Error> {
+        let mut anchor = Anchor { count: 0, secret, sequence: 0, commit: origin, origin, is_unfinished: origin > 0 };
         disk.allocate(ANCHOR, 2 * PAGE).and_then(|()| disk.sync(ANCHOR)).map_err(disk.failed(ANCHOR))?;
         anchor.save_both(disk)?;
         disk.sync_names().map_err(disk.failed(ANCHOR))?;

@@ -73,15 +73,27 @@ pub fn convert(
 }
 
 fn begin(disk: &dyn Disk, options: Options, commit: u64) -> Result<Anchor, Error> {
-    let before = load_anchor(disk)?;
-    if commit == 0 || before.is_some_and(|anchor| !anchor.is_unfinished) {
+    assert!(commit > 0, "data without a commit needs no conversion");
+    discard(disk)?;
+    Anchor::create(disk, options.secret, commit)
+}
+
+/// Whether `disk` holds a log that can be opened, as opposed to nothing or an unfinished conversion.
+pub fn is_in_force(disk: &dyn Disk) -> Result<bool, Error> {
+    Ok(load_anchor(disk)?.is_some_and(|anchor| !anchor.is_unfinished))
+}
+
+/// Removes an unfinished conversion. It refuses to remove a log that is in force.
+pub fn discard(disk: &dyn Disk) -> Result<(), Error> {
+    if is_in_force(disk)? {
         return Err(Error::Conversion(format!("{} belongs to a log that is in use", disk.path(ANCHOR))));
     }
-    for file in segment_files(disk)?.into_keys() {
-        disk.remove(file).map_err(disk.failed(file))?;
+    // Order: the anchor goes last, because segments without one are damage.
+    for files in [segment_files(disk)?.into_keys().collect(), vec![ANCHOR]] {
+        files.into_iter().try_for_each(|file| disk.remove(file).map_err(disk.failed(file)))?;
+        disk.sync_names().map_err(disk.failed(ANCHOR))?;
     }
-    disk.sync_names().map_err(disk.failed(ANCHOR))?;
-    Anchor::create(disk, before, options.secret, commit)
+    Ok(())
 }
 
 impl Converted {

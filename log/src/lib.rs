@@ -26,7 +26,7 @@ mod writer;
 
 use bytes::Bytes;
 
-pub use convert::{Converted, Pass, Visit, convert};
+pub use convert::{Converted, Pass, Visit, convert, discard, is_in_force};
 pub use disk::{Disk, FileId, Folder};
 pub use format::stored_bytes;
 pub use index::BYTES_PER_KEY;

@@ -68,8 +68,8 @@ impl Log {
     /// `keys` is not looked at.
     pub fn announce(&self, shelf: u8, keys: impl Iterator<Item = Bytes>) {
         if self.shared.disk.is_cold() {
-            let durable = lock(&self.shared.durable);
-            let entries = keys.filter_map(|key| durable.index.get(self.shared.namer.name(shelf, &key)));
+            let entries =
+                keys.filter_map(|key| lock(&self.shared.durable).index.get(self.shared.namer.name(shelf, &key)));
             entries.for_each(|entry| self.announce_place(entry.place));
         }
     }

@@ -28,7 +28,7 @@ pub fn open(disk: Arc<dyn Disk>, options: Options, progress: &dyn Fn(u64, u64)) 
     let anchor = match load_anchor(&*disk)? {
         Some(anchor) if anchor.is_unfinished => return Err(Error::Unfinished),
         Some(anchor) => anchor,
-        None => Anchor::create(&*disk, None, options.secret, 0)?,
+        None => Anchor::create(&*disk, options.secret, 0)?,
     };
     recover(disk, options, anchor, progress)
 }

@@ -9,6 +9,7 @@ pub mod arriving;
 mod deadline;
 pub mod health;
 pub mod kv;
+pub mod late;
 #[cfg(test)]
 pub(crate) mod loopback;
 pub mod peer;

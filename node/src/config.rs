@@ -9,6 +9,7 @@
 mod environment;
 mod file;
 mod flags;
+mod memory;
 mod mode;
 mod ratio;
 mod rules;
@@ -29,7 +30,6 @@ use driftkv_core::config::ClusterConfig;
 use driftkv_core::id::Incarnation;
 use driftkv_core::node::Settings;
 
-use crate::store::disk::Memory;
 use crate::telemetry::LogFormat;
 use flags::Flags;
 pub use traces::Traces;
@@ -93,8 +93,10 @@ pub struct Config {
     pub reap_after_ms: u64,
     /// How many client requests may be in flight at a time.
     pub in_flight_max: u32,
-    /// How much memory the database may use.
-    pub memory: Memory,
+    /// How much memory the index of the store may take.
+    pub index_bytes_max: u64,
+    /// The flags that were given, but have no effect.
+    pub ignored: Vec<&'static str>,
     /// Whether faults may be injected.
     pub allow_faults: bool,
     /// Where traces go, and which requests start one.

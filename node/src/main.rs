@@ -1,6 +1,6 @@
 //! `driftkv-node` is one node of a cluster.
 //! Exit codes: 0 means that it stopped in order, 1 that it failed, 2 that the configuration is
-//! wrong, and 3 that the disk was rolled back and must not serve.
+//! wrong, 3 that the disk was rolled back and must not serve, and 4 that the data cannot be converted.
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,13 +9,17 @@ use driftkv_node::config::Config;
 use driftkv_node::server::{self, ServeError};
 use driftkv_node::store::anew;
 use driftkv_node::telemetry;
+use driftkv_proto::Opening;
 use driftkv_typed::terminal::ignores_hangup;
 use driftkv_typed::workers;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The most threads for connections. More would only wait for the engine, which has one.
 const WORKERS_MAX: usize = 4;
+/// With at most this many processors, the engine and the connections share one thread. Waking each other
+/// would cost more than a second thread gains.
+const FEW_PROCESSORS: usize = 2;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -30,10 +34,7 @@ fn main() -> ExitCode {
         eprintln!("error: {why}");
         return ExitCode::from(2);
     }
-    // The engine and the syncs need the other half of the processors.
-    let count = workers::asked().unwrap_or((workers::processors() / 2).clamp(1, WORKERS_MAX));
-    let runtime = Builder::new_multi_thread().worker_threads(count).enable_all().build();
-    let outcome = match runtime {
+    let outcome = match runtime() {
         Ok(runtime) => runtime.block_on(serve(config)),
         Err(error) => Err(ServeError::Serve(format!("cannot start the async runtime: {error}"))),
     };
@@ -41,9 +42,23 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("{error}");
-            ExitCode::from(if matches!(error, ServeError::Halted(_)) { 3 } else { 1 })
+            ExitCode::from(match error {
+                ServeError::Halted(_) => 3,
+                ServeError::CannotConvert(_) => Opening::EXIT_CANNOT_CONVERT,
+                _ => 1,
+            })
         }
     }
+}
+
+fn runtime() -> std::io::Result<Runtime> {
+    let count = match (workers::asked(), workers::processors()) {
+        (Some(count), _) => count,
+        (None, ..=FEW_PROCESSORS) => return Builder::new_current_thread().enable_all().build(),
+        // The engine and the syncs need the other half of the processors.
+        (None, processors) => (processors / 2).min(WORKERS_MAX),
+    };
+    Builder::new_multi_thread().worker_threads(count).enable_all().build()
 }
 
 async fn serve(config: Config) -> Result<(), ServeError> {

@@ -284,6 +284,7 @@ fn result(failure: &Failure) -> &'static str {
         Failure::NotResponsible => "not_responsible",
         Failure::ShuttingDown { .. } => "shutting_down",
         Failure::DiskFull { .. } => "disk_full",
+        Failure::IndexFull { .. } => "index_full",
         Failure::RequestIdReused => "request_id_reused",
         Failure::Conflict => "conflict",
         Failure::TooOld { .. } => "too_old",

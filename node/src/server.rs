@@ -1,8 +1,8 @@
 //! Runs one node from its configuration to its end.
 //!
-//! A start has this order: bind the four ports, open and lock the data directory, open the
-//! database, open core's `Node`, start the engine's thread, start the services. The ports come
-//! first because a port in use must not cost the node a boot.
+//! A start has this order: bind the four ports, answer probes, open the data (`opening`), start the
+//! engine, let peers, clients and operators in. The ports come first because a port in use must not
+//! cost the node a boot.
 //!
 //! A stop has this order: on SIGTERM or SIGINT the engine refuses new requests and finishes those
 //! in flight, for at most 8 seconds. Then it writes its last commit and syncs it. Only
@@ -12,17 +12,20 @@
 //! Not here: what the services do (`api`) and how the streams between nodes work (`peers`).
 
 mod contradictions;
+mod opening;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driftkv_core::node::{Node, Settings};
-use driftkv_proto::FRAME_BYTES_MAX;
+use driftkv_proto::v1::admin_server::AdminServer;
 use driftkv_proto::v1::peer_server::PeerServer;
 use driftkv_proto::v1::{admin_server, kv_server};
+use driftkv_proto::{FRAME_BYTES_MAX, Opening};
 use tokio::net::TcpListener;
+use tokio::runtime::RuntimeFlavor;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tonic::body::Body;
@@ -32,7 +35,8 @@ use tonic::transport::Server;
 use crate::api::admin::{AdminApi, Gate, Guarded};
 use crate::api::arriving::Bounded;
 use crate::api::health::Health;
-use crate::api::kv::KvApi;
+use crate::api::kv::{KvApi, KvService};
+use crate::api::late::Late;
 use crate::api::peer::PeerApi;
 use crate::api::port::Port;
 use crate::api::reflection::reflection;
@@ -43,9 +47,8 @@ use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
 use crate::peers::place::{self, Place};
 use crate::peers::{Identity, Peers, Quorums};
-use crate::store::anew::{self, OldData};
-use crate::store::dir::{DataDir, DirError};
-use crate::store::disk::{self, DiskStore, Syncer};
+use crate::store::dir::DirError;
+use crate::store::progress::Progress;
 use crate::store::restore::Lineage;
 use crate::traces::{self, Exporter, Spans};
 
@@ -80,6 +83,9 @@ pub enum ServeError {
     /// The database failed before anything was served.
     #[error(transparent)]
     Store(#[from] driftkv_core::store::StoreError),
+    /// There is too little disk or memory to convert the data of an earlier release. Nothing was changed.
+    #[error("{0}")]
+    CannotConvert(String),
     /// The flags contradict the layout in the data directory. Nothing was served. The operator
     /// should set the flag back.
     #[error(
@@ -94,7 +100,7 @@ pub enum ServeError {
         sentences: Vec<String>,
     },
     /// The system cannot start another thread.
-    #[error("cannot start the engine's thread: {0}")]
+    #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
     /// A service could not be set up, or it ended by itself.
     #[error("serving failed: {0}")]
@@ -105,32 +111,41 @@ pub enum ServeError {
     Halted(String),
 }
 
+/// The ports that answer before the data is open.
 struct Ports {
     /// How many client connections fit into the limit on open files.
     clients_max: usize,
     client: TcpListener,
-    peer: TcpListener,
     admin: TcpListener,
     metrics: TcpListener,
 }
 
 /// Serves until `stop` completes or the node must not go on.
 pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
-    let ports = bind(&config).await?;
-    let (clock, cluster) = (Clock::start(), config.cluster);
-    let (node, store, syncer, lineage, _dir) = open_or_start_anew(&config, &clock)?;
+    if !config.ignored.is_empty() {
+        tracing::warn!(flags = %config.ignored.join(", "), "these settings have no effect any more, and can be removed");
+    }
+    let (ports, peer_port) = bind(&config).await?;
+    let (clock, cluster, mut stop) = (Clock::start(), config.cluster, pin!(stop));
+    let ((handle, inbox), faults) = (Handle::new(), Faults::new(&config.name, config.allow_faults));
+    let mut services = Services::start(ports, &config, &handle, faults.clone()).await?;
+    let (node, store, syncer, lineage, _dir) = tokio::select! {
+        opened = opening::run(&config, clock, &services.opening) => opened?,
+        () = &mut stop => {
+            tracing::info!("stopped while opening the data");
+            return Ok(());
+        }
+    };
     contradictions::check(node.layout(), lineage.incarnation, &config)?;
     lineage.begin().map_err(|error| dir_failed(&config, error))?;
     tracing::info!(
         name = %config.name, incarnation = %lineage.incarnation, boot = node.boot(), data = ?config.data,
         client = %config.listen_client, peer = %config.listen_peer, admin = %config.listen_admin,
-        metrics = %config.listen_metrics, "starting"
+        metrics = %config.listen_metrics, index_bytes_max = config.index_bytes_max, "starting"
     );
-    let faults = Faults::new(&config.name, config.allow_faults);
     let place = Place::of(node.layout(), lineage.incarnation, &config);
     let identity = Arc::new(Identity::new(lineage.incarnation, node.process(), place));
     tokio::spawn(place::search(Arc::clone(&identity)));
-    let (handle, inbox) = Handle::new();
     if let Err(error) = handle.volume().watch(&config.data, config.disk_bytes_reserved) {
         tracing::warn!(%error, "the free space is not known: no put is refused before the disk is full");
     }
@@ -142,14 +157,12 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let peers = Peers::new(Arc::clone(&identity), faults.clone(), handle.clone(), quorums);
     tokio::spawn(faults.clone().run(crash));
     let (spans, exporting) = start_traces(&config);
-    let parts = Parts { node, store, syncer, clock, inbox, peers, faults: faults.clone(), spans };
+    let index_bytes_max = config.index_bytes_max;
+    let parts = Parts { node, store, syncer, clock, inbox, peers, faults: faults.clone(), spans, index_bytes_max };
     let engine = start_engine(parts)?;
-    let (closing, closed) = watch::channel(false);
-    let mut services = start_services(ports, &config, &handle, identity, faults, &closed).await?;
-    let ended = run(engine, stop, &handle, &mut services).await;
-    closing.send_replace(true);
-    let _ = tokio::time::timeout(STREAMS_PATIENCE, async { while services.join_next().await.is_some() {} }).await;
-    services.shutdown().await;
+    services.complete(peer_port, &config, &handle, identity, faults);
+    let ended = run(engine, stop, &handle, &mut services.tasks).await;
+    services.close().await;
     if let Some(exporting) = exporting {
         let _ = tokio::time::timeout(traces::FLUSH_MAX, exporting).await;
     }
@@ -158,20 +171,6 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         End::Halted(why) => return Err(ServeError::Halted(why)),
     }
     Ok(())
-}
-
-/// The directory comes last, so that its lock is released last.
-type Opened = (Node, DiskStore, Syncer, Lineage, DataDir);
-
-fn open(config: &Config, clock: &Clock) -> Result<Opened, ServeError> {
-    let dir = DataDir::open(&config.data)?;
-    let (mut store, syncer) = disk::open(&dir, config.memory)?;
-    let lineage = Lineage::of(&dir, Node::stored_layout(&store)?.as_ref(), config.restore.as_deref());
-    let lineage = lineage.map_err(|error| dir_failed(config, error))?;
-    let (settings, now) = (config.settings(lineage.incarnation), clock.time(Instant::now()));
-    let (restored_from, wall_at_zero_ms) = (lineage.earlier.clone(), clock.wall_at_zero_ms());
-    let node = Node::open(Settings { restored_from, wall_at_zero_ms, ..settings }, &mut store, now)?;
-    Ok((node, store, syncer, lineage, dir))
 }
 
 fn dir_failed(config: &Config, error: std::io::Error) -> DirError {
@@ -186,20 +185,6 @@ async fn finish_restore(lineage: Lineage, mut serving: watch::Receiver<bool>) {
     if let Ok(Err(error)) = tokio::task::spawn_blocking(move || lineage.finish()).await {
         tracing::warn!(%error, "the end of the restore is not noted; the next start does that");
     }
-}
-
-/// Opens the data. If it cannot serve and the flags allow it, puts it aside and begins without any.
-fn open_or_start_anew(config: &Config, clock: &Clock) -> Result<Opened, ServeError> {
-    let why = match open(config, clock) {
-        opened if !config.start_anew => return opened,
-        Ok((node, ..)) if node.is_spent() => "it was rolled back, or has left its cluster".to_owned(),
-        Err(ServeError::Store(error)) if anew::is_damage(&error) => error.to_string(),
-        Err(ServeError::Dir(error @ (DirError::Damaged(_) | DirError::NoIncarnation(_)))) => error.to_string(),
-        opened => return opened,
-    };
-    tracing::warn!(%why, "the data cannot serve");
-    anew::order(&config.data, OldData::Keep).map_err(|error| dir_failed(config, error))?;
-    open(config, clock)
 }
 
 /// Waits for the engine to end. Asks it to stop when `stop` completes or a service ends.
@@ -222,17 +207,17 @@ async fn run(
     engine.await.unwrap_or_else(gone)
 }
 
-async fn bind(config: &Config) -> Result<Ports, ServeError> {
+/// Binds all ports. The last one is that for peers.
+async fn bind(config: &Config) -> Result<(Ports, TcpListener), ServeError> {
     let listen = |address: SocketAddr, use_of: &'static str| async move {
         TcpListener::bind(address).await.map_err(|error| ServeError::Bind { address, use_of, error })
     };
-    Ok(Ports {
-        clients_max: connections::raise_file_limit(),
-        client: listen(config.listen_client, "clients").await?,
-        peer: listen(config.listen_peer, "peers").await?,
-        admin: listen(config.listen_admin, "operators").await?,
-        metrics: listen(config.listen_metrics, "metrics").await?,
-    })
+    let clients_max = connections::raise_file_limit();
+    let client = listen(config.listen_client, "clients").await?;
+    let peer = listen(config.listen_peer, "peers").await?;
+    let admin = listen(config.listen_admin, "operators").await?;
+    let metrics = listen(config.listen_metrics, "metrics").await?;
+    Ok((Ports { clients_max, client, admin, metrics }, peer))
 }
 
 /// Carries out an injected crash. It ends the process as if it had been killed.
@@ -255,57 +240,84 @@ fn start_traces(config: &Config) -> (Option<Spans>, Option<JoinHandle<()>>) {
     }
 }
 
+/// Starts the engine on a thread of its own, unless the runtime has only one thread. Then it shares that.
 fn start_engine(parts: Parts) -> Result<oneshot::Receiver<Result<End, ServeError>>, ServeError> {
     let (ended, end) = oneshot::channel();
-    let runtime = tokio::runtime::Handle::current();
-    let thread = std::thread::Builder::new().name("driftkv-engine".to_owned());
-    let life = move || {
-        let outcome = runtime.block_on(async {
-            let engine = Engine::start(parts)?;
-            Ok(engine.run().await)
-        });
+    let life = async move {
+        let outcome = async { Ok(Engine::start(parts)?.run().await) }.await;
         drop(ended.send(outcome));
     };
-    thread.spawn(life).map_err(ServeError::Thread)?;
+    let runtime = tokio::runtime::Handle::current();
+    if runtime.runtime_flavor() == RuntimeFlavor::CurrentThread {
+        runtime.spawn(life);
+    } else {
+        let thread = std::thread::Builder::new().name("driftkv-engine".to_owned());
+        thread.spawn(move || runtime.block_on(life)).map_err(ServeError::Thread)?;
+    }
     Ok(end)
 }
 
-async fn start_services(
-    ports: Ports,
-    config: &Config,
-    handle: &Handle,
-    identity: Arc<Identity>,
-    faults: Faults,
-    closed: &watch::Receiver<bool>,
-) -> Result<JoinSet<Result<(), ServeError>>, ServeError> {
-    let mut services = JoinSet::new();
-    let health = Health::new(handle.serving(), handle.turning().clone(), handle.syncing().clone()).await;
-    let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
-    let kv = KvApi::new(handle.clone(), config.cluster);
-    let request_bytes_max = kv.request_bytes_max();
-    let clients = Port::new(kv.into_service(), health.service(), described(kv_server::SERVICE_NAME)?);
-    let peer = PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone()))
-        .max_decoding_message_size(FRAME_BYTES_MAX)
-        .max_encoding_message_size(FRAME_BYTES_MAX);
-    let admin = AdminApi::new(handle.clone(), faults.clone(), config, identity).into_service();
-    let admin = Guarded::new(admin, Gate::new(config.admin_token_file.clone()));
-    let operators = Port::new(admin, health.service(), described(admin_server::SERVICE_NAME)?);
-    let clients = Bounded::new(clients, request_bytes_max);
-    let peer = Bounded::new(peer, FRAME_BYTES_MAX);
-    let operators = Bounded::new(operators, crate::api::admin::REQUEST_BYTES_MAX);
-    services.spawn(listen(ports.client, ports.clients_max, clients, closed.clone()));
-    services.spawn(listen(ports.peer, connections::OTHERS_MAX, peer, closed.clone()));
-    services.spawn(listen(ports.admin, connections::OTHERS_MAX, operators, closed.clone()));
-    let (web, web_closed) = (Web::new(handle.clone(), faults), closed.clone());
-    services.spawn(async move {
-        web.serve(ports.metrics, web_closed).await;
-        Ok(())
-    });
-    services.spawn(async move {
-        health.watch().await;
-        Ok(())
-    });
-    Ok(services)
+/// The services of a node. Their ports answer from the start, but `Kv` and `Admin` come when the data is open.
+struct Services {
+    tasks: JoinSet<Result<(), ServeError>>,
+    kv: watch::Sender<Option<KvService>>,
+    admin: watch::Sender<Option<AdminServer<AdminApi>>>,
+    /// Why they have not come yet.
+    opening: watch::Sender<Opening>,
+    closing: watch::Sender<bool>,
+}
+
+impl Services {
+    /// Serves all ports but that for peers.
+    async fn start(ports: Ports, config: &Config, handle: &Handle, faults: Faults) -> Result<Services, ServeError> {
+        let (mut tasks, (closing, closed)) = (JoinSet::new(), watch::channel(false));
+        let health = Health::new(handle.serving(), handle.turning().clone(), handle.syncing().clone()).await;
+        let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
+        let opening = watch::Sender::new(opening::under_way(&Progress::default()));
+        let ((kv, late_kv), (admin, late_admin)) = (Late::new(opening.subscribe()), Late::new(opening.subscribe()));
+        let clients = Port::new(late_kv, health.service(), described(kv_server::SERVICE_NAME)?);
+        let clients = Bounded::new(clients, KvApi::new(handle.clone(), config.cluster).request_bytes_max());
+        let guarded = Guarded::new(late_admin, Gate::new(config.admin_token_file.clone()));
+        let operators = Port::new(guarded, health.service(), described(admin_server::SERVICE_NAME)?);
+        let operators = Bounded::new(operators, crate::api::admin::REQUEST_BYTES_MAX);
+        tasks.spawn(listen(ports.client, ports.clients_max, clients, closed.clone()));
+        tasks.spawn(listen(ports.admin, connections::OTHERS_MAX, operators, closed.clone()));
+        let web = Web::new(handle.clone(), faults);
+        tasks.spawn(async move {
+            web.serve(ports.metrics, closed).await;
+            Ok(())
+        });
+        tasks.spawn(async move {
+            health.watch().await;
+            Ok(())
+        });
+        Ok(Services { tasks, kv, admin, opening, closing })
+    }
+
+    /// Begins to serve peers on `port`, and lets the calls of clients and operators through.
+    fn complete(
+        &mut self,
+        port: TcpListener,
+        config: &Config,
+        handle: &Handle,
+        identity: Arc<Identity>,
+        faults: Faults,
+    ) {
+        let peer = PeerServer::new(PeerApi::new(Arc::clone(&identity), faults.clone(), handle.clone()))
+            .max_decoding_message_size(FRAME_BYTES_MAX)
+            .max_encoding_message_size(FRAME_BYTES_MAX);
+        let peer = Bounded::new(peer, FRAME_BYTES_MAX);
+        self.tasks.spawn(listen(port, connections::OTHERS_MAX, peer, self.closing.subscribe()));
+        self.kv.send_replace(Some(KvApi::new(handle.clone(), config.cluster).into_service()));
+        self.admin.send_replace(Some(AdminApi::new(handle.clone(), faults, config, identity).into_service()));
+    }
+
+    /// Closes the ports, and gives the streams a moment to end.
+    async fn close(mut self) {
+        self.closing.send_replace(true);
+        let _ = tokio::time::timeout(STREAMS_PATIENCE, async { while self.tasks.join_next().await.is_some() {} }).await;
+        self.tasks.shutdown().await;
+    }
 }
 
 /// Accepts up to `connections_max` connections at a time until `closed`. Then it waits for the open

@@ -1,28 +1,17 @@
 //! The node's disk.
 //! - `dir`: the data directory with its lock and its incarnation; `anew`: empties it for a new member
 //! - `restore`: the new incarnation of a copy
-//! - `journal`: checks the database's journals before the database opens
-//! - `unfinished`: removes a database that was never completed
-//! - `disk`: the store that core reads and writes
-//! - `volume`: how much space is left; `shares`: how the database divides it; `spare`: what is kept for
-//!   the worst case
-//! - `merges`: how much space the next merge of tables needs; `patience`: lets a merge wait for it;
-//!   `tidy`: merges while the disk is full
-//! - `reclaim`: frees the space of what was deleted
-//! - `trickle`: sends new tables to the disk while they are written
+//! - `disk`: the store that core reads and writes, which is a log
+//! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
+//! - `progress`: how far the opening is
+//! - `volume`: how much space is left
 pub mod anew;
+mod convert;
 pub mod dir;
 pub mod disk;
-pub mod journal;
-mod merges;
-mod patience;
-mod reclaim;
+mod old;
+pub mod progress;
 pub mod restore;
-mod shares;
-mod spare;
-mod tidy;
-mod trickle;
-mod unfinished;
 pub mod volume;
 
 /// What an operator can do about a node whose data is gone. Nobody may start it on an older copy, because that

@@ -87,8 +87,14 @@ impl KvError {
         }
     }
 
+    /// Whether a node lacks memory for a new key. That shares its code with a full disk.
+    pub fn is_index_full(&self) -> bool {
+        self.code == ErrorCode::DiskFull && self.message.starts_with("index full")
+    }
+
     fn sentence(&self) -> String {
         let mut sentence = match self.code {
+            _ if self.is_index_full() => self.message.clone(),
             ErrorCode::Unspecified => format!("no answer ({:?})", self.grpc),
             code => phrase(code).to_owned(),
         };
@@ -97,7 +103,7 @@ impl KvError {
             if !self.message.is_empty() {
                 sentence += &format!(" ({})", self.message);
             }
-        } else if !self.message.is_empty() {
+        } else if !self.message.is_empty() && !self.is_index_full() {
             sentence += &format!(": {}", self.message);
         }
         if self.maybe_applied {

@@ -15,10 +15,12 @@ pub mod error;
 #[cfg(feature = "faults")]
 pub mod faults;
 pub mod listen;
+mod opening;
 #[cfg(feature = "grpc")]
 pub mod peer;
 mod state;
 
+pub use opening::Opening;
 pub use state::NodeState;
 
 /// Messages, clients and servers of the contract, generated.

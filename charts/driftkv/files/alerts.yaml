@@ -64,6 +64,20 @@ groups:
     annotations:
       summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses puts: the volume with {{ $labels.path }} is almost full"
       runbook_url: docs/troubleshooting.md#diskfull
+  - alert: DriftkvIndexFull
+    expr: max by (namespace, pod) (driftkv_index_full) == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses new keys: its index has almost reached its limit of memory"
+      runbook_url: docs/troubleshooting.md#indexfull
+  - alert: DriftkvIndexFillsUp
+    expr: max by (namespace, pod) (driftkv_index_bytes{state="used"}) / max by (namespace, pod) (driftkv_index_bytes{state="limit"}) > 0.75
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The index of {{ $labels.namespace }}/{{ $labels.pod }} takes more than three quarters of its limit of memory"
+      runbook_url: docs/troubleshooting.md#indexfull
   - alert: DriftkvNodeNotReady
     expr: driftkv_ready == 0
     for: 10m

@@ -50,7 +50,9 @@ pub fn is_in_use(node: &Path) -> bool {
 /// Keeps a node from opening its directory `node` while the returned file lives. The node waits for a moment
 /// only. Returns `None` if it runs already.
 pub fn keep_idle(node: &Path) -> io::Result<Option<File>> {
-    let lock = OpenOptions::new().create(true).read(true).append(true).open(node.join("LOCK"))?;
+    // It is a file until the node has a log, and then a folder.
+    let (path, mut options) = (node.join("LOCK"), OpenOptions::new());
+    let lock = options.read(true).create(!path.is_dir()).append(!path.is_dir()).open(&path)?;
     match lock.try_lock_shared() {
         Ok(()) => Ok(Some(lock)),
         Err(TryLockError::WouldBlock) => Ok(None),

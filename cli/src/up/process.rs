@@ -17,8 +17,10 @@ use crate::error::Failure;
 
 const PROGRAM: &str = "driftkv-node";
 /// Exit codes of `driftkv-node` after which another start would end the same: a wrong
-/// configuration, or a disk that was rolled back.
-const FINAL_CODES: [i32; 2] = [2, 3];
+/// configuration, a disk that was rolled back, or data that cannot be converted.
+const FINAL_CODES: [i32; 3] = [2, 3, 4];
+/// How a node ends that lacks the disk or the memory to convert its data.
+pub const CANNOT_CONVERT: &str = "exit code 4: it cannot convert its data, and has changed nothing";
 /// Prefix of the node's variables that a person may set for all nodes.
 const LOG_VARIABLES: &str = "DRIFTKV_LOG_";
 /// The signal with which a node ends itself when it must not go on: after a disk failure, or for an
@@ -125,9 +127,15 @@ impl NodeProcess {
 }
 
 impl End {
+    /// Whether the node lacks the disk or the memory to convert its data.
+    pub fn cannot_convert(&self) -> bool {
+        self.how == CANNOT_CONVERT
+    }
+
     fn from_status(status: ExitStatus) -> Self {
         let how = match (status.code(), status.signal()) {
             (Some(3), _) => "exit code 3: its disk was rolled back and must not serve".to_owned(),
+            (Some(4), _) => CANNOT_CONVERT.to_owned(),
             (Some(code), _) => format!("exit code {code}"),
             (None, Some(ABORT)) => "it aborted, signal 6".to_owned(),
             (None, Some(signal)) => format!("killed by signal {signal}"),
@@ -187,6 +195,7 @@ mod tests {
         assert_eq!(end(1 << 8), End { how: "exit code 1".to_owned(), is_final: false, is_killed: false });
         assert_eq!(end(6), End { how: "it aborted, signal 6".to_owned(), is_final: false, is_killed: false });
         assert!(end(2 << 8).is_final);
+        assert!(end(4 << 8).is_final && end(4 << 8).cannot_convert());
         assert!(end(3 << 8).is_final && end(3 << 8).how.contains("rolled back"));
     }
 

@@ -125,7 +125,12 @@ pub async fn preview(plan: &Plan, before: &ClusterFile) -> String {
     let nodes = before.nodes.iter().map(|node| AdminEndpoint::new(&plan.connector, &node.name, &node.admin));
     let view = if plan.check_idle().is_ok() { None } else { View::look(&nodes.collect::<Vec<_>>()).await.ok() };
     let pace = view.as_ref().map(Pace::of).unwrap_or_else(|| {
-        let bytes: u64 = plan.nodes.iter().take(old).map(|node| bytes_in(&node.data.join("db"))).sum();
+        let bytes: u64 = plan
+            .nodes
+            .iter()
+            .take(old)
+            .map(|node| bytes_in(&node.data.join("log")) + bytes_in(&node.data.join("db")))
+            .sum();
         Pace { partitions, partition_bytes: bytes / copies, bytes_per_second: BYTES_PER_SECOND_DEFAULT }
     });
     let moved = copies * changed / old.max(new) as u64;
@@ -142,7 +147,7 @@ pub async fn preview(plan: &Plan, before: &ClusterFile) -> String {
     )
 }
 
-/// The space that the files below `directory` take. Journals are longer than what was written to them.
+/// The space that the files below `directory` take. The journals of earlier releases are longer than that.
 fn bytes_in(directory: &Path) -> u64 {
     let size = |entry: fs::DirEntry| {
         let file = entry.metadata().ok()?;

@@ -12,8 +12,8 @@ use driftkv_proto::v1::{Layout, StatusReply};
 
 use super::group::{Group, STOP_MAX};
 use super::plan::{NodePlan, Plan};
-use super::process::last_line;
-use super::resize;
+use super::process::{CANNOT_CONVERT, last_line};
+use super::{opening, resize};
 use crate::backup::restore;
 use crate::bootstrap::sentence;
 use crate::error::Failure;
@@ -69,7 +69,12 @@ fn survivors(plan: &Plan, dead: &Dead) -> Vec<NodePlan> {
 
 async fn attempt(plan: &Plan, dead: &Dead, restore: Option<bool>) -> Result<Resumed, Failure> {
     let live = survivors(plan, dead);
-    let mut statuses = settle::wait_for(&live, LIVE_MAX, "answers", |_| true).await?;
+    // Data that was not converted is whole, so the advice for a cluster that has lost its majority would do harm.
+    let unconverted = dead.values().find(|failure| failure.message.contains(CANNOT_CONVERT));
+    if let Some(failure) = unconverted.filter(|_| live.len() <= dead.len()) {
+        return Err(failure.clone());
+    }
+    let mut statuses = opening::wait(&live).await?;
     let is_new = settle::common_cluster(&live, &statuses)?.is_none();
     if let Some(failure) = dead.values().next().filter(|_| is_new || restore.is_some()) {
         return Err(failure.clone());

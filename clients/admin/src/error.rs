@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use driftkv_client::{KvError, NodeState};
+use driftkv_proto::Opening;
 use driftkv_proto::error::from_status;
 use tonic::{Code, Status};
 
@@ -72,6 +73,14 @@ pub enum Error {
     /// The nodes have adopted layouts that differ, so they are no cluster.
     #[error("the nodes made different layouts from the same bootstrap")]
     DifferentLayouts,
+}
+
+impl Error {
+    /// What the node says about the opening of its data, if that is why it did not answer.
+    pub fn opening(&self) -> Option<Opening> {
+        let Error::Call { status, .. } = self else { return None };
+        Opening::in_error(status.message())
+    }
 }
 
 fn call_sentence(node: &str, status: &Status) -> String {

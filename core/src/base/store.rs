@@ -38,6 +38,11 @@ pub type Pair = (Bytes, Bytes);
 pub trait Store {
     /// The value under `key`. Writes of the current batch are included.
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
+    /// The state hash of the record under `key` in [`Space::Data`], if there is one and the store knows its hash
+    /// without a read. Such an answer does not check the record.
+    fn known_hash(&self, _key: &[u8]) -> Option<u64> {
+        None
+    }
     /// Writes in the current batch.
     fn put(&mut self, space: Space, key: Bytes, value: Bytes);
     /// Deletes in the current batch.

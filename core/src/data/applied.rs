@@ -18,7 +18,8 @@ use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Dot, Payload, State, put_actor, read_actor};
 
 mod covered;
-pub(crate) use covered::{Covered, is_note, newest_of, puts_of};
+pub use covered::Regrouper;
+pub(crate) use covered::{Covered, is_note};
 
 const VERSION: u8 = 1;
 /// The bytes of one put in a message: its request id, the hash of its value, and its dot.

@@ -124,7 +124,7 @@ impl Record {
     }
 
     /// Reads the state hash in a record's header, without decoding the state.
-    pub fn hash_of(bytes: &Bytes) -> u64 {
+    pub fn hash_of(bytes: &[u8]) -> u64 {
         bytes.get(9..17).and_then(|b| b.try_into().ok()).map_or(0, u64::from_be_bytes)
     }
 }

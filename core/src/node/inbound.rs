@@ -100,7 +100,7 @@ impl Node {
                     && self.room.may_compare()
                     && let Some(ring) = &self.shared.ring
                 {
-                    self.antientropy.on_message(store, &mut self.shared.outbox, ring, from, tree)?;
+                    self.antientropy.on_message((store, &self.covered), &mut self.shared.outbox, ring, from, tree)?;
                 }
             }
         }
@@ -123,7 +123,7 @@ impl Node {
         if self.shared.not_ready().is_none()
             && let Some(ring) = &self.shared.ring
         {
-            self.hints.drain(store, &mut self.shared.outbox, (&self.shared.peers, ring), peer)?;
+            self.hints.drain(store, &mut self.shared.outbox, (&self.shared.peers, ring, &self.covered), peer)?;
         }
         Ok(())
     }

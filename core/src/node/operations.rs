@@ -132,6 +132,9 @@ impl Node {
         op: u64,
         reason: Refusal,
     ) -> Result<(), StoreError> {
+        if reason == Refusal::IndexFull {
+            self.room.index.note_full(from, self.shared.now());
+        }
         let Some(owner) = self.owner_of(op) else { return Ok(()) };
         match owner {
             // The operation begins again when the new layout arrives.

@@ -442,6 +442,7 @@ mod bounds;
 mod copies;
 mod deletes;
 mod gets;
+mod index;
 mod layouts;
 mod led;
 mod listing;

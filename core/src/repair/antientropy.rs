@@ -25,7 +25,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
 use crate::base::store::{Pair, Space, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::applied;
+use crate::data::applied::{self, Covered};
 use crate::data::record::Stored;
 use crate::data::tree::{FANOUT, LEAVES, PrefixRange, Tree};
 use crate::placement::ring::Ring;
@@ -260,7 +260,7 @@ impl AntiEntropy {
     /// built here. An answer is also ignored if its round is not open.
     pub(crate) fn on_message(
         &mut self,
-        store: &dyn Store,
+        (store, covered): (&dyn Store, &Covered),
         outbox: &mut Outbox,
         ring: &Ring,
         from: Incarnation,
@@ -303,8 +303,8 @@ impl AntiEntropy {
             }
             Message::TreeBranches { branches, .. } => self.on_branches(outbox, round, &branches),
             Message::TreeLeaves { leaves, .. } => self.on_leaves(store, outbox, round, &leaves)?,
-            Message::TreeKeys { leaves, keys, .. } => self.on_keys(store, outbox, round, &leaves, keys)?,
-            Message::TreeWant { keys, .. } => self.on_want(store, outbox, round, &keys)?,
+            Message::TreeKeys { leaves, keys, .. } => self.on_keys((store, covered), outbox, round, &leaves, keys)?,
+            Message::TreeWant { keys, .. } => self.on_want((store, covered), outbox, round, &keys)?,
             _ => true,
         };
         if !is_well_formed {
@@ -361,7 +361,7 @@ impl AntiEntropy {
 
     fn on_keys(
         &mut self,
-        store: &dyn Store,
+        (store, covered): (&dyn Store, &Covered),
         outbox: &mut Outbox,
         round: Round,
         parts: &[u32],
@@ -381,7 +381,7 @@ impl AntiEntropy {
         }
         // There may be more differences than one round takes, so this pair comes again soon.
         self.dirty.insert((partition, peer));
-        self.push_states(store, outbox, peer, found.push)?;
+        self.push_states((store, covered), outbox, peer, found.push)?;
         if !found.want.is_empty() {
             outbox.send(Hold::Batch, peer, Message::TreeWant { partition, round: number, keys: found.want });
         }
@@ -390,7 +390,7 @@ impl AntiEntropy {
 
     fn on_want(
         &self,
-        store: &dyn Store,
+        (store, covered): (&dyn Store, &Covered),
         outbox: &mut Outbox,
         round: Round,
         keys: &[Bytes],
@@ -408,13 +408,13 @@ impl AntiEntropy {
                 pairs.push((key.clone(), value));
             }
         }
-        self.push_states(store, outbox, round.peer, pairs)?;
+        self.push_states((store, covered), outbox, round.peer, pairs)?;
         Ok(true)
     }
 
     fn push_states(
         &self,
-        store: &dyn Store,
+        (store, covered): (&dyn Store, &Covered),
         outbox: &mut Outbox,
         to: Incarnation,
         records: Vec<Pair>,
@@ -428,8 +428,8 @@ impl AntiEntropy {
             };
             let state = Stored::read(&storage_key, value)?.state;
             let purpose = Purpose::AntiEntropy;
-            let covered = if self.is_led { applied::newest_of(store, &key)? } else { Vec::new() };
-            let (hint_for, applied) = (None, applied::encode(&covered));
+            let puts = if self.is_led { covered.newest_of(store, &key)? } else { Vec::new() };
+            let (hint_for, applied) = (None, applied::encode(&puts));
             let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
             outbox.send(Hold::Batch, to, Message::Replicate(replicate));
             outbox.observe(Event::AntiEntropyPush(to));

@@ -44,8 +44,8 @@ const SCAN_CHUNK: usize = 16;
 /// The length of the target's incarnation, with which the key of a hint begins.
 const TARGET_BYTES: usize = 8;
 
-/// Who can be reached, and who owns what.
-type Routes<'a> = (&'a Peers, &'a Ring);
+/// Who can be reached, who owns what, and the notes that travel with hints.
+type Routes<'a> = (&'a Peers, &'a Ring, &'a Covered);
 
 /// The hints held for each target, and the handoffs under way.
 #[derive(Debug)]

@@ -206,6 +206,9 @@ impl Node {
         if !self.has_room_for(store, replicate, &incoming)? {
             return Ok(Err(Refusal::HintsFull));
         }
+        if owner == me && !self.room.index.takes_new(&incoming) && !self.load(store, &replicate.key)?.is_present {
+            return Ok(Err(Refusal::IndexFull));
+        }
         if is_recent {
             for (_, payload) in incoming.dots() {
                 self.minting.recent.insert(payload.request);
@@ -250,9 +253,14 @@ impl Node {
         state_hash: u64,
     ) -> Result<(), StoreError> {
         let Some(ring) = self.shared.ring.as_ref().filter(|_| self.hold.is_none()) else { return Ok(()) };
-        if let Some(key) =
-            self.hints.on_ack(store, &mut self.shared.outbox, (&self.shared.peers, ring), from, op, state_hash)?
-        {
+        if let Some(key) = self.hints.on_ack(
+            store,
+            &mut self.shared.outbox,
+            (&self.shared.peers, ring, &self.covered),
+            from,
+            op,
+            state_hash,
+        )? {
             self.minting.fallback.hand_over(&key);
         }
         Ok(())
@@ -272,6 +280,9 @@ impl Node {
         let leaves = self.shared.layout.as_ref().is_some_and(|layout| layout.duty(self.shared.me()) == Duty::Leave);
         if leaves || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
             return Ok(Err(Refusal::NotOwner));
+        }
+        if !self.room.index.takes_new(state) && self.hints.read(store, key)?.is_empty() {
+            return Ok(Err(Refusal::IndexFull));
         }
         let kept = self.hints.keep(store, &mut self.shared.outbox, &mut self.covered, owner, key, state)?;
         if kept.is_ok() {
@@ -301,6 +312,10 @@ impl Node {
             return Ok(());
         }
         let (hash, encoded) = match is_owner {
+            // The index is enough to say that both hold the same.
+            true if fetch.request.is_none() && store.known_hash(&fetch.key.storage_key()) == Some(fetch.known_hash) => {
+                (fetch.known_hash, Bytes::new())
+            }
             true => self.stored(store, &fetch.key)?.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
             false => {
                 let encoded = self.hints.read(store, &fetch.key)?.encode();
@@ -317,7 +332,7 @@ impl Node {
         let state = (hash != fetch.known_hash).then_some(encoded);
         let was_applied = !applied.is_empty();
         if state.is_some() && self.shared.leader().is_some() {
-            applied.extend(applied::newest_of(store, &fetch.key)?);
+            applied.extend(self.covered.newest_of(store, &fetch.key)?);
         }
         let applied = applied::encode(&applied);
         let reply = FetchReply { op: fetch.op, state, was_applied, as_fallback: !is_owner, applied };

@@ -1,19 +1,22 @@
 //! Decides which values the disk of this node still takes. Reads and deletes always go on.
 //!
 //! - Below the limit, the node refuses every value that a client puts. A value also needs room
-//!   beyond the limit, because the storage engine copies it several times before it deletes the old
-//!   copies, and because other nodes may use the same volume.
+//!   beyond the limit, because cleaning copies it before it frees the old copy,
+//!   and because other nodes may use the same volume.
 //! - The node takes the values that other nodes send it down to half of the limit. So a put that
-//!   its coordinator took succeeds, and hints and repairs arrive. The rest is for the storage
-//!   engine.
+//!   its coordinator took succeeds, and hints and repairs arrive. The rest is for deletes
+//!   and for cleaning.
 //! - After a refusal, more must be free than before it. Otherwise puts would fail and succeed in
-//!   turn while tables are merged.
+//!   turn while the log is cleaned.
 //! - A peer that had no room for a value is not counted on for a second. Without enough other
 //!   nodes, a put is refused before it is written here.
 //!
 //! The driver looks at the volume from time to time, and what is written in between is deducted
 //! here. So no put waits for a look.
 //! Invariant: no client is refused a delete because the disk of its coordinator is full.
+//! Not here: the limit on the memory for keys (`room/index.rs`).
+
+mod index;
 
 use std::collections::BTreeMap;
 
@@ -22,9 +25,10 @@ use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Put, Reply};
+pub use index::IndexRoom;
 
-/// How many copies of a value may be on the volume at a time: in a journal, in a table and in a
-/// merged table, or at several nodes that share the volume.
+/// How many copies of a value may be on the volume at a time: its record and the copy that cleaning
+/// makes, or those of several nodes that share the volume.
 const COPIES: u64 = 4;
 /// How long a peer that had no room for a value is not counted on for others.
 const FULL_FOR_MS: u64 = 1_000;
@@ -42,11 +46,14 @@ pub struct Room {
     is_full: bool,
     /// The peers that had no room for a value, and until when that counts.
     others: BTreeMap<Incarnation, Time>,
+    /// The room for new keys in memory.
+    pub index: IndexRoom,
 }
 
 impl Default for Room {
     fn default() -> Room {
-        Room { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others: BTreeMap::new() }
+        let (others, index) = (BTreeMap::new(), IndexRoom::default());
+        Room { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others, index }
     }
 }
 
@@ -111,17 +118,15 @@ impl Room {
         if self.others.is_empty() {
             return Ok(());
         }
-        let partition = shared.partition_of(&put.key);
-        let fallbacks = if shared.is_sloppy() { shared.fallbacks(partition) } else { Vec::new() };
-        let takers = shared.primaries(partition).into_iter().chain(fallbacks);
-        let count = takers.filter(|node| !self.others.contains_key(node)).count();
+        let count = takers(shared, put).filter(|node| !self.others.contains_key(node)).count();
         // The numbers of the other disks are not known here.
         if count < put.w as usize { Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 }) } else { Ok(()) }
     }
 
-    /// Whether the disk takes what a read of others found of a key. `known`: what this node holds of it.
+    /// Whether disk and index take what a read of others found of a key. `known`: what this node holds of it.
     pub(crate) fn takes_repair(&self, found: &State, known: &State) -> bool {
-        self.takes_copy(found.size()) || brings_no_value(found, known)
+        (self.takes_copy(found.size()) || brings_no_value(found, known))
+            && (!known.is_empty() || self.index.takes_new(found))
     }
 
     /// Whether this node compares its data with that of others. With an almost full disk it could
@@ -148,6 +153,13 @@ impl Room {
     pub(crate) fn is_full_at(&self, peer: Incarnation, now: Time) -> bool {
         self.others.get(&peer).is_some_and(|until| *until > now)
     }
+}
+
+/// The nodes whose copies of `put` could count.
+fn takers(shared: &Shared, put: &Put) -> impl Iterator<Item = Incarnation> {
+    let partition = shared.partition_of(&put.key);
+    let fallbacks = if shared.is_sloppy() { shared.fallbacks(partition) } else { Vec::new() };
+    shared.primaries(partition).into_iter().chain(fallbacks)
 }
 
 /// Whether `incoming` has no value that is new to a node with the state `known`.

@@ -10,10 +10,11 @@ mod failure;
 use bytes::Bytes;
 
 use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
+use crate::base::store::Store;
 use crate::base::time::Time;
 use crate::data::causality::Payload;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
-use crate::shared::message::{Class, Envelope};
+use crate::shared::message::{Class, Envelope, Message};
 pub use admin::{BackupHold, Blocker, List, Listed, MoveStatus, ReapStatus};
 pub use event::Event;
 pub use failure::Failure;
@@ -35,6 +36,25 @@ pub enum Input {
     Admin { token: u64, request: AdminRequest },
     /// Time passed.
     Tick,
+}
+
+impl Input {
+    /// The storage key of the record that this input will probably read. A driver may fetch those of a batch together.
+    pub fn record_to_read(&self, store: &dyn Store) -> Option<Bytes> {
+        match self {
+            Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. } => {
+                Some(key.storage_key())
+            }
+            Input::Peer { envelope, .. } => match &envelope.message {
+                Message::Replicate(replicate) => Some(replicate.key.storage_key()),
+                Message::Fetch(fetch) => {
+                    Some(fetch.key.storage_key()).filter(|place| store.known_hash(place) != Some(fetch.known_hash))
+                }
+                _ => None,
+            },
+            _ => None,
+        }
+    }
 }
 
 /// A client request. A quorum or timeout of 0 means the cluster's default.
@@ -323,6 +343,17 @@ pub enum NodeState {
     Retired,
 }
 
+/// The memory that the index of the store takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct IndexStatus {
+    /// How much it takes now.
+    pub bytes: u64,
+    /// How much it may take.
+    pub bytes_max: u64,
+    /// Whether the node refuses puts of new keys, which begins before the limit.
+    pub is_full: bool,
+}
+
 /// All that a node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
@@ -350,6 +381,7 @@ pub struct Status {
     pub partitions_dirty: u32,
     pub moves: MoveStatus,
     pub reaping: ReapStatus,
+    pub index: IndexStatus,
     pub hold: Option<BackupHold>,
     /// The member whose disk this is a copy of, while the node waits for the restore.
     pub restoring: Option<Incarnation>,

@@ -137,6 +137,8 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
         Err(Failure::DiskFull { bytes_free, bytes_reserved }) => {
             counts(12, [*bytes_free, *bytes_reserved, 0], false, "");
         }
+        // Earlier releases read this as full disks of other nodes.
+        Err(Failure::IndexFull { node, bytes_max }) => counts(12, [0, 0, *bytes_max], false, node),
         Err(Failure::RequestIdReused) => counts(13, [0; 3], false, ""),
         Err(Failure::Conflict) => counts(14, [0; 3], false, ""),
         Err(Failure::InDoubt(cause)) => return encode_with(&Err(*cause.clone()), true),
@@ -197,6 +199,7 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
         9 => Failure::NotReady(text),
         10 => Failure::NotResponsible,
         11 => Failure::ShuttingDown { maybe_applied: flag },
+        12 if !text.is_empty() => Failure::IndexFull { node: text, bytes_max: z },
         12 => Failure::DiskFull { bytes_free: x, bytes_reserved: y },
         13 => Failure::RequestIdReused,
         14 => Failure::Conflict,

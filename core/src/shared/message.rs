@@ -111,6 +111,8 @@ pub enum Refusal {
     NotOwner,
     /// It has no room. Its byte budget of hints for that target is used up, or its disk is full.
     HintsFull,
+    /// It lacks the key, and its index has no room for another one.
+    IndexFull,
     /// The remaining time had passed before the disk was reached.
     Expired,
     /// The bytes were not a state.

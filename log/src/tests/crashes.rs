@@ -93,7 +93,7 @@ fn converted(disk: &Arc<Simulated>, copied: &Map, compared: &Map) -> Result<(), 
 
 /// Converts unless that is done, as a node does when it starts.
 fn start(disk: &Arc<Simulated>, map: &Map) -> Result<Log, Error> {
-    if disk.list().unwrap().len() < 2 || matches!(open(disk), Err(Error::Unfinished)) {
+    if !crate::is_in_force(&**disk)? {
         converted(disk, map, map)?;
     }
     Ok(open(disk)?.0)

@@ -31,7 +31,7 @@ use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::page::Page;
 use driftkv_wire::traceparent::{self, Caller};
-use service::KvService;
+pub use service::KvService;
 
 /// How many bytes a request may have besides its bucket, key and value, for the context, ids and
 /// framing.

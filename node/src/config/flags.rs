@@ -30,7 +30,8 @@ A setting can be a flag, a variable of the environment, or a key in the --config
 dashes. A flag wins over the variable, and the variable wins over the file.
 
 SIGTERM and SIGINT stop the node in order. It finishes the requests in flight and refuses new ones.
-Exit codes: 0 stopped in order, 1 failed, 2 wrong configuration, 3 the disk was rolled back and must not serve.
+Exit codes: 0 stopped in order, 1 failed, 2 wrong configuration, 3 the disk was rolled back and must not serve,
+4 too little disk or memory to convert the data of an earlier release.
 
 Example: the first of three nodes on this machine, each with its own name and ports
   driftkv-node --name demo-0 --zone a --data ./demo-0 --replicas 3 --log-level info \\
@@ -207,15 +208,20 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_IN_FLIGHT_MAX", help_heading = WORK, value_name = "REQUESTS",
           default_value_t = 4_096)]
     pub in_flight_max: u32,
-    /// Size that a table reaches in memory before it goes to disk. More memory makes writes
-    /// steadier
+    /// Memory that the index of the keys may take. New keys are refused from nine tenths of it on. By
+    /// default it is half of the memory limit of the process, or else of the machine
+    #[arg(long, env = "DRIFTKV_INDEX_BYTES_MAX", help_heading = WORK, value_name = "BYTES",
+          value_parser = size::parse::<u64>)]
+    pub index_bytes_max: Option<u64>,
+    /// Has no effect. It is accepted so that older configurations keep working
     #[arg(long, env = "DRIFTKV_MEMTABLE_BYTES", help_heading = WORK, value_name = "BYTES",
-          value_parser = size::parse::<u64>, default_value_t = 64 << 20)]
-    pub memtable_bytes: u64,
-    /// Memory for tables that have been read. Data that fits is not read from disk again
+          value_parser = size::parse::<u64>)]
+    pub memtable_bytes: Option<u64>,
+    /// Has no effect, because the system caches the records. It is accepted so that older
+    /// configurations keep working
     #[arg(long, env = "DRIFTKV_CACHE_BYTES", help_heading = WORK, value_name = "BYTES",
-          value_parser = size::parse::<u64>, default_value_t = 32 << 20)]
-    pub cache_bytes: u64,
+          value_parser = size::parse::<u64>)]
+    pub cache_bytes: Option<u64>,
 
     /// Let operators inject faults: lose and delay messages, pause, crash
     #[arg(long, env = "DRIFTKV_ALLOW_FAULTS", help_heading = FAULTS, action = ArgAction::Set,

@@ -12,16 +12,10 @@ use tonic::codegen::http;
 
 use super::flags::Flags;
 use super::span::Span;
-use super::{Config, Traces};
-use crate::store::disk::Memory;
+use super::{Config, Traces, memory};
 
 const HOUR_MS: u64 = 3_600_000;
 const IN_FLIGHT_CEILING: u64 = 1 << 20;
-/// With a smaller memtable, the database writes a table every few writes. With a larger one, it
-/// takes minutes to recover.
-const MEMTABLE_BYTES: RangeInclusive<u64> = (1 << 20)..=(4 << 30);
-/// A smaller cache does not even hold the filters and indexes of the tables.
-const CACHE_BYTES: RangeInclusive<u64> = (1 << 20)..=(1 << 40);
 
 /// The upper bound is larger than any volume.
 const DISK_BYTES_RESERVED: RangeInclusive<u64> = 1..=DISK_BYTES_RESERVED_CEILING;
@@ -43,6 +37,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
     if !problems.0.is_empty() {
         return Err(problems.0);
     }
+    let ignored = [("--memtable-bytes", flags.memtable_bytes), ("--cache-bytes", flags.cache_bytes)];
     Ok(Config {
         name: flags.name.unwrap_or_default(),
         zone: flags.zone,
@@ -65,7 +60,8 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         default_ttl_ms: flags.default_ttl.map_or(0, |ttl| ttl.0),
         reap_after_ms: flags.reap_after.map_or(2 * flags.request_timeout_max.0, |span| span.0),
         in_flight_max: flags.in_flight_max,
-        memory: Memory { memtable_bytes: flags.memtable_bytes, cache_bytes: flags.cache_bytes },
+        index_bytes_max: flags.index_bytes_max.or_else(|| Some(memory::allowed()? / 2)).unwrap_or(u64::MAX),
+        ignored: ignored.into_iter().filter_map(|(flag, value)| value.map(|_| flag)).collect(),
         allow_faults: flags.allow_faults,
         start_anew: flags.start_anew,
         restore: flags.restore,
@@ -158,8 +154,9 @@ impl Problems {
 
     fn resources(&mut self, flags: &Flags) {
         self.range("--in-flight-max", flags.in_flight_max.into(), 1..=IN_FLIGHT_CEILING);
-        self.range("--memtable-bytes", flags.memtable_bytes, MEMTABLE_BYTES);
-        self.range("--cache-bytes", flags.cache_bytes, CACHE_BYTES);
+        if flags.index_bytes_max == Some(0) {
+            self.add("--index-bytes-max is 0; allowed is 1 or more");
+        }
         if let Some(bytes) = flags.disk_bytes_reserved {
             self.range("--disk-bytes-reserved", bytes, DISK_BYTES_RESERVED);
         }

@@ -169,13 +169,21 @@ fn a_file_is_read_as_editors_and_generators_save_it() {
 #[test]
 fn a_size_is_a_number_of_bytes_or_has_a_unit() {
     let sizes =
-        |config: Config| (config.cluster.limits.value_bytes_max, config.memory.cache_bytes, config.disk_bytes_reserved);
-    let flags = ["--value-bytes-max", "64KiB", "--cache-bytes", "2097152", "--disk-bytes-reserved", "2GB"];
+        |config: Config| (config.cluster.limits.value_bytes_max, config.index_bytes_max, config.disk_bytes_reserved);
+    let flags = ["--value-bytes-max", "64KiB", "--index-bytes-max", "2097152", "--disk-bytes-reserved", "2GB"];
     assert_eq!(sizes(load_with_needed(&flags).unwrap()), (65_536, 2_097_152, Some(2_000_000_000)));
-    let file = "value-bytes-max: 64KiB\ncache-bytes: 2097152\ndisk-bytes-reserved: \"2GB\"\n";
+    let file = "value-bytes-max: 64KiB\nindex-bytes-max: 2097152\ndisk-bytes-reserved: \"2GB\"\n";
     assert_eq!(sizes(load_with_file(file, &NEEDED).unwrap()), (65_536, 2_097_152, Some(2_000_000_000)));
     assert!(file_error("value-bytes-max: 64KX\n").contains("`64KX` is not a size"));
     assert!(file_error("value-bytes-max: 5Gi\n").contains("is too large"));
+}
+
+#[test]
+fn the_settings_of_the_earlier_storage_engine_are_accepted_and_noted() {
+    let usual = load_with_needed(&[]).unwrap();
+    assert!(usual.ignored.is_empty());
+    let old = load_with_file("cache-bytes: 1GiB\n", &[&NEEDED[..], &["--memtable-bytes", "8MiB"]].concat()).unwrap();
+    assert_eq!(old, Config { ignored: vec!["--memtable-bytes", "--cache-bytes"], ..usual });
 }
 
 #[test]
@@ -225,8 +233,8 @@ fn all_broken_rules_are_told_at_once_in_the_flags_spelling() {
         "10s",
         "--in-flight-max",
         "0",
-        "--memtable-bytes",
-        "5",
+        "--index-bytes-max",
+        "0",
         "--log-level",
         "info,driftkv=loud",
         "--zone",
@@ -247,7 +255,7 @@ fn all_broken_rules_are_told_at_once_in_the_flags_spelling() {
             "--value-bytes-max is 0; allowed is 1 to 16777216",
             "--replica-timeout is 10s; allowed is at most --request-timeout, which is 5s",
             "--in-flight-max is 0; allowed is 1 to 1048576",
-            "--memtable-bytes is 5; allowed is 1048576 to 4294967296",
+            "--index-bytes-max is 0; allowed is 1 or more",
         ]
     );
     assert!(

@@ -31,8 +31,6 @@ use crate::traces::Spans;
 const BATCH_MAX: usize = 256;
 /// How many bytes may be committed and not yet durable. Beyond that, the engine takes no job.
 const UNSYNCED_BYTES_MAX: usize = 64 << 20;
-/// One part in this many of the space that stays free is for merging tables. Larger merges need more.
-const MERGE_SHARE: u64 = 4;
 /// How often a stopping node checks whether it is idle.
 const STOP_POLL: Duration = Duration::from_millis(10);
 /// How often a node with a skewed clock checks whether the skew has changed.
@@ -66,6 +64,8 @@ pub struct Parts {
     pub faults: Faults,
     /// The recorder of traces, or `None` if no traces are recorded.
     pub spans: Option<Spans>,
+    /// How much memory the index of the store may take.
+    pub index_bytes_max: u64,
 }
 
 struct Client {
@@ -75,7 +75,7 @@ struct Client {
     _budget: Budget,
 }
 
-/// The engine. Call [`Engine::run`] on a thread of its own.
+/// The engine. [`Engine::run`] has a thread of its own, or shares one with the sockets.
 pub struct Engine {
     node: Node,
     store: DiskStore,
@@ -86,6 +86,7 @@ pub struct Engine {
     serving: watch::Sender<bool>,
     turning: Turning,
     volume: Volume,
+    index_bytes_max: u64,
     peers: Peers,
     faults: Faults,
     metrics: Metrics,
@@ -115,14 +116,14 @@ impl Engine {
     ///
     /// Errors: the store failed, and nothing was served.
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
-        let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans } = parts;
+        let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max } = parts;
         let Inbox { jobs, serving, turning, syncing, volume, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
-        let watchdog = Watchdog::start(turning.clone(), syncing.clone(), syncer.probe()).map_err(no_thread)?;
+        let watchdog = Watchdog::start(turning.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
         let synced = syncer.sync()?;
         syncing.rest();
-        let sync = Sync::start(syncer, faults.clone(), metrics.clone(), syncing).map_err(no_thread)?;
+        let sync = Sync::start(syncer, faults.clone(), metrics.clone(), syncing, volume.clone()).map_err(no_thread)?;
         let mut engine = Engine {
             node,
             store,
@@ -133,6 +134,7 @@ impl Engine {
             serving,
             turning,
             volume,
+            index_bytes_max,
             peers,
             paused: faults.paused(),
             faults,
@@ -155,9 +157,16 @@ impl Engine {
     /// the disk.
     pub async fn run(mut self) -> End {
         let mut jobs = Vec::with_capacity(BATCH_MAX);
+        let mut may_go_on_at_once = false;
         loop {
             self.turning.rest();
+            // The sockets may share this thread. They get their turn whenever the loop waits, and here if it
+            // might not have to.
+            if may_go_on_at_once {
+                tokio::task::yield_now().await;
+            }
             let wake = self.wake(&mut jobs).await;
+            may_go_on_at_once = jobs.len() == BATCH_MAX || matches!(wake, Wake::Tick);
             // A paused loop stands still and what arrives waits, as if the process got no processor
             // time.
             let _ = self.paused.wait_for(|paused| !paused).await;
@@ -200,6 +209,7 @@ impl Engine {
     fn step(&mut self, jobs: &mut Vec<Job>) {
         let at = Instant::now();
         self.look_at_disk();
+        self.look_at_index();
         self.node.set_displaced(self.peers.is_displaced());
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
@@ -212,10 +222,8 @@ impl Engine {
         if is_tick {
             inputs.push(Input::Tick);
             self.node.set_wall_at_zero(self.clock.wall_at_zero_ms());
-            if let Err(error) = self.store.reclaim(at, self.node.room().is_full()) {
-                die(&error);
-            }
         }
+        self.store.announce(inputs.iter().filter_map(|input| input.record_to_read(&self.store)));
         match self.node.run_batch(&mut self.store, now, inputs) {
             Ok((effects, commit)) => {
                 if has_jobs {
@@ -246,19 +254,25 @@ impl Engine {
     fn look_at_disk(&mut self) {
         let Some(Space { free, limit, .. }) = self.volume.take_news() else { return };
         let was_full = self.node.room().is_full();
-        // The look did not see what is still to be written. Small merges fit into the limit.
-        let merged = self.store.merge_bytes().saturating_sub(limit / MERGE_SHARE);
-        let claimed = merged.saturating_add(self.store.unsynced_bytes() as u64);
-        self.node.look_at_disk(free.saturating_sub(claimed), limit);
-        let is_full = self.node.room().is_full();
-        let needed = self.node.room().needed().saturating_add(if is_full { merged } else { 0 });
+        // The look did not see what is still to be written.
+        self.node.look_at_disk(free.saturating_sub(self.store.unsynced_bytes() as u64), limit);
+        let (is_full, needed) = (self.node.room().is_full(), self.node.room().needed());
         self.volume.judged(is_full, needed);
-        if is_full {
-            self.store.tidy();
-        }
         match (was_full, is_full) {
             (false, true) => tracing::error!(free, needed, "the disk is full: puts are refused until more is free"),
             (true, false) => tracing::info!(free, needed, "the disk has space again: puts are taken"),
+            _ => {}
+        }
+    }
+
+    /// Tells core how much memory the index takes.
+    fn look_at_index(&mut self) {
+        let (bytes, limit) = (self.store.index_bytes(), self.index_bytes_max);
+        let was_full = self.node.room().index.status().is_full;
+        self.node.look_at_index(bytes, limit);
+        match (was_full, self.node.room().index.status().is_full) {
+            (false, true) => tracing::error!(bytes, limit, "the index is full: puts of new keys are refused"),
+            (true, false) => tracing::info!(bytes, limit, "the index has room again: new keys are taken"),
             _ => {}
         }
     }
@@ -389,5 +403,6 @@ impl Engine {
             let commit = self.sync.done().await;
             self.on_synced(commit);
         }
+        self.sync.close().await;
     }
 }

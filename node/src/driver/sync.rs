@@ -1,22 +1,27 @@
 //! The sync thread. Each time it is asked, it makes everything durable that is committed so far.
+//! In between, it looks after the log.
 //! Invariants: at most one sync runs at a time. A failed sync ends the process and is never
 //! retried, because a second attempt may seem to succeed although data is lost.
 
-use std::sync::mpsc as std_mpsc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::{self as std_mpsc, RecvTimeoutError};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use driftkv_core::id::CommitNo;
+use driftkv_core::store::StoreError;
 use tokio::sync::mpsc;
 
 use super::Turning;
 use crate::faults::Faults;
 use crate::metrics::Metrics;
-use crate::store::disk::{Syncer, guarded};
+use crate::store::disk::Syncer;
+use crate::store::volume::Volume;
 
 /// The engine's end of the sync thread.
 pub(super) struct Sync {
-    asks: std_mpsc::SyncSender<()>,
+    /// It is `None` once the thread is told to end.
+    asks: Option<std_mpsc::SyncSender<()>>,
     done: mpsc::Receiver<CommitNo>,
     is_running: bool,
 }
@@ -31,39 +36,53 @@ impl Sync {
         faults: Faults,
         metrics: Metrics,
         turning: Turning,
+        volume: Volume,
     ) -> std::io::Result<Sync> {
         let (asks, asked) = std_mpsc::sync_channel::<()>(1);
         let (finished, done) = mpsc::channel(1);
-        thread::Builder::new().name("driftkv-sync".to_owned()).spawn(move || {
-            while asked.recv().is_ok() {
-                let began = Instant::now();
-                let hold = || {
-                    turning.rest();
-                    faults.hold_sync();
-                    turning.work();
-                };
+        let life = move || -> Result<(), StoreError> {
+            let mut pause = Duration::ZERO;
+            loop {
+                let wake = asked.recv_timeout(pause);
                 turning.work();
-                let outcome = guarded("syncing", || faults.before_sync().and_then(|()| syncer.sync_held(hold)));
-                turning.rest();
-                match outcome {
-                    Ok(commit) => {
+                match wake {
+                    Ok(()) => {
+                        let began = Instant::now();
+                        faults.before_sync()?;
+                        let commit = syncer.sync_held(|| {
+                            turning.rest();
+                            faults.hold_sync();
+                            turning.work();
+                        })?;
                         metrics.synced(syncer.last(), began.elapsed());
-                        if finished.blocking_send(commit).is_err() {
-                            return;
-                        }
+                        let _ = finished.blocking_send(commit);
                     }
-                    Err(error) => die(&error),
+                    Err(RecvTimeoutError::Timeout) => {}
+                    Err(RecvTimeoutError::Disconnected) => return syncer.close().map(|()| turning.rest()),
                 }
+                pause = syncer.upkeep(volume.is_full())?;
+                turning.rest();
             }
-        })?;
-        Ok(Sync { asks, done, is_running: false })
+        };
+        let guarded = move || match catch_unwind(AssertUnwindSafe(life)) {
+            Ok(outcome) => outcome.unwrap_or_else(|error| die(&error)),
+            Err(_) => die(&"the sync thread panicked"),
+        };
+        thread::Builder::new().name("driftkv-sync".to_owned()).spawn(guarded)?;
+        Ok(Sync { asks: Some(asks), done, is_running: false })
+    }
+
+    /// Waits until the thread has closed the log and ended.
+    pub(super) async fn close(&mut self) {
+        self.asks = None;
+        while self.done.recv().await.is_some() {}
     }
 
     /// Asks for a sync, unless one is running. The engine asks again when that one ends and more is
     /// committed.
     pub(super) fn ask(&mut self) {
         if !self.is_running {
-            self.is_running = self.asks.try_send(()).is_ok();
+            self.is_running = self.asks.as_ref().is_some_and(|asks| asks.try_send(()).is_ok());
         }
     }
 
@@ -80,8 +99,7 @@ impl Sync {
     }
 }
 
-/// Ends the process without destructors, because dropping the database may sync again and seem to
-/// succeed.
+/// Ends the process without destructors, because a second sync may seem to succeed.
 pub(super) fn die(error: &dyn std::fmt::Display) -> ! {
     tracing::error!(%error, "the store failed; this process ends at once and acknowledges nothing more");
     std::process::abort()

@@ -1,24 +1,18 @@
-//! Ends the process if its store stands still, so that it is started again.
-//! When a thread of the storage engine fails, usually because the disk is full, the engine may let
-//! writers wait for ever without an error. The watchdog therefore asks it once a sync or a step
-//! takes long. It also ends a process whose disk does not answer at all.
+//! Ends the process if its disk does not answer, so that it is started again.
 //! Invariant: only seconds in which this thread itself ran are counted. So a process that was
 //! stopped for a while, or a machine that slept, is not taken for a store that stands still.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::Duration;
 
 use driftkv_core::store::StoreError;
 
 use super::Turning;
 use super::sync::die;
-use crate::store::disk::Probe;
 
 const TICK: Duration = Duration::from_secs(1);
-/// After this many seconds without progress, the engine is asked whether it can still write.
-const ASK_AFTER: u32 = 10;
-/// After this many seconds without progress, the process ends in any case.
+/// After this many seconds without progress, the process ends.
 const END_AFTER: u32 = 120;
 
 /// Keeps the watchdog alive. Dropping it ends the thread.
@@ -30,44 +24,27 @@ impl Watchdog {
     /// Watches the engine's loop and the sync thread, which share one store.
     ///
     /// Errors: the system cannot start another thread.
-    pub(super) fn start(engine: Turning, syncing: Turning, store: Probe) -> std::io::Result<Watchdog> {
+    pub(super) fn start(engine: Turning, syncing: Turning) -> std::io::Result<Watchdog> {
         let (life, ended) = sync_channel(0);
         let loops = [Watched::new("a step of the engine", engine), Watched::new("a sync of the disk", syncing)];
-        thread::Builder::new().name("driftkv-watchdog".to_owned()).spawn(move || watch(loops, &store, &ended))?;
+        thread::Builder::new().name("driftkv-watchdog".to_owned()).spawn(move || watch(loops, &ended))?;
         Ok(Watchdog { _life: life })
     }
 }
 
-fn watch(mut loops: [Watched; 2], store: &Probe, ended: &Receiver<()>) {
-    let mut asking: Option<JoinHandle<()>> = None;
+fn watch(mut loops: [Watched; 2], ended: &Receiver<()>) {
     while let Err(RecvTimeoutError::Timeout) = ended.recv_timeout(TICK) {
         for watched in &mut loops {
             let seconds = watched.tick();
             if seconds >= END_AFTER {
                 die(&stalled(watched.what, seconds));
             }
-            if seconds >= ASK_AFTER && asking.as_ref().is_none_or(JoinHandle::is_finished) {
-                asking = ask(store.clone());
-            }
         }
     }
 }
 
-/// Asks the engine on a thread of its own, because the answer may wait for the disk. Ends the
-/// process if the engine has failed.
-fn ask(store: Probe) -> Option<JoinHandle<()>> {
-    let life = move || {
-        if let Err(error) = store.ask() {
-            die(&error);
-        }
-    };
-    thread::Builder::new().name("driftkv-probe".to_owned()).spawn(life).ok()
-}
-
 fn stalled(what: &str, seconds: u32) -> StoreError {
-    StoreError(format!(
-        "{what} has made no progress for {seconds} s: the disk does not answer, or the storage engine stalls"
-    ))
+    StoreError(format!("{what} has made no progress for {seconds} s: the disk does not answer"))
 }
 
 /// A loop, and for how long it has done the same piece of work.

@@ -7,7 +7,7 @@
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use driftkv_core::effect::{AdminReply, AdminRequest, Status};
+use driftkv_core::effect::{AdminReply, AdminRequest, IndexStatus, Status};
 use driftkv_proto::faults::kinds;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -68,6 +68,7 @@ impl Snapshot {
         }
         if let Some(status) = &self.status {
             tell(&mut registry, status);
+            tell_index(&mut registry, status.index);
             tell_moves(&mut registry, status);
             tell_reaping(&mut registry, status);
         }
@@ -82,6 +83,16 @@ fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
     let sizes = sizes.map(|(state, bytes)| (state.to_owned(), bytes));
     let words = "The volume with the data directory";
     registry.register_with_unit("disk", words, Unit::Bytes, family("state", sizes));
+}
+
+fn tell_index(registry: &mut Registry, index: IndexStatus) {
+    registry.register(
+        "index_full",
+        "1 while this node refuses new keys for want of memory",
+        gauge(index.is_full.into()),
+    );
+    let sizes = [("used", index.bytes), ("limit", index.bytes_max)].map(|(state, bytes)| (state.to_owned(), bytes));
+    registry.register_with_unit("index", "The memory in which keys are found", Unit::Bytes, family("state", sizes));
 }
 
 fn tell(registry: &mut Registry, status: &Status) {

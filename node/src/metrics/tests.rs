@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use driftkv_core::effect::{Achieved, Event, Failure, NodeState, PeerStatus, Reply, Status};
+use driftkv_core::effect::{Achieved, Event, Failure, IndexStatus, NodeState, PeerStatus, Reply, Status};
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::Leader;
 
@@ -33,6 +33,7 @@ fn status() -> Status {
     };
     Status {
         reaping: Default::default(),
+        index: IndexStatus { bytes: 95, bytes_max: 100, is_full: true },
         leader: Some(Leader { incarnation: PEER, term: 1, since_ms: 0, is_unsafe: false }),
         leads: false,
         moves: Default::default(),
@@ -177,6 +178,9 @@ fn a_page_says_what_was_recorded() {
         "driftkv_disk_full{path=\"/data\"} 1",
         "driftkv_disk_bytes{state=\"free\"} 60",
         "driftkv_disk_bytes{state=\"reserved\"} 112",
+        "driftkv_index_full 1",
+        "driftkv_index_bytes{state=\"used\"} 95",
+        "driftkv_index_bytes{state=\"limit\"} 100",
         "driftkv_jobs_queued 5",
     ] {
         assert!(page.lines().any(|found| found == line), "{line} is not in\n{page}");

@@ -28,7 +28,7 @@ pub enum OldData {
 /// Whether an error of opening shows that the data is damaged. An error of the system, such as too many
 /// open files, no permission, no space or a failed read, says nothing about the data. A missing file does.
 ///
-/// The storage engine hands on such errors in many forms, some only as a panic. All of them print the
+/// The old storage engine hands on such errors in many forms, some only as a panic. All of them print the
 /// system's number, in one of the two ways of the standard library.
 pub fn is_damage(StoreError(words): &StoreError) -> bool {
     let is_missing = |rest: &str| {
@@ -36,7 +36,7 @@ pub fn is_damage(StoreError(words): &StoreError) -> bool {
         [Errno::NOENT, Errno::NOTDIR, Errno::ISDIR].iter().any(|errno| Some(errno.raw_os_error()) == number)
     };
     let mut numbers = ["(os error ", "Os { code: "].into_iter().flat_map(|mark| words.split(mark).skip(1));
-    let passing = ["FjallError: Locked", "FjallError: Poisoned", "OutOfMemory", "out of memory"];
+    let passing = ["FjallError: Locked", "FjallError: Poisoned", "OutOfMemory", "out of memory", "a newer release"];
     numbers.all(is_missing) && !passing.iter().any(|word| words.contains(word))
 }
 
@@ -82,8 +82,8 @@ mod tests {
     fn only_a_missing_file_among_the_errors_of_the_system_is_damage() {
         let judged = |errno: Errno| {
             let error = || io::Error::from(errno);
-            let nested = fjall::Error::Storage(lsm_tree::Error::Io(error()));
-            [error().to_string(), fjall::Error::Io(error()).to_string(), nested.to_string()]
+            let of_log = driftkv_log::Error::Io { path: "log/anchor".to_owned(), error: error() };
+            [error().to_string(), fjall::Error::Io(error()).to_string(), of_log.to_string()]
                 .map(|words| is_damage(&StoreError(words)))
         };
         for errno in [Errno::MFILE, Errno::NFILE, Errno::ACCESS, Errno::NOSPC, Errno::ROFS, Errno::AGAIN, Errno::IO] {
@@ -92,5 +92,6 @@ mod tests {
         assert_eq!(judged(Errno::NOENT), [true; 3]);
         let of_engine = [fjall::Error::Locked, fjall::Error::Poisoned, fjall::Error::InvalidTrailer];
         assert_eq!(of_engine.map(|error| is_damage(&StoreError(error.to_string()))), [false, false, true]);
+        assert!(!is_damage(&StoreError(driftkv_log::Error::Newer(4).to_string())));
     }
 }

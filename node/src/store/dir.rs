@@ -7,20 +7,29 @@
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use driftkv_core::id::Incarnation;
+use rustix::fs::{CWD, RenameFlags, renameat_with};
 
+use super::convert::CONVERTED;
+use super::disk::LOG;
+use super::old::DB;
 use super::{LOST, restore};
 
+/// Whoever uses the directory locks this. It begins as a file, and becomes a folder with the log.
+const LOCK: &str = "LOCK";
+/// A file in that folder, because some tools do not copy an empty one.
+const FORMAT: &str = "format-3";
 pub(super) const INCARNATION: &str = "incarnation";
-/// A file that exists once the first commit is durable. With it, an empty `db` means lost data and
+/// A file that exists once the first commit is durable. With it, an empty `log` means lost data and
 /// not a new node.
 const WRITTEN: &str = "written";
 /// Everything that belongs to one incarnation.
-pub(super) const CONTENT: [&str; 5] = ["db", WRITTEN, restore::DONE, restore::BEGUN, INCARNATION];
+pub(super) const CONTENT: [&str; 7] = [LOG, DB, CONVERTED, WRITTEN, restore::DONE, restore::BEGUN, INCARNATION];
 /// Other accounts may not read the values. The group may, as backups and Kubernetes' `fsGroup` need.
 const MODE: u32 = 0o750;
 /// How long to wait for the lock. `driftkv` takes it for a moment to see whether a node runs.
@@ -50,11 +59,11 @@ pub enum DirError {
         "data directory {0} has a database but no file `incarnation`. Put back a copy of the file, which never changes. If there is none: {LOST}"
     )]
     NoIncarnation(PathBuf),
-    /// The directory has a `db`, but no node has ever opened it.
+    /// The directory has a `db` or a `log`, but no node has ever opened it.
     #[error(
-        "data directory {0} holds a `db` that no node has made. Choose another directory. If it is a node's database, put back the file `incarnation`"
+        "data directory {0} holds a `{1}` that no node has made. Choose another directory. If it is a node's database, put back the file `incarnation`"
     )]
-    Foreign(PathBuf),
+    Foreign(PathBuf, &'static str),
 }
 
 /// An open, locked data directory.
@@ -63,6 +72,8 @@ pub struct DataDir {
     path: PathBuf,
     incarnation: Incarnation,
     _lock: File,
+    /// The lock of the folder, if this process has put it in place of the file.
+    folder_lock: OnceLock<File>,
 }
 
 impl DataDir {
@@ -70,12 +81,14 @@ impl DataDir {
     pub fn open(path: &Path) -> Result<DataDir, DirError> {
         let io = |error| DirError::Io { path: path.to_owned(), error };
         let has = |name: &str| path.join(name).exists();
-        if has("db") && !["LOCK", INCARNATION, WRITTEN].into_iter().any(has) && !super::anew::is_ordered(path) {
-            return Err(DirError::Foreign(path.to_owned()));
+        if ![LOCK, INCARNATION, WRITTEN].into_iter().any(has)
+            && !super::anew::is_ordered(path)
+            && let Some(name) = [DB, LOG].into_iter().find(|name| has(name))
+        {
+            return Err(DirError::Foreign(path.to_owned(), name));
         }
         make(path).map_err(io)?;
-        let lock = File::create(path.join("LOCK")).map_err(io)?;
-        take(&lock).map_err(|error| match error {
+        let lock = take(&path.join(LOCK)).map_err(|error| match error {
             TryLockError::WouldBlock => DirError::Locked(path.to_owned()),
             TryLockError::Error(error) => io(error),
         })?;
@@ -86,12 +99,34 @@ impl DataDir {
             Err(error) if error.kind() == std::io::ErrorKind::InvalidData => return Err(DirError::Damaged(file)),
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(io(error)),
             // A path that we may not read is not the same as an absent one.
-            Err(_) if path.join("db").try_exists().map_err(io)? => {
+            Err(_) if path.join(DB).try_exists().map_err(io)? || path.join(LOG).try_exists().map_err(io)? => {
                 return Err(DirError::NoIncarnation(path.to_owned()));
             }
             Err(_) => create(path).map_err(io)?,
         };
-        Ok(DataDir { path: path.to_owned(), incarnation, _lock: lock })
+        Ok(DataDir { path: path.to_owned(), incarnation, _lock: lock, folder_lock: OnceLock::new() })
+    }
+
+    /// Turns `LOCK` into a folder, which the releases of formats 1 and 2 cannot open. They then end before they touch
+    /// anything. Any later error would make them put the data aside under `--start-anew`.
+    pub(super) fn shut_out_earlier_releases(&self) -> std::io::Result<()> {
+        let (lock, draft) = (self.path.join(LOCK), self.path.join("LOCK.new"));
+        if !lock.is_dir() {
+            // An interrupted start may have left the folder, which will do.
+            let _ = fs::remove_file(&draft);
+            make(&draft)?;
+            File::create(draft.join(FORMAT))?.sync_all()?;
+            let folder = File::open(&draft)?;
+            folder.sync_all()?;
+            folder.try_lock()?;
+            let _ = self.folder_lock.set(folder);
+            if renameat_with(CWD, &draft, CWD, &lock, RenameFlags::EXCHANGE).is_err() {
+                // If another process makes the file in between, the renaming fails.
+                fs::remove_file(&lock).and_then(|()| fs::rename(&draft, &lock))?;
+            }
+        }
+        let _ = fs::remove_file(&draft);
+        File::open(&self.path)?.sync_all()
     }
 
     /// The path of the directory.
@@ -112,12 +147,18 @@ impl DataDir {
     }
 }
 
-fn take(lock: &File) -> Result<(), TryLockError> {
+/// Locks the file or the folder `path`.
+fn take(path: &Path) -> Result<File, TryLockError> {
     let until = Instant::now() + LOCK_PATIENCE;
     loop {
+        let lock = if path.is_dir() { File::open(path) } else { File::create(path) }.map_err(TryLockError::Error)?;
+        // Its last owner may have replaced the file since it was opened.
+        let is_current = || Some(lock.metadata().ok()?.ino() == fs::metadata(path).ok()?.ino());
         match lock.try_lock() {
-            Err(TryLockError::WouldBlock) if Instant::now() < until => std::thread::sleep(LOCK_PATIENCE / 10),
-            taken => return taken,
+            Ok(()) if is_current() == Some(true) => return Ok(lock),
+            Err(TryLockError::Error(error)) => return Err(TryLockError::Error(error)),
+            _ if Instant::now() < until => std::thread::sleep(LOCK_PATIENCE / 10),
+            _ => return Err(TryLockError::WouldBlock),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Compares the disk with the contract of `Store` and with the store in memory, and restarts it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 
 use bytes::Bytes;
@@ -11,21 +11,35 @@ use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
 
 use super::dir::{DataDir, DirError};
-use super::disk::{self, DiskStore, Memory, Syncer, Written};
-use super::journal;
+use super::disk::{self, DiskStore, Limits, OpenError, Syncer, Written};
+use super::progress::Progress;
 
-mod damage;
-mod reclaim;
-
-const MEMORY: Memory = Memory { memtable_bytes: 8 << 20, cache_bytes: 8 << 20 };
+mod convert;
 
 fn open(path: &TempDir) -> (DataDir, DiskStore, Syncer) {
     let dir = DataDir::open(path.path()).unwrap();
-    let (store, syncer) = disk::open(&dir, MEMORY).unwrap();
+    let (store, syncer) = try_open(&dir).unwrap();
     (dir, store, syncer)
 }
 
-fn bytes(n: u64) -> Bytes {
+pub(super) fn try_open(dir: &DataDir) -> Result<(DiskStore, Syncer), OpenError> {
+    disk::open(dir, Limits::default(), &Progress::default())
+}
+
+/// Adds the files below `dir` that are not empty to `into`.
+pub(super) fn files(dir: &Path, into: &mut Vec<PathBuf>) {
+    let mut entries: Vec<PathBuf> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    entries.sort();
+    for path in entries {
+        if path.is_dir() {
+            files(&path, into);
+        } else if std::fs::metadata(&path).unwrap().len() > 0 {
+            into.push(path);
+        }
+    }
+}
+
+pub(super) fn bytes(n: u64) -> Bytes {
     Bytes::from(n.to_be_bytes().to_vec())
 }
 
@@ -154,43 +168,9 @@ fn a_directory_of_a_version_that_left_no_mark_has_one_as_soon_as_it_is_opened() 
     }
     std::fs::remove_file(path.path().join("written")).unwrap();
     drop(open(&path));
-    std::fs::remove_dir_all(path.path().join("db")).unwrap();
+    std::fs::remove_dir_all(path.path().join("log")).unwrap();
     let dir = DataDir::open(path.path()).unwrap();
-    assert!(disk::open(&dir, MEMORY).map(drop).unwrap_err().to_string().contains("gone or empty"));
-}
-
-/// Every file that a first start makes, without those of the data directory itself.
-fn files_of_a_first_start() -> Vec<PathBuf> {
-    let path = TempDir::new().unwrap();
-    drop(open(&path));
-    let mut files = Vec::new();
-    damage::files(&path.path().join("db"), &mut files);
-    files.into_iter().map(|file| file.strip_prefix(path.path()).unwrap().to_owned()).collect()
-}
-
-#[test]
-fn a_first_start_that_was_interrupted_at_any_file_can_be_repeated() {
-    let files = files_of_a_first_start();
-    assert!(files.len() > 5, "{files:?}");
-    for file in &files {
-        for is_absent in [true, false] {
-            let path = TempDir::new().unwrap();
-            drop(open(&path));
-            let lost = path.path().join(file);
-            if is_absent {
-                std::fs::remove_file(lost).unwrap()
-            } else {
-                std::fs::write(lost, "").unwrap()
-            }
-            for n in 1..=2 {
-                let (_dir, mut store, mut syncer) = open(&path);
-                assert_eq!(store.last_commit(), CommitNo(n - 1), "{file:?}");
-                store.put(Space::Data, bytes(n), bytes(n));
-                store.commit().unwrap();
-                syncer.sync().unwrap();
-            }
-        }
-    }
+    assert!(try_open(&dir).map(drop).unwrap_err().to_string().contains("gone or empty"));
 }
 
 /// An older version left no mark, and a process may end between a commit and its mark.
@@ -209,17 +189,33 @@ fn a_database_with_a_commit_is_kept_without_its_mark() {
 }
 
 #[test]
-fn a_journal_has_values_as_they_are() {
+fn the_hash_of_a_record_is_known_before_and_after_its_sync_and_after_a_restart() {
+    let (path, key) = (TempDir::new().unwrap(), bytes(1));
+    let record = Bytes::from([&[0; 9][..], &77_u64.to_be_bytes(), b"rest"].concat());
+    let (dir, mut store, mut syncer) = open(&path);
+    store.put(Space::Data, key.clone(), record);
+    assert_eq!((store.known_hash(&key), store.known_hash(&bytes(2))), (Some(77), None));
+    store.commit().and_then(|_| syncer.sync()).and_then(|_| store.commit()).unwrap();
+    assert_eq!(store.known_hash(&key), Some(77));
+    drop((store, syncer, dir));
+    assert_eq!(open(&path).1.known_hash(&key), Some(77));
+}
+
+#[test]
+fn a_damaged_log_is_refused_by_file_and_place() {
     let path = TempDir::new().unwrap();
-    let (_dir, mut store, mut syncer) = open(&path);
-    let value = Bytes::from(vec![7; 100_000]);
-    store.put(Space::Data, bytes(1), value.clone());
-    store.commit().unwrap();
-    syncer.sync().unwrap();
-    let journals = journal::journals(&path.path().join("db")).unwrap();
-    let mut newest = std::fs::File::open(journals.last().unwrap()).unwrap();
-    let (_, size) = journal::read_batch(&mut newest).unwrap().unwrap();
-    assert!(size > value.len() as u64, "the value takes {size} bytes");
+    let (dir, mut store, mut syncer) = open(&path);
+    for n in 1..=2 {
+        store.put(Space::Data, bytes(n), bytes(n));
+        store.commit().and_then(|_| syncer.sync()).unwrap();
+    }
+    drop((store, syncer));
+    let head = path.path().join("log/000001.segment");
+    let mut content = std::fs::read(&head).unwrap();
+    content[570] ^= 1;
+    std::fs::write(&head, content).unwrap();
+    let why = try_open(&dir).map(drop).unwrap_err().to_string();
+    assert!(why.contains(&format!("{} is damaged at byte 512", head.display())) && why.contains("is lost"), "{why}");
 }
 
 /// Root may read everything. A link to a name that is too long fails for every user.
@@ -230,7 +226,7 @@ fn what_cannot_be_looked_at_is_not_taken_for_absent() {
     drop(open(&path));
     std::os::unix::fs::symlink(&unseen, path.path().join("written")).unwrap();
     let dir = DataDir::open(path.path()).unwrap();
-    let refused = disk::open(&dir, MEMORY).map(drop).unwrap_err().to_string();
+    let refused = try_open(&dir).map(drop).unwrap_err().to_string();
     assert!(refused.contains("cannot be looked at") && !refused.contains("lost to its cluster"), "{refused}");
     drop(dir);
     let path = TempDir::new().unwrap();
@@ -242,7 +238,7 @@ fn what_cannot_be_looked_at_is_not_taken_for_absent() {
 /// It would mint dots that it has already used.
 #[test]
 fn a_node_whose_database_is_gone_does_not_begin_anew_under_its_old_incarnation() {
-    for gone in ["db", "db/keyspaces"] {
+    for is_folder_left in [false, true] {
         let path = TempDir::new().unwrap();
         {
             let (_dir, mut store, mut syncer) = open(&path);
@@ -252,17 +248,19 @@ fn a_node_whose_database_is_gone_does_not_begin_anew_under_its_old_incarnation()
             syncer.sync().unwrap();
         }
         drop(open(&path));
-        std::fs::remove_dir_all(path.path().join(gone)).unwrap();
+        let log = path.path().join("log");
+        std::fs::remove_dir_all(&log).unwrap();
+        is_folder_left.then(|| std::fs::create_dir(&log).unwrap());
         for _ in 0..2 {
             let dir = DataDir::open(path.path()).unwrap();
-            let refused = disk::open(&dir, MEMORY).map(drop).unwrap_err().to_string();
-            assert!(refused.contains("gone or empty") && refused.contains("lost to its cluster"), "{gone}: {refused}");
-            assert!(!path.path().join(gone).exists(), "nothing was made in its place");
+            let refused = try_open(&dir).map(drop).unwrap_err().to_string();
+            assert!(refused.contains("gone or empty") && refused.contains("lost to its cluster"), "{refused}");
+            assert!(!log.join("anchor").exists(), "nothing was made in its place");
         }
     }
 }
 
-/// If the process ends while a slow disk delays a sync, the bytes are in the journal but not
+/// If the process ends while a slow disk delays a sync, the bytes are in the log but not
 /// durable.
 #[test]
 fn a_sync_that_is_held_back_has_written_its_bytes() {
@@ -270,14 +268,10 @@ fn a_sync_that_is_held_back_has_written_its_bytes() {
     let (_dir, mut store, mut syncer) = open(&path);
     store.put(Space::Data, bytes(1), bytes(1));
     let commit = store.commit().unwrap();
-    let mut written = CommitNo(0);
+    let mut is_written = false;
     let durable = syncer.sync_held(|| {
-        let journals = journal::journals(&path.path().join("db")).unwrap();
-        let content = std::fs::read(journals.last().unwrap()).unwrap();
-        let mut from = content.as_slice();
-        while let Ok(Some((batch, _))) = journal::read_batch(&mut from) {
-            written = CommitNo(batch.commits.last);
-        }
+        let head = std::fs::read(path.path().join("log/000001.segment")).unwrap();
+        is_written = head.windows(16).any(|found| found == [bytes(1), bytes(1)].concat());
     });
-    assert_eq!((durable.unwrap(), written), (commit, commit));
+    assert_eq!((durable.unwrap(), is_written), (commit, true));
 }

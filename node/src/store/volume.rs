@@ -6,11 +6,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::fs::statvfs;
-
-use super::spare;
 
 /// The time between two looks, unless the engine wants one sooner.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -18,8 +16,8 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LIMIT_MAX: u64 = 1 << 30;
 /// By default, one part in this many stays free on a small volume.
 const LIMIT_SHARE: u64 = 10;
-/// With fewer free inodes than this, a volume is full, because the storage engine may need as many
-/// for new files.
+/// With fewer free inodes than this, a volume is full, because cleaning and other programs
+/// need some for new files.
 const INODES_MIN: u64 = 256;
 
 /// The volume as the node sees it.
@@ -91,15 +89,8 @@ impl Volume {
         }
         let (volume, data) = (self.clone(), path.to_owned());
         let life = move || {
-            let mut reserve_at = Instant::now();
             // The other clones belong to the node. When they are gone, it has ended.
             while Arc::strong_count(&volume.0) > 1 {
-                // The engine may want many looks a second, but this costs more than a look.
-                if Instant::now() >= reserve_at {
-                    // Where nothing can be reserved, the limit alone must do.
-                    let _ = spare::reserve(&data.join("db"));
-                    reserve_at = Instant::now() + LOOK_INTERVAL;
-                }
                 thread::park_timeout(LOOK_INTERVAL);
                 // A look that fails leaves the last one in force. The next write of the engine shows
                 // whether the disk still works.
@@ -125,6 +116,11 @@ impl Volume {
     /// The data directory and its volume, or `None` if it is not watched.
     pub fn space(&self) -> Option<(&Path, Space)> {
         Some((self.0.path.get()?, self.state().space))
+    }
+
+    /// Whether the node refuses puts.
+    pub fn is_full(&self) -> bool {
+        self.state().space.is_full
     }
 
     /// The result of the last look, if this was not asked before.

@@ -17,6 +17,7 @@ mod handover;
 mod lost;
 mod members;
 mod moved;
+mod opening;
 mod quantity;
 mod reaping;
 mod rollout;

@@ -72,6 +72,10 @@ reasons! {
     NodeStuck,
     /// The disk of a node is almost full, so it refuses puts. The message names its volume.
     DiskFull,
+    /// The index of a node has nearly reached its limit of memory, so it refuses new keys.
+    IndexFull,
+    /// A node lacks the disk or the memory to convert the data of an earlier release. Nothing was changed.
+    CannotConvert,
     /// Deleted or expired keys wait for their turn to be removed.
     KeysWaiting,
     /// Deleted or expired keys cannot be removed. The message names the member that they wait for.

@@ -111,6 +111,7 @@ pub struct NodeStatus {
     /// The name of the node and of its pod.
     pub name: String,
     /// What the node reports: empty, fencing, serving, stopping, halted, restoring, retiring or retired.
+    /// It is opening while it reads or converts its data.
     /// If it does not answer, the state of its pod: no pod, starting, silent, stuck or ending.
     pub state: String,
     /// Whether the pod is ready, so that Kubernetes sends clients to it.

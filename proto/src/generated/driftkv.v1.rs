@@ -388,7 +388,8 @@ pub enum ErrorCode {
     /// UNAVAILABLE
     ShuttingDown = 11,
     /// Too little space is left on the disk of a node. Reads and deletes go on, and puts succeed again
-    /// once there is space.
+    /// once there is space. If the message begins with "index full", a node lacks memory instead, and only
+    /// puts of new keys are refused.
     ///
     /// RESOURCE_EXHAUSTED
     DiskFull = 12,
@@ -1474,6 +1475,10 @@ pub struct ReplicateRefused {
     pub op: u64,
     #[prost(uint32, tag = "2")]
     pub reason: u32,
+    /// It lacks the key, and its index has no room for another one. The reason is then 1, because a release
+    /// without this field would take 3 for a full disk, and refuse overwrites too.
+    #[prost(bool, tag = "3")]
+    pub is_index_full: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fetch {
@@ -2388,6 +2393,9 @@ pub struct StatusReply {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// missing: the node runs a release without an index in memory
+    #[prost(message, optional, tag = "30")]
+    pub index: ::core::option::Option<IndexStatus>,
 }
 /// What waits to be removed from the disk of this node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2478,6 +2486,18 @@ pub struct DiskStatus {
     pub bytes_reserved: u64,
     /// the node refuses puts now
     #[prost(bool, tag = "5")]
+    pub is_full: bool,
+}
+/// The memory in which the node finds its keys.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IndexStatus {
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
+    /// --index-bytes-max
+    #[prost(uint64, tag = "2")]
+    pub bytes_max: u64,
+    /// the node refuses puts of new keys, which begins at nine tenths of the limit
+    #[prost(bool, tag = "3")]
     pub is_full: bool,
 }
 /// What the node was started with. A bootstrap must not contradict it.

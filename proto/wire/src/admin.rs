@@ -247,6 +247,11 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
         reaping: Some(crate::reap::status(&status.reaping, |node| {
             if node == about.incarnation { about.name.clone() } else { name(node) }
         })),
+        index: Some(v1::IndexStatus {
+            bytes: status.index.bytes,
+            bytes_max: status.index.bytes_max,
+            is_full: status.index.is_full,
+        }),
         hold: status.hold.map(hold),
         restored_from: status.restoring.map_or(0, |old| old.0),
         incarnation: about.incarnation.0,

@@ -133,7 +133,8 @@ fn code(failure: &Failure) -> ErrorCode {
         Failure::NotReady(_) => ErrorCode::NotReady,
         Failure::NotResponsible => ErrorCode::NotResponsible,
         Failure::ShuttingDown { .. } => ErrorCode::ShuttingDown,
-        Failure::DiskFull { .. } => ErrorCode::DiskFull,
+        // Clients of every release know this code, and what they do about it is right for both.
+        Failure::DiskFull { .. } | Failure::IndexFull { .. } => ErrorCode::DiskFull,
         Failure::RequestIdReused => ErrorCode::RequestIdReused,
         Failure::Conflict => ErrorCode::Conflict,
         Failure::TooOld { .. } => ErrorCode::TooOld,

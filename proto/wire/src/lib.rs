@@ -120,7 +120,8 @@ fn message_to_wire(message: Message) -> Wire {
         Message::Replicate(replicate) => Wire::Replicate(replicate_to_wire(replicate)),
         Message::ReplicateAck { op, state_hash } => Wire::ReplicateAck(v1::ReplicateAck { op, state_hash }),
         Message::ReplicateRefused { op, reason } => {
-            Wire::ReplicateRefused(v1::ReplicateRefused { op, reason: refusal_number(reason) })
+            let is_index_full = reason == Refusal::IndexFull;
+            Wire::ReplicateRefused(v1::ReplicateRefused { op, reason: refusal_number(reason), is_index_full })
         }
         Message::Fetch(fetch) => Wire::Fetch(fetch_to_wire(fetch)),
         Message::FetchReply(reply) => Wire::FetchReply(v1::FetchReply {
@@ -201,6 +202,9 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         Wire::ForwardReply(m) => Message::ForwardReply { op: m.op, outcome: m.outcome },
         Wire::Replicate(m) => Message::Replicate(replicate_from_wire(m)?),
         Wire::ReplicateAck(m) => Message::ReplicateAck { op: m.op, state_hash: m.state_hash },
+        Wire::ReplicateRefused(m) if m.is_index_full => {
+            Message::ReplicateRefused { op: m.op, reason: Refusal::IndexFull }
+        }
         Wire::ReplicateRefused(m) => Message::ReplicateRefused { op: m.op, reason: refusal(m.reason)? },
         Wire::Fetch(m) => Message::Fetch(fetch_from_wire(m)?),
         Wire::FetchReply(m) => Message::FetchReply(FetchReply {
@@ -331,7 +335,7 @@ pub fn request_id(bytes: &[u8]) -> Option<RequestId> {
 
 fn refusal_number(reason: Refusal) -> u32 {
     match reason {
-        Refusal::NotReady => 1,
+        Refusal::NotReady | Refusal::IndexFull => 1,
         Refusal::NotOwner => 2,
         Refusal::HintsFull => 3,
         Refusal::Expired => 4,

@@ -86,7 +86,8 @@ fn small() -> impl Strategy<Value = Message> {
         (op(), bytes(), any::<u32>()).prop_map(|(op, put, remaining_ms)| Message::Forward { op, put, remaining_ms }),
         (op(), bytes()).prop_map(|(op, outcome)| Message::ForwardReply { op, outcome }),
         (op(), op()).prop_map(|(op, state_hash)| Message::ReplicateAck { op, state_hash }),
-        (op(), refusal()).prop_map(|(op, reason)| Message::ReplicateRefused { op, reason }),
+        (op(), prop_oneof![refusal(), Just(Refusal::IndexFull)])
+            .prop_map(|(op, reason)| Message::ReplicateRefused { op, reason }),
         (op(), refusal()).prop_map(|(op, reason)| Message::FetchRefused { op, reason }),
     ]
 }
@@ -198,7 +199,7 @@ fn boot_counts_beyond_32_bits_are_refused_wherever_they_stand() {
 #[test]
 fn unknown_numbers_and_wrong_lengths_are_refused() {
     for reason in [0, 7, u32::MAX] {
-        refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason }));
+        refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason, is_index_full: false }));
         refused(Wire::FetchRefused(v1::FetchRefused { op: 1, reason }));
     }
     refused(Wire::Replicate(v1::Replicate { purpose: 4, ..Default::default() }));

@@ -8,7 +8,6 @@ use driftkv_core::causality::{Actor, Dot, Epoch, Payload, State};
 use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::record::Record;
 use driftkv_core::store::{Pair, Space, Store};
-use driftkv_node::config::Config;
 use driftkv_node::store::{dir::DataDir, disk};
 use driftkv_proto::v1::{Duty, EditLayoutRequest, MemberEdit};
 use serde::Serialize;
@@ -44,8 +43,9 @@ impl std::fmt::Display for Moved {
     }
 }
 
-fn record(key: &Key) -> Pair {
-    let (place, mut value, mut state) = (key.storage_key(), vec![0; VALUE_BYTES], State::default());
+/// A key's place, and a record with one random value.
+pub fn record(key: &Key, value_bytes: usize) -> Pair {
+    let (place, mut value, mut state) = (key.storage_key(), vec![0; value_bytes], State::default());
     rand::fill(value.as_mut_slice());
     let actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: 1, number: 1 } };
     state.add(
@@ -59,10 +59,9 @@ fn record(key: &Key) -> Pair {
 fn write(data: &Path, count: u64) -> Duration {
     let mut keys: Vec<Key> = (0..count).map(|n| Key::new("b", n.to_string())).collect();
     keys.sort_unstable();
-    let records: Vec<Pair> = keys.iter().map(record).collect();
-    let usual = Config::from_args(["driftkv-node", "--name=n", "--data=d"].map(Into::into)).expect("the defaults");
+    let records: Vec<Pair> = keys.iter().map(|key| record(key, VALUE_BYTES)).collect();
     let dir = DataDir::open(data).expect("the directory of a stopped node");
-    let (mut store, mut syncer) = disk::open(&dir, usual.memory).expect("its store");
+    let (mut store, mut syncer) = disk::open(&dir, Default::default(), &Default::default()).expect("its store");
     let began = Instant::now();
     for batch in records.chunks(BATCH) {
         batch.iter().cloned().for_each(|(place, record)| store.put(Space::Data, place, record));

@@ -5,9 +5,13 @@
 //! they have in flight (`1 64 256`). `RACE_KEYS` is the number of keys (100000), `RACE_VALUE_BYTES`
 //! the length of a value (1024), and `RACE_NODES` the number of nodes of driftkv (3 at least).
 //! `RACE_WARMUP_SECONDS` is how long Cassandra works before it is measured (900).
+//!
+//! `ONLY` measures the store of one node instead. `grow` compares ten million keys of 100 bytes with a hundredth of
+//! them. `overwrite` and `cold` compare with the `driftkv-node` that `RACE_EARLIER` names. `cold` has a million keys,
+//! and needs the right to make a cgroup.
 use std::env;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +20,7 @@ use driftkv_tests::race::cassandra::Cassandra;
 use driftkv_tests::race::driftkv::Driftkv;
 use driftkv_tests::race::etcd::Etcd;
 use driftkv_tests::race::laps::{Course, Until};
+use driftkv_tests::race::lone;
 use driftkv_tests::race::store::Store;
 use driftkv_tests::race::table::{Entrant, compared, measured};
 
@@ -89,8 +94,30 @@ fn save(entrants: &[Entrant]) -> Result<(), Failure> {
     Ok(())
 }
 
+async fn measure_store(part: &str) -> Result<String, Failure> {
+    let time = Duration::from_secs(number("RACE_SECONDS", 10)?.max(1));
+    let course = |keys, value_bytes| -> Result<Course, Failure> {
+        Ok(Course {
+            keys: number("RACE_KEYS", keys)?.max(100),
+            value_bytes: number("RACE_VALUE_BYTES", value_bytes)? as usize,
+        })
+    };
+    let earlier = env::var_os("RACE_EARLIER").map(PathBuf::from).filter(|path| path.is_file());
+    let earlier = earlier.ok_or("RACE_EARLIER must name the driftkv-node to compare with");
+    Ok(match part {
+        "grow" => lone::grow(course(10_000_000, 100)?, time).await,
+        "overwrite" => lone::overwrite(course(100_000, 1_024)?, time, &earlier?).await,
+        "cold" => lone::cold(course(1_000_000, 1_024)?, time, &earlier?).await,
+        _ => return Err(format!("ONLY takes grow, overwrite or cold, not {part}").into()),
+    })
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Failure> {
+    if let Some(part) = env::var("ONLY").ok().filter(|part| !part.is_empty()) {
+        println!("{}", measure_store(&part).await?);
+        return Ok(());
+    }
     let (seconds, keys) = (number("RACE_SECONDS", 10)?.max(1), number("RACE_KEYS", 100_000)?.max(1));
     let warmup = Duration::from_secs(number("RACE_WARMUP_SECONDS", 900)?);
     let (value_bytes, nodes) = (number("RACE_VALUE_BYTES", 1_024)? as usize, number("RACE_NODES", 3)?.max(3) as usize);

@@ -11,7 +11,8 @@ use driftkv_core::id::ClusterId;
 use driftkv_core::layout::Layout;
 use driftkv_core::store::{Space, Store};
 use driftkv_node::store::dir::DataDir;
-use driftkv_node::store::disk::{self, Memory};
+use driftkv_node::store::disk::{self, Limits};
+use driftkv_node::store::progress::Progress;
 use flate2::read::GzDecoder;
 use tempfile::TempDir;
 
@@ -49,8 +50,7 @@ impl Cluster {
 /// cluster that the layout belongs to.
 fn move_layout(node: &NodeProcess, nodes: &[NodeProcess]) -> ClusterId {
     let dir = DataDir::open(&node.data).expect("a data directory");
-    let memory = Memory { memtable_bytes: 8 << 20, cache_bytes: 8 << 20 };
-    let (mut store, mut syncer) = disk::open(&dir, memory).expect("the store opens");
+    let (mut store, mut syncer) = disk::open(&dir, Limits::default(), &Progress::default()).expect("the store opens");
     let proposal = store.get(Space::Meta, PROPOSAL).expect("the store can be read").unwrap_or_default();
     assert!(!String::from_utf8_lossy(&proposal).contains("127.0.0.1"), "a proposal would bring the old ports back");
     let stored = store.get(Space::Meta, LAYOUT).expect("the store can be read").expect("a layout");

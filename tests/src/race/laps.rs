@@ -39,6 +39,8 @@ pub struct Lap {
     pub p99_us: u64,
     /// The time within which 99.9 % of the operations ended.
     pub p999_us: u64,
+    /// The time of the slowest operation.
+    pub slowest_us: u64,
     /// Processor time of all nodes together for one operation.
     pub nodes_cpu_us_per_op: f64,
     /// What all nodes together wrote to disk for one operation.
@@ -94,6 +96,7 @@ impl Course {
             p50_us: us(0.5),
             p99_us: us(0.99),
             p999_us: us(0.999),
+            slowest_us: sum.times.max(),
             nodes_cpu_us_per_op: used.cpu_us as f64 / ops.max(1.0),
             written_bytes_per_op: used.written_bytes as f64 / ops.max(1.0),
             resident_bytes_per_node: pids.iter().map(|pid| Usage::read(*pid).resident_bytes).max().unwrap_or(0),
@@ -103,7 +106,7 @@ impl Course {
 
     async fn work<S: Store>(self, store: Arc<S>, kind: Kind, (worker, workers): (u64, u64), until: Until) -> Done {
         let (mut done, began) = (Done::new(), Instant::now());
-        let mut random = SmallRng::seed_from_u64(worker);
+        let mut random = SmallRng::seed_from_u64(rand::random());
         let own = self.keys.saturating_sub(worker).div_ceil(workers);
         let mut next = 0;
         loop {

@@ -17,7 +17,8 @@ pub struct Entrant {
     pub laps: Vec<Lap>,
 }
 
-const HEAD: &str = "kind  in flight      ops/s   p50 ms   p99 ms  p99.9 ms  nodes us  written B  MiB/node  errors";
+const HEAD: &str =
+    "kind  in flight      ops/s   p50 ms   p99 ms  p99.9 ms    max ms  nodes us  written B  MiB/node  errors";
 
 /// What a store measured, as lines.
 pub fn measured(entrant: &Entrant) -> String {
@@ -31,13 +32,14 @@ fn row(lap: &Lap) -> String {
     let ms = |us: u64| us as f64 / 1e3;
     let why = lap.why.as_ref().map_or_else(String::new, |why| format!("  {why}"));
     format!(
-        "{}  {:>9}  {:>9.0}  {:>7.2}  {:>7.2}  {:>8.2}  {:>8.1}  {:>9.0}  {:>8.0}  {:>6}{why}",
+        "{}  {:>9}  {:>9.0}  {:>7.2}  {:>7.2}  {:>8.2}  {:>8.1}  {:>8.1}  {:>9.0}  {:>8.0}  {:>6}{why}",
         word(lap.kind),
         lap.in_flight,
         lap.ops_per_s,
         ms(lap.p50_us),
         ms(lap.p99_us),
         ms(lap.p999_us),
+        ms(lap.slowest_us),
         lap.nodes_cpu_us_per_op,
         lap.written_bytes_per_op,
         lap.resident_bytes_per_node as f64 / f64::from(1 << 20),

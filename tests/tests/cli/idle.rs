@@ -35,7 +35,7 @@ fn facts(directory: &Path) -> (Vec<Option<String>>, bool) {
 fn a_copy_reaches_nothing_until_it_is_restored_and_a_refused_restore_changes_nothing() {
     let up = Up::start(&manifest(3, ""));
     up.driftkv(&["put", "k", "saved"]).ended(0);
-    for made in [".driftkv", ".driftkv/t-0", ".driftkv/t-0/data", ".driftkv/t-0/data/db"] {
+    for made in [".driftkv", ".driftkv/t-0", ".driftkv/t-0/data", ".driftkv/t-0/data/log"] {
         assert_eq!(fs::metadata(up.directory.path().join(made)).unwrap().permissions().mode() & 0o027, 0, "{made}");
     }
     up.driftkv(&["restore"]).ended(2).told(&["was never restored", "--restore NAME"]);

@@ -15,7 +15,7 @@ use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::{DiskStatus, ErrorCode, Intent, Options, PutRequest};
-use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually, within};
+use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually, unpack, within};
 use driftkv_tests::page::Page;
 use driftkv_tests::small_disk;
 use rustix::fs::{FallocateFlags, fallocate};
@@ -157,14 +157,13 @@ async fn fill_and_free(other: &Path) {
 }
 
 #[test]
-fn a_full_disk_has_room_for_the_tables_that_are_merged() {
-    let name = "full_disk::a_full_disk_has_room_for_the_tables_that_are_merged";
-    // A smaller volume holds all data in a journal and has no tables.
+fn a_full_disk_with_larger_segments_has_room_for_them() {
+    let name = "full_disk::a_full_disk_with_larger_segments_has_room_for_them";
     let Some(place) = small_disk::enter(name, "200m") else { return };
-    Runtime::new().unwrap().block_on(fill_with_tables(&place.join("other")));
+    Runtime::new().unwrap().block_on(fill_alone(&place.join("other")));
 }
 
-async fn fill_with_tables(other: &Path) {
+async fn fill_alone(other: &Path) {
     fs::write(other, vec![1; 8 * OTHER_FILE_BYTES]).unwrap();
     let shape = Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1");
     let cluster = Cluster::start(shape).await;
@@ -215,9 +214,8 @@ async fn take_all(other: &Path) {
     }
     assert!(!cluster.nodes[0].ended(SOON).success());
     let log = cluster.nodes[0].log();
-    let cause = log.lines().position(|line| line.contains("ERROR") && line.contains("StorageFull"));
-    let end = log.lines().position(|line| line.contains("the store failed"));
-    assert!(cause.is_some() && cause < end, "the storage engine's own error comes first:\n{log}");
+    let says_why = |line: &str| line.contains("the store failed") && line.contains("No space left on device");
+    assert!(log.lines().any(says_why), "{log}");
     fs::remove_file(other).unwrap();
     cluster.nodes[0].start();
     cluster.all_serve().await;
@@ -232,12 +230,11 @@ fn deleting_some_keys_of_a_full_disk_frees_their_space_and_puts_resume() {
     }
 }
 
-/// What stays is several times the free space, so the tables cannot be merged at once.
+/// What stays is several times the free space, so it cannot be copied at once.
 async fn fill_and_delete() {
     let mut cluster =
         Cluster::start(Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1")).await;
     let (mut kv, client, mut keys, mut taken_at) = (kv(&cluster, 0).await, cluster.client(0), 0, Instant::now());
-    // Each value is compressed by itself, so one will do.
     let value: Vec<u8> = (0..VALUE_BYTES).map(|_| rand::random()).collect();
     within(5 * FULL_FOR, "the node frees nothing more by itself", async || {
         while put_value(&mut kv, format!("k{keys}"), value.clone()).await.is_ok() {
@@ -253,7 +250,7 @@ async fn fill_and_delete() {
     }
     let (began, deleted) = (Instant::now(), keys / 3 * VALUE_BYTES as u64);
     let is_freed = |disk: &DiskStatus| !disk.is_full && disk.bytes_free > full + deleted / 2;
-    let free = within(3 * FULL_FOR, "most of the space is free", async || disk(&cluster, 0).await.filter(is_freed))
+    let free = within(FULL_FOR, "most of the space is free", async || disk(&cluster, 0).await.filter(is_freed))
         .await
         .bytes_free;
     println!(
@@ -270,4 +267,34 @@ async fn fill_and_delete() {
         let read = client.get("", format!("k{number}"), GetOptions::default()).await.unwrap();
         assert_eq!(read.siblings.is_empty(), number % 3 == 0, "k{number}");
     }
+}
+
+#[test]
+fn data_that_has_no_room_for_its_conversion_stays_as_it_is_until_there_is_room() {
+    let name = "full_disk::data_that_has_no_room_for_its_conversion_stays_as_it_is_until_there_is_room";
+    let Some(place) = small_disk::enter(name, "100m") else { return };
+    Runtime::new().unwrap().block_on(convert_without_room(&place.join("other")));
+}
+
+async fn convert_without_room(other: &Path) {
+    let (home, mut cluster) = (
+        unpack("journal-0.1.0.tar.gz"),
+        Cluster::launch(Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1")),
+    );
+    let node = &mut cluster.nodes[0];
+    node.member().await;
+    node.kill();
+    fs::remove_dir_all(&node.data).unwrap();
+    fs::rename(home.path().join("n0"), &node.data).unwrap();
+    let free = driftkv_node::store::volume::size(&node.data).unwrap().1;
+    fs::write(other, vec![1; free as usize - (700 << 10)]).unwrap();
+    node.start_with(&["--start-anew"]);
+    assert_eq!(node.ended(SOON).code(), Some(4));
+    assert!(node.log().contains("MiB of free space") && node.log().contains("layout replace"), "{}", node.log());
+    assert!(node.data.join("db").exists() && node.data.join("LOCK").is_file() && !node.data.join("log").exists());
+
+    fs::remove_file(other).unwrap();
+    node.start();
+    within(SOON, "the data is converted", async || (!node.data.join("db").exists()).then_some(())).await;
+    assert!(node.data.join("log/anchor").exists() && !node.data.join("aside-1").exists());
 }

@@ -12,6 +12,7 @@ mod config;
 mod connections;
 mod faults;
 mod full_disk;
+mod full_index;
 mod hostile;
 mod judged;
 mod members;
@@ -20,6 +21,7 @@ mod operator;
 mod reaping;
 mod rolling;
 mod seen;
+mod starts;
 mod storm;
 mod upgrade;
 

@@ -98,7 +98,7 @@ async fn a_node_that_lost_its_database_is_replaced_under_load(shape: Shape) {
     load.more(500).await;
     let node = &mut cluster.nodes[2];
     node.kill();
-    fs::remove_dir_all(node.data.join("db")).unwrap();
+    fs::remove_dir_all(node.data.join("log")).unwrap();
     node.start();
     assert!(!node.ended(SOON).success() && node.log().contains("--start-anew"));
     node.start_with(&["--start-anew"]);

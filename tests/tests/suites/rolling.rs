@@ -4,6 +4,8 @@
 //! It starts `driftkv-node` processes on loopback. `make test-long` runs it, and so does
 //! `make test T=rolling`. Both first build that release with `tests/released/build`.
 
+mod formats;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

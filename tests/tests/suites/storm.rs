@@ -1,6 +1,6 @@
 //! Proves that no acknowledged write is lost in a storm. Clients write at W=2 through random
 //! coordinators while nodes are killed, restarted, cut off and slowed down. After a kill, the
-//! node's journal may also lose what no sync had made durable. Then everything heals, and the suite
+//! node's log may also lose what no sync had made durable. Then everything heals, and the suite
 //! looks for every acknowledged write.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=storm`. `STORM_SECONDS`
 //! (30) is the length of the storm. `SEED` chooses what happens, and is printed. Timing is real, so
@@ -8,8 +8,8 @@
 
 mod chaos;
 mod history;
-mod journal;
 mod load;
+mod power;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +27,7 @@ fn setting(name: &str, or: u64) -> u64 {
     std::env::var(name).ok().filter(|text| !text.is_empty()).map_or(or, |text| text.parse().expect("a number"))
 }
 
-/// Nodes log which commits were synced, because `journal::cut_unsynced` needs that. Short timeouts
+/// Nodes log which commits were synced, because `power::cut_unsynced` needs that. Short timeouts
 /// let the load go on around dead nodes.
 fn observed(shape: Shape) -> Shape {
     shape

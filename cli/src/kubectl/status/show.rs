@@ -148,7 +148,7 @@ impl Look {
             let node = nodes.entry(key(&endpoint.name)).or_insert_with(|| fresh(&endpoint.name));
             match answer {
                 Ok(status) => node.add_answer(status),
-                Err(_) => node.state = "no answer".to_owned(),
+                Err(_) => node.state = crate::status::unanswered(answer).to_owned(),
             }
         }
         if let Some(layout) = &self.seen.layout {

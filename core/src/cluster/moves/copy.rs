@@ -156,7 +156,10 @@ impl Node {
         late.into_iter().filter(|_| !planted(Bug::LatePartsDropped)).for_each(|sent_at| flow.on_late(sent_at, now));
         let is_open = |partition: &PartitionId| asked.get(partition).is_some_and(|question| question.sent_at.is_some());
         let open = asked.keys().filter(|partition| is_open(partition)).count();
-        let waiting = of.keys().filter(|partition| !is_open(partition));
+        // A copy that was lost is made again even beyond the limit of the index. Other moves can wait.
+        let refills = |slot: &Slot| matches!(slot, Slot::Filling(joiner) if joiner.node == self.shared.me());
+        let fits = |partition| self.room.index.takes_keys() || self.shared.moving(partition).iter().any(refills);
+        let waiting = of.keys().filter(|partition| !is_open(partition) && fits(**partition));
         let due: Vec<_> = waiting.filter_map(|p| Some((*p, source_of(*p)?))).take(ASKED_MAX).collect();
         let copies = &mut self.moves.copies;
         if copies.wake(now).is_some() || self.room.is_full() || self.is_stopping {

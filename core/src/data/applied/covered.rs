@@ -10,13 +10,19 @@
 //!
 //! A key that lives on may lose its dead writers (`reaped`). Their notes stay valid.
 //!
-//! Invariant: memory is constant, and the disk holds a limited number of notes, however often the
-//! node restarts.
+//! Invariant: memory and disk hold a limited number of notes, however often the node restarts.
 
+mod generation;
+mod group;
 mod reaped;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use self::generation::Generation;
+pub use self::group::Regrouper;
+use self::group::{Content, Note, damaged};
 use super::{AppliedPut, PUTS_MAX, decode, encode};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{Key, RequestId};
@@ -27,21 +33,16 @@ use crate::base::time::Time;
 use crate::data::causality::{Dot, Payload, State};
 use crate::data::tree::PrefixRange;
 
-/// Each note lies under `put/`, its generation, the position of its key, and its request id.
-const NOTE: &[u8] = b"put/";
-/// The length of what stands before the request id.
-const PREFIX_BYTES: usize = NOTE.len() + 4 + 8;
-/// The length of a position with a request id, and that of a note.
-const NAME_BYTES: usize = 8 + 16;
-const NOTE_BYTES: usize = 36;
+/// The cursors of earlier releases begin with `put/`. Each side takes the other's for the beginning.
+const CURSOR: &[u8] = b"note";
 const MARK: &[u8] = b"puts";
 /// So many notes are counted on disk at once, before they are written.
 const RESERVED: u32 = 1_024;
 /// The most by which one look at the clock makes a generation older.
 const STEP_MS_MAX: u64 = 1_000;
-/// The time between two steps that delete old notes, and how many a step deletes at least.
+/// The time between two steps that delete old notes, and how many groups a step deletes at least.
 const SWEEP_MS: u64 = 100;
-const SWEEP_NOTES: usize = 512;
+const SWEEP_GROUPS: usize = 16;
 
 /// The running generation, as the disk knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,6 +77,8 @@ pub(crate) struct Covered {
     /// The number of notes at which it ends.
     notes_max: u32,
     mark: Mark,
+    /// The generations that are remembered, the running one first.
+    generations: [Generation; 2],
     /// The notes of the running generation, counted too high after a restart.
     count: u32,
     /// Whether older generations have notes.
@@ -101,6 +104,10 @@ impl Covered {
             keep_ms: settings.retry_memory_ms,
             notes_max: settings.retry_memory_puts,
             mark,
+            generations: [
+                Generation::load(store, mark.generation)?,
+                Generation::load(store, mark.generation.saturating_sub(1))?,
+            ],
             count: mark.reserved,
             has_older: !older.is_empty(),
             age_ms: 0,
@@ -128,13 +135,21 @@ impl Covered {
     /// Notes one put.
     pub(crate) fn keep(&mut self, store: &mut dyn Store, key: &Key, put: &AppliedPut) {
         self.count_note(store);
-        let mut note = BytesMut::with_capacity(NOTE_BYTES);
-        put.write(&mut note);
-        store.put(Space::Meta, place(self.mark.generation, key, put.request), note.freeze());
+        self.add(store, Note { position: position_of(key), content: Content::Put(*put) });
+    }
+
+    fn add(&mut self, store: &mut dyn Store, note: Note) {
+        self.generations[0].add(store, note);
+        self.added += 1;
+    }
+
+    /// Writes the newest notes. Order: this comes before each commit.
+    pub(crate) fn save(&mut self, store: &mut dyn Store) {
+        self.generations[0].save(store);
     }
 
     fn count_note(&mut self, store: &mut dyn Store) {
-        if self.count >= self.notes_max {
+        if self.count >= self.notes_max || self.generations[0].is_spent() {
             self.begin_generation(store);
         }
         if self.count >= self.mark.reserved {
@@ -142,11 +157,10 @@ impl Covered {
             self.mark.save(store);
         }
         self.count += 1;
-        self.added += 1;
     }
 
-    /// Up to `limit` notes of the keys in `range` for another node, from the place `from` on. Also returns
-    /// where more may follow. Their names have no generation.
+    /// Up to `limit` notes of the keys in `range` for another node, from the cursor `from` on. Also returns
+    /// where more may follow.
     pub(crate) fn export(
         &self,
         store: &dyn Store,
@@ -154,31 +168,32 @@ impl Covered {
         from: Bytes,
         limit: usize,
     ) -> Result<(Vec<Pair>, Option<Bytes>), StoreError> {
+        let top = |position: [u8; 16]| (u128::from_be_bytes(position) >> 64) as u64;
+        let range = (top(start), end.map_or(u64::MAX, |end| top(end).saturating_sub(1)));
+        let mut r = Reader::new(if from.starts_with(CURSOR) { from.slice(CURSOR.len()..) } else { Bytes::new() });
+        let [first, bucket, group, at] = [(); 4].map(|()| r.u32().unwrap_or(0));
         let mut notes = Vec::new();
-        for generation in generations(self.mark).into_iter().rev() {
-            let at = |position: [u8; 16]| Bytes::from([&start_of(generation), position.split_at(8).0].concat());
-            let (first, end) =
-                (at(start).max(from.clone()), end.map_or_else(|| start_of(generation.saturating_add(1)), at));
-            if first < end && notes.len() < limit {
-                notes.extend(store.scan(Space::Meta, &first, Some(&end), limit - notes.len())?);
+        for generation in self.generations.iter().rev().filter(|generation| generation.number >= first) {
+            let from = if generation.number == first { (bucket, group, at) } else { (0, 0, 0) };
+            if let Some((bucket, group, at)) = generation.export(store, range, from, (&mut notes, limit))? {
+                let numbers = [generation.number, bucket, group, at].map(u32::to_be_bytes).concat();
+                return Ok((notes, Some([CURSOR, &numbers].concat().into())));
             }
         }
-        let next = notes.last().filter(|_| notes.len() == limit).map(|(place, _)| after(place));
-        Ok((notes.into_iter().map(|(place, note)| (place.slice(NOTE.len() + 4..), note)).collect(), next))
+        Ok((notes, None))
     }
 
     /// Keeps the notes of another node. They must pass [`is_note`].
     pub(crate) fn import(&mut self, store: &mut dyn Store, notes: Vec<Pair>) -> Result<(), StoreError> {
-        for (name, mut note) in notes {
+        for pair in notes {
             self.count_note(store);
-            let place = Bytes::from([start_of(self.mark.generation), name.clone()].concat());
+            let mut note = Note::from_pair(&pair).map_err(damaged)?;
             // Nobody knows which of two lists belongs to the newer write, so both stay.
-            if name.len() > NAME_BYTES
-                && let Some(own) = store.get(Space::Meta, &place)?
-            {
-                note = encode(&[decode(own).map_err(damaged)?, decode(note).map_err(damaged)?].concat());
+            if let Content::Newest(list) = &mut note.content {
+                let own = self.generations[0].list(store, note.position)?.unwrap_or_default();
+                *list = encode(&[decode(own).map_err(damaged)?, decode(list.clone()).map_err(damaged)?].concat());
             }
-            store.put(Space::Meta, place, Bytes::copy_from_slice(&note));
+            self.add(store, note);
         }
         Ok(())
     }
@@ -187,36 +202,61 @@ impl Covered {
     pub(crate) fn keep_newest(&mut self, store: &mut dyn Store, key: &Key, puts: &[AppliedPut]) {
         puts.iter().for_each(|put| self.keep(store, key, put));
         if !puts.is_empty() {
-            store.put(Space::Meta, newest_place(self.mark.generation, key), encode(puts));
+            self.add(store, Note { position: position_of(key), content: Content::Newest(encode(puts)) });
         }
     }
 
     /// The note of `key` with this id, if there is one.
     fn find(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<Option<AppliedPut>, StoreError> {
-        for generation in generations(self.mark) {
-            if let Some(note) = store.get(Space::Meta, &place(generation, key, request))? {
-                return AppliedPut::read(request, &mut Reader::new(note)).map(Some).map_err(damaged);
+        for generation in &self.generations {
+            if let Some((Content::Put(put), _)) = generation.find(store, position_of(key), Some(request))? {
+                return Ok(Some(put));
             }
         }
         Ok(None)
     }
 
-    /// Deletes the notes of a key whose record is reaped. Without `state` they would count for nothing. If they
-    /// are very many, the rest goes with its generation.
-    pub(crate) fn forget(&self, store: &mut dyn Store, key: &Key, state: &State) -> Result<(), StoreError> {
-        let mut places = Vec::new();
-        for generation in generations(self.mark).into_iter().take(1 + usize::from(self.has_older)) {
-            let newest = newest_place(generation, key);
-            for (place, note) in store.scan(Space::Meta, &prefix(generation, key), Some(&after(&newest)), PUTS_MAX)? {
-                let put = (place != newest).then(|| read_note((place.clone(), note))).transpose().map_err(damaged)?;
-                match put.map(|put| put.dot) {
-                    Some(dot) if !state.knows(dot) && !self.was_reaped(store, key, dot)? => {}
-                    _ => places.push(place),
+    /// The newest covered puts of `key` that this node remembers, but at most as many as a message may name.
+    pub(crate) fn puts_of(&self, store: &dyn Store, key: &Key) -> Result<Vec<AppliedPut>, StoreError> {
+        let mut puts = BTreeMap::new();
+        for generation in &self.generations {
+            generation.visit(store, position_of(key), usize::MAX, |content| {
+                if let (Content::Put(put), ..PUTS_MAX) = (content, puts.len()) {
+                    puts.entry(put.request).or_insert(put);
                 }
+                puts.len() < PUTS_MAX
+            })?;
+        }
+        Ok(puts.into_values().collect())
+    }
+
+    /// The puts that the newest write of `key` has covered. Only clusters with a leader remember them apart.
+    pub(crate) fn newest_of(&self, store: &dyn Store, key: &Key) -> Result<Vec<AppliedPut>, StoreError> {
+        for generation in &self.generations {
+            if let Some(list) = generation.list(store, position_of(key))? {
+                return decode(list).map_err(damaged);
             }
         }
-        places.into_iter().for_each(|place| store.delete(Space::Meta, place));
-        Ok(())
+        Ok(Vec::new())
+    }
+
+    /// Deletes the notes of a key whose record is reaped. Without `state` they would count for nothing. If they
+    /// are very many, the rest goes with its generation.
+    pub(crate) fn forget(&mut self, store: &mut dyn Store, key: &Key, state: &State) -> Result<(), StoreError> {
+        let (position, mut unknown, mut kept) = (position_of(key), BTreeSet::new(), BTreeSet::new());
+        for generation in &self.generations {
+            generation.visit(store, position, PUTS_MAX, |content| {
+                if let Content::Put(put) = content {
+                    unknown.extend(Some(put.dot).filter(|dot| !state.knows(*dot)));
+                }
+                true
+            })?;
+        }
+        for dot in unknown {
+            kept.extend((!self.was_reaped(store, key, dot)?).then_some(dot));
+        }
+        let is_doomed = |content: &Content| !matches!(content, Content::Put(put) if kept.contains(&put.dot));
+        self.generations.iter_mut().try_for_each(|generation| generation.forget(store, position, PUTS_MAX, is_doomed))
     }
 
     /// Ends the running generation if it is old enough, and deletes some notes that are too old.
@@ -235,9 +275,11 @@ impl Covered {
     }
 
     fn begin_generation(&mut self, store: &mut dyn Store) {
+        self.save(store);
         self.has_older = self.count > 0;
         self.mark = Mark { generation: self.mark.generation.saturating_add(1), reserved: 0 };
         self.mark.save(store);
+        self.generations[1] = std::mem::replace(&mut self.generations[0], Generation::new(self.mark.generation));
         self.count = 0;
         self.age_ms = 0;
         self.sweep.get_or_insert_with(|| start_of(0));
@@ -247,7 +289,7 @@ impl Covered {
     fn sweep(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         let added = std::mem::take(&mut self.added);
         let Some(from) = self.sweep.take() else { return Ok(()) };
-        let limit = SWEEP_NOTES.saturating_add(added.saturating_mul(2));
+        let limit = SWEEP_GROUPS.saturating_add(added / 4);
         let end = start_of(self.mark.generation.saturating_sub(1));
         let old = store.scan(Space::Meta, &from, Some(&end), limit)?;
         if old.len() == limit {
@@ -259,79 +301,17 @@ impl Covered {
 }
 
 /// Whether this is a note, or the list of a newest write, as another node exports it.
-pub(crate) fn is_note((name, note): &Pair) -> bool {
-    match name.len() {
-        NAME_BYTES => note.len() == NOTE_BYTES,
-        length => length == NAME_BYTES + 1 && name.ends_with(&[u8::MAX; 17]) && decode(note.clone()).is_ok(),
-    }
+pub(crate) fn is_note(pair: &Pair) -> bool {
+    Note::from_pair(pair).is_ok()
 }
 
-/// The covered puts of `key` that this node remembers, but at most as many as a message may name.
-pub(crate) fn puts_of(store: &dyn Store, key: &Key) -> Result<Vec<AppliedPut>, StoreError> {
-    let Some(mark) = Mark::load(store)? else { return Ok(Vec::new()) };
-    let mut puts = Vec::new();
-    for generation in generations(mark) {
-        let from = prefix(generation, key);
-        let end = newest_place(generation, key);
-        for note in store.scan(Space::Meta, &from, Some(&end), PUTS_MAX.saturating_sub(puts.len()))? {
-            puts.push(read_note(note).map_err(damaged)?);
-        }
-    }
-    Ok(puts)
+fn position_of(key: &Key) -> u64 {
+    (key.position() >> 64) as u64
 }
 
-/// The puts that the newest write of `key` has covered. Only clusters with a leader remember them apart.
-pub(crate) fn newest_of(store: &dyn Store, key: &Key) -> Result<Vec<AppliedPut>, StoreError> {
-    let Some(mark) = Mark::load(store)? else { return Ok(Vec::new()) };
-    for generation in generations(mark) {
-        if let Some(puts) = store.get(Space::Meta, &newest_place(generation, key))? {
-            return decode(puts).map_err(damaged);
-        }
-    }
-    Ok(Vec::new())
-}
-
-/// The generations that are remembered, the newest first.
-fn generations(mark: Mark) -> [u32; 2] {
-    [mark.generation, mark.generation.saturating_sub(1)]
-}
-
-fn read_note((place, note): Pair) -> Result<AppliedPut, Malformed> {
-    let mut name = Reader::new(place.slice(PREFIX_BYTES.min(place.len())..));
-    AppliedPut::read(RequestId(name.u128()?), &mut Reader::new(note))
-}
-
-/// Where the notes of a generation begin.
+/// Where the groups of a generation begin.
 fn start_of(generation: u32) -> Bytes {
-    let mut start = BytesMut::with_capacity(NOTE.len() + 4);
-    start.put_slice(NOTE);
-    start.put_u32(generation);
-    start.freeze()
-}
-
-fn prefix(generation: u32, key: &Key) -> BytesMut {
-    let mut place = BytesMut::with_capacity(PREFIX_BYTES + 17);
-    place.put_slice(NOTE);
-    place.put_u32(generation);
-    place.put_u64((key.position() >> 64) as u64);
-    place
-}
-
-fn place(generation: u32, key: &Key, request: RequestId) -> Bytes {
-    let mut place = prefix(generation, key);
-    place.put_u128(request.0);
-    place.freeze()
-}
-
-/// It lies behind the notes of the key.
-fn newest_place(generation: u32, key: &Key) -> Bytes {
-    let mut place = prefix(generation, key);
-    place.put_bytes(u8::MAX, 17);
-    place.freeze()
-}
-
-fn damaged(malformed: Malformed) -> StoreError {
-    StoreError(format!("damaged note of a put: {}", malformed.0))
+    group::place(generation, 0)
 }
 
 #[cfg(test)]

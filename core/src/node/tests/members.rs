@@ -106,6 +106,31 @@ fn moves_keep_to_their_limit_and_name_who_blocks_them() {
 }
 
 #[test]
+fn a_move_waits_for_room_in_the_index() {
+    let mut net = filled(3);
+    let newcomers = vec![net.start(None)];
+    net.nodes[3].look_at_index(1_000, 1_000);
+    net.order(Order { newcomers, ..Order::default() });
+    net.pass(5_000);
+    assert!(net.keys()[3] == 0 && !net.nodes[0].layout().unwrap().is_settled());
+    net.nodes[3].look_at_index(0, 1_000);
+    net.pass(6_000);
+    assert_eq!((net.nodes[0].status().moves.slots_left, net.keys().iter().sum()), (0, 300_u64));
+}
+
+#[test]
+fn a_lost_member_is_replaced_beyond_the_limit_of_the_index() {
+    let mut net = filled(3);
+    net.cut(2);
+    let heir = Member { incarnation: net.start(None).incarnation, ..member(2) };
+    net.nodes[3].look_at_index(1_000, 1_000);
+    net.order(Order { lost: vec![member(2).incarnation], newcomers: vec![heir], ..Order::default() });
+    net.pass(10_000);
+    assert!(net.nodes[0].layout().unwrap().is_settled());
+    assert_eq!(net.keys()[3], 100);
+}
+
+#[test]
 fn a_higher_limit_counts_at_once() {
     let mut net = filled(3);
     for n in 0..32 {

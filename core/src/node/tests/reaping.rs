@@ -35,7 +35,7 @@ fn a_deleted_key_stays_for_retries_whatever_the_clock_does_and_then_nothing_is_l
     assert!(matches!(net.replies[&3], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&3]);
     seconds(&mut net, 20);
     assert_eq!(records(&net), 0);
-    assert!(net.stores.iter().all(|store| store.scan(Space::Meta, b"put/", Some(b"put0"), 1).unwrap().is_empty()));
+    assert!(net.stores.iter().all(|store| store.scan(Space::Meta, b"note", Some(b"notf"), 1).unwrap().is_empty()));
     net.sent.clear();
     seconds(&mut net, 150);
     assert!(!net.sent.iter().any(|(.., message)| matches!(message, Message::Reap(_))), "at rest nothing is asked");

@@ -220,7 +220,7 @@ impl Owner {
     fn merge(&mut self, key: &Key, state: &State) {
         let place = key.storage_key();
         let old = self.store.get(Space::Data, &place).unwrap();
-        let old_hash = old.as_ref().map_or(0, Record::hash_of);
+        let old_hash = old.as_deref().map_or(0, Record::hash_of);
         let mut record = old.map_or_else(Record::default, |old| Record::decode(&place, old).unwrap());
         record.state.merge(state);
         let encoded = record.encode(&place);
@@ -231,7 +231,10 @@ impl Owner {
     fn take(&mut self, ring: &Ring, from: Incarnation, message: Message) {
         match message {
             Message::Replicate(sent) => self.merge(&sent.key, &State::decode(sent.state).unwrap()),
-            message => self.protocol.on_message(&self.store, &mut self.outbox, ring, from, message).unwrap(),
+            message => {
+                let covered = Covered::open(&self.store, &Settings::new(from, Default::default()), Time(0)).unwrap();
+                self.protocol.on_message((&self.store, &covered), &mut self.outbox, ring, from, message).unwrap();
+            }
         }
     }
 

@@ -12,7 +12,7 @@ use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError, after};
 use crate::base::time::Time;
-use crate::data::applied;
+use crate::data::applied::{self, Covered};
 use crate::data::record::Stored;
 use crate::placement::ring::Ring;
 use crate::shared::message::{Message, Purpose, Replicate};
@@ -47,7 +47,7 @@ impl Hints {
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
-        (peers, ring): Routes<'_>,
+        (peers, ring, covered): Routes<'_>,
         target: Incarnation,
     ) -> Result<(), StoreError> {
         if planted(Bug::HintsNeverDrain) || (ring.has_member(target) && !peers.is_reachable(target)) {
@@ -65,7 +65,7 @@ impl Hints {
                 };
                 held.cursor = Some(after(&storage_key));
                 if !held.sent.contains(&storage_key) {
-                    self.hand_off(store, outbox, ring, (target, storage_key), value, None)?;
+                    self.hand_off(store, outbox, (ring, covered), (target, storage_key), value, None)?;
                 }
             }
             if let Some(held) = self.targets.get_mut(&target).filter(|_| is_over) {
@@ -81,7 +81,7 @@ impl Hints {
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
-        (peers, ring): Routes<'_>,
+        (peers, ring, covered): Routes<'_>,
     ) -> Result<(), StoreError> {
         let is_late = |handoff: &Handoff| {
             let flow = self.targets.get(&handoff.target).map(|held| &held.flow);
@@ -96,7 +96,7 @@ impl Hints {
                 && let Some(value) = store.get(Space::Hints, &hint_key(target, &storage_key))?
             {
                 held.flow.on_late(sent_at, outbox.now);
-                self.hand_off(store, outbox, ring, (target, storage_key), value, Some((op, hash)))?;
+                self.hand_off(store, outbox, (ring, covered), (target, storage_key), value, Some((op, hash)))?;
             }
         }
         Ok(())
@@ -107,7 +107,7 @@ impl Hints {
         &mut self,
         store: &dyn Store,
         outbox: &mut Outbox,
-        ring: &Ring,
+        (ring, covered): (&Ring, &Covered),
         (target, storage_key): (Incarnation, Bytes),
         value: Bytes,
         late: Option<(u64, u64)>,
@@ -124,7 +124,7 @@ impl Hints {
             awaited.truncate(1);
         }
         // The target may never have seen these puts, and the hint no longer shows them.
-        let applied = applied::encode(&applied::puts_of(store, &key)?);
+        let applied = applied::encode(&covered.puts_of(store, &key)?);
         let purpose = Purpose::Handoff;
         let replicate = Replicate { op, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for heir in &awaited {

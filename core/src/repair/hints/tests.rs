@@ -59,14 +59,15 @@ impl Holder {
 
     /// Starts a pass over the hints for `A`, and returns the handoffs that it sends.
     fn drain(&mut self) -> Vec<Replicate> {
-        self.hints.drain(&self.store, &mut self.outbox, (&self.peers, &self.ring), A).unwrap();
+        self.hints.drain(&self.store, &mut self.outbox, (&self.peers, &self.ring, &self.covered), A).unwrap();
         self.sent()
     }
 
     /// Has `A` confirm what it was sent, and returns the handoffs that follow.
     fn ack(&mut self, handoff: &Replicate) -> Vec<Replicate> {
         let hash = state_hash(&handoff.state);
-        self.hints.on_ack(&mut self.store, &mut self.outbox, (&self.peers, &self.ring), A, handoff.op, hash).unwrap();
+        let routes = (&self.peers, &self.ring, &self.covered);
+        self.hints.on_ack(&mut self.store, &mut self.outbox, routes, A, handoff.op, hash).unwrap();
         self.sent()
     }
 
@@ -129,7 +130,7 @@ fn only_a_reachable_target_is_sent_its_hints_and_is_forgotten_when_it_has_them()
     let mut holder = Holder::new(MemStore::default(), 1000);
     holder.keep(A, 1, 1, 10).unwrap();
     holder.keep(LAST, 1, 1, 10).unwrap();
-    holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring)).unwrap();
+    holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring, &holder.covered)).unwrap();
     let sent = holder.sent();
     assert_eq!(sent.len(), 1);
     assert!(holder.ack(&sent[0]).is_empty());
@@ -158,7 +159,7 @@ fn a_hint_is_in_flight_once_and_again_when_it_is_late_and_the_late_answer_counts
     let first = holder.drain();
     assert_eq!((first.len(), holder.drain().len()), (1, 0));
     holder.outbox.now = Time(holder.hints.patience_ms);
-    holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring)).unwrap();
+    holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring, &holder.covered)).unwrap();
     let again = holder.sent();
     assert_eq!(again.len(), 1);
     holder.ack(&first[0]);

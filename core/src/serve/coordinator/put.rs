@@ -224,6 +224,15 @@ impl Node {
             self.respond(start.origin, Hold::Now, Err(failure));
             return Ok(());
         }
+        // A key that only this node lacks is not new.
+        if local.record.state.is_empty()
+            && seen.is_empty()
+            && start.context.0.is_empty()
+            && let Err(failure) = self.room.index.check_new(&self.shared, &start.put)
+        {
+            self.respond(start.origin, Hold::Now, Err(failure));
+            return Ok(());
+        }
         let key = start.put.key.clone();
         let wall_ms = self.shared.wall_ms();
         let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);

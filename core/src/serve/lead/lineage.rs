@@ -9,7 +9,7 @@
 use super::version::Expected;
 use crate::base::id::Key;
 use crate::base::store::{Store, StoreError};
-use crate::data::applied::{AppliedPut, newest_of};
+use crate::data::applied::AppliedPut;
 use crate::data::causality::State;
 use crate::data::winner::winner;
 use crate::node::Node;
@@ -61,7 +61,7 @@ impl Node {
         local: &Local,
         mut covered: Vec<AppliedPut>,
     ) -> Result<Vec<AppliedPut>, StoreError> {
-        covered.extend(newest_of(store, key)?);
+        covered.extend(self.covered.newest_of(store, key)?);
         covered.sort_unstable();
         covered.dedup_by_key(|put| put.request);
         covered.retain(|put| local.record.state.knows(put.dot));

@@ -320,6 +320,13 @@ impl Node {
 
     fn write_new(&mut self, store: &mut dyn Store, task: Task, local: Local) -> Result<(), StoreError> {
         if let What::Put(put, _) = &task.what {
+            if local.record.state.is_empty()
+                && let Err(failure) = self.room.index.check_new(&self.shared, put)
+            {
+                let failure = if put.is_retry { failure.in_doubt() } else { failure };
+                self.respond(task.origin, Hold::Now, Err(failure));
+                return self.next_task(store, &task.key);
+            }
             let payload = self.payload_of(put);
             self.replace_winner(store, task, local, payload, Answer::Written { was_applied: false });
         }

@@ -108,7 +108,7 @@ impl Node {
             return Ok(());
         }
         let (key, state) = (trail.key.clone(), self.load(store, &trail.key)?.record.state.encode());
-        let (purpose, applied) = (Purpose::AntiEntropy, applied::encode(&applied::newest_of(store, &key)?));
+        let (purpose, applied) = (Purpose::AntiEntropy, applied::encode(&self.covered.newest_of(store, &key)?));
         let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for to in &trail.missing {
             self.shared.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));

@@ -34,6 +34,12 @@ pub enum Failure {
     ShuttingDown { maybe_applied: bool },
     #[error("{}", full(*bytes_free, *bytes_reserved))]
     DiskFull { bytes_free: u64, bytes_reserved: u64 },
+    /// `node` has no room for a new key. `bytes_max` is its limit, or 0 if that is not known here.
+    #[error(
+        "index full: {node} has no memory left for new keys{}; delete keys, add nodes, or raise its memory or --index-bytes-max",
+        limit_of(*bytes_max)
+    )]
+    IndexFull { node: String, bytes_max: u64 },
     #[error("an earlier put with this request id wrote another value; a new put needs a new id")]
     RequestIdReused,
     #[error("the key has changed since its context was read; read it again")]
@@ -85,6 +91,10 @@ impl Failure {
 
 fn siblings_of(siblings: u32) -> String {
     if siblings > 1 { format!(" ({siblings} siblings)") } else { String::new() }
+}
+
+fn limit_of(bytes_max: u64) -> String {
+    if bytes_max > 0 { format!(" (its limit is {bytes_max} bytes)") } else { String::new() }
 }
 
 fn too_old(age_ms: Option<u64>, max_age_ms: u32) -> String {

@@ -38,6 +38,8 @@ pub struct PodView {
     pub is_deleting: bool,
     /// Why the pod cannot start without help, if that is so.
     pub stuck: Option<String>,
+    /// The exit code with which the node last ended in this pod.
+    pub last_exit_code: Option<i32>,
 }
 
 /// The view of `pod`. `None`: it belongs to another StatefulSet of that name, or has no ordinal.
@@ -65,6 +67,7 @@ pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -
         is_late: unready.is_some_and(|condition| is_old(condition, now)),
         is_deleting: pod.metadata.deletion_timestamp.is_some(),
         stuck: stuck(&pod, now),
+        last_exit_code: last_exit_code(&pod),
         name,
     };
     Some((ordinal, view))
@@ -108,6 +111,11 @@ fn stuck(pod: &Pod, now: Timestamp) -> Option<String> {
         let last = container.last_state.as_ref().map(ended).unwrap_or_default();
         Some(format!("{reason}: {message}{last}"))
     })
+}
+
+fn last_exit_code(pod: &Pod) -> Option<i32> {
+    let node = pod.status.as_ref()?.container_statuses.iter().flatten().find(|container| container.name == "node")?;
+    [&node.state, &node.last_state].into_iter().find_map(|state| Some(state.as_ref()?.terminated.as_ref()?.exit_code))
 }
 
 /// How the last run ended: its exit code, and the reason if Kubernetes knows more than that.

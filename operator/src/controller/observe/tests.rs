@@ -59,6 +59,18 @@ fn a_pod_that_waits_for_a_person_is_stuck_and_one_on_its_way_is_not() {
 }
 
 #[test]
+fn the_last_exit_code_is_the_newest_one_of_the_node() {
+    let code = |name: &str, state: Value| {
+        let last = json!({"terminated": {"exitCode": 1}});
+        let container = json!({"name": name, "image": "", "imageID": "", "ready": false, "restartCount": 3, "state": state, "lastState": last});
+        seen(json!({"phase": "Running", "containerStatuses": [container]})).last_exit_code
+    };
+    let ended = json!({"terminated": {"exitCode": 4}});
+    assert_eq!([code("node", ended.clone()), code("node", json!({"running": {}}))], [Some(4), Some(1)]);
+    assert_eq!(code("sidecar", ended), None);
+}
+
+#[test]
 fn a_pod_is_late_only_after_a_while() {
     let pod = |since: i64| {
         let condition = json!({"type": "Ready", "status": "False", "lastTransitionTime": at_second(since)});

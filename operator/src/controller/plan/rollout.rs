@@ -3,6 +3,7 @@
 //! - An unhealthy pod goes first, even if other nodes are unhealthy. So a
 //!   corrected spec reaches the pod that needs it, even if that pod could never become ready by
 //!   itself.
+//! - A pod that matches the spec but cannot convert its data stops the rollout, also for unhealthy pods.
 //! - A healthy pod is replaced only when every other node is known to be healthy. Readiness is not
 //!   enough. The others must also see the node alive, have compared their data with it, and owe it
 //!   no hints.
@@ -17,7 +18,7 @@ use driftkv_admin::NodeState;
 use driftkv_proto::v1::{Layout, StatusReply};
 
 use super::handover::{self, HandOver};
-use super::{Formation, Inputs, Replacement, volumes};
+use super::{Formation, Inputs, Replacement, opening, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::observe::{Found, PodView};
 
@@ -73,6 +74,9 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Rollout {
     if let Some(pod) = unclaimed {
         return replace(pod, "its PersistentVolumeClaim was deleted, and a new pod gets a new one".to_owned());
     }
+    if let Some(pod) = pods.values().find(|pod| pod.revision == revision && opening::cannot_convert(inputs, pod)) {
+        return Rollout::Blocked(format!("The rollout has stopped, because {} cannot convert its data.", pod.name));
+    }
     let sick = outdated.iter().find(|pod| is_sick(inputs, pod));
     if let Some(pod) = sick {
         let why = pod.stuck.clone().unwrap_or_else(|| "it does not serve requests".to_owned());
@@ -124,6 +128,10 @@ fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
                 return Some(why);
             }
         }
+        // A full index may take no hints, and a rollout is how it gets more memory.
+        if node.index.is_some_and(|index| index.is_full) {
+            continue;
+        }
         for keeper in others.iter().copied().chain(itself) {
             let owed = keeper.hints.iter().find(|hint| hint.target == node.incarnation && hint.hints > 0);
             if let Some(owed) = owed {
@@ -141,7 +149,7 @@ fn is_well<'a>(inputs: &Inputs<'a>, ordinal: u32) -> Result<&'a StatusReply, Str
         return Err(format!("{name} cannot start: {why}"));
     }
     if !pod.is_ready {
-        return Err(format!("{name} is not ready"));
+        return Err(format!("{name} is not ready{}", opening::aside(inputs, ordinal)));
     }
     let Some(status) = inputs.observed.nodes.get(&ordinal) else {
         let why = inputs.observed.silent.get(&ordinal).cloned().unwrap_or_default();

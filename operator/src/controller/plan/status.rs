@@ -15,7 +15,7 @@ use super::chaos::{ChaosPlan, Verdict};
 use super::drift::Drift;
 use super::formation::hex;
 use super::rollout::revision;
-use super::{Formation, Inputs, Rollout, Step, lost, reaping, volumes};
+use super::{Formation, Inputs, Rollout, Step, lost, opening, reaping, volumes};
 use crate::controller::error::Error;
 use crate::controller::kind::Kind;
 use crate::controller::names::pause;
@@ -251,6 +251,9 @@ fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim 
     if let Formation::Refused(reason, words) = formation {
         return claim("Degraded", true, *reason, words.clone());
     }
+    if let Some(words) = opening::refusal(inputs) {
+        return claim("Degraded", true, Reason::CannotConvert, words);
+    }
     if let Some(words) = stuck(inputs) {
         return claim("Degraded", true, Reason::NodeStuck, words);
     }
@@ -265,9 +268,13 @@ fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim 
     if let Some(words) = full_disks(inputs) {
         return claim("Degraded", true, Reason::DiskFull, words);
     }
+    if let Some(words) = full_indexes(inputs) {
+        return claim("Degraded", true, Reason::IndexFull, words);
+    }
     let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
     let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
-    let late = inputs.observed.pods.values().find(|pod| pod.is_late && !inputs.is_outsider(pod.ordinal));
+    let is_excused = |ordinal| inputs.is_outsider(ordinal) || opening::progress(inputs, ordinal).is_some();
+    let late = inputs.observed.pods.values().find(|pod| pod.is_late && !is_excused(pod.ordinal));
     match not_ready(inputs) {
         Some(words) if (is_formed || has_set) && lacks_pods(inputs) => {
             let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
@@ -312,6 +319,18 @@ fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
     (!full.is_empty()).then(|| format!("Puts are refused, because disks are almost full: {}.", full.join(", ")))
 }
 
+/// Names the nodes that refuse new keys for want of memory, if there are any.
+fn full_indexes(inputs: &Inputs<'_>) -> Option<String> {
+    let full = |(ordinal, node): (&u32, &StatusReply)| {
+        let limit = node.index.filter(|index| index.is_full)?.bytes_max >> 20;
+        Some(format!("{} ({limit} MiB)", inputs.names.node(*ordinal)))
+    };
+    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
+    let advice = "Raise the memory limit in spec.resources, add nodes, or delete keys.";
+    (!full.is_empty())
+        .then(|| format!("New keys are refused, because indexes are near their limits: {}. {advice}", full.join(", ")))
+}
+
 /// Whether a pod has not existed for longer than its creation takes.
 fn lacks_pods(inputs: &Inputs<'_>) -> bool {
     const PATIENCE_S: i64 = 60;
@@ -329,8 +348,8 @@ fn lacks_pods(inputs: &Inputs<'_>) -> bool {
 fn not_ready(inputs: &Inputs<'_>) -> Option<String> {
     let pods = &inputs.observed.pods;
     let is_ready = |ordinal: &u32| pods.get(ordinal).is_some_and(|pod| pod.is_ready && !pod.is_deleting);
-    let names: Vec<String> =
-        (0..inputs.replicas()).filter(|ordinal| !is_ready(ordinal)).map(|ordinal| inputs.names.node(ordinal)).collect();
+    let name = |ordinal| inputs.names.node(ordinal) + &opening::aside(inputs, ordinal);
+    let names: Vec<String> = (0..inputs.replicas()).filter(|ordinal| !is_ready(ordinal)).map(name).collect();
     (!names.is_empty()).then(|| format!("Not ready: {}.", names.join(", ")))
 }
 
@@ -348,6 +367,8 @@ fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
         (Some(pod), None) if pod.is_deleting => "ending".to_owned(),
         (Some(pod), None) => match &pod.stuck {
             Some(_) => "stuck".to_owned(),
+            None if opening::cannot_convert(inputs, pod) => "stuck".to_owned(),
+            None if opening::progress(inputs, ordinal).is_some() => "opening".to_owned(),
             None if pod.ip.is_none() => "starting".to_owned(),
             None => "silent".to_owned(),
         },

@@ -6,6 +6,7 @@ mod backup;
 mod bootstrap;
 mod drift;
 mod members;
+mod opening;
 mod rollout;
 mod status;
 mod volumes;

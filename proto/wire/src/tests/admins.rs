@@ -80,6 +80,7 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
         &about,
         Status {
             reaping: Default::default(),
+            index: Default::default(),
             leader: None,
             leads: false,
             moves: Default::default(),

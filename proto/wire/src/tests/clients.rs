@@ -181,6 +181,10 @@ fn every_failure_has_its_code_and_one_clear_sentence() {
             "disk full: the disks of too many nodes that should keep the value are full",
         ),
         (
+            Failure::IndexFull { node: "n0".to_owned(), bytes_max: 9 },
+            "index full: n0 has no memory left for new keys (its limit is 9 bytes); delete keys, add nodes, or raise its memory or --index-bytes-max",
+        ),
+        (
             Failure::RequestIdReused,
             "request id reused: an earlier put with this request id wrote another value; a new put needs a new id",
         ),

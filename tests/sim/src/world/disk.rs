@@ -128,6 +128,10 @@ impl Store for Disk {
         Ok(self.view.pairs(space).get(key).cloned())
     }
 
+    fn known_hash(&self, key: &[u8]) -> Option<u64> {
+        self.view.pairs(Space::Data).get(key).map(|record| driftkv_core::record::Record::hash_of(record))
+    }
+
     fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
         self.write(space, key, Some(value));
     }

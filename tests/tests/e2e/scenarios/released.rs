@@ -1,16 +1,16 @@
 //! Upgrades a serving cluster from the real operator, chart and nodes of the last release, with the
-//! command of the manual.
+//! command of the manual, and goes back.
 //! `tests/e2e/run --released` builds that release, and loads its image under the name that its chart expects.
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::kube::{apply, eventually, helm};
+use crate::kube::{apply, eventually, helm, kubectl, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
 use crate::report::say;
-use crate::site::{PATIENCE, Site};
+use crate::site::{PATIENCE, Site, name};
 
 /// The version that the programs of the release report.
 const RELEASED: &str = "0.1.0";
@@ -38,8 +38,36 @@ pub fn upgrade(operator: &Operator) {
     assert_eq!(site.ring(), ring, "the same nodes and data");
     assert_eq!(load.finish().failed, 0, "the upgrade cost requests");
     say(format!("three nodes went from {RELEASED} to {CURRENT}"));
+    go_back(&site);
     site.end();
     operator.install();
+}
+
+/// Follows the manual: each pod that the old release cannot start loses its claim.
+fn go_back(site: &Site) {
+    let (load, namespace) = (Load::start(site, "back"), &site.namespace);
+    load.warm_up();
+    helm(&["rollback", RELEASE, "-n", HOME, "--wait"]);
+    for _ in 0..3 {
+        let (pod, _) = eventually("the old release refuses a directory", PATIENCE, || {
+            let has_refused = |pod: &String| {
+                try_kubectl(&["logs", pod, "-n", namespace]).is_ok_and(|log| log.contains("Is a directory"))
+            };
+            site.pods().iter().map(name).find(has_refused).ok_or_else(|| site.seen()["status"].to_string())
+        });
+        let ordinal: usize = pod.trim_start_matches("demo-").parse().expect("an ordinal");
+        let old = site.ring().1[ordinal].clone();
+        kubectl(&["-n", namespace, "delete", "pvc", &format!("data-{pod}"), "--wait=false"]);
+        kubectl(&["-n", namespace, "delete", "pod", &pod]);
+        eventually("the node has another incarnation", PATIENCE, || match &site.ring().1[ordinal] {
+            new if *new != old && !new.is_null() => Ok(()),
+            _ => Err(site.seen()["status"].to_string()),
+        });
+    }
+    run_by(site, RELEASED);
+    load.finish().must_not_fail("two nodes serve W=2");
+    Load::check_again(site, "load");
+    say(format!("and back to {RELEASED}"));
 }
 
 /// Waits until the cluster is Ready, and all nodes report `version`.

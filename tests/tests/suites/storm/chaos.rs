@@ -14,7 +14,7 @@ use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
-use super::journal;
+use super::power;
 
 /// Counts the harm that was done.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl fmt::Display for Tally {
     }
 }
 
-/// How many power failures we try until a journal has lost something.
+/// How many power failures we try until a log has lost something.
 const POWER_FAILURES_MAX: u32 = 30;
 
 #[derive(Clone, Copy, Debug)]
@@ -151,7 +151,7 @@ async fn kill(cluster: &mut Cluster, count: usize, rng: &mut SmallRng, tally: &m
     }
     for victim in &victims {
         if rng.random_range(0..4) > 0 {
-            let (unsynced, lost) = journal::cut_unsynced(&cluster.nodes[*victim], rng);
+            let (unsynced, lost) = power::cut_unsynced(&cluster.nodes[*victim], rng);
             tally.with_unsynced += u32::from(unsynced > 0);
             tally.bytes_unsynced += unsynced;
             tally.bytes_lost += lost;

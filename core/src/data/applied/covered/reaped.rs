@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use bytes::BytesMut;
 use twox_hash::XxHash3_128;
 
-use super::{Covered, puts_of};
+use super::Covered;
 use crate::base::id::{Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -46,7 +46,7 @@ impl Covered {
         if planted(Bug::NotesEndWithTheirWriter) {
             return Ok(());
         }
-        let notes = puts_of(store, key)?;
+        let notes = self.puts_of(store, key)?;
         let noted: BTreeSet<Actor> = notes.iter().map(|put| put.dot.actor).collect();
         for actor in dead.iter().copied().filter(|actor| notes.len() == PUTS_MAX || noted.contains(actor)) {
             // An old context may have brought back a part of a writer that was reaped before.

@@ -39,6 +39,7 @@ impl Memory {
 
     fn keep(&mut self, n: u128) {
         self.covered.keep(&mut self.store, &key(), &put(n));
+        self.covered.save(&mut self.store);
     }
 
     fn knows(&self, n: u128) -> bool {
@@ -59,7 +60,11 @@ impl Memory {
     }
 
     fn notes(&self) -> usize {
-        self.store.scan(Space::Meta, NOTE, Some(b"put0"), usize::MAX).unwrap().len()
+        self.groups().into_iter().map(|(_, bytes)| group::read(bytes).unwrap().len()).sum()
+    }
+
+    fn groups(&self) -> Vec<Pair> {
+        self.store.scan(Space::Meta, b"note", Some(b"notf"), usize::MAX).unwrap()
     }
 }
 
@@ -133,9 +138,88 @@ fn the_puts_of_one_key_are_found_together() {
         memory.keep(n);
         memory.covered.keep(&mut memory.store, &other, &put(100 + n));
     }
-    let mut found = puts_of(&memory.store, &key()).unwrap();
+    let mut found = memory.covered.puts_of(&memory.store, &key()).unwrap();
     found.sort_unstable();
     assert!(!found.is_empty() && found.last() == Some(&put(15)), "{found:?}");
     assert!(found.iter().all(|found| found.request.0 <= 15), "{found:?}");
-    assert!(puts_of(&memory.store, &Key::new("b", "new")).unwrap().is_empty());
+    assert!(memory.covered.puts_of(&memory.store, &Key::new("b", "new")).unwrap().is_empty());
+}
+
+#[test]
+fn the_notes_of_a_commit_share_an_entry_and_so_do_those_of_small_commits() {
+    let mut memory = Memory::new(1_000);
+    (1..=30).for_each(|n| memory.covered.keep(&mut memory.store, &Key::new("b", n.to_string()), &put(n)));
+    memory.covered.save(&mut memory.store);
+    assert_eq!((memory.groups().len(), memory.notes()), (1, 30));
+    (31..=46).for_each(|n| memory.keep(n));
+    assert_eq!((memory.groups().len(), memory.notes()), (3, 46));
+}
+
+/// Notes three puts and two lists for each of 300 keys, in two generations.
+fn of_many_keys() -> (Memory, Vec<Key>) {
+    let (mut memory, keys) = (Memory::new(700), (0..300).map(|n| Key::new("b", n.to_string())).collect::<Vec<_>>());
+    for puts in [&[put(1)][..], &[put(2), put(3)]] {
+        keys.iter().for_each(|key| memory.covered.keep_newest(&mut memory.store, key, puts));
+    }
+    memory.covered.save(&mut memory.store);
+    (memory, keys)
+}
+
+#[test]
+fn an_export_in_parts_brings_the_notes_of_a_partition_and_no_others_although_its_source_restarts() {
+    for partitions in [1, 4, 65_536] {
+        let ((mut source, keys), mut joiner) = (of_many_keys(), Memory::new(10_000));
+        let partition = keys.first().unwrap().partition(partitions);
+        let mut cursor = Some(Bytes::from_static(b"put/ of an earlier release"));
+        while let Some(from) = cursor {
+            let range = crate::data::tree::partition_range(partition, partitions);
+            let (notes, next) = source.covered.export(&source.store, range, from, 7).unwrap();
+            assert!(notes.len() <= 7 && notes.iter().all(is_note));
+            joiner.covered.import(&mut joiner.store, notes).unwrap();
+            source.restart();
+            cursor = next;
+        }
+        for key in &keys {
+            let expected = if key.partition(partitions) == partition { vec![put(1), put(2), put(3)] } else { vec![] };
+            assert_eq!(joiner.covered.puts_of(&joiner.store, key).unwrap(), expected);
+            assert!(joiner.covered.newest_of(&joiner.store, key).unwrap().ends_with(expected.get(1..).unwrap_or(&[])));
+        }
+    }
+}
+
+#[test]
+fn a_reaped_key_loses_the_notes_that_its_state_knows_and_its_neighbours_keep_theirs() {
+    let ((mut memory, keys), mut state) = (of_many_keys(), State::default());
+    for n in [1, 2] {
+        state.add(put(n).dot, Payload { request: RequestId(n), value: None, expires_ms: None });
+    }
+    keys.iter().step_by(2).for_each(|key| memory.covered.forget(&mut memory.store, key, &state).unwrap());
+    for _ in 0..2 {
+        for (n, key) in keys.iter().enumerate() {
+            let found = (memory.covered.puts_of(&memory.store, key), memory.covered.newest_of(&memory.store, key));
+            assert_eq!((found.0.unwrap().len(), found.1.unwrap().len()), if n % 2 == 0 { (1, 0) } else { (3, 2) });
+        }
+        memory.restart();
+    }
+}
+
+#[test]
+fn the_single_notes_of_earlier_formats_are_found_after_their_conversion() {
+    let (mut memory, mut regrouper) = (Memory::new(1_000), Regrouper::default());
+    let old = |generation: u32, content| {
+        let (name, value) = Note { position: position_of(&key()), content }.to_pair().unwrap();
+        (Bytes::from([b"put/", &generation.to_be_bytes()[..], &name].concat()), value)
+    };
+    let mut pairs: Vec<Pair> = (1..=200).map(|n| old(4 + u32::from(n > 70), Content::Put(put(n)))).collect();
+    pairs.push(old(5, Content::Newest(encode(&[put(200)]))));
+    pairs.push((Bytes::from_static(MARK), Bytes::from_static(&[0, 0, 0, 5, 0, 0, 0, 200])));
+    let converted: Vec<Pair> = pairs.into_iter().filter_map(|pair| regrouper.convert(pair).unwrap()).collect();
+    converted
+        .into_iter()
+        .chain(regrouper.rest())
+        .for_each(|(place, value)| memory.store.put(Space::Meta, place, value));
+    memory.restart();
+    memory.keep(201);
+    assert!((1..=201).all(|n| memory.knows(n)) && !memory.knows(202));
+    assert_eq!(memory.covered.newest_of(&memory.store, &key()).unwrap(), [put(200)]);
 }

@@ -1,4 +1,4 @@
-use driftkv_proto::v1::{HintStatus, Leadership, Mode};
+use driftkv_proto::v1::{HintStatus, IndexStatus, Leadership, Mode};
 use serde_json::json;
 
 use super::{World, replaced, said, touches_nothing, words};
@@ -205,4 +205,15 @@ fn objects_are_put_right_in_the_middle_of_an_experiment() {
     world.experiment(ChaosPhase::Active, ChaosState::Injected);
     world.cluster.spec.read_quorum = 1;
     assert_eq!(world.plan().apply.len(), 2);
+}
+
+#[test]
+fn a_full_index_is_told_and_its_hints_do_not_hold_up_the_rollout_that_brings_more_memory() {
+    let mut world = World::outdated();
+    world.node(0).hints.push(HintStatus { target: 101, hints: 4, ..HintStatus::default() });
+    assert_eq!(replaced(&world.plan()), None);
+    world.node(1).index = Some(IndexStatus { bytes: 512 << 20, bytes_max: 512 << 20, is_full: true });
+    let plan = world.plan();
+    assert_eq!((replaced(&plan), said(&plan, "Degraded").as_str()), (Some("demo-2"), "True/IndexFull"));
+    assert!(words(&plan, "Degraded").contains("demo-1 (512 MiB)"));
 }

@@ -1,8 +1,9 @@
-//! Damages the store's files and checks what the store answers. Files are cut short, bytes are
+//! Damages the files of format 2 and checks what their conversion makes of them. Files are cut short, bytes are
 //! flipped and pages are lost.
 //! Invariants: a store that opens either has exactly what the commits up to its last number wrote,
 //! or it returns an error. It has fewer commits than were written only if the newest journal was
 //! damaged, and peers notice that. It never panics.
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -10,11 +11,19 @@ use std::io::{Read, Seek, SeekFrom, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-use super::*;
+use driftkv_core::id::CommitNo;
+use driftkv_core::store::Store;
+use fjall::PersistMode;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+use tempfile::TempDir;
 
-const COMMITS: u64 = 1_600;
+use super::{Bytes, CompressionType, DataDir, Database, KeyspaceCreateOptions, LAST_COMMIT, SPACES, Space, journal};
+use crate::store::disk::DiskStore;
+use crate::store::tests::{bytes, files, try_open};
+
+pub(in crate::store) const COMMITS: u64 = 1_600;
 const KEYS: u64 = 400;
-const SMALL: Memory = Memory { memtable_bytes: 1 << 20, cache_bytes: 1 << 20 };
 const PAGE: u64 = 4_096;
 
 /// The key that commit `n` writes, and the value. `None` is a deletion.
@@ -44,18 +53,37 @@ fn commit(store: &mut DiskStore, n: u64) {
     assert_eq!(store.commit().unwrap(), CommitNo(n));
 }
 
-/// Writes a directory with an old and a new journal. The memtables are small, so the older half is
-/// also in tables.
-fn written(path: &Path) {
-    let dir = DataDir::open(path).unwrap();
-    let (mut store, mut syncer) = disk::open(&dir, SMALL).unwrap();
-    for n in 1..=COMMITS {
-        commit(&mut store, n);
-        if n.is_multiple_of(8) {
-            syncer.sync().unwrap();
+/// Writes a directory as the earlier releases did, with eight commits in a batch. The memtables are small, so the
+/// older half is also in tables.
+pub(in crate::store) fn write_old(path: &Path, commits: u64) {
+    drop(DataDir::open(path).unwrap());
+    let db = Database::builder(path.join("db")).journal_compression(CompressionType::None).open().unwrap();
+    let small = || KeyspaceCreateOptions::default().max_memtable_size(1 << 20);
+    let [meta, data, _] = SPACES.map(|(_, name)| db.keyspace(name, small).unwrap());
+    for first in (1..=commits).step_by(8) {
+        let mut batch = db.batch().durability(Some(PersistMode::Buffer));
+        for (key, value) in (first..first + 8).map(write_of) {
+            match value {
+                Some(value) => batch.insert(&data, bytes(key), value),
+                None => batch.remove(&data, bytes(key)),
+            }
         }
+        for space in [&meta, &data] {
+            batch.insert(space, LAST_COMMIT, [first, first + 7].map(u64::to_be_bytes).concat());
+        }
+        batch.commit().unwrap();
+        File::create(path.join("written")).unwrap();
     }
-    drop((store, syncer));
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while commits > 0 && data.disk_space() == 0 {
+        assert!(std::time::Instant::now() < deadline, "no table was written");
+        std::thread::yield_now();
+    }
+}
+
+/// Writes a directory with an old and a new journal.
+fn written(path: &Path) {
+    write_old(path, COMMITS);
     split_journal(&path.join("db"));
 }
 
@@ -87,19 +115,6 @@ fn used(content: &[u8]) -> u64 {
         content = rest;
     }
     content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1)
-}
-
-/// Adds the files below `dir` that are not empty to `into`.
-pub(super) fn files(dir: &Path, into: &mut Vec<PathBuf>) {
-    let mut entries: Vec<PathBuf> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
-    entries.sort();
-    for path in entries {
-        if path.is_dir() {
-            files(&path, into);
-        } else if fs::metadata(&path).unwrap().len() > 0 {
-            into.push(path);
-        }
-    }
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -146,9 +161,9 @@ fn damage(file: &Path, rng: &mut SmallRng) -> String {
 
 /// Reads everything from a damaged store. Returns the number of its last commit if it opens and
 /// every read succeeds.
-fn serve(path: &Path) -> Result<u64, String> {
+pub(in crate::store) fn serve(path: &Path) -> Result<u64, String> {
     let dir = DataDir::open(path).map_err(|e| e.to_string())?;
-    let (mut store, mut syncer) = disk::open(&dir, SMALL).map_err(|e| e.to_string())?;
+    let (mut store, mut syncer) = try_open(&dir).map_err(|e| e.to_string())?;
     let last = store.last_commit().0;
     let held = model(last);
     for key in 0..KEYS {
@@ -165,7 +180,7 @@ fn serve(path: &Path) -> Result<u64, String> {
 
 /// Serves the store. If that succeeds, it writes one more commit, restarts the store and serves it
 /// again.
-fn serve_twice(path: &Path) -> Result<u64, String> {
+pub(in crate::store) fn serve_twice(path: &Path) -> Result<u64, String> {
     let last = serve(path)?;
     assert_eq!(serve(path), Ok(last + 1), "after one more commit and a restart");
     Ok(last)

@@ -21,6 +21,8 @@ pub(super) fn remove(db: &Path) -> io::Result<bool> {
         unless_absent(fs::remove_file(file))?;
     }
     unless_absent(fs::remove_dir_all(keyspaces))?;
+    // It may stay if it holds somebody else's files.
+    let _ = fs::remove_dir(db);
     Ok(true)
 }
 

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use driftkv_core::store::StoreError;
 use twox_hash::XxHash3_64;
 
-use super::disk::{CommitRange, LAST_COMMIT};
-use super::{LOST, NOT_LOST};
+use super::{CommitRange, LAST_COMMIT};
+use crate::store::{LOST, NOT_LOST};
 
 const START: u8 = 1;
 const ITEM: u8 = 2;
@@ -37,11 +37,11 @@ const ITEM_BYTES_MAX: usize = 1 << 30;
 
 /// The numbers that one whole batch has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Batch {
+pub(super) struct Batch {
     /// The sequence number by which fjall orders batches.
-    pub seqno: u64,
+    seqno: u64,
     /// The commits that the batch makes durable.
-    pub commits: CommitRange,
+    commits: CommitRange,
 }
 
 /// What stands after the last whole batch of a journal.
@@ -90,7 +90,7 @@ fn damaged(path: &Path, at: u64, what: &str) -> StoreError {
 /// The journals in `db`, the oldest first. There are none if the directory does not exist.
 ///
 /// Errors: the directory cannot be read.
-pub fn journals(db: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn journals(db: &Path) -> io::Result<Vec<PathBuf>> {
     if !db.exists() {
         return Ok(Vec::new());
     }
@@ -137,7 +137,7 @@ fn follows(before: &Batch, batch: &Batch) -> Result<(), &'static str> {
 /// Reads the next batch and its size. Returns `None` if the next bytes are not a whole batch.
 ///
 /// Errors: `from` cannot be read.
-pub fn read_batch(from: &mut impl Read) -> io::Result<Option<(Batch, u64)>> {
+pub(super) fn read_batch(from: &mut impl Read) -> io::Result<Option<(Batch, u64)>> {
     let Some(start) = take::<START_BYTES>(from)?.filter(|start| tag(start) == START) else { return Ok(None) };
     let (items, seqno) = (u32_at(&start, 1), u64_at(&start, 5));
     let (mut body, mut commits) = (Vec::new(), None);

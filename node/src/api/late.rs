@@ -1,0 +1,104 @@
+//! A service whose port is open before the node's data is, so that probes are answered during a long start.
+//! Invariant: a call that comes too early has no effect. In the first seconds of a start it waits, because
+//! most starts are over by then. Later it is refused at once with the progress.
+//! Not here: the opening itself (`server/opening`).
+
+use std::convert::Infallible;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use driftkv_core::effect::Failure;
+use driftkv_proto::Opening;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service, http};
+use tonic::server::NamedService;
+
+use super::status;
+
+/// For how long after the start calls wait for the service.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Passes calls to `S` once that exists.
+#[derive(Clone, Debug)]
+pub struct Late<S> {
+    service: watch::Receiver<Option<S>>,
+    opening: watch::Receiver<Opening>,
+    waits_until: Instant,
+}
+
+impl<S> Late<S> {
+    /// Refuses calls with the words of `opening`, until the service is sent.
+    pub fn new(opening: watch::Receiver<Opening>) -> (watch::Sender<Option<S>>, Late<S>) {
+        let (sender, service) = watch::channel(None);
+        (sender, Late { service, opening, waits_until: Instant::now() + PATIENCE })
+    }
+}
+
+impl<S: NamedService> NamedService for Late<S> {
+    const NAME: &'static str = S::NAME;
+}
+
+impl<S> Service<http::Request<Body>> for Late<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>
+        + Clone
+        + Send
+        + Sync
+        + 'static,
+    S::Future: Send + 'static,
+{
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<http::Response<Body>, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        // The services of a node are always ready.
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        if let Some(mut service) = self.service.borrow().clone() {
+            return Box::pin(service.call(request));
+        }
+        let mut late = self.clone();
+        Box::pin(async move {
+            let _ = timeout_at(late.waits_until, late.service.wait_for(Option::is_some)).await;
+            let Some(mut service) = late.service.borrow().clone() else {
+                return Ok(status::failed(&Failure::NotReady(late.opening.borrow().to_string())).into_http());
+            };
+            service.call(request).await
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use driftkv_core::config::ClusterConfig;
+    use driftkv_proto::Opening;
+    use driftkv_proto::error::from_status;
+    use driftkv_proto::v1::kv_client::KvClient;
+    use driftkv_proto::v1::{ErrorCode, GetRequest};
+    use tokio::sync::watch;
+
+    use super::Late;
+    use crate::api::kv::KvApi;
+    use crate::api::loopback::{connect, serve, soon};
+    use crate::driver::Handle;
+
+    #[tokio::test]
+    async fn a_connection_hears_the_progress_and_then_reaches_the_service() {
+        let progress = Opening::UnderWay("copying, 7%".to_owned());
+        let (_opening, told) = watch::channel(progress.clone());
+        let (service, late) = Late::new(told);
+        let mut client = KvClient::new(connect(&serve(late).await).await);
+        let wrong = GetRequest { mode: 9, ..GetRequest::default() };
+        let early = from_status(&soon(client.get(wrong.clone())).await.unwrap_err(), true);
+        assert_eq!((early.code, early.maybe_applied), (ErrorCode::NotReady, false));
+        assert_eq!(Opening::in_error(&early.to_string()), Some(progress));
+        service.send_replace(Some(KvApi::new(Handle::new().0, ClusterConfig::default()).into_service()));
+        assert_eq!(from_status(&soon(client.get(wrong)).await.unwrap_err(), false).code, ErrorCode::InvalidArgument);
+    }
+}

@@ -1,0 +1,97 @@
+//! Opens the data directory, the store and core's `Node`. That takes seconds, or up to an hour if the data of
+//! an earlier release is converted.
+//! It runs on a thread of its own, so that the ports answer meanwhile. Nobody waits for that thread when the
+//! process ends, because the opening may be killed at any moment.
+//! Invariant: data that cannot be converted is not damaged, so `--start-anew` leaves it alone.
+
+use std::time::{Duration, Instant};
+
+use driftkv_core::node::{Node, Settings};
+use driftkv_proto::Opening;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{sleep, timeout};
+
+use super::{ServeError, dir_failed};
+use crate::config::Config;
+use crate::driver::Clock;
+use crate::store::anew::{self, OldData};
+use crate::store::dir::{DataDir, DirError};
+use crate::store::disk::{self, DiskStore, Limits, OpenError, Syncer};
+use crate::store::progress::Progress;
+use crate::store::restore::Lineage;
+
+/// How often the progress is read.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often it is logged.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a pod that cannot convert its data says so before it ends. The operator cannot read logs.
+const TELL_FOR: Duration = Duration::from_secs(10);
+/// Kubernetes sets this variable in every container.
+const IN_POD: &str = "KUBERNETES_SERVICE_HOST";
+
+/// The directory comes last, so that its lock is released last.
+pub(super) type Opened = (Node, DiskStore, Syncer, Lineage, DataDir);
+
+/// How far the opening is, in words.
+pub(super) fn under_way(progress: &Progress) -> Opening {
+    Opening::UnderWay(match progress.get() {
+        Some((phase, percent)) => format!("{phase}, {percent}%"),
+        None => "opening the data".to_owned(),
+    })
+}
+
+/// Opens the data, and keeps `told` and the log up to date meanwhile.
+pub(super) async fn run(config: &Config, clock: Clock, told: &watch::Sender<Opening>) -> Result<Opened, ServeError> {
+    let (progress, (done, mut outcome)) = (Progress::default(), oneshot::channel());
+    let (config, shared) = (config.clone(), progress.clone());
+    let life = move || drop(done.send(open_or_start_anew(&config, &clock, &shared)));
+    std::thread::Builder::new().name("driftkv-open".to_owned()).spawn(life).map_err(ServeError::Thread)?;
+    let mut logged_at = Instant::now();
+    let opened = loop {
+        if let Ok(opened) = timeout(LOOK_INTERVAL, &mut outcome).await {
+            break opened.map_err(|_| ServeError::Serve("the opening ended without a result".to_owned()))?;
+        }
+        let now = under_way(&progress);
+        if logged_at.elapsed() >= LOG_INTERVAL {
+            tracing::info!("{now}");
+            logged_at = Instant::now();
+        }
+        told.send_replace(now);
+    };
+    if let Err(ServeError::CannotConvert(why)) = &opened
+        && std::env::var_os(IN_POD).is_some()
+    {
+        told.send_replace(Opening::CannotConvert(why.clone()));
+        sleep(TELL_FOR).await;
+    }
+    opened
+}
+
+/// Opens the data. If it cannot serve and the flags allow it, puts it aside and begins without any.
+fn open_or_start_anew(config: &Config, clock: &Clock, progress: &Progress) -> Result<Opened, ServeError> {
+    let why = match open(config, clock, progress) {
+        opened if !config.start_anew => return opened,
+        Ok((node, ..)) if node.is_spent() => "it was rolled back, or has left its cluster".to_owned(),
+        Err(ServeError::Store(error)) if anew::is_damage(&error) => error.to_string(),
+        Err(ServeError::Dir(error @ (DirError::Damaged(_) | DirError::NoIncarnation(_)))) => error.to_string(),
+        opened => return opened,
+    };
+    tracing::warn!(%why, "the data cannot serve");
+    anew::order(&config.data, OldData::Keep).map_err(|error| dir_failed(config, error))?;
+    open(config, clock, progress)
+}
+
+fn open(config: &Config, clock: &Clock, progress: &Progress) -> Result<Opened, ServeError> {
+    let dir = DataDir::open(&config.data)?;
+    let limits = Limits { index_bytes_max: config.index_bytes_max };
+    let (mut store, syncer) = disk::open(&dir, limits, progress).map_err(|error| match error {
+        OpenError::Store(error) => ServeError::Store(error),
+        OpenError::CannotConvert(why) => ServeError::CannotConvert(why),
+    })?;
+    let lineage = Lineage::of(&dir, Node::stored_layout(&store)?.as_ref(), config.restore.as_deref());
+    let lineage = lineage.map_err(|error| dir_failed(config, error))?;
+    let (settings, now) = (config.settings(lineage.incarnation), clock.time(Instant::now()));
+    let (restored_from, wall_at_zero_ms) = (lineage.earlier.clone(), clock.wall_at_zero_ms());
+    let node = Node::open(Settings { restored_from, wall_at_zero_ms, ..settings }, &mut store, now)?;
+    Ok((node, store, syncer, lineage, dir))
+}

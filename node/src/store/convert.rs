@@ -1,0 +1,162 @@
+//! Converts the data of formats 1 and 2 into a log. See `docs/upgrade.md`.
+//!
+//! The steps are: measure, copy, compare, shut out earlier releases, put the log in force, delete the old data.
+//! Invariants: until they are shut out, earlier releases can go on with the old data, and the next conversion begins
+//! anew. The old data goes only when the log is in force, and the log has no commit of its own before that.
+
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+use driftkv_core::store::Space;
+use driftkv_log::{BYTES_PER_KEY, Disk, Error, Folder, Pass, Visit, stored_bytes};
+
+use super::dir::{self, DataDir};
+use super::disk::{LOG, Limits, OpenError, options, shelf, unopened, unseen};
+use super::old::{self, Old};
+use super::progress::{Phase, Progress};
+use super::volume;
+
+/// The old data has this name while it is deleted.
+pub(super) const CONVERTED: &str = "db.converted";
+/// Besides its records, a log has a head, spares and the ends of its segments.
+const SPARE_SEGMENTS: u64 = 4;
+const OVERHEAD_SHARE: u64 = 8;
+const OTHER_WAYS: &str = "Nothing was changed, so the earlier release still runs on this data. If the other nodes are well, \
+    you can also give it up: create the file `start-anew` in the data directory, start the node, and run \
+    `driftkv layout replace` for it. On Kubernetes, delete its claim and its pod";
+
+/// What the old data amounts to in a log.
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    keys: u64,
+    bytes: u64,
+}
+
+/// Converts the old data in `dir`, or finishes that. Does nothing if there is none.
+pub(super) fn if_old(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(), OpenError> {
+    let (data, unseen) = (dir.path(), unseen(dir.path()));
+    let (db, log) = (data.join(old::DB), data.join(LOG));
+    if old::exists(&db).map_err(&unseen)? {
+        let disk: Arc<dyn Disk> = Arc::new(Folder::new(&log));
+        let has_folder = log.try_exists().map_err(&unseen)?;
+        if has_folder && driftkv_log::is_in_force(&*disk).map_err(|error| unopened(data, error))? {
+            check_is_leftover(data, disk)?;
+        } else {
+            discard(data, &*disk)?;
+            let Some(old) = Old::open(dir)? else { return Ok(()) };
+            convert(dir, &old, &disk, limits, progress)?;
+        }
+        fs::rename(&db, data.join(CONVERTED)).and_then(|()| File::open(data)?.sync_all()).map_err(&unseen)?;
+    }
+    match fs::remove_dir_all(data.join(CONVERTED)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(unseen(error).into()),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses old data beside a log, unless a crash has left it there.
+fn check_is_leftover(data: &Path, disk: Arc<dyn Disk>) -> Result<(), OpenError> {
+    let (log, _) = driftkv_log::open(disk, options(data), &|_, _| {}).map_err(|error| unopened(data, error))?;
+    if log.is_as_converted() {
+        return Ok(());
+    }
+    Err(OpenError::CannotConvert(format!(
+        "data directory {} has a `log` that is in use, and beside it a `db` of an earlier release. Nothing was changed. Move `db` out of the directory. To restore a backup, replace the whole directory",
+        data.display()
+    )))
+}
+
+/// Removes an unfinished log.
+fn discard(data: &Path, disk: &dyn Disk) -> Result<(), OpenError> {
+    if data.join(LOG).exists() {
+        driftkv_log::discard(disk).map_err(|error| unopened(data, error))?;
+        // It may stay if it holds somebody else's files.
+        let _ = fs::remove_dir(data.join(LOG));
+    }
+    Ok(())
+}
+
+fn convert(
+    dir: &DataDir,
+    old: &Old,
+    disk: &Arc<dyn Disk>,
+    limits: Limits,
+    progress: &Progress,
+) -> Result<(), OpenError> {
+    let (data, options) = (dir.path(), options(dir.path()));
+    let size = measure(old, progress).map_err(|error| unopened(data, error))?;
+    let index_bytes = size.keys * BYTES_PER_KEY;
+    if index_bytes > limits.index_bytes_max {
+        let (keys, limit) = (size.keys, limits.index_bytes_max >> 10);
+        let what =
+            format!("The index of its {keys} keys needs {} MiB of memory, and may take {limit} KiB", mib(index_bytes));
+        let advice = "Give the node at least twice as much memory as its index needs, or raise --index-bytes-max";
+        return Err(refusal(data, &what, advice));
+    }
+    let segment_bytes = (size.bytes / 8).clamp(options.segment_bytes_min, options.segment_bytes);
+    let needed = size.bytes + size.bytes / OVERHEAD_SHARE + SPARE_SEGMENTS * segment_bytes;
+    let lacks_space = |free: u64| {
+        let what = format!("That needs {} MiB of free space, and {} MiB are free", mib(needed), free >> 20);
+        refusal(data, &what, "Free some space or enlarge the volume, and start the node again")
+    };
+    let free = || volume::size(data).map_or(u64::MAX, |(_, free)| free);
+    if free() < needed {
+        return Err(lacks_space(free()));
+    }
+    tracing::info!(keys = size.keys, bytes = size.bytes, "converting the data of an earlier release");
+    dir::make(&data.join(LOG)).map_err(unseen(data))?;
+    match driftkv_log::convert(disk, options, old.commit(), &mut |pass, visit| {
+        visit_all(old, size, pass, visit, progress)
+    }) {
+        Ok(converted) => {
+            dir.shut_out_earlier_releases().map_err(unseen(data))?;
+            converted.finish().map_err(|error| unopened(data, error))?;
+            tracing::info!("the data is converted and equals the old data, which is deleted now");
+            Ok(())
+        }
+        Err(error) => {
+            let left = free();
+            discard(data, &**disk)?;
+            Err(match error {
+                Error::Io { error, .. } if error.kind() == ErrorKind::StorageFull => lacks_space(left),
+                // The old data was read whole a moment ago, so this is no reason to take it for damaged.
+                error => refusal(data, &format!("That failed: {error}"), "Check the disk, and start the node again"),
+            })
+        }
+    }
+}
+
+fn mib(bytes: u64) -> u64 {
+    bytes.div_ceil(1 << 20)
+}
+
+fn refusal(data: &Path, what: &str, advice: &str) -> OpenError {
+    let data = data.display();
+    OpenError::CannotConvert(format!(
+        "the data in {data} must be converted to a new format. {what}. {advice}. {OTHER_WAYS}"
+    ))
+}
+
+fn measure(old: &Old, progress: &Progress) -> Result<Size, Error> {
+    let mut size = Size::default();
+    old.each(&mut |space, key, value| {
+        size = Size { keys: size.keys + 1, bytes: size.bytes + stored_bytes(key.len(), value.len()) };
+        // The keys of records begin with their hash, so their first byte shows how far this is.
+        if space == Space::Data {
+            progress.set(Phase::Measuring, key.first().copied().unwrap_or(0).into(), 256);
+        }
+        Ok(())
+    })?;
+    Ok(size)
+}
+
+fn visit_all(old: &Old, size: Size, pass: Pass, visit: Visit, progress: &Progress) -> Result<(), Error> {
+    let (phase, mut done) = (if pass == Pass::Copy { Phase::Copying } else { Phase::Comparing }, 0);
+    old.each(&mut |space, key, value| {
+        done += stored_bytes(key.len(), value.len());
+        progress.set(phase, done, size.bytes);
+        visit(shelf(space), key, value)
+    })
+}
