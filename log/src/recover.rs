@@ -62,7 +62,7 @@ pub(crate) fn recover(
     segments.all().for_each(|segment| durable.set_salt(segment.file, segment.salt));
     settle(&*disk, &segments.head, &mut anchor)?;
     let is_spare = |(file, _): &(FileId, u64)| *file != segments.head.file && !segments.sealed.contains_key(file);
-    let spares = files.into_iter().filter(is_spare).map(|(file, size)| Spare { file, size, touched: 0 }).collect();
+    let spares = files.into_iter().filter(is_spare).map(|(file, size)| Spare { file, size }).collect();
     let shared =
         Arc::new(Shared { disk, namer, durable: durable.into(), queue: Vec::new().into(), synced: commit.into() });
     let mut writer = Writer::new(Arc::clone(&shared), options, anchor, segments);

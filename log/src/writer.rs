@@ -23,9 +23,6 @@ use crate::{Change, Error, Options};
 
 /// A write ends at a page, because the system would first read a page that is written only in part.
 const PAGE: u64 = 4_096;
-/// The first sync of a block also writes the file system's own records, which doubles its cost. So a small frame
-/// that reaches unused blocks writes so many zeros ahead.
-const AHEAD: u64 = 256 << 10;
 /// The most that places can describe.
 const FRAME_BYTES_MAX: u64 = (2 << 30) - (1 << 20);
 /// A buffer that has grown beyond this is given back.
@@ -81,8 +78,6 @@ pub struct Writer {
     options: Options,
     anchor: Anchor,
     segments: Segments,
-    /// How much of the head has been written before, in this use or in an earlier one.
-    touched: u64,
     spares: Vec<Spare>,
     /// The size of new segments.
     segment_bytes: u64,
@@ -105,7 +100,6 @@ impl Writer {
             shared,
             options,
             anchor,
-            touched: segments.head.end,
             segments,
             spares: Vec::new(),
             segment_bytes: options.segment_bytes_min,
@@ -180,15 +174,14 @@ impl Writer {
         draft.bytes.resize(length as usize, 0);
         Frame::seal(head.salt, head.end, &mut draft.bytes, commit, retired);
         let end = (head.end + length).next_multiple_of(SECTOR);
-        let ahead = if end > self.touched && length < AHEAD / 4 { AHEAD } else { 0 };
-        let padded = (end + ahead).next_multiple_of(PAGE).min(head.size).max(end);
+        let padded = end.next_multiple_of(PAGE).min(head.size).max(end);
         draft.bytes.resize((padded - head.end) as usize, 0);
         disk.write(head.file, head.end, &draft.bytes).map_err(disk.failed(head.file))?;
         hold();
         if !planted(Bug::FrameNotSynced) {
             disk.sync(head.file).map_err(disk.failed(head.file))?;
         }
-        (self.segments.head.end, self.touched) = (end, self.touched.max(padded));
+        self.segments.head.end = end;
         self.segments.head.add_grave(draft.graves, draft.horizon);
         let mut durable = lock(&self.shared.durable);
         for (group, mut entry) in draft.entries.drain(..) {

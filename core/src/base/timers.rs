@@ -21,8 +21,10 @@ impl<K> Default for Timers<K> {
 
 impl<K: Copy + Ord> Timers<K> {
     pub(crate) fn set(&mut self, key: K, at: Time) {
-        if let Some(old) = self.of.insert(key, at) {
-            self.due.remove(&(old, key));
+        match self.of.insert(key, at) {
+            Some(old) if old == at => return,
+            Some(old) => drop(self.due.remove(&(old, key))),
+            None => {}
         }
         self.due.insert((at, key));
     }

@@ -71,7 +71,7 @@ impl Minting {
             first_number,
             next_epoch: first_number,
             fallback: FallbackEpochs::default(),
-            recent: Recent::default(),
+            recent: Recent::new(nonce),
         })
     }
 

@@ -55,7 +55,7 @@ impl Folder {
             return Ok(Arc::clone(file));
         }
         let file = Arc::new(File::options().read(true).write(true).open(self.place(id))?);
-        system::read_randomly(&file);
+        system::prepare(&file);
         let mut open = self.open();
         if is_written && open.len() >= OPEN_MAX {
             open.pop_last();
@@ -162,6 +162,12 @@ impl Disk for Folder {
         }
     }
 
+    fn forget(&self, file: FileId) {
+        if let Ok(file) = self.file(file, false) {
+            system::forget(&file);
+        }
+    }
+
     fn path(&self, file: FileId) -> String {
         self.place(file).display().to_string()
     }
@@ -174,11 +180,16 @@ mod system {
     use std::io::IoSliceMut;
     use std::num::NonZeroU64;
 
-    use rustix::fs::{Advice, fadvise};
+    use rustix::fs::{Advice, OFlags, fadvise, fcntl_setfl};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
-    pub(super) fn read_randomly(file: &File) {
+    pub(super) fn prepare(file: &File) {
         let _ = fadvise(file, 0, None, Advice::Random);
+        let _ = fcntl_setfl(file, OFlags::NOATIME);
+    }
+
+    pub(super) fn forget(file: &File) {
+        let _ = fadvise(file, 0, None, Advice::DontNeed);
     }
 
     pub(super) fn announce(file: &File, at: u64, bytes: u64) {
@@ -197,7 +208,9 @@ mod system {
 
     use rustix::io::Errno;
 
-    pub(super) fn read_randomly(_: &File) {}
+    pub(super) fn prepare(_: &File) {}
+
+    pub(super) fn forget(_: &File) {}
 
     pub(super) fn announce(_: &File, _: u64, _: u64) {}
 

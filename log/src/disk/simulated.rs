@@ -176,6 +176,8 @@ impl Disk for Simulated {
         self.state().announced += 1;
     }
 
+    fn forget(&self, _: FileId) {}
+
     fn path(&self, id: FileId) -> String {
         format!("file {id}")
     }

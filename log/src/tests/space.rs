@@ -107,3 +107,14 @@ fn a_commit_for_which_there_is_no_room_fails_and_loses_nothing() {
     let rounds = outcomes.position(|outcome| outcome.is_err_and(|error| error.to_string().contains("No space left")));
     assert_eq!(open(&disk).unwrap().0.keys(), 8 * rounds.unwrap() as u64);
 }
+
+#[test]
+fn a_log_that_has_shrunk_gives_back_its_large_spares() {
+    let (disk, options) = (Simulated::with(State::default()), Options { segment_bytes: 16 * SEGMENT, ..OPTIONS });
+    let (mut log, mut writer) = crate::open(disk.clone(), options, &|_, _| {}).unwrap();
+    for bytes in [Some(VALUE), None] {
+        (0..30_000).step_by(8).for_each(|first| write(&mut log, &mut writer, first..first + 8, bytes).unwrap());
+    }
+    (0..5).for_each(|_| rest(&mut writer, false));
+    assert!(disk.state().bytes() <= 2 * options.segment_bytes, "{} bytes", disk.state().bytes());
+}

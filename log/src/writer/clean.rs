@@ -64,6 +64,7 @@ impl Writer {
     /// few times a second, because small commits may free much without ending a segment.
     pub fn review(&mut self) -> Result<(), Error> {
         self.has_changed = true;
+        self.shrink_spares()?;
         self.fill_spares(SPARES_MIN)
     }
 
@@ -153,7 +154,8 @@ impl Writer {
         }
         self.has_changed = true;
         self.resize_segments();
-        self.keep_spare(Spare { file: victim.file, size: victim.size, touched: victim.end })?;
+        self.shared.disk.forget(victim.file);
+        self.keep_spare(Spare { file: victim.file, size: victim.size })?;
         self.fill_spares(SPARES_MIN)?;
         Ok(Outcome::Retired)
     }

@@ -27,8 +27,6 @@ const SEGMENT_BYTES_MAX: u64 = 128 << 20;
 pub(crate) struct Spare {
     pub(crate) file: FileId,
     pub(crate) size: u64,
-    /// How much of it has been written before.
-    pub(crate) touched: u64,
 }
 
 impl Writer {
@@ -99,7 +97,7 @@ impl Writer {
     }
 
     /// Seals the head and makes `spare` the next one.
-    fn begin_segment(&mut self, Spare { file, size, touched }: Spare) -> Result<(), Error> {
+    fn begin_segment(&mut self, Spare { file, size }: Spare) -> Result<(), Error> {
         let (disk, secret, sequence) = (&*self.shared.disk, self.anchor.secret, self.segments.head.sequence + 1);
         let header =
             Header { sequence, commit: self.synced(), size, ledger: self.segments.ledger() }.write(secret, file);
@@ -117,7 +115,7 @@ impl Writer {
         let head = Segment { file, sequence, salt, size, start, end: start, ..Segment::default() };
         let sealed = std::mem::replace(&mut self.segments.head, head);
         self.segments.sealed.extend((sealed.file != 0).then_some((sealed.file, sealed)));
-        (self.touched, self.has_changed) = (touched, true);
+        self.has_changed = true;
         Ok(())
     }
 
@@ -145,6 +143,15 @@ impl Writer {
         self.shared.disk.remove(spare.file).map_err(self.shared.disk.failed(spare.file))
     }
 
+    /// Gives back a spare from the time when the log was much larger.
+    pub(super) fn shrink_spares(&mut self) -> Result<(), Error> {
+        let large = self.spares.iter().position(|spare| spare.size > 2 * self.segment_bytes);
+        let Some(spare) = large.filter(|_| self.spares.len() > 1).map(|at| self.spares.remove(at)) else {
+            return Ok(());
+        };
+        self.shared.disk.remove(spare.file).map_err(self.shared.disk.failed(spare.file))
+    }
+
     /// Makes new spares as far as the disk allows.
     pub(super) fn fill_spares(&mut self, count: usize) -> Result<(), Error> {
         while self.spares.len() < count {
@@ -156,7 +163,7 @@ impl Writer {
             if !self.allocate(file, self.segment_bytes)? {
                 return self.shared.disk.remove(file).map_err(self.shared.disk.failed(file));
             }
-            self.spares.insert(0, Spare { file, size: self.segment_bytes, touched: 0 });
+            self.spares.insert(0, Spare { file, size: self.segment_bytes });
         }
         Ok(())
     }
