@@ -145,9 +145,9 @@ impl Index {
         self.keys
     }
 
-    /// The memory that the index takes.
+    /// The memory that the index takes, without the gaps that deleted keys have left.
     pub(crate) fn bytes(&self) -> u64 {
-        self.bytes
+        self.bytes.min(self.keys * BYTES_PER_KEY)
     }
 }
 

@@ -67,13 +67,18 @@ impl Log {
     /// Has the disk fetch the values of these keys together, if reads have lately waited for it. Otherwise
     /// `keys` is not looked at.
     pub fn announce(&self, shelf: u8, keys: impl Iterator<Item = Bytes>) {
-        if self.shared.disk.is_cold() {
-            let entries =
-                keys.filter_map(|key| lock(&self.shared.durable).index.get(self.shared.namer.name(shelf, &key)));
-            entries.for_each(|entry| self.announce_place(entry.place));
+        if !self.shared.disk.is_cold() {
+            return;
+        }
+        for key in keys {
+            let durable = lock(&self.shared.durable);
+            if let Some(entry) = durable.index.get(self.shared.namer.name(shelf, &key)) {
+                self.announce_place(entry.place);
+            }
         }
     }
 
+    /// The lock of the index must be held. Otherwise this could open a file that is just being removed.
     fn announce_place(&self, place: Place) {
         self.shared.disk.announce(place.file(), place.offset(), place.bytes());
     }
@@ -189,7 +194,8 @@ impl Log {
         lock(&self.shared.durable).index.keys()
     }
 
-    /// The memory that the index of these keys takes.
+    /// The memory that these keys take in the index. The gaps that deleted keys leave do not count, because new keys
+    /// fill them.
     pub fn index_bytes(&self) -> u64 {
         lock(&self.shared.durable).index.bytes()
     }

@@ -89,8 +89,9 @@ pub struct Writer {
     has_changed: bool,
     /// The sequence number of the segment that is being scrubbed, and the position in it.
     scrubbing: Option<(u64, Walk)>,
-    /// This pass has checked all segments up to this sequence number.
+    /// The sequence numbers up to which this pass has checked all segments, and at which it ends.
     scrubbed: u64,
+    scrub_until: u64,
     last: Written,
 }
 
@@ -109,6 +110,7 @@ impl Writer {
             has_changed: true,
             scrubbing: None,
             scrubbed: 0,
+            scrub_until: 0,
             last: Written::default(),
         }
     }

@@ -6,7 +6,7 @@
 //! - `progress`: how far the opening is
 //! - `volume`: how much space is left
 pub mod anew;
-mod convert;
+pub mod convert;
 pub mod dir;
 pub mod disk;
 mod old;

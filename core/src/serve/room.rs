@@ -129,10 +129,10 @@ impl Room {
             && (!known.is_empty() || self.index.takes_new(found))
     }
 
-    /// Whether this node compares its data with that of others. With an almost full disk it could
-    /// not keep what they would send it, again and again.
+    /// Whether this node compares its data with that of others. With an almost full disk or a full
+    /// index it could not keep what they would send it, again and again.
     pub(crate) fn may_compare(&self) -> bool {
-        self.takes_copy(0)
+        self.takes_copy(0) && self.index.takes_keys()
     }
 
     /// Notes that `peer` had no room for a value.

@@ -139,3 +139,13 @@ fn a_newer_format_is_refused_as_such() {
     disk.write(ANCHOR, 0, &anchor).unwrap();
     assert!(matches!(open(&disk), Err(Error::Newer(4))));
 }
+
+#[test]
+fn a_pass_ends_although_segments_are_written_faster_than_it_reads() {
+    let mut rng = seeded(0);
+    let (_, mut log, mut writer, mut history) = worked(30, &mut rng).unwrap();
+    assert!((0..20).any(|_| {
+        (0..30).try_for_each(|_| history.round(&mut log, &mut writer, &mut rng)).unwrap();
+        writer.scrub().unwrap()
+    }));
+}

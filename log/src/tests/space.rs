@@ -118,3 +118,11 @@ fn a_log_that_has_shrunk_gives_back_its_large_spares() {
     (0..5).for_each(|_| rest(&mut writer, false));
     assert!(disk.state().bytes() <= 2 * options.segment_bytes, "{} bytes", disk.state().bytes());
 }
+
+#[test]
+fn deleting_some_keys_makes_room_for_as_many_in_the_index() {
+    let (_, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
+    write(&mut log, &mut writer, 0..5_000, Some(8)).unwrap();
+    write(&mut log, &mut writer, (0..5_000).step_by(3), None).unwrap();
+    assert!((1..=log.keys() * crate::BYTES_PER_KEY).contains(&log.index_bytes()));
+}

@@ -11,9 +11,14 @@ const STEP_BYTES: u64 = 512 << 10;
 impl Writer {
     /// Checks the next part of the log. Returns true when a pass has ended. The next call begins another one.
     pub fn scrub(&mut self) -> Result<bool, Error> {
-        let next = self.segments.all().filter(|segment| segment.sequence > self.scrubbed).min_by_key(|s| s.sequence);
-        let Some(segment) = next.filter(|_| !planted(Bug::ScrubSkipped)) else {
-            self.scrubbed = 0;
+        if self.scrubbed == 0 && self.scrubbing.is_none() {
+            // A pass that followed the head would never end under load.
+            self.scrub_until = self.segments.head.sequence;
+        }
+        let left =
+            self.segments.all().filter(|segment| (self.scrubbed + 1..=self.scrub_until).contains(&segment.sequence));
+        let Some(segment) = left.min_by_key(|segment| segment.sequence).filter(|_| !planted(Bug::ScrubSkipped)) else {
+            (self.scrubbed, self.scrubbing) = (0, None);
             return Ok(true);
         };
         // Cleaning may have retired the segment that the last step was in.

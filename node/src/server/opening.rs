@@ -11,10 +11,11 @@ use driftkv_proto::Opening;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use super::{ServeError, dir_failed};
+use super::{ServeError, contradictions, dir_failed};
 use crate::config::Config;
 use crate::driver::Clock;
 use crate::store::anew::{self, OldData};
+use crate::store::convert::layout_of_old_data;
 use crate::store::dir::{DataDir, DirError};
 use crate::store::disk::{self, DiskStore, Limits, OpenError, Syncer};
 use crate::store::progress::Progress;
@@ -83,6 +84,12 @@ fn open_or_start_anew(config: &Config, clock: &Clock, progress: &Progress) -> Re
 
 fn open(config: &Config, clock: &Clock, progress: &Progress) -> Result<Opened, ServeError> {
     let dir = DataDir::open(&config.data)?;
+    // Order: a start that is refused for its flags must not convert, because the earlier release may have taken them.
+    if let Some(layout) = layout_of_old_data(&dir) {
+        let lineage = Lineage::of(&dir, Some(&layout), config.restore.as_deref());
+        let me = lineage.map_err(|error| dir_failed(config, error))?.incarnation;
+        contradictions::check(Some(&layout), me, config)?;
+    }
     let limits = Limits { index_bytes_max: config.index_bytes_max };
     let (mut store, syncer) = disk::open(&dir, limits, progress).map_err(|error| match error {
         OpenError::Store(error) => ServeError::Store(error),

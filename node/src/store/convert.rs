@@ -9,6 +9,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use driftkv_core::layout::Layout;
 use driftkv_core::store::Space;
 use driftkv_log::{BYTES_PER_KEY, Disk, Error, Folder, Pass, Visit, stored_bytes};
 
@@ -23,9 +24,11 @@ pub(super) const CONVERTED: &str = "db.converted";
 /// Besides its records, a log has a head, spares and the ends of its segments.
 const SPARE_SEGMENTS: u64 = 4;
 const OVERHEAD_SHARE: u64 = 8;
-const OTHER_WAYS: &str = "Nothing was changed, so the earlier release still runs on this data. If the other nodes are well, \
-    you can also give it up: create the file `start-anew` in the data directory, start the node, and run \
-    `driftkv layout replace` for it. On Kubernetes, delete its claim and its pod";
+const FOR_SPACE: &str = "Free some space or enlarge the volume, and start the node again. If the other nodes are well, \
+    you can instead delete the data directory, start the node, and run `driftkv layout replace` for it. On Kubernetes, \
+    delete its claim and its pod";
+const FOR_MEMORY: &str = "Give the node at least twice as much memory as its index needs, or raise --index-bytes-max \
+    (DRIFTKV_INDEX_BYTES_MAX)";
 
 /// What the old data amounts to in a log.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,6 +42,9 @@ pub(super) fn if_old(dir: &DataDir, limits: Limits, progress: &Progress) -> Resu
     let (data, unseen) = (dir.path(), unseen(dir.path()));
     let (db, log) = (data.join(old::DB), data.join(LOG));
     if old::exists(&db).map_err(&unseen)? {
+        if log.exists() && !log.is_dir() {
+            return Err(refusal(data, "The name `log` is needed for that", "Move that file out of the directory"));
+        }
         let disk: Arc<dyn Disk> = Arc::new(Folder::new(&log));
         let has_folder = log.try_exists().map_err(&unseen)?;
         if has_folder && driftkv_log::is_in_force(&*disk).map_err(|error| unopened(data, error))? {
@@ -54,6 +60,13 @@ pub(super) fn if_old(dir: &DataDir, limits: Limits, progress: &Progress) -> Resu
         Err(error) if error.kind() != ErrorKind::NotFound => Err(unseen(error).into()),
         _ => Ok(()),
     }
+}
+
+/// The layout in data that is still to be converted, so that a start can be refused before that. Whatever keeps it
+/// from being read is left for the opening to report.
+pub fn layout_of_old_data(dir: &DataDir) -> Option<Layout> {
+    let is_old = !dir::is_shut(dir.path()) && old::exists(&dir.path().join(old::DB)).ok()?;
+    is_old.then(|| Old::open(dir).ok()??.layout())?
 }
 
 /// Refuses old data beside a log, unless a crash has left it there.
@@ -89,17 +102,14 @@ fn convert(
     let size = measure(old, progress).map_err(|error| unopened(data, error))?;
     let index_bytes = size.keys * BYTES_PER_KEY;
     if index_bytes > limits.index_bytes_max {
-        let (keys, limit) = (size.keys, limits.index_bytes_max >> 10);
-        let what =
-            format!("The index of its {keys} keys needs {} MiB of memory, and may take {limit} KiB", mib(index_bytes));
-        let advice = "Give the node at least twice as much memory as its index needs, or raise --index-bytes-max";
-        return Err(refusal(data, &what, advice));
+        let (keys, needed, limit) = (size.keys, amount(index_bytes), amount(limits.index_bytes_max));
+        let what = format!("The index of its {keys} keys needs {needed} of memory, and may take {limit}");
+        return Err(refusal(data, &what, FOR_MEMORY));
     }
     let segment_bytes = (size.bytes / 8).clamp(options.segment_bytes_min, options.segment_bytes);
     let needed = size.bytes + size.bytes / OVERHEAD_SHARE + SPARE_SEGMENTS * segment_bytes;
     let lacks_space = |free: u64| {
-        let what = format!("That needs {} MiB of free space, and {} MiB are free", mib(needed), free >> 20);
-        refusal(data, &what, "Free some space or enlarge the volume, and start the node again")
+        refusal(data, &format!("That needs {} of free space, and {} are free", amount(needed), amount(free)), FOR_SPACE)
     };
     let free = || volume::size(data).map_or(u64::MAX, |(_, free)| free);
     if free() < needed {
@@ -128,14 +138,19 @@ fn convert(
     }
 }
 
-fn mib(bytes: u64) -> u64 {
-    bytes.div_ceil(1 << 20)
+fn amount(bytes: u64) -> String {
+    if bytes < 10 << 20 {
+        format!("{} KiB", bytes.div_ceil(1 << 10))
+    } else {
+        format!("{} MiB", bytes.div_ceil(1 << 20))
+    }
 }
 
 fn refusal(data: &Path, what: &str, advice: &str) -> OpenError {
+    let earlier = if dir::is_shut(data) { "" } else { ", and the earlier release still runs on it" };
     let data = data.display();
     OpenError::CannotConvert(format!(
-        "the data in {data} must be converted to a new format. {what}. {advice}. {OTHER_WAYS}"
+        "the data in {data} must be converted to a new format. {what}. This node's data is as it was{earlier}. {advice}"
     ))
 }
 

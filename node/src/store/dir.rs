@@ -147,6 +147,11 @@ impl DataDir {
     }
 }
 
+/// Whether earlier releases are shut out of the directory `path`.
+pub(super) fn is_shut(path: &Path) -> bool {
+    path.join(LOCK).is_dir()
+}
+
 /// Locks the file or the folder `path`.
 fn take(path: &Path) -> Result<File, TryLockError> {
     let until = Instant::now() + LOCK_PATIENCE;

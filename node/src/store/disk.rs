@@ -34,6 +34,10 @@ const UPKEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause between two passes of scrubbing. The first one waits too, because opening has checked everything.
 const SCRUB_PAUSE: Duration = Duration::from_secs(60);
 
+/// For so long after the disk was last full, cleaning still takes small gains. Otherwise it would stop as soon as
+/// a few puts fit again.
+const TIGHT_FOR: Duration = Duration::from_secs(60);
+
 /// What the store may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -68,6 +72,7 @@ pub struct Syncer {
     unmarked: Option<PathBuf>,
     upkeep_at: Instant,
     scrub_at: Instant,
+    tight_until: Instant,
 }
 
 pub(super) fn shelf(space: Space) -> u8 {
@@ -130,7 +135,7 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
         (_, true) => None,
     };
     let now = Instant::now();
-    Ok((DiskStore(log), Syncer { writer, unmarked, upkeep_at: now, scrub_at: now + SCRUB_PAUSE }))
+    Ok((DiskStore(log), Syncer { writer, unmarked, upkeep_at: now, scrub_at: now + SCRUB_PAUSE, tight_until: now }))
 }
 
 impl Store for DiskStore {
@@ -218,7 +223,10 @@ impl Syncer {
                 self.scrub_at = now + SCRUB_PAUSE;
             }
         }
-        let has_more = self.writer.clean(is_full).map_err(failed("cleaning"))?;
+        if is_full {
+            self.tight_until = now + TIGHT_FOR;
+        }
+        let has_more = self.writer.clean(now < self.tight_until).map_err(failed("cleaning"))?;
         Ok(if has_more { Duration::ZERO } else { self.upkeep_at.saturating_duration_since(now) })
     }
 

@@ -13,6 +13,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use driftkv_core::Regrouper;
+use driftkv_core::layout::Layout;
 use driftkv_core::store::{Space, StoreError};
 use driftkv_log::Error;
 use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions};
@@ -111,6 +112,11 @@ impl Old {
     /// The number of the last commit.
     pub(super) fn commit(&self) -> u64 {
         self.commit
+    }
+
+    pub(super) fn layout(&self) -> Option<Layout> {
+        let (_, meta) = self.spaces.first()?;
+        Layout::decode(guarded(|| meta.get("layout").map_err(failed)).ok()??.into()).ok()
     }
 
     /// Visits every key with its value, as format 3 has them.

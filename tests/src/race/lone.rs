@@ -14,6 +14,7 @@ use driftkv_node::store::dir::DataDir;
 use driftkv_node::store::disk;
 use driftkv_proto::client::{GetOptions, PutOptions, Session};
 use driftkv_proto::v1::{Duty, EditLayoutRequest, Intent, ListRequest, MemberEdit};
+use tokio::task::JoinHandle;
 
 use super::laps::{Course, Lap, Until};
 use super::store::{Store, missing, name};
@@ -24,7 +25,7 @@ use crate::cluster::{Cluster, Shape, within};
 const BUCKET: &str = "race";
 const IN_FLIGHT: u64 = 64;
 const MIB: f64 = (1 << 20) as f64;
-const PATIENCE: Duration = Duration::from_secs(3_600);
+const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A connection to the node.
 struct Lone(Session, u32);
@@ -167,24 +168,38 @@ pub async fn overwrite(course: Course, time: Duration, earlier: &Path) -> String
     out + &format!("this / earlier: written {:.2}", written[0] / written[1])
 }
 
-/// A cgroup that limits the memory of one process, with the cache of its files.
-struct Limit(PathBuf);
+/// A cgroup that limits the cache of one process. Its limit follows what the process itself allocates.
+struct Limit {
+    path: PathBuf,
+    follower: JoinHandle<()>,
+}
 
 impl Limit {
-    fn new(pid: u32, bytes: u64) -> Limit {
-        let is_first_version = Path::new("/sys/fs/cgroup/memory").is_dir();
-        let (root, file) = if is_first_version { ("memory/", "memory.limit_in_bytes") } else { ("", "memory.max") };
-        let limit = Limit(format!("/sys/fs/cgroup/{root}driftkv-race-{pid}").into());
-        let made = fs::create_dir(&limit.0).and_then(|()| fs::write(limit.0.join(file), bytes.to_string()));
-        made.and_then(|()| fs::write(limit.0.join("cgroup.procs"), pid.to_string()))
-            .expect("the right to make a cgroup");
-        limit
+    fn new(pid: u32, cache_bytes: u64) -> Limit {
+        let (root, file, own) = match Path::new("/sys/fs/cgroup/memory").is_dir() {
+            true => ("memory/", "memory.limit_in_bytes", "rss "),
+            false => ("", "memory.max", "anon "),
+        };
+        let path = PathBuf::from(format!("/sys/fs/cgroup/{root}driftkv-race-{pid}"));
+        let made = fs::create_dir(&path).and_then(|()| fs::write(path.join("cgroup.procs"), pid.to_string()));
+        made.expect("the right to make a cgroup");
+        let (stat, limit) = (path.join("memory.stat"), path.join(file));
+        let follower = tokio::spawn(async move {
+            while let Ok(stat) = fs::read_to_string(&stat) {
+                let own: u64 = stat.lines().find_map(|line| line.strip_prefix(own)?.parse().ok()).expect("its memory");
+                // The system refuses a limit while it cannot free enough, and the next round tries again.
+                let _ = fs::write(&limit, (own + cache_bytes).to_string());
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        });
+        Limit { path, follower }
     }
 }
 
 impl Drop for Limit {
     fn drop(&mut self) {
-        let _ = fs::remove_dir(&self.0);
+        self.follower.abort();
+        let _ = fs::remove_dir(&self.path);
     }
 }
 
@@ -215,20 +230,19 @@ async fn moved(cluster: &mut Cluster, keys: u64) -> f64 {
 
 /// Compares this program with `earlier` while each may cache a fifth of the values.
 pub async fn cold(course: Course, time: Duration, earlier: &Path) -> String {
-    let (mut out, mut figures) = (String::new(), Vec::new());
+    let mut figures = Vec::new();
     for (name, program) in [("this", None), ("earlier", Some(earlier))] {
         let mut cluster = start(program).await;
         lap(&cluster, course, Kind::Puts, Until::Filled).await;
         evict(&cluster);
-        // Memory that the process has already does not count towards the limit.
         let limit = Limit::new(cluster.nodes[0].pid(), course.keys * course.value_bytes as u64 / 5);
         lap(&cluster, course, Kind::Gets, Until::After(time)).await;
         let gets = lap(&cluster, course, Kind::Gets, Until::After(time)).await.ops_per_s;
         let (listed, moved) = (listed(&cluster, time).await, moved(&mut cluster, course.keys).await);
-        let _ = writeln!(out, "{name}: {gets:.0} gets/s, {listed:.0} keys/s listed, {moved:.0} keys/s moved");
+        println!("{name}: {gets:.0} gets/s, {listed:.0} keys/s listed, {moved:.0} keys/s moved");
         figures.push([gets, listed, moved]);
         drop((cluster, limit));
     }
     let [gets, listed, moved] = [0, 1, 2].map(|at| figures[0][at] / figures[1][at]);
-    out + &format!("this / earlier: gets {gets:.2}, listing {listed:.2}, move {moved:.2}")
+    format!("this / earlier: gets {gets:.2}, listing {listed:.2}, move {moved:.2}")
 }

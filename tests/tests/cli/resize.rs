@@ -79,7 +79,7 @@ fn directories_that_were_deleted_damaged_and_rolled_back_are_replaced_and_no_wri
     up.wait_for_line("2 of 3 members serve");
     up.wait_for_line("t-1 cannot run on its data");
     replace(&up, "t-1");
-    assert!(data(up.directory.path(), "t-1").join("aside-1/db").exists());
+    assert!(data(up.directory.path(), "t-1").join("aside-1/log").exists());
 
     let up = up.restart(|path| {
         fs::remove_dir_all(data(path, "t-2")).unwrap();

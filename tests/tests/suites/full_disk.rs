@@ -276,6 +276,7 @@ fn data_that_has_no_room_for_its_conversion_stays_as_it_is_until_there_is_room()
     Runtime::new().unwrap().block_on(convert_without_room(&place.join("other")));
 }
 
+/// The node has a cluster of its own in its data, so it calls nobody.
 async fn convert_without_room(other: &Path) {
     let (home, mut cluster) = (
         unpack("journal-0.1.0.tar.gz"),
@@ -290,7 +291,7 @@ async fn convert_without_room(other: &Path) {
     fs::write(other, vec![1; free as usize - (700 << 10)]).unwrap();
     node.start_with(&["--start-anew"]);
     assert_eq!(node.ended(SOON).code(), Some(4));
-    assert!(node.log().contains("MiB of free space") && node.log().contains("layout replace"), "{}", node.log());
+    assert!(node.log().contains("KiB of free space") && node.log().contains("layout replace"), "{}", node.log());
     assert!(node.data.join("db").exists() && node.data.join("LOCK").is_file() && !node.data.join("log").exists());
 
     fs::remove_file(other).unwrap();

@@ -86,7 +86,7 @@ fn without_the_memory_for_its_index_old_data_stays_as_it_is() {
     let path = old();
     let before = names(&path);
     let why = refusal(&path, Limits { index_bytes_max: 4 << 10 });
-    assert!(why.contains("needs 1 MiB of memory, and may take 4 KiB") && why.contains("layout replace"), "{why}");
+    assert!(why.contains("KiB of memory, and may take 4 KiB") && why.contains("still runs"), "{why}");
     assert!(names(&path) == before && lets_earlier_releases_in(&path));
     assert_eq!(serve(path.path()), Ok(COMMITS));
 }
@@ -117,4 +117,13 @@ fn old_data_that_is_gone_is_not_replaced_by_an_empty_log() {
         assert!(serve(path.path()).unwrap_err().contains("gone or empty"), "{gone}");
         assert!(!path.path().join("log").exists() && lets_earlier_releases_in(&path));
     }
+}
+
+#[test]
+fn a_file_with_the_name_of_the_log_is_no_damage() {
+    let path = old();
+    fs::write(path.path().join("log"), "somebody's output").unwrap();
+    assert!(refusal(&path, Limits::default()).contains("Move that file"));
+    fs::remove_file(path.path().join("log")).unwrap();
+    assert_eq!(serve(path.path()), Ok(COMMITS));
 }

@@ -50,9 +50,8 @@ fn go_back(site: &Site) {
     helm(&["rollback", RELEASE, "-n", HOME, "--wait"]);
     for _ in 0..3 {
         let (pod, _) = eventually("the old release refuses a directory", PATIENCE, || {
-            let has_refused = |pod: &String| {
-                try_kubectl(&["logs", pod, "-n", namespace]).is_ok_and(|log| log.contains("Is a directory"))
-            };
+            let has_refused =
+                |pod: &String| try_kubectl(&["logs", pod, "-n", namespace]).out.contains("Is a directory");
             site.pods().iter().map(name).find(has_refused).ok_or_else(|| site.seen()["status"].to_string())
         });
         let ordinal: usize = pod.trim_start_matches("demo-").parse().expect("an ordinal");

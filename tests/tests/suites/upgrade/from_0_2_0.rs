@@ -127,3 +127,16 @@ async fn its_export_imports_with_all_siblings_and_their_times_to_live() {
     // An import sends the time that a value has left, which counts from the arrival of the put.
     holds(&cluster, &known(home.path()), SOON).await;
 }
+
+#[tokio::test]
+async fn a_start_that_is_refused_for_its_flags_converts_nothing() {
+    let (home, mut cluster) = (unpack("led-0.2.0.tar.gz"), Cluster::launch(Shape::of(3)));
+    let node = &mut cluster.nodes[0];
+    node.member().await;
+    node.kill();
+    std::fs::remove_dir_all(&node.data).unwrap();
+    std::fs::rename(home.path().join("n0"), &node.data).unwrap();
+    node.start();
+    assert!(node.ended(SOON).code() == Some(1) && node.log().contains("--mode is"), "{}", node.log());
+    assert!(node.data.join("db").exists() && !node.data.join("LOCK").is_dir() && !node.data.join("log").exists());
+}
