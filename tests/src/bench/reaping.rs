@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use driftkv_proto::client::{PutOptions, Session};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -17,7 +18,7 @@ const WORKERS: u64 = 60;
 const PATIENCE: Duration = Duration::from_secs(600);
 /// Looking more often would cost more than what is measured.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// A directory counts as back if it has grown by less. A node leaves a smaller journal alone.
+/// A directory counts as back if it has grown by less, or by an eighth of its largest size. Its newest segment stays.
 const SLACK_BYTES: u64 = 5 << 20;
 
 /// What happened after the last delete. Sizes and times of the processor are those of all nodes together.
@@ -25,7 +26,7 @@ const SLACK_BYTES: u64 = 5 << 20;
 pub struct Reaped {
     keys: u64,
     nodes: usize,
-    /// The size of the directories at first, after the deletes, and in the end.
+    /// The size of the directories at first, after the puts, and in the end.
     pub bytes: [u64; 3],
     keys_gone_after: Duration,
     space_free_after: Duration,
@@ -39,7 +40,7 @@ impl std::fmt::Display for Reaped {
         let (gone_s, free_s, cpu_s) =
             (self.keys_gone_after.as_secs(), self.space_free_after.as_secs_f64(), self.reaping_cpu_s);
         writeln!(f, "{} keys are gone {gone_s} s after the last delete, their space after {free_s:.0} s", self.keys)?;
-        writeln!(f, "  MiB/node: {before:.1} at first, {most:.1} after the deletes, {after:.1} in the end")?;
+        writeln!(f, "  MiB/node: {before:.1} at first, {most:.1} after the puts, {after:.1} in the end")?;
         let (share, ratio) = (100.0 * cpu_s / free_s / self.nodes as f64, cpu_s / self.requests_cpu_s);
         write!(
             f,
@@ -63,16 +64,24 @@ pub async fn keys_stored(cluster: &Cluster) -> Option<u64> {
     Some(keys)
 }
 
-async fn put_and_delete(session: Session, keys: Vec<String>) {
-    let options = PutOptions { timeout: Some(Duration::from_secs(60)), ..PutOptions::default() };
+fn patient() -> PutOptions {
+    PutOptions { timeout: Some(Duration::from_secs(60)), ..PutOptions::default() }
+}
+
+/// Returns the session, and each key with the context of its put.
+async fn put_all(session: Session, keys: Vec<String>) -> (Session, Vec<(Bytes, String)>) {
     let mut written = Vec::new();
     for key in keys {
         let mut value = vec![0; VALUE_BYTES];
         rand::fill(value.as_mut_slice());
-        written.push((session.put("b", key.clone(), value, options.clone()).await.expect("a put").context, key));
+        written.push((session.put("b", key.clone(), value, patient()).await.expect("a put").context, key));
     }
+    (session, written)
+}
+
+async fn delete_all((session, written): (Session, Vec<(Bytes, String)>)) {
     for (context, key) in written {
-        session.delete("b", key, PutOptions { context, ..options.clone() }).await.expect("a delete");
+        session.delete("b", key, PutOptions { context, ..patient() }).await.expect("a delete");
     }
 }
 
@@ -90,10 +99,12 @@ pub async fn reaped(cluster: &Cluster, keys: u64, rest: Duration) -> Reaped {
     }
     for (worker, session) in (0..WORKERS).zip(sessions.iter().cycle()) {
         let own = (worker..keys).step_by(WORKERS as usize).map(|number| number.to_string());
-        workers.spawn(put_and_delete(session.clone(), own.collect()));
+        workers.spawn(put_all(session.clone(), own.collect()));
     }
-    workers.join_all().await;
-    let (most, deleted, began) = (bytes(), cpu_s(), Instant::now());
+    // Cleaning frees space while the deletes arrive, so the directories are largest before them.
+    let (written, most) = (workers.join_all().await, bytes());
+    written.into_iter().map(delete_all).collect::<JoinSet<()>>().join_all().await;
+    let (deleted, began) = (cpu_s(), Instant::now());
 
     let keys_gone_after = within(PATIENCE, "no key is left", async || {
         sleep(LOOK_INTERVAL).await;
@@ -102,7 +113,7 @@ pub async fn reaped(cluster: &Cluster, keys: u64, rest: Duration) -> Reaped {
     .await;
     let space_free_after = within(PATIENCE, "their space is free", async || {
         sleep(LOOK_INTERVAL).await;
-        (bytes() < before + SLACK_BYTES * nodes as u64).then(|| began.elapsed())
+        (bytes() < before + (SLACK_BYTES * nodes as u64).max(most / 8)).then(|| began.elapsed())
     })
     .await;
     let reaping_cpu_s = cpu_s() - deleted - (rested - at_first) * space_free_after.div_duration_f64(rest);

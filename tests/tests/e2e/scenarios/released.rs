@@ -45,7 +45,7 @@ pub fn upgrade(operator: &Operator) {
 
 /// Follows the manual: each pod that the old release cannot start loses its claim.
 fn go_back(site: &Site) {
-    let (load, namespace) = (Load::start(site, "back"), &site.namespace);
+    let (load, namespace) = (Load::start_with(site, "back", "--bucket back"), &site.namespace);
     load.warm_up();
     helm(&["rollback", RELEASE, "-n", HOME, "--wait"]);
     for _ in 0..3 {
