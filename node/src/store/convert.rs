@@ -24,9 +24,9 @@ pub(super) const CONVERTED: &str = "db.converted";
 /// Besides its records, a log has a head, spares and the ends of its segments.
 const SPARE_SEGMENTS: u64 = 4;
 const OVERHEAD_SHARE: u64 = 8;
-const FOR_SPACE: &str = "Free some space or enlarge the volume, and start the node again. If the other nodes are well, \
-    you can instead delete the data directory, start the node, and run `driftkv layout replace` for it. On Kubernetes, \
-    delete its claim and its pod";
+const FOR_SPACE: &str = "Free some space or enlarge the volume, and start the node again. If the other nodes are well \
+    and have copies of all its keys, you can instead delete the data directory, start the node, and run \
+    `driftkv layout replace` for it. On Kubernetes, delete its claim and its pod";
 const FOR_MEMORY: &str = "Give the node at least twice as much memory as its index needs, or raise --index-bytes-max \
     (DRIFTKV_INDEX_BYTES_MAX)";
 
