@@ -9,7 +9,6 @@ use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::record::Record;
 use driftkv_core::store::{Pair, Space, Store};
 use driftkv_node::store::{dir::DataDir, disk};
-use driftkv_proto::v1::{Duty, EditLayoutRequest, MemberEdit};
 use serde::Serialize;
 
 use crate::cluster::{Cluster, Shape, eventually};
@@ -79,13 +78,7 @@ pub async fn moved(partition_mib: u64) -> Moved {
     let engine = write(&cluster.nodes[0].data, count);
     cluster.nodes[0].start();
     cluster.all_serve().await;
-    let incarnation = cluster.nodes[0].member().await.incarnation;
-    let request = EditLayoutRequest {
-        newcomers: vec![cluster.start_another().await],
-        edits: vec![MemberEdit { incarnation, duty: Some(Duty::Drain.into()), ..MemberEdit::default() }],
-        move_bytes_per_second: Some(u64::MAX),
-        ..EditLayoutRequest::default()
-    };
+    let request = cluster.start_successor().await;
     let began = Instant::now();
     cluster.change(request).await;
     let mut keys = 0;

@@ -50,7 +50,7 @@ impl std::fmt::Display for Reaped {
 }
 
 /// The space that a file or a directory takes. Files may vanish meanwhile.
-fn used(path: &Path) -> u64 {
+pub fn used(path: &Path) -> u64 {
     let inside = std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| used(&entry.path()));
     path.metadata().map_or(0, |file| file.blocks() * 512) + inside.sum::<u64>()
 }

@@ -2,7 +2,7 @@
 
 use driftkv_proto::client::admin;
 use driftkv_proto::v1::admin_client::AdminClient;
-use driftkv_proto::v1::{EditLayoutRequest, GetLayoutRequest, Layout, Member};
+use driftkv_proto::v1::{Duty, EditLayoutRequest, GetLayoutRequest, Layout, Member, MemberEdit};
 use tonic::transport::Channel;
 
 use super::{Cluster, NodeProcess, eventually};
@@ -15,6 +15,17 @@ impl Cluster {
         let member = node.member().await;
         self.nodes.push(node);
         member
+    }
+
+    /// Starts one more node, and returns the change that moves all partitions of the first node to it without a limit.
+    pub async fn start_successor(&mut self) -> EditLayoutRequest {
+        let incarnation = self.nodes[0].member().await.incarnation;
+        EditLayoutRequest {
+            newcomers: vec![self.start_another().await],
+            edits: vec![MemberEdit { incarnation, duty: Some(Duty::Drain.into()), ..MemberEdit::default() }],
+            move_bytes_per_second: Some(u64::MAX),
+            ..EditLayoutRequest::default()
+        }
     }
 
     /// The layout, or `None` while the node gives no answer.

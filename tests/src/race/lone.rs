@@ -2,7 +2,6 @@
 
 use std::fmt::Write;
 use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,12 +12,13 @@ use driftkv_core::store::{Space, Store as _};
 use driftkv_node::store::dir::DataDir;
 use driftkv_node::store::disk;
 use driftkv_proto::client::{GetOptions, PutOptions, Session};
-use driftkv_proto::v1::{Duty, EditLayoutRequest, Intent, ListRequest, MemberEdit};
+use driftkv_proto::v1::{Intent, ListRequest};
 use tokio::task::JoinHandle;
 
 use super::laps::{Course, Lap, Until};
 use super::store::{Store, missing, name};
 use crate::bench::moving::record;
+use crate::bench::reaping::used;
 use crate::bench::runs::Kind;
 use crate::cluster::{Cluster, Shape, within};
 
@@ -68,8 +68,7 @@ fn files(path: &Path) -> Vec<PathBuf> {
 }
 
 fn directory_mib(cluster: &Cluster) -> f64 {
-    let blocks = files(&cluster.nodes[0].data).into_iter().filter_map(|file| Some(fs::metadata(file).ok()?.blocks()));
-    blocks.sum::<u64>() as f64 * 512.0 / MIB
+    used(&cluster.nodes[0].data) as f64 / MIB
 }
 
 /// Takes the node's files out of the system's cache.
@@ -216,13 +215,7 @@ async fn listed(cluster: &Cluster, time: Duration) -> f64 {
 
 /// Keys a second in a move of all partitions to another node.
 async fn moved(cluster: &mut Cluster, keys: u64) -> f64 {
-    let incarnation = cluster.nodes[0].member().await.incarnation;
-    let request = EditLayoutRequest {
-        newcomers: vec![cluster.start_another().await],
-        edits: vec![MemberEdit { incarnation, duty: Some(Duty::Drain.into()), ..MemberEdit::default() }],
-        move_bytes_per_second: Some(u64::MAX),
-        ..EditLayoutRequest::default()
-    };
+    let request = cluster.start_successor().await;
     let began = Instant::now();
     cluster.change(request).await;
     has_keys(cluster, 1, keys / 2).await as f64 / began.elapsed().as_secs_f64()
