@@ -83,7 +83,7 @@ pub enum ServeError {
     /// The database failed before anything was served.
     #[error(transparent)]
     Store(#[from] driftkv_core::store::StoreError),
-    /// There is too little disk or memory to convert the data of an earlier release. Nothing was changed.
+    /// The data of an earlier release cannot be converted, and is as it was. The text says why.
     #[error("{0}")]
     CannotConvert(String),
     /// The flags contradict the layout in the data directory. Nothing was served. The operator

@@ -31,7 +31,7 @@ dashes. A flag wins over the variable, and the variable wins over the file.
 
 SIGTERM and SIGINT stop the node in order. It finishes the requests in flight and refuses new ones.
 Exit codes: 0 stopped in order, 1 failed, 2 wrong configuration, 3 the disk was rolled back and must not serve,
-4 too little disk or memory to convert the data of an earlier release.
+4 the data of an earlier release cannot be converted, as with too little disk or memory.
 
 Example: the first of three nodes on this machine, each with its own name and ports
   driftkv-node --name demo-0 --zone a --data ./demo-0 --replicas 3 --log-level info \\
