@@ -5,7 +5,7 @@
 //! Invariant: a storage key begins with the MD5 of bucket and key. So a partition is one range of
 //! storage keys, and so is each leaf of its hash tree.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use md5::{Digest, Md5};
 
 use crate::base::config::KEY_BYTES_CEILING;
@@ -108,12 +108,7 @@ impl Key {
 
     /// The key by which the store orders records: `md5 (16) | bucket length (u32) | bucket | key`.
     pub fn storage_key(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(20 + self.bucket.len() + self.key.len());
-        out.put_slice(&self.ring);
-        out.put_u32(self.bucket.len() as u32);
-        out.put_slice(&self.bucket);
-        out.put_slice(&self.key);
-        out.freeze()
+        [&self.ring[..], &(self.bucket.len() as u32).to_be_bytes(), &self.bucket, &self.key].concat().into()
     }
 
     /// Reads a storage key back. Returns `None` if it is too short, longer than any key may be, or

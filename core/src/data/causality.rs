@@ -15,7 +15,7 @@
 //! back. A writer goes only when all members agree (`reap`). Merges and hashes never depend on a clock.
 //! Not here: who may mint which dot (`minting`), merging into the store (`replica`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
@@ -72,19 +72,38 @@ pub struct Payload {
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 struct Entry {
     floor: u64,
-    dots: BTreeMap<u64, BTreeSet<Payload>>,
+    /// Counters above the floor with their payloads, in order. There is usually one, so a tree would cost more.
+    dots: Vec<(u64, Payload)>,
 }
 
 impl Entry {
     fn top(&self) -> u64 {
-        self.dots.last_key_value().map_or(self.floor, |(n, _)| (*n).max(self.floor))
+        self.dots.last().map_or(self.floor, |(n, _)| (*n).max(self.floor))
     }
 
     fn raise_floor(&mut self, floor: u64) {
         if floor > self.floor {
             self.floor = floor;
-            self.dots = floor.checked_add(1).map(|next| self.dots.split_off(&next)).unwrap_or_default();
+            self.dots.retain(|(counter, _)| *counter > floor);
         }
+    }
+
+    /// Adds those of `dots` that are above the floor. Returns whether any was new.
+    fn extend(&mut self, dots: impl IntoIterator<Item = (u64, Payload)>) -> bool {
+        let (floor, before) = (self.floor, self.dots.len());
+        self.dots.extend(dots.into_iter().filter(|(counter, _)| *counter > floor));
+        self.tidy();
+        self.dots.len() > before
+    }
+
+    fn tidy(&mut self) {
+        self.dots.sort();
+        self.dots.dedup();
+    }
+
+    /// The payloads of each counter.
+    fn by_counter(&self) -> impl Iterator<Item = &[(u64, Payload)]> {
+        self.dots.chunk_by(|a, b| a.0 == b.0)
     }
 }
 
@@ -128,12 +147,7 @@ impl State {
                 is_changed |= theirs.floor > ours.floor;
                 ours.raise_floor(theirs.floor);
             }
-            for (counter, payloads) in theirs.dots.iter().filter(|(counter, _)| **counter > ours.floor) {
-                let kept = ours.dots.entry(*counter).or_default();
-                for payload in payloads {
-                    is_changed |= kept.insert(payload.clone());
-                }
-            }
+            is_changed |= ours.extend(theirs.dots.iter().cloned());
         }
         is_changed
     }
@@ -147,18 +161,13 @@ impl State {
 
     /// Adds one event.
     pub fn add(&mut self, dot: Dot, payload: Payload) {
-        let entry = self.actors.entry(dot.actor).or_default();
-        if dot.counter > entry.floor {
-            entry.dots.entry(dot.counter).or_default().insert(payload);
-        }
+        self.actors.entry(dot.actor).or_default().extend([(dot.counter, payload)]);
     }
 
     /// Every event that is not covered, with its dot.
     pub fn dots(&self) -> impl Iterator<Item = (Dot, &Payload)> {
         self.actors.iter().flat_map(|(actor, entry)| {
-            entry.dots.iter().flat_map(move |(counter, payloads)| {
-                payloads.iter().map(move |p| (Dot { actor: *actor, counter: *counter }, p))
-            })
+            entry.dots.iter().map(move |(counter, payload)| (Dot { actor: *actor, counter: *counter }, payload))
         })
     }
 
@@ -169,7 +178,7 @@ impl State {
 
     /// How many dots carry more than one payload. This is 0 unless a dot was minted twice.
     pub fn corrupt_dots(&self) -> usize {
-        self.actors.values().flat_map(|e| e.dots.values()).filter(|p| p.len() > 1).count()
+        self.actors.values().flat_map(Entry::by_counter).filter(|p| p.len() > 1).count()
     }
 
     /// The context that covers all of this state.
@@ -184,7 +193,9 @@ impl State {
 
     /// Whether `dot` is known and not covered.
     pub fn shows(&self, dot: Dot) -> bool {
-        self.actors.get(&dot.actor).is_some_and(|entry| entry.dots.contains_key(&dot.counter))
+        self.actors
+            .get(&dot.actor)
+            .is_some_and(|entry| entry.dots.binary_search_by_key(&dot.counter, |(n, _)| *n).is_ok())
     }
 
     /// Hash of the canonical encoding; 0 only for a state that knows nothing.
@@ -215,8 +226,8 @@ impl State {
         for (actor, entry) in &self.actors {
             put_actor(out, *actor);
             out.put_u64(entry.floor);
-            out.put_u32(entry.dots.values().map(BTreeSet::len).sum::<usize>() as u32);
-            for (counter, payload) in entry.dots.iter().flat_map(|(n, ps)| ps.iter().map(move |p| (n, p))) {
+            out.put_u32(entry.dots.len() as u32);
+            for (counter, payload) in &entry.dots {
                 out.put_u64(*counter);
                 put_payload(out, payload);
             }
@@ -235,15 +246,16 @@ impl State {
         }
         for _ in 0..r.count(32)? {
             let actor = read_actor(&mut r)?;
-            let mut entry = Entry { floor: r.u64()?, dots: BTreeMap::new() };
+            let mut entry = Entry { floor: r.u64()?, dots: Vec::new() };
             for _ in 0..r.count(25)? {
                 let counter = r.u64()?;
                 let payload = read_payload(&mut r)?;
                 if counter <= entry.floor {
                     return Err(Malformed("a dot at or below its floor"));
                 }
-                entry.dots.entry(counter).or_default().insert(payload);
+                entry.dots.push((counter, payload));
             }
+            entry.tidy();
             state.actors.insert(actor, entry);
         }
         r.end()?;
@@ -311,10 +323,7 @@ impl Context {
 }
 
 pub(crate) fn binding(body: &[u8], cluster: ClusterId, key: &Key) -> u64 {
-    let mut bound = BytesMut::from(body);
-    bound.put_u128(cluster.0);
-    bound.put_slice(&key.storage_key());
-    XxHash3_64::oneshot(&bound)
+    XxHash3_64::oneshot(&[body, &cluster.0.to_be_bytes(), &key.storage_key()].concat())
 }
 
 pub(crate) fn put_actor(out: &mut BytesMut, actor: Actor) {

@@ -45,8 +45,8 @@ impl State {
     /// leaves out what the same actor wrote after one.
     pub(crate) fn expired(&self, wall_ms: u64) -> Context {
         let tops = self.actors.iter().filter_map(|(actor, entry)| {
-            let dead = entry.dots.iter().take_while(|(_, payloads)| !payloads.iter().any(|p| p.lives(wall_ms)));
-            let (top, _) = dead.filter(|(_, payloads)| payloads.iter().any(|p| p.is_expired(wall_ms))).last()?;
+            let dead = entry.by_counter().take_while(|dots| !dots.iter().any(|(_, p)| p.lives(wall_ms)));
+            let (top, _) = dead.flatten().filter(|(_, p)| p.is_expired(wall_ms)).last()?;
             Some((*actor, *top))
         });
         Context(tops.collect())
@@ -57,7 +57,7 @@ impl State {
     pub(crate) fn writers(&self) -> impl Iterator<Item = (Actor, u64)> {
         self.actors
             .iter()
-            .map(|(actor, entry)| (*actor, entry.dots.values().flatten().map(Payload::lives_until).max().unwrap_or(0)))
+            .map(|(actor, entry)| (*actor, entry.dots.iter().map(|(_, p)| p.lives_until()).max().unwrap_or(0)))
     }
 
     /// Forgets a writer. What it has covered comes back if anybody still holds it.
