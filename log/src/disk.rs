@@ -34,6 +34,9 @@ pub trait Disk: Send + Sync {
     fn is_cold(&self) -> bool;
     /// Begins to fetch bytes that will soon be read, without waiting for them.
     fn announce(&self, file: FileId, at: u64, bytes: u64);
+    /// Does the same for each file, offset and length on another thread, unless that is busy. On a fast device,
+    /// asking for a page costs more processor time than using it.
+    fn announce_aside(&self, reads: &[(FileId, u64, u64)]);
     /// Drops the file from the system's cache. That makes room for live records. It also makes the next use cheaper,
     /// because a small write to a large cached block costs as much as a large one.
     fn forget(&self, file: FileId);

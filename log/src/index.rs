@@ -56,6 +56,8 @@ impl Place {
 
 /// A shelf, and the first eight bytes of a key if that shelf has groups.
 pub(crate) type Group = (u8, u64);
+/// A group, and the next eight bytes of a key.
+pub(crate) type Rank = (Group, u64);
 /// The next eight bytes of a key, and its print.
 pub(crate) type Name = (u64, u64);
 
@@ -79,7 +81,7 @@ impl Namer {
     }
 
     /// What orders a key. Of two keys, the smaller never has the larger rank.
-    pub(crate) fn rank(&self, shelf: u8, key: &[u8]) -> (Group, u64) {
+    pub(crate) fn rank(&self, shelf: u8, key: &[u8]) -> Rank {
         let mut start = [0; 16];
         start.iter_mut().zip(key).for_each(|(to, from)| *to = *from);
         let start = u128::from_be_bytes(start);
@@ -134,7 +136,7 @@ impl Index {
     }
 
     /// The ranks and places of all keys from the rank `(first, prefix)` on.
-    pub(crate) fn from(&self, (first, prefix): (Group, u64)) -> impl Iterator<Item = ((Group, u64), Place)> {
+    pub(crate) fn from(&self, (first, prefix): Rank) -> impl Iterator<Item = (Rank, Place)> {
         self.groups.range(first..).flat_map(move |(group, sorted)| {
             let entries = sorted.from((if *group == first { prefix } else { 0 }, 0));
             entries.map(|entry| ((*group, entry.name.0), entry.place))

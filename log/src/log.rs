@@ -2,16 +2,22 @@
 //! A change stays in the *overlay* until it is durable, and reads look there first. So they see the open batch,
 //! and never wait for a sync.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use crate::index::Place;
+use crate::index::{Place, Rank};
 use crate::shared::{Commit, Shared, lock};
 use crate::{Change, Error};
+
+/// A scan of so many keys is likely to be followed by the next one.
+const LONG_SCAN: usize = 32;
+/// How many keys ahead of such a scan a cold disk is read.
+const AHEAD: usize = 512;
 
 /// The newest change of a key that is not durable.
 #[derive(Debug)]
@@ -31,12 +37,14 @@ pub struct Log {
     pending: VecDeque<Arc<Commit>>,
     last: u64,
     origin: u64,
+    /// The keys that were last read ahead.
+    ahead: RefCell<Option<RangeInclusive<Rank>>>,
 }
 
 impl Log {
     pub(crate) fn new(shared: Arc<Shared>, shelves: usize, origin: u64) -> Log {
         let (overlay, last) = ((0..shelves).map(|_| BTreeMap::new()).collect(), shared.synced.load(Ordering::Acquire));
-        Log { shared, overlay, batch: Vec::new(), pending: VecDeque::new(), last, origin }
+        Log { shared, overlay, batch: Vec::new(), pending: VecDeque::new(), last, origin, ahead: RefCell::default() }
     }
 
     fn newest(&self, shelf: u8, key: &[u8]) -> Option<&Option<Bytes>> {
@@ -108,8 +116,11 @@ impl Log {
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
         let (namer, disk, durable) = (&self.shared.namer, &*self.shared.disk, lock(&self.shared.durable));
         let last = to.map_or(((shelf, u64::MAX), u64::MAX), |to| namer.rank(shelf, to));
-        let mut entries = durable.index.from(namer.rank(shelf, from)).take_while(|(rank, _)| *rank <= last).peekable();
-        let mut pairs = Vec::new();
+        let entries = || durable.index.from(namer.rank(shelf, from)).take_while(|(rank, _)| *rank <= last);
+        if limit >= LONG_SCAN && disk.is_cold() {
+            self.read_ahead(namer.rank(shelf, from), entries().take(limit.min(AHEAD) + AHEAD));
+        }
+        let (mut entries, mut pairs) = (entries().peekable(), Vec::new());
         while pairs.len() < limit && entries.peek().is_some() {
             // Only the keys themselves say in which order those of one rank are, so all of them are read.
             let (mut places, mut taken) = (Vec::new(), None);
@@ -117,16 +128,29 @@ impl Log {
             while let Some((rank, place)) = entries.next_if(|(rank, _)| places.len() < missing || Some(*rank) == taken)
             {
                 places.push(place);
+                if missing > 1
+                    && disk.is_cold()
+                    && !self.ahead.borrow().as_ref().is_some_and(|ahead| ahead.contains(&rank))
+                {
+                    self.announce_place(place);
+                }
                 taken = Some(rank);
-            }
-            if places.len() > 1 && disk.is_cold() {
-                places.iter().for_each(|place| self.announce_place(*place));
             }
             for place in places {
                 pairs.extend(Some(durable.read(disk, place)?).filter(|(key, _)| is_wanted(key)));
             }
         }
         Ok(pairs)
+    }
+
+    /// Has another thread announce those of `entries` that it does not know yet.
+    fn read_ahead(&self, first: Rank, entries: impl Iterator<Item = (Rank, Place)>) {
+        let known = self.ahead.borrow().as_ref().filter(|ahead| ahead.contains(&first)).map(|ahead| *ahead.end());
+        let new: Vec<_> = entries.filter(|(rank, _)| Some(*rank) > known).collect();
+        let Some((last, _)) = new.last() else { return };
+        self.ahead.replace(Some(first..=*last));
+        let reads: Vec<_> = new.iter().map(|(_, place)| (place.file(), place.offset(), place.bytes())).collect();
+        self.shared.disk.announce_aside(&reads);
     }
 
     /// Puts a value in the open batch, or deletes the key if there is none. A key has at most 65,535 bytes.

@@ -8,7 +8,9 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread;
 
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
@@ -21,8 +23,12 @@ const SEGMENT_SUFFIX: &str = ".segment";
 const OPEN_MAX: usize = 768;
 /// For so many reads after one that had to wait, the folder counts as cold.
 const COLD_READS: u32 = 4_096;
+/// How many lists of reads may wait for the thread that announces them.
+const ASIDE_MAX: usize = 8;
 /// Other accounts may not read the values.
 const MODE: u32 = 0o660;
+
+type Reads = Vec<(Arc<File>, u64, u64)>;
 
 /// The files of a log in a folder that exists.
 #[derive(Debug)]
@@ -32,13 +38,15 @@ pub struct Folder {
     cold_reads: AtomicU32,
     /// Whether the file system can read without waiting.
     tells_of_waits: AtomicBool,
+    /// The way to a thread that begins when it is first needed, and ends with the folder.
+    aside: OnceLock<SyncSender<Reads>>,
 }
 
 impl Folder {
     /// Touches nothing yet.
     pub fn new(path: &Path) -> Folder {
-        let (open, cold_reads) = Default::default();
-        Folder { path: path.to_owned(), open, cold_reads, tells_of_waits: AtomicBool::new(true) }
+        let (open, cold_reads, aside) = Default::default();
+        Folder { path: path.to_owned(), open, cold_reads, tells_of_waits: AtomicBool::new(true), aside }
     }
 
     fn place(&self, file: FileId) -> PathBuf {
@@ -160,6 +168,19 @@ impl Disk for Folder {
         if let Ok(file) = self.file(file, false) {
             system::announce(&file, at, bytes);
         }
+    }
+
+    fn announce_aside(&self, reads: &[(FileId, u64, u64)]) {
+        let aside = self.aside.get_or_init(|| {
+            let (sender, lists) = sync_channel::<Reads>(ASIDE_MAX);
+            let announce =
+                move || lists.iter().flatten().for_each(|(file, at, bytes)| system::announce(&file, at, bytes));
+            // Without the thread, scans only take longer.
+            let _ = thread::Builder::new().name("driftkv-ahead".to_owned()).spawn(announce);
+            sender
+        });
+        let opened = reads.iter().filter_map(|(file, at, bytes)| Some((self.file(*file, false).ok()?, *at, *bytes)));
+        let _ = aside.try_send(opened.collect());
     }
 
     fn forget(&self, file: FileId) {

@@ -176,6 +176,10 @@ impl Disk for Simulated {
         self.state().announced += 1;
     }
 
+    fn announce_aside(&self, reads: &[(FileId, u64, u64)]) {
+        self.state().announced += reads.len() as u64;
+    }
+
     fn forget(&self, _: FileId) {}
 
     fn path(&self, id: FileId) -> String {

@@ -88,6 +88,23 @@ fn the_reads_of_a_batch_or_a_scan_are_announced_only_to_a_cold_disk() {
 }
 
 #[test]
+fn long_scans_of_a_cold_disk_read_ahead_and_announce_each_key_once() {
+    let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
+    let key = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
+    for number in 0..2_000 {
+        log.set(0, key(number), Some(Bytes::new()));
+        log.commit();
+        writer.sync().unwrap();
+    }
+    disk.state().is_cold = true;
+    disk.state().announced = 0;
+    for first in (0..1_500).step_by(100) {
+        assert_eq!(log.scan(0, &key(first), Some(&key(1_499)), 100).unwrap()[0].0, key(first));
+        assert_eq!(disk.state().announced, (first + 100 + 512).min(1_500));
+    }
+}
+
+#[test]
 fn a_value_that_is_larger_than_a_place_can_say_exactly_reads_back() {
     let mut rng = seeded(0);
     let (disk, mut log, mut writer, _) = worked(0, &mut rng).unwrap();
