@@ -6,9 +6,10 @@
 //! the length of a value (1024), and `RACE_NODES` the number of nodes of driftkv (3 at least).
 //! `RACE_WARMUP_SECONDS` is how long Cassandra works before it is measured (900).
 //!
-//! `ONLY` measures the store of one node instead. `grow` compares ten million keys of 100 bytes with a hundredth of
-//! them. `overwrite` and `cold` compare with the `driftkv-node` that `RACE_EARLIER` names. `cold` has a million keys,
-//! and needs the right to make a cgroup.
+//! `ONLY` measures the store instead. `grow` compares ten million keys of 100 bytes with a hundredth of them, on three
+//! nodes or with `RACE_NODES=1`. It needs `vmtouch`, and the right to lock 7 GiB of files in memory. `overwrite` and
+//! `cold` compare one node with the `driftkv-node` that `RACE_EARLIER` names. `cold` has a million keys, and needs the
+//! right to make a cgroup.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -105,7 +106,7 @@ async fn measure_store(part: &str) -> Result<String, Failure> {
     let earlier = env::var_os("RACE_EARLIER").map(PathBuf::from).filter(|path| path.is_file());
     let earlier = earlier.ok_or("RACE_EARLIER must name the driftkv-node to compare with");
     Ok(match part {
-        "grow" => lone::grow(course(10_000_000, 100)?, time).await,
+        "grow" => lone::grow(course(10_000_000, 100)?, time, if number("RACE_NODES", 3)? == 1 { 1 } else { 3 }).await,
         "overwrite" => lone::overwrite(course(100_000, 1_024)?, time, &earlier?).await,
         "cold" => lone::cold(course(1_000_000, 1_024)?, time, &earlier?).await,
         _ => return Err(format!("ONLY takes grow, overwrite or cold, not {part}").into()),

@@ -1,8 +1,10 @@
-//! One node alone, for the measurements of its store: `ONLY=grow`, `overwrite` and `cold`.
+//! The measurements of the store: `ONLY=grow`, `overwrite` and `cold`. Every node holds all keys.
 
 use std::fmt::Write;
 use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,25 +29,32 @@ const IN_FLIGHT: u64 = 64;
 const MIB: f64 = (1 << 20) as f64;
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A connection to the node.
-struct Lone(Session, u32);
+/// A connection to each node, and their processes.
+struct Lone(Vec<Session>, Vec<u32>);
+
+impl Lone {
+    fn session(&self, key: u64) -> &Session {
+        &self.0[key as usize % self.0.len()]
+    }
+}
 
 impl Store for Lone {
     fn settings(&self) -> String {
-        "one node".to_owned()
+        format!("{} nodes", self.0.len())
     }
 
     fn pids(&self) -> Vec<u32> {
-        vec![self.1]
+        self.1.clone()
     }
 
     async fn put(&self, key: u64, value: Bytes) -> Result<(), String> {
         let options = PutOptions { intent: Intent::OverwriteAll, ..PutOptions::default() };
-        self.0.put(BUCKET, name(key), value, options).await.map(drop).map_err(|error| error.to_string())
+        self.session(key).put(BUCKET, name(key), value, options).await.map(drop).map_err(|error| error.to_string())
     }
 
     async fn get(&self, key: u64) -> Result<(), String> {
-        let reply = self.0.get(BUCKET, name(key), GetOptions::default()).await.map_err(|error| error.to_string())?;
+        let reply =
+            self.session(key).get(BUCKET, name(key), GetOptions::default()).await.map_err(|error| error.to_string())?;
         if reply.siblings.is_empty() { Err(missing(key)) } else { Ok(()) }
     }
 }
@@ -56,8 +65,11 @@ async fn start(program: Option<&Path>) -> Cluster {
 }
 
 async fn lap(cluster: &Cluster, course: Course, kind: Kind, until: Until) -> Lap {
-    let session = Session::connect(&cluster.nodes[0].client.to_string(), 1_000).await.expect("a session");
-    let lap = course.lap(&Arc::new(Lone(session, cluster.nodes[0].pid())), kind, IN_FLIGHT, until).await;
+    let mut sessions = Vec::new();
+    for node in &cluster.nodes {
+        sessions.push(Session::connect(&node.client.to_string(), 1_000).await.expect("a session"));
+    }
+    let lap = course.lap(&Arc::new(Lone(sessions, cluster.pids())), kind, IN_FLIGHT, until).await;
     assert_eq!(lap.why, None, "{} requests failed", lap.errors);
     lap
 }
@@ -80,15 +92,19 @@ fn evict(cluster: &Cluster) {
     }
 }
 
-/// Starts the stopped node with nothing in the system's cache. Returns how long it takes to serve.
+async fn all_serve(cluster: &Cluster) {
+    for node in &cluster.nodes {
+        within(PATIENCE, "the node serves", async || node.status().await.filter(|status| status.state == "serving"))
+            .await;
+    }
+}
+
+/// Starts the stopped first node with nothing in the system's cache. Returns how long it takes to serve.
 async fn start_cold(cluster: &mut Cluster) -> Duration {
     evict(cluster);
     let began = Instant::now();
     cluster.nodes[0].start();
-    within(PATIENCE, "the node serves", async || {
-        cluster.nodes[0].status().await.filter(|status| status.state == "serving")
-    })
-    .await;
+    all_serve(cluster).await;
     began.elapsed()
 }
 
@@ -102,35 +118,67 @@ async fn has_keys(cluster: &Cluster, node: usize, keys: u64) -> u64 {
     within(PATIENCE, "the node has its keys", look).await
 }
 
-/// Writes the keys to the directory of a stopped node, in the order in which clients would.
-fn fill(data: &Path, course: Course) {
-    let dir = DataDir::open(data).expect("the directory of a stopped node");
-    let (mut store, mut syncer) = disk::open(&dir, Default::default(), &Default::default()).expect("its store");
+/// Writes the same records to the directories of the stopped nodes, in the order in which clients would.
+fn fill(cluster: &Cluster, course: Course) {
+    let dirs: Vec<DataDir> = cluster.nodes.iter().map(|node| DataDir::open(&node.data).expect("a directory")).collect();
+    let open = |dir| disk::open(dir, Default::default(), &Default::default()).expect("the store of a stopped node");
+    let mut stores: Vec<_> = dirs.iter().map(open).collect();
     for key in 0..course.keys {
         let (place, record) = record(&Key::new(BUCKET, name(key)), course.value_bytes);
-        store.put(Space::Data, place, record);
-        if key % 2_000 == 0 || key + 1 == course.keys {
-            store.commit().and_then(|_| syncer.sync()).expect("a disk that works");
+        for (store, syncer) in &mut stores {
+            store.put(Space::Data, place.clone(), record.clone());
+            if key % 2_000 == 0 || key + 1 == course.keys {
+                store.commit().and_then(|_| syncer.sync()).expect("a disk that works");
+            }
         }
     }
 }
 
-/// Compares a node of `course.keys` keys with one of a hundredth of them.
-pub async fn grow(course: Course, time: Duration) -> String {
+/// Keeps the files that the nodes have now in the system's cache. Some machines drop unused pages within seconds.
+struct Cached(Child);
+
+impl Cached {
+    fn new(cluster: &Cluster) -> Cached {
+        let mut command = Command::new("stdbuf");
+        command.args(["-oL", "vmtouch", "-l"]).args(cluster.nodes.iter().map(|node| &node.data));
+        let mut cached = Cached(command.stdout(Stdio::piped()).spawn().expect("stdbuf"));
+        let mut lines = cached.0.stdout.take().into_iter().flat_map(|out| BufReader::new(out).lines());
+        let is_locked = lines.any(|line| line.is_ok_and(|line| line.starts_with("LOCKED")));
+        assert!(is_locked, "this needs vmtouch, and the right to lock the nodes' files in memory");
+        cached
+    }
+}
+
+impl Drop for Cached {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+/// Compares `nodes` nodes of `course.keys` keys with as many of a hundredth of them.
+pub async fn grow(course: Course, time: Duration, nodes: usize) -> String {
     let (mut out, mut figures) = (String::new(), Vec::new());
     for course in [Course { keys: course.keys / 100, ..course }, course] {
-        let mut cluster = start(None).await;
+        let mut cluster = if nodes == 1 { start(None).await } else { Cluster::start(Shape::of(nodes)).await };
+        for node in &mut cluster.nodes {
+            node.stop();
+        }
+        fill(&cluster, course);
+        cluster.nodes.iter_mut().for_each(|node| node.start());
+        all_serve(&cluster).await;
         cluster.nodes[0].stop();
-        fill(&cluster.nodes[0].data, course);
         let after_stop = start_cold(&mut cluster).await;
+        let cached = Cached::new(&cluster);
+        cluster.all_reach_each_other().await;
         let get = lap(&cluster, course, Kind::Gets, Until::After(time)).await;
         let put = lap(&cluster, course, Kind::Puts, Until::After(time)).await;
+        drop(cached);
         cluster.nodes[0].kill();
         let (after_kill, memory) = (start_cold(&mut cluster).await, get.resident_bytes_per_node as f64);
         let (put, get) = (put.nodes_cpu_us_per_op, get.nodes_cpu_us_per_op);
         let _ = writeln!(
             out,
-            "{} keys: put {put:.1} us, get {get:.1} us, {:.0} MiB of memory, {:.0} MiB of files, serves {after_stop:.1?} after a stop and {after_kill:.1?} after a kill",
+            "{} keys: put {put:.1} us, get {get:.1} us; a node has {:.0} MiB of memory and {:.0} MiB of files, and serves {after_stop:.1?} after a stop and {after_kill:.1?} after a kill",
             course.keys,
             memory / MIB,
             directory_mib(&cluster)
