@@ -35,7 +35,10 @@ pub const ALONE: &[(&str, Scenario)] = &[
 ];
 
 /// The scenarios that need the programs of an earlier release. They run alone, too.
-pub const RELEASED: &[(&str, Scenario)] = &[("upgrade from the released operator and chart", released::upgrade)];
+pub const RELEASED: &[(&str, Scenario)] = &[
+    ("upgrade from the released operator and chart", released::upgrade),
+    ("a rollout from the released nodes stops where one cannot convert", released::refused_conversion),
+];
 
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
 /// about the same time.

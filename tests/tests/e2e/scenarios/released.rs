@@ -10,7 +10,7 @@ use crate::kube::{apply, eventually, helm, kubectl, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
 use crate::report::say;
-use crate::site::{PATIENCE, Site, name};
+use crate::site::{PATIENCE, Site, image, name};
 
 /// The version that the programs of the release report.
 const RELEASED: &str = "0.1.0";
@@ -41,6 +41,39 @@ pub fn upgrade(operator: &Operator) {
     go_back(&site);
     site.end();
     operator.install();
+}
+
+/// The first pod is slow and may not take enough memory for its index. Then it gets what it asks for.
+pub fn refused_conversion(_: &Operator) {
+    let site = Site::new("cramped");
+    site.apply(&format!("driftkv:{RELEASED}"), "");
+    run_by(&site, RELEASED);
+    Load::run_for(&site, "before", 20, "");
+    let (ring, pods) = (site.ring(), site.uids());
+    let limited = |bytes: &str| {
+        let variable = format!("{{name: DRIFTKV_INDEX_BYTES_MAX, value: {bytes}}}");
+        format!("templates: {{pod: {{spec: {{containers: [{{name: node, env: [{variable}]}}]}}}}}}")
+    };
+    site.apply(&image(), &format!("resources: {{limits: {{cpu: 30m}}}}\n{}", limited("1KiB")));
+    let said = |words: &str| {
+        let look = || {
+            let conditions = site.seen()["status"]["conditions"].clone();
+            let mut messages = conditions.as_array().into_iter().flatten().filter_map(|it| it["message"].as_str());
+            messages.find(|message| message.contains(words)).map(str::to_owned).ok_or_else(|| conditions.to_string())
+        };
+        say(eventually(&format!("the status says {words:?}"), PATIENCE, look).0);
+    };
+    said("%");
+    said("cannot convert its data");
+    assert_eq!(site.says("Degraded", "True", PATIENCE), "CannotConvert");
+    said("The rollout has stopped");
+    site.says("Available", "True", PATIENCE);
+    assert_eq!(site.uids().iter().filter(|pod| pods.contains(pod)).count(), 2, "the other pods stay");
+    site.apply(&image(), &limited("64MiB"));
+    run_by(&site, CURRENT);
+    assert_eq!(site.ring(), ring, "the same nodes and data");
+    Load::check_again(&site, "before");
+    site.end();
 }
 
 /// Follows the manual: each pod that the old release cannot start loses its claim.
