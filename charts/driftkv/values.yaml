@@ -20,7 +20,7 @@ watch:
 
 crds:
   # Install and upgrade the CustomResourceDefinition with the release. If this is off, apply
-  # crds/driftkv.io_kvclusters.yaml yourself before each install and upgrade.
+  # the files in crds/ yourself before each install and upgrade.
   enabled: true
   # Keep the CRD, and with it every KVCluster, when the release is uninstalled.
   keep: true

@@ -1,12 +1,15 @@
-//! The `KVCluster` resource on Kubernetes: its CustomResourceDefinition and its status.
+//! The resources `KVCluster` and `KVBackup` on Kubernetes: their CustomResourceDefinitions and their status.
 //! Not here: the fields of its spec (`spec.rs`).
 
 use kube::CustomResourceExt;
 use serde_json::Value;
 
+mod backup;
 mod chaos;
+pub mod snapshot;
 mod status;
 
+pub use backup::{BackupPhase, KVBackup, KVBackupSpec, KVBackupStatus, LABEL_SCHEDULED};
 pub use chaos::{ChaosKill, ChaosPhase, ChaosState, ChaosStatus, ChaosTarget};
 pub use status::{Endpoints, KVClusterStatus, NodeStatus, Phase, ZoneSource};
 
@@ -29,6 +32,17 @@ pub fn crd_yaml() -> Result<String, Box<dyn std::error::Error>> {
         bound_amounts(schema);
     }
     let header = "# `make fix` writes this file. Change operator/src/spec.rs instead.\n";
+    Ok(format!("{header}{}", serde_saphyr::to_string(&crd)?))
+}
+
+/// The CustomResourceDefinition of backups as YAML, which is the text of `crds/driftkv.io_kvbackups.yaml`.
+pub fn backup_crd_yaml() -> Result<String, Box<dyn std::error::Error>> {
+    let mut crd = serde_json::to_value(KVBackup::crd())?;
+    make_structural(&mut crd);
+    // Helm and Flux take an object without a status for ready.
+    let status = crd.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status");
+    status.and_then(Value::as_object_mut).ok_or("no status")?.insert("default".to_owned(), serde_json::json!({}));
+    let header = "# `make fix` writes this file. Change operator/src/crd/backup.rs instead.\n";
     Ok(format!("{header}{}", serde_saphyr::to_string(&crd)?))
 }
 

@@ -17,14 +17,18 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
+mod backups;
 mod pods;
 mod resources;
 mod storage;
 mod templates;
 
+pub use backups::BackupsSpec;
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use resources::{Claim, Resources};
 pub use storage::StorageSpec;
+#[cfg(feature = "crd")]
+pub(crate) use templates::any_fields;
 pub use templates::{Optional, Template, Templates};
 
 #[cfg(feature = "crd")]
@@ -185,6 +189,14 @@ pub struct KVClusterSpec {
             .message("restoreFrom must be the name of a backup (a-z and 0-9, with - only in between)"))
     )]
     pub restore_from: Option<String>,
+    /// Whether the restore goes on although snapshots are missing, or were not taken under one hold.
+    /// The default is false. With true, acknowledged writes may be lost.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub restore_accepts_loss: bool,
+    /// When backups are made, and how many stay.
+    /// By default there are only those that a person asks for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<BackupsSpec>,
     /// Limits on the sizes of keys, values and hints, and on the use of the disk.
     #[serde(default)]
     pub limits: LimitsSpec,

@@ -171,3 +171,17 @@ groups:
     annotations:
       summary: "No pass over {{ $labels.namespace }}/{{ $labels.cluster }} has succeeded for ten minutes"
       runbook_url: docs/troubleshooting.md#passes-fail
+  - alert: DriftkvBackupFailed
+    expr: max by (namespace, cluster) (driftkv_operator_backup_failed) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The last backup of {{ $labels.namespace }}/{{ $labels.cluster }} failed, or its schedule is refused"
+      runbook_url: docs/troubleshooting.md#backups-fail-or-are-overdue
+  - alert: DriftkvBackupOverdue
+    expr: time() - max by (namespace, cluster) (driftkv_operator_backup_due_timestamp_seconds) > 7200
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: "A good backup of {{ $labels.namespace }}/{{ $labels.cluster }} has been due for two hours"
+      runbook_url: docs/troubleshooting.md#backups-fail-or-are-overdue

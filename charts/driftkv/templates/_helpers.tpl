@@ -79,8 +79,15 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
   resources: [kvclusters]
   verbs: [get, list, watch]
 - apiGroups: [driftkv.io]
-  resources: [kvclusters/status]
+  resources: [kvclusters/status, kvbackups/status]
   verbs: [patch]
+# A schedule makes backups, and deletes its own old ones with their snapshots.
+- apiGroups: [driftkv.io]
+  resources: [kvbackups]
+  verbs: [list, watch, create, delete]
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshots]
+  verbs: [list, create, delete]
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
@@ -90,13 +97,10 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]
-# Claims are enlarged, and made from the snapshots of a backup. Neither kind is ever deleted.
+# Claims are enlarged, and made from the snapshots of a backup. They are never deleted.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, create, patch]
-- apiGroups: [snapshot.storage.k8s.io]
-  resources: [volumesnapshots]
-  verbs: [list, create]
 # The admin token of each cluster: made, rotated, never listed.
 - apiGroups: [""]
   resources: [secrets]

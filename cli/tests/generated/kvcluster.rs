@@ -1,4 +1,4 @@
-//! The reference of the KVCluster, from the schema of its CustomResourceDefinition.
+//! The reference of the KVCluster or the KVBackup, from the schema of its CustomResourceDefinition.
 //! Each object gets a section with a table of its fields, and the rules that span several of them.
 
 use serde_json::Value;
@@ -6,9 +6,9 @@ use serde_json::Value;
 use crate::markdown::{Page, code, lines, link, table};
 use crate::schema::{description, fields, kind, limits, literal, rules};
 
-/// The text of `docs/reference/kvcluster.md`.
-pub fn page() -> String {
-    let crd: Value = serde_saphyr::from_str(&driftkv_operator::crd::crd_yaml().unwrap()).unwrap();
+/// The text of the page for this CRD.
+pub fn page(crd: &str) -> String {
+    let crd: Value = serde_saphyr::from_str(crd).unwrap();
     let (spec, version) = (&crd["spec"], &crd["spec"]["versions"][0]);
     let api = format!("{}/{}", spec["group"].as_str().unwrap(), version["name"].as_str().unwrap());
     let introduction = format!(
@@ -17,7 +17,8 @@ pub fn page() -> String {
         literal(&spec["names"]["kind"]),
         literal(&spec["names"]["shortNames"][0]),
     );
-    let mut page = Page::new("KVCluster", "operator/src/spec.rs or operator/src/crd/", &introduction);
+    let mut page =
+        Page::new(spec["names"]["kind"].as_str().unwrap(), "operator/src/spec.rs or operator/src/crd/", &introduction);
     describe(&mut page, "", &version["schema"]["openAPIV3Schema"]);
     page.finish()
 }

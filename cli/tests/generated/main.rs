@@ -42,6 +42,9 @@ fn the_crd_and_its_copy_in_the_chart_are_those_of_the_types() {
     keep("crds/driftkv.io_kvclusters.yaml", &crd);
     // Helm reads no file outside of its chart.
     keep("charts/driftkv/files/kvclusters.yaml", &crd);
+    let crd = driftkv_operator::crd::backup_crd_yaml().unwrap();
+    keep("crds/driftkv.io_kvbackups.yaml", &crd);
+    keep("charts/driftkv/files/kvbackups.yaml", &crd);
 }
 
 #[test]
@@ -56,7 +59,9 @@ fn the_reference_of_the_commands_is_that_of_their_flags() {
 
 #[test]
 fn the_reference_of_the_kvcluster_is_that_of_the_crd() {
-    keep("docs/reference/kvcluster.md", &kvcluster::page());
+    let (cluster, backup) = (driftkv_operator::crd::crd_yaml(), driftkv_operator::crd::backup_crd_yaml());
+    keep("docs/reference/kvcluster.md", &kvcluster::page(&cluster.unwrap()));
+    keep("docs/reference/kvbackup.md", &kvcluster::page(&backup.unwrap()));
 }
 
 #[test]

@@ -25,6 +25,17 @@ pub const FORGET_AFTER: Duration = Duration::from_secs(300);
 
 type Labels = Vec<(&'static str, String)>;
 
+/// What the metrics say about the backups of one cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BackupFigures {
+    /// When the newest completed KVBackup began.
+    pub last_good: Option<Timestamp>,
+    /// Whether the last backup failed, or the schedule cannot be followed.
+    pub has_failed: bool,
+    /// When the schedule wants, or wanted, the next good backup.
+    pub due: Option<Timestamp>,
+}
+
 /// All metrics of the operator. Clones share them.
 #[derive(Clone)]
 pub struct Metrics {
@@ -36,6 +47,9 @@ pub struct Metrics {
     nodes: Family<Labels, Gauge>,
     conditions: Family<Labels, Gauge>,
     success: Family<Labels, Gauge<f64, AtomicU64>>,
+    backup_success: Family<Labels, Gauge>,
+    backup_failed: Family<Labels, Gauge>,
+    backup_due: Family<Labels, Gauge>,
     seen: Arc<Mutex<BTreeMap<(String, String), Instant>>>,
 }
 
@@ -50,6 +64,9 @@ impl Default for Metrics {
             nodes: Family::default(),
             conditions: Family::default(),
             success: Family::default(),
+            backup_success: Family::default(),
+            backup_failed: Family::default(),
+            backup_due: Family::default(),
             seen: Arc::default(),
             seconds: seconds.clone(),
             registry: Arc::default(),
@@ -62,6 +79,20 @@ impl Default for Metrics {
         registry.register("cluster_condition", "1 if the condition is True", metrics.conditions.clone());
         let success = metrics.success.clone();
         registry.register_with_unit("last_success_timestamp", "When a pass last succeeded", Unit::Seconds, success);
+        let (success, due) = (metrics.backup_success.clone(), metrics.backup_due.clone());
+        registry.register_with_unit(
+            "backup_last_success_timestamp",
+            "When the last good backup began",
+            Unit::Seconds,
+            success,
+        );
+        registry.register_with_unit(
+            "backup_due_timestamp",
+            "When the next good backup is or was due",
+            Unit::Seconds,
+            due,
+        );
+        registry.register("backup_failed", "1 if the last backup failed", metrics.backup_failed.clone());
         Metrics { registry: Arc::new(registry), ..metrics }
     }
 }
@@ -104,6 +135,18 @@ impl Metrics {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(key, Instant::now());
     }
 
+    /// Updates the metrics of one cluster's backups.
+    pub fn tell_backups(&self, names: &Names, figures: BackupFigures) {
+        let labels: Labels = vec![("namespace", names.namespace.clone()), ("cluster", names.cluster.clone())];
+        for (family, time) in [(&self.backup_success, figures.last_good), (&self.backup_due, figures.due)] {
+            match time {
+                Some(time) => drop(family.get_or_create(&labels).set(time.as_second())),
+                None => drop(family.remove(&labels)),
+            }
+        }
+        self.backup_failed.get_or_create(&labels).set(i64::from(figures.has_failed));
+    }
+
     /// Records whether this process holds the lease.
     pub fn lead(&self, leads: bool) {
         self.leader.set(i64::from(leads));
@@ -127,10 +170,15 @@ impl Metrics {
                 for state in ["desired", "ready", "updated"] {
                     self.nodes.remove(&with("state", state));
                 }
-                for kind in ["Available", "Progressing", "Degraded", "Ready", CHAOS_ACTIVE] {
+                for kind in
+                    ["Available", "Progressing", "Degraded", "Ready", "Reaping", "BackedUp", "Scheduled", CHAOS_ACTIVE]
+                {
                     self.conditions.remove(&with("type", kind));
                 }
                 self.success.remove(&base);
+                for family in [&self.backup_success, &self.backup_failed, &self.backup_due] {
+                    family.remove(&base);
+                }
             }
             is_kept
         });

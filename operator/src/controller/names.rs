@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use kube::ResourceExt;
 
-use crate::crd::{Endpoints, KVCluster};
+use crate::crd::{Endpoints, KVCluster, snapshot};
 
 /// The field manager of every write, and the value of `app.kubernetes.io/managed-by`.
 pub const MANAGER: &str = "driftkv-operator";
 /// The label with the name of the cluster, on each of its objects.
-pub const LABEL_CLUSTER: &str = "driftkv.io/cluster";
+pub const LABEL_CLUSTER: &str = snapshot::LABEL_CLUSTER;
 /// The label on the headless Service, by which a ServiceMonitor selects it.
 pub const LABEL_SERVICE: &str = "driftkv.io/service";
 /// The annotation with a hash of everything that was asked for, on each object. It shows when a
@@ -32,7 +32,7 @@ pub const ANNOTATION_ROTATE: &str = "driftkv.io/rotate";
 /// The last value of [`ANNOTATION_ROTATE`] that was obeyed.
 pub const ANNOTATION_ROTATED: &str = "driftkv.io/rotated";
 /// The annotation that asks for a backup of this name, on a KVCluster, and the label of its snapshots.
-pub const BACKUP: &str = "driftkv.io/backup";
+pub const BACKUP: &str = snapshot::LABEL_BACKUP;
 /// The label with the zone of a machine or pod, as Kubernetes defines it.
 pub const LABEL_ZONE: &str = "topology.kubernetes.io/zone";
 

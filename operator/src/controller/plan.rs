@@ -20,7 +20,9 @@ mod moved;
 mod opening;
 mod quantity;
 mod reaping;
+pub mod restore;
 mod rollout;
+pub mod schedule;
 mod shape;
 mod status;
 #[cfg(test)]

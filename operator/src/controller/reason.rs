@@ -58,6 +58,12 @@ reasons! {
     BackupDone,
     /// The backup was given up.
     BackupFailed,
+    /// Snapshots with the name of the backup exist already. Nothing was changed.
+    BackupNameUsed,
+    /// Backups are made as `spec.backups` says.
+    BackupScheduled,
+    /// The schedule cannot be followed. The message says why.
+    ScheduleRefused,
     /// Some nodes were away, and are coming back.
     Recovering,
     /// The annotation `driftkv.io/paused` stops all changes.

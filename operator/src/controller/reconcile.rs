@@ -17,6 +17,7 @@ use kube::runtime::events::Recorder;
 use kube::{Client, Resource};
 use serde::Serialize;
 use serde_json::json;
+use tokio::sync::watch;
 
 use super::apply;
 use super::backup;
@@ -57,6 +58,8 @@ pub struct Context {
     pub term: Term,
     /// Whether experiments are allowed (`--allow-chaos`).
     pub allows_chaos: bool,
+    /// Tells all watches that a person has asked for a backup.
+    pub backup_asked: watch::Sender<()>,
     /// The newest generation of each KVCluster that was read.
     newest: Newest,
     /// The terms that the nodes of each KVCluster need, if they are above that of the lease.
@@ -83,6 +86,7 @@ impl Context {
             traces,
             term,
             allows_chaos,
+            backup_asked: watch::Sender::new(()),
             newest,
             terms,
             homes,
@@ -234,7 +238,7 @@ async fn pass(
     let acts = async {
         backup::claim_copies(client, &inputs, &plan).await?;
         apply::apply(client, admin, names, &mut plan, done).await?;
-        backup::pass(client, admin, &inputs, &mut plan, done).await?;
+        context.metrics.tell_backups(names, backup::pass(client, admin, &inputs, &mut plan, done).await?);
         let tokens = &ready.speaker.tokens;
         let do_all_answer = observed.nodes.len() == inputs.replicas() as usize;
         if tokens.are_several() && do_all_answer && !ready.speaker.needed_older() && !inputs.is_paused() {

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{join, join_all, try_join_all};
+use futures_util::{StreamExt, stream};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service, ServiceAccount};
@@ -20,9 +20,11 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
+use super::backup::alone;
 use super::error::{Error, call};
 use super::names::{LABEL_CLUSTER, MANAGER};
 use super::reconcile::{Context, Guarded, on_error, reconcile};
+use crate::crd::KVBackup;
 
 /// How many passes may run at a time.
 const PASSES_MAX: u16 = 8;
@@ -31,6 +33,8 @@ const DEBOUNCE: Duration = Duration::from_millis(100);
 
 /// How long to wait before listing KVClusters again.
 const LIST_PAUSE: Duration = Duration::from_secs(2);
+/// How long to wait before listing KVBackups again.
+const BACKUPS_PAUSE: Duration = Duration::from_secs(15);
 
 /// A client for the API server without retries of its own. `error::call` adds a deadline to each
 /// call.
@@ -74,7 +78,27 @@ fn scopes(namespaces: &[String]) -> Vec<Option<&str>> {
 
 /// Watches `namespaces`, or all namespaces if the list is empty, until `stop` turns true.
 pub async fn run(context: Arc<Context>, namespaces: &[String], stop: watch::Receiver<bool>) {
-    join_all(scopes(namespaces).into_iter().map(|scope| watch_one(Arc::clone(&context), scope, stop.clone()))).await;
+    let both = |scope| {
+        join(
+            watch_one(Arc::clone(&context), scope, stop.clone()),
+            watch_backups(Arc::clone(&context), scope, stop.clone()),
+        )
+    };
+    join_all(scopes(namespaces).into_iter().map(both)).await;
+}
+
+/// Watches KVBackups once their CRD and the right to read them exist. They have a controller of their own, because a
+/// watch that fails delays all others of its controller.
+async fn watch_backups(context: Arc<Context>, scope: Option<&str>, mut stop: watch::Receiver<bool>) {
+    let backups = api::<KVBackup>(&context.client, scope);
+    while call("list KVBackups", backups.list(&ListParams::default().limit(1))).await.is_err() {
+        if tokio::time::timeout(BACKUPS_PAUSE, stop.wait_for(|stop| *stop)).await.is_ok() {
+            return;
+        }
+    }
+    let stopped = async move { drop(stop.wait_for(|stop| *stop).await) };
+    let controller = Controller::new(backups, watcher::Config::default()).with_config(Config::default().concurrency(1));
+    controller.graceful_shutdown_on(stopped).run(alone::look, alone::on_error, context).count().await;
 }
 
 fn api<K>(client: &Client, scope: Option<&str>) -> Api<K>
@@ -103,7 +127,10 @@ async fn watch_one(context: Arc<Context>, scope: Option<&str>, mut stop: watch::
     let controller = watching::<ServiceAccount>(controller, &client, scope, ours());
     let controller = watching::<NetworkPolicy>(controller, &client, scope, ours());
     let controller = watching::<PodDisruptionBudget>(controller, &client, scope, ours());
-    let passes = controller.graceful_shutdown_on(stopped).run(reconcile, on_error, context);
+    let asked = stream::unfold(context.backup_asked.subscribe(), async |mut asked| {
+        asked.changed().await.ok().map(|()| ((), asked))
+    });
+    let passes = controller.reconcile_all_on(asked).graceful_shutdown_on(stopped).run(reconcile, on_error, context);
     passes
         .for_each(|outcome| async move {
             // `on_error` has already logged the errors of passes. These are errors of the watches.

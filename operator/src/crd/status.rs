@@ -40,7 +40,8 @@ pub struct KVClusterStatus {
     /// - Degraded: something is wrong.
     /// - Ready: all of the spec is true now.
     /// - ChaosActive: faults are being injected. It exists once an experiment was requested.
-    /// - BackedUp: the last backup is ready to use. It exists once a backup was requested.
+    /// - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
+    /// - Scheduled: backups are made as `spec.backups` says.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
 use super::words::{
-    is_class, is_domain, is_duration, is_endpoint, is_image, is_key, is_label, is_share, is_size, is_value,
+    is_class, is_domain, is_duration, is_endpoint, is_image, is_key, is_label, is_schedule, is_share, is_size, is_value,
 };
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
-use crate::spec::{Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, Toleration, TracingSpec};
+use crate::spec::{BackupsSpec, Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, Toleration, TracingSpec};
 
 /// How a manifest says what `--ttl never` says.
 pub(super) const NO_TTL: &str = "leave the field out if values should never expire";
@@ -38,6 +38,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     problems.text("spec.defaultTtl", spec.default_ttl.as_deref(), 24, is_duration, &format!("{duration}; {NO_TTL}"));
     problems.text("spec.reapAfter", spec.reap_after.as_deref(), 24, is_duration, duration);
     problems.storage(spec);
+    problems.backups(spec.backups.as_ref());
     problems.reserved(spec.limits.disk_bytes_reserved);
     problems.zones(&spec.zones);
     let image = "a reference such as registry.example/driftkv:1.2.3, without spaces, 1 to 1024 characters";
@@ -107,6 +108,13 @@ impl Problems {
         self.text("spec.storage.snapshotClassName", class, NAME_MAX, is_class, allowed);
         let allowed = "the name of a backup (a-z and 0-9, with - only in between)";
         self.text("spec.restoreFrom", spec.restore_from.as_deref(), 63, is_label, allowed);
+    }
+
+    fn backups(&mut self, backups: Option<&BackupsSpec>) {
+        let Some(BackupsSpec { schedule, keep }) = backups else { return };
+        let allowed = "a time in the five fields of cron, such as '30 2 * * *', or a word such as @daily";
+        self.text("spec.backups.schedule", Some(schedule), 200, is_schedule, allowed);
+        self.check((1..=1_000).contains(keep), || format!("spec.backups.keep is {keep}; allowed is 1 to 1000"));
     }
 
     fn reserved(&mut self, bytes: Option<u64>) {

@@ -65,6 +65,13 @@ pub(super) fn is_endpoint(text: &str) -> bool {
     })
 }
 
+/// Whether `text` has the form of a time of cron. Only the operator reads its fields.
+pub(super) fn is_schedule(text: &str) -> bool {
+    let is_word = |word: &str| !word.is_empty() && word.bytes().all(|letter| letter.is_ascii_lowercase());
+    let fields = text.split(' ').filter(|field| !field.is_empty()).count();
+    text.strip_prefix('@').is_some_and(is_word) || (fields == 5 && text.trim_matches(' ') == text)
+}
+
 /// A share in percent.
 pub(super) fn is_share(text: &str) -> bool {
     let are_digits =

@@ -75,6 +75,6 @@ pub enum Optional {
 }
 
 #[cfg(feature = "crd")]
-fn any_fields(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn any_fields(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }

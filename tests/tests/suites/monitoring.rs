@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use driftkv_operator::controller::metrics::Metrics;
+use driftkv_operator::controller::metrics::{BackupFigures, Metrics};
 use driftkv_operator::controller::names::Names;
 use driftkv_operator::crd::KVClusterStatus;
 use driftkv_proto::v1::ErrorCode;
@@ -72,7 +72,9 @@ fn of_operator() -> Families {
         observed_generation: None,
     };
     let status = KVClusterStatus { conditions: vec![condition], ..KVClusterStatus::default() };
-    metrics.tell(&Names { cluster: "demo".to_owned(), namespace: "db".to_owned() }, 3, &status, true);
+    let (names, now) = (Names { cluster: "demo".to_owned(), namespace: "db".to_owned() }, Some(Timestamp::now()));
+    metrics.tell(&names, 3, &status, true);
+    metrics.tell_backups(&names, BackupFigures { last_good: now, has_failed: false, due: now });
     let page = metrics.page().unwrap();
     let mut families = Families::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {

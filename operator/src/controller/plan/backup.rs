@@ -3,19 +3,78 @@
 //! - A backup counts only if every member showed the same hold before the first snapshot and after the last.
 //! - No hold begins once a snapshot exists, because a node may have deleted data in between.
 //! - The hold ends only after the status says that the snapshots are taken, or that they failed.
+//! - Snapshots of another cluster or another hold never count as those of this backup.
 //!
 //! Not here: the calls (`controller/backup.rs`).
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt;
 use twox_hash::XxHash3_64;
 
-use super::Inputs;
 use super::members::serving;
+use super::{Inputs, hex};
+use crate::controller::names::BACKUP;
 use crate::controller::reason::Reason;
-use crate::controller::snapshots::Snapshots;
+use crate::crd::KVBackup;
+use crate::crd::snapshot::{Snapshot, Snapshots, is_whole};
 use crate::manifest::words::is_label;
 
-/// The type of the condition that reports the last backup.
+/// The type of the condition that reports the backup of the annotation.
 pub const BACKED_UP: &str = "BackedUp";
+
+/// A backup that a KVBackup or the annotation asks for.
+#[derive(Clone, Copy, Debug)]
+pub struct Asked<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// The id of its hold. It is never 0, and every operator computes the same one.
+    pub hold: u64,
+    /// How far its status says that it is.
+    pub stage: Option<Reason>,
+    /// Its KVBackup. `None`: the annotation asks for it.
+    pub object: Option<&'a KVBackup>,
+}
+
+fn hold_id(uid: &str, name: &str) -> u64 {
+    XxHash3_64::oneshot(format!("{uid}/{name}").as_bytes()) | 1
+}
+
+fn reason_of(said: &Condition) -> Option<Reason> {
+    Reason::ALL.iter().copied().find(|reason| reason.to_string() == said.reason)
+}
+
+impl<'a> Asked<'a> {
+    /// The backup that the annotation of the cluster asks for.
+    pub fn by_annotation(inputs: &Inputs<'a>) -> Option<Asked<'a>> {
+        let name = inputs.cluster.annotations().get(BACKUP)?;
+        let mut conditions = inputs.cluster.status.iter().flat_map(|status| &status.conditions);
+        let said = conditions.find(|said| said.type_ == BACKED_UP && said.message.starts_with(&title(name)));
+        Some(Asked { name, hold: hold_id(inputs.uid(), name), stage: said.and_then(reason_of), object: None })
+    }
+
+    /// The backup that `object` asks for.
+    pub fn by(object: &'a KVBackup) -> Asked<'a> {
+        let [name, uid] = [&object.metadata.name, &object.metadata.uid].map(|text| text.as_deref().unwrap_or_default());
+        let stage = object.status.as_ref().and_then(|status| reason_of(status.conditions.first()?));
+        Asked { name, hold: hold_id(uid, name), stage, object: Some(object) }
+    }
+
+    /// Whether its snapshots are still to be taken, so that it needs its hold.
+    pub fn needs_hold(&self) -> bool {
+        matches!(self.stage, None | Some(Reason::BackupRunning))
+    }
+
+    /// Whether nothing more will happen to it.
+    pub fn is_over(&self) -> bool {
+        !self.needs_hold() && self.stage != Some(Reason::BackupTaken)
+    }
+
+    /// The ordinals of the nodes that are under its hold.
+    pub fn held(&self, inputs: &Inputs<'_>) -> Vec<u32> {
+        let held = inputs.observed.nodes.iter().filter(|(_, node)| inputs.hold_of(node) == Some(self.hold));
+        held.map(|(ordinal, _)| *ordinal).collect()
+    }
+}
 
 /// One step of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,21 +101,9 @@ impl BackupPlan {
     }
 }
 
-/// The id of the hold. It is never 0, and every operator computes the same one.
-pub fn hold_id(inputs: &Inputs<'_>, name: &str) -> u64 {
-    XxHash3_64::oneshot(format!("{}/{name}", inputs.uid()).as_bytes()) | 1
-}
-
-/// How the messages about this backup begin. The status knows by that which backup it describes.
+/// How the messages about this backup begin. The status of a cluster knows by that which backup it describes.
 pub fn title(name: &str) -> String {
     format!("Backup {name:.64} ")
-}
-
-/// How far the status says that this backup is.
-pub fn stage(inputs: &Inputs<'_>, name: &str) -> Option<Reason> {
-    let mut conditions = inputs.cluster.status.as_ref()?.conditions.iter();
-    let said = conditions.find(|said| said.type_ == BACKED_UP && said.message.starts_with(&title(name)))?;
-    Reason::ALL.iter().copied().find(|reason| reason.to_string() == said.reason)
 }
 
 /// Why no backup can have this name.
@@ -65,23 +112,33 @@ pub fn refusal(inputs: &Inputs<'_>, name: &str) -> Option<BackupPlan> {
         return Some(BackupPlan::failure("its name must have 1 to 63 characters (a-z and 0-9, with - in between)"));
     }
     let is_origin = inputs.cluster.spec.restore_from.as_deref() == Some(name);
-    is_origin.then(|| BackupPlan::failure("this cluster was restored from a backup of that name"))
+    is_origin.then(|| name_used("the backup that this cluster was restored from"))
 }
 
-/// The next step of a backup that has neither succeeded nor failed yet.
-pub fn next(inputs: &Inputs<'_>, name: &str, snapshots: &Snapshots) -> BackupPlan {
+fn name_used(by: &str) -> BackupPlan {
+    let words = format!("was not made, because its name is that of {by}. Nothing was changed. Use a new name.");
+    BackupPlan::say(Reason::BackupNameUsed, words)
+}
+
+/// The next step of a backup that is not over. `obstacle`: what it must wait for before it takes a hold.
+pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obstacle: Option<&str>) -> BackupPlan {
+    if let Some(other) = snapshots.values().find(|snapshot| is_foreign(inputs, backup, snapshot)) {
+        return of_another(inputs, backup, snapshots, other);
+    }
     let trouble = snapshots.values().find_map(|snapshot| snapshot.error.as_ref());
     let trouble = trouble.map(|error| format!(" (the storage driver says: {error})")).unwrap_or_default();
-    if stage(inputs, name) == Some(Reason::BackupTaken) {
+    if backup.stage == Some(Reason::BackupTaken) {
         return finish(snapshots, &trouble);
     }
-    let id = hold_id(inputs, name);
-    let unheld = serving(inputs).filter(|(_, node)| inputs.hold_of(node) != Some(id));
+    let unheld = serving(inputs).filter(|(_, node)| inputs.hold_of(node) != Some(backup.hold));
     let unheld: Vec<u32> = unheld.map(|(ordinal, _)| ordinal).collect();
     if !snapshots.is_empty() && !unheld.is_empty() {
-        return BackupPlan::failure(&format!("its name was used before, or its snapshots outlasted the hold{trouble}"));
+        return BackupPlan::failure(&format!("the hold ended before its snapshots were taken{trouble}"));
     }
     let running = |words: &str| BackupPlan::say(Reason::BackupRunning, words);
+    if let Some(obstacle) = obstacle {
+        return running(&format!("waits for {obstacle}."));
+    }
     // A restore gives the copies to the ordinals from 0 on.
     let count = serving(inputs).zip(0..).take_while(|((ordinal, _), place)| ordinal == place).count();
     let is_at_rest = inputs
@@ -91,6 +148,9 @@ pub fn next(inputs: &Inputs<'_>, name: &str, snapshots: &Snapshots) -> BackupPla
         .is_some_and(|layout| layout.members.len() == count && layout.slots_left == 0 && layout.leaving.is_empty());
     if !is_at_rest {
         return running("waits until all members serve and no partition moves.");
+    }
+    if let Some(other) = serving(inputs).find_map(|(_, node)| inputs.hold_of(node).filter(|id| *id != backup.hold)) {
+        return running(&format!("waits until the hold {other:016x} of another backup has ended."));
     }
     if !unheld.is_empty() {
         return BackupPlan { hold: unheld, ..running("puts the nodes under a hold.") };
@@ -102,9 +162,40 @@ pub fn next(inputs: &Inputs<'_>, name: &str, snapshots: &Snapshots) -> BackupPla
     BackupPlan { take, ..running(&format!("waits for its VolumeSnapshots{trouble}.")) }
 }
 
+fn is_older_than_cluster(inputs: &Inputs<'_>, snapshot: &Snapshot) -> bool {
+    inputs.cluster.creation_timestamp().is_some_and(|created| snapshot.created_at <= created.0)
+}
+
+/// Whether somebody else asked for this snapshot. An annotation that comes back to a name has the same hold again.
+fn is_foreign(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshot: &Snapshot) -> bool {
+    let is_ours = match snapshot.hold {
+        Some(hold) => hold == backup.hold,
+        // An operator of 0.2.0 may have begun this backup.
+        None => backup.object.is_none() && !is_older_than_cluster(inputs, snapshot),
+    };
+    let has_begun = backup.stage.is_some() || !backup.held(inputs).is_empty();
+    !(is_ours && has_begun && snapshot.cluster.as_ref() == Some(&inputs.names.cluster))
+}
+
+/// A manifest with the annotation that is applied again finds its backup done. Otherwise the name is used.
+fn of_another(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, other: &Snapshot) -> BackupPlan {
+    let is_ours = other.cluster.as_ref() == Some(&inputs.names.cluster);
+    if backup.object.is_none() && is_ours && is_whole(snapshots) && is_older_than_cluster(inputs, other) {
+        let Some(layout) = &inputs.observed.layout else {
+            return BackupPlan::say(Reason::BackupRunning, "waits until the nodes say whose data they have.");
+        };
+        if other.cluster_id.as_ref().is_none_or(|id| *id == hex(&layout.cluster_id)) {
+            return BackupPlan::say(Reason::BackupDone, format!("is ready to use. It is from {}.", other.created_at));
+        }
+    }
+    let whose = other.cluster.as_ref().map(|cluster| format!(" of {cluster}")).unwrap_or_default();
+    let what = if is_whole(snapshots) { "a whole backup" } else { "VolumeSnapshots" };
+    name_used(&format!("{what}{whose} from {}", other.created_at))
+}
+
 fn finish(snapshots: &Snapshots, trouble: &str) -> BackupPlan {
     let count = snapshots.len();
-    if snapshots.values().next().is_none_or(|first| first.nodes as usize != count) {
+    if snapshots.values().next().is_none_or(|first| first.nodes.map(|nodes| nodes as usize) != Some(count)) {
         return BackupPlan::failure("some of its VolumeSnapshots were deleted");
     }
     match snapshots.values().all(|snapshot| snapshot.is_ready) {

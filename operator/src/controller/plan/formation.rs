@@ -16,6 +16,7 @@ use driftkv_admin::NodeState;
 use driftkv_proto::v1::{BootstrapRequest, Layout, Member, Mode, RestoreRequest, RestoredMember, StatusReply};
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
+use super::restore::ACCEPT;
 use super::{Bootstrap, Inputs, Request, Step, lost, moved, volumes};
 use crate::controller::reason::Reason;
 
@@ -43,7 +44,7 @@ pub(super) fn form(inputs: &Inputs<'_>) -> Formation {
     let has_data = nodes.values().any(|node| !node.cluster_id.is_empty());
     match (ids.as_slice(), has_data) {
         ([] | [_], _) if nodes.values().any(|node| node.state() == NodeState::Restoring) => {
-            Formation::Restoring(restore(inputs))
+            without_copy(inputs).unwrap_or_else(|| Formation::Restoring(restore(inputs)))
         }
         ([], _) => first(inputs),
         ([_], true) => match &inputs.observed.layout {
@@ -97,6 +98,18 @@ fn first(inputs: &Inputs<'_>) -> Formation {
     Formation::Bootstrap(Bootstrap { request, ips, is_resumed: false })
 }
 
+/// Refuses a restore in which a node has an empty volume, unless the spec accepts that.
+fn without_copy(inputs: &Inputs<'_>) -> Option<Formation> {
+    let is_open = inputs.observed.layout.is_none() && !inputs.cluster.spec.restore_accepts_loss;
+    let mut nodes = inputs.observed.nodes.iter().filter(|_| is_open);
+    let (ordinal, _) = nodes.find(|(_, node)| node.state() == NodeState::Empty)?;
+    let words = format!(
+        "The volume of {} has no copy on it. Restore the backup again into a KVCluster with another name. {ACCEPT}.",
+        inputs.names.node(*ordinal)
+    );
+    Some(Formation::Refused(Reason::RestoreRefused, words))
+}
+
 fn restore(inputs: &Inputs<'_>) -> Step {
     if let Some(missing) = missing(inputs) {
         return Step::wait(Reason::Restoring, missing);
@@ -111,7 +124,8 @@ fn restore(inputs: &Inputs<'_>) -> Step {
         hold: node.hold.map_or(0, |hold| hold.id),
         layout_version: node.layout_version,
     });
-    let request = Request::Restore(RestoreRequest { members: members.collect(), accept_loss: false });
+    let accept_loss = inputs.cluster.spec.restore_accepts_loss;
+    let request = Request::Restore(RestoreRequest { members: members.collect(), accept_loss });
     let newest = nodes
         .iter()
         .max_by_key(|(_, node)| node.layout_version)

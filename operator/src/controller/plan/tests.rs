@@ -8,6 +8,7 @@ mod drift;
 mod members;
 mod opening;
 mod rollout;
+mod schedule;
 mod status;
 mod volumes;
 mod zones;

@@ -85,6 +85,7 @@ fn written(schema: &Value, path: &[String], value: &str) -> String {
     let needed = needed.filter(|needed| needed != name).map(|needed| match needed {
         "replicas" => "replicas: 7, ".to_owned(),
         "otlpEndpoint" => "otlpEndpoint: 'http://c:1', ".to_owned(),
+        "schedule" => "schedule: '@daily', ".to_owned(),
         text => format!("{text}: a, "),
     });
     // A toleration is for everything or for a key.
@@ -156,7 +157,12 @@ fn every_field_takes_the_types_that_the_crd_takes() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-const WORDS: [&str; 40] = [
+const WORDS: [&str; 45] = [
+    "@daily",
+    "@",
+    "30 2  * * *",
+    " 30 2 * * *",
+    "0 30 2 * * *",
     "1h30m",
     "30m1h",
     "0s",

@@ -1,22 +1,50 @@
-//! The order of holds and snapshots.
+//! The order of holds and snapshots, whose snapshots count, and what a restore checks.
 
 use driftkv_proto::v1::BackupHold;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
+use serde_json::json;
 
 use super::{Inputs, Reason, World};
-use crate::controller::plan::backup::{BackupPlan, hold_id, next};
-use crate::controller::snapshots::Snapshot;
+use crate::controller::plan::backup::{Asked, BackupPlan, next};
+use crate::controller::plan::restore::copied;
+use crate::crd::snapshot::{Snapshot, Snapshots};
+
+const HOLD: u64 = 7;
+const RUNNING: Option<Reason> = Some(Reason::BackupRunning);
+
+fn with<T>(world: &World, decide: impl FnOnce(&Inputs<'_>) -> T) -> T {
+    let (cluster, observed) = (&world.cluster, &world.observed);
+    decide(&Inputs { cluster, names: &world.names(), wanted: &[], observed, now: Timestamp::UNIX_EPOCH })
+}
+
+/// Three snapshots of `demo` that are ready, after `change`.
+fn whole(change: impl Fn(&mut Snapshot)) -> Snapshots {
+    let mut one = Snapshot {
+        created_at: Timestamp::from_second(100).unwrap(),
+        nodes: Some(3),
+        cluster: Some("demo".to_owned()),
+        hold: Some(HOLD),
+        is_taken: true,
+        is_ready: true,
+        ..Snapshot::default()
+    };
+    change(&mut one);
+    (0..3).map(|ordinal| (ordinal, one.clone())).collect()
+}
+
+fn next_of(world: &World, stage: Option<Reason>, snapshots: &Snapshots) -> BackupPlan {
+    with(world, |inputs| next(inputs, &Asked { name: "b", hold: HOLD, stage, object: None }, snapshots, None))
+}
 
 /// The next step, when the first `held` nodes show the hold and these snapshots exist, taken or not.
 fn step(mut world: World, held: u32, taken: &[bool]) -> BackupPlan {
-    let (names, cluster, nothing) = (world.names(), world.cluster.clone(), Default::default());
-    let inputs =
-        Inputs { cluster: &cluster, names: &names, wanted: &[], observed: &nothing, now: Timestamp::UNIX_EPOCH };
     for ordinal in 0..held {
-        world.node(ordinal).hold = Some(BackupHold { id: hold_id(&inputs, "b"), until_ms: 1 });
+        world.node(ordinal).hold = Some(BackupHold { id: HOLD, until_ms: 1 });
     }
-    let snapshots = (0..).zip(taken.iter().map(|is_taken| Snapshot { is_taken: *is_taken, ..Snapshot::default() }));
-    next(&Inputs { observed: &world.observed, ..inputs }, "b", &snapshots.collect())
+    let snapshots = whole(|_| {}).into_iter().zip(taken);
+    let snapshots = snapshots.map(|((at, it), &is_taken)| (at, Snapshot { is_taken, is_ready: false, ..it }));
+    next_of(&world, RUNNING, &snapshots.collect())
 }
 
 #[test]
@@ -35,10 +63,77 @@ fn snapshots_are_taken_only_while_every_member_shows_the_hold() {
 }
 
 #[test]
-fn a_backup_waits_for_silent_members_and_for_moves() {
-    let (mut silent, mut moving) = (World::serving(), World::serving());
+fn a_backup_waits_for_silent_members_for_moves_and_for_other_holds() {
+    let (mut silent, mut moving, mut held) = (World::serving(), World::serving(), World::serving());
     silent.observed.nodes.remove(&2);
     moving.layout().slots_left = 1;
+    held.node(2).hold = Some(BackupHold { id: HOLD + 2, until_ms: 1 });
     assert_eq!(step(silent, 2, &[true; 3]).reason, Reason::BackupRunning);
-    assert!(step(moving, 0, &[]).hold.is_empty());
+    assert!(step(moving, 0, &[]).hold.is_empty() && step(held, 0, &[]).hold.is_empty());
+}
+
+#[test]
+fn snapshots_of_another_cluster_or_time_use_the_name_up_at_every_stage() {
+    let world = World::serving();
+    let others = [
+        whole(|it| it.hold = Some(HOLD + 2)),
+        whole(|it| (it.hold, it.cluster) = (None, Some("other".to_owned()))),
+        whole(|it| (it.hold, it.cluster) = (None, None)),
+    ];
+    for stage in [None, RUNNING, Some(Reason::BackupTaken)] {
+        others.iter().for_each(|other| assert_eq!(next_of(&world, stage, other).reason, Reason::BackupNameUsed));
+    }
+    let again = next_of(&world, None, &whole(|_| {}));
+    assert!(again.reason == Reason::BackupNameUsed && again.words.contains("a whole backup of demo"), "{again:?}");
+    assert_eq!(next_of(&world, Some(Reason::BackupTaken), &whole(|it| it.hold = None)).reason, Reason::BackupDone);
+}
+
+#[test]
+fn a_manifest_that_is_applied_again_finds_its_backup_done_if_it_has_the_same_data() {
+    let mut world = World::serving();
+    world.cluster.metadata.creation_timestamp = Some(Time(Timestamp::from_second(200).unwrap()));
+    let reason = |change: fn(&mut Snapshot)| {
+        next_of(
+            &world,
+            RUNNING,
+            &whole(|it| {
+                it.hold = Some(HOLD + 2);
+                change(it);
+            }),
+        )
+        .reason
+    };
+    assert_eq!([reason(|_| {}), reason(|it| it.hold = None)], [Reason::BackupDone; 2]);
+    assert_eq!(reason(|it| it.cluster_id = Some("other data".to_owned())), Reason::BackupNameUsed);
+    assert_eq!(reason(|it| it.is_late = true), Reason::BackupNameUsed);
+}
+
+#[test]
+fn a_restore_names_what_does_not_fit_and_skips_a_copy_only_with_consent() {
+    let mut world = World::empty();
+    let restored = |world: &World, copies: &Snapshots| with(world, |inputs| copied(inputs, "b", &[0, 1, 2], copies));
+    let (mut lacking, mut mixed) = (whole(|_| {}), whole(|_| {}));
+    lacking.remove(&1);
+    mixed.get_mut(&1).unwrap().hold = Some(HOLD + 2);
+    let unready = whole(|it| it.is_ready = false);
+    for (copies, words) in [
+        (&whole(|it| it.size = Some("21474836481".to_owned())), "Set spec.storage.size to 20481Mi or more"),
+        (&whole(|it| it.nodes = Some(5)), "it has replicas: 5. Set that"),
+        (
+            &whole(|it| it.spec = json!({"partitions": 2, "mode": "Leader"}).as_object().cloned()),
+            "partitions: 2, mode: \"Leader\"",
+        ),
+        (&unready, "b-0 is not ready to use yet"),
+        (&lacking, "b-1 is missing. Put it back"),
+        (&mixed, "not all taken under one hold"),
+        (&Snapshots::new(), "no VolumeSnapshot b-0"),
+    ] {
+        let why = restored(&world, copies).unwrap_err();
+        assert!(why.contains(words), "{why}");
+    }
+    let imported = whole(|it| (it.nodes, it.hold, it.cluster) = (None, None, None));
+    assert_eq!(restored(&world, &imported), Ok(vec![0, 1, 2]));
+    world.cluster.spec.restore_accepts_loss = true;
+    assert_eq!((restored(&world, &lacking), restored(&world, &mixed)), (Ok(vec![0, 2]), Ok(vec![0, 1, 2])));
+    assert!(restored(&world, &unready).is_err() && restored(&world, &Snapshots::new()).is_err());
 }

@@ -217,6 +217,18 @@ fn a_restore_asks_the_newest_copy_when_all_answer_and_never_bootstraps() {
 }
 
 #[test]
+fn a_restore_goes_on_with_an_empty_volume_only_if_the_spec_accepts_the_loss() {
+    let mut world = World::empty();
+    world.cluster.spec.restore_from = Some("monday".to_owned());
+    world.write_objects();
+    (1..3).for_each(|ordinal| world.node(ordinal).state = "restoring".to_owned());
+    assert_eq!((world.request(), said(&world.plan(), "Degraded").as_str()), (None, "True/RestoreRefused"));
+    assert!(words(&world.plan(), "Degraded").contains("restoreAcceptsLoss"));
+    world.cluster.spec.restore_accepts_loss = true;
+    assert!(matches!(world.request(), Some(Request::Restore(request)) if request.accept_loss));
+}
+
+#[test]
 fn a_status_for_an_older_crd_has_no_new_fields() {
     let mut world = World::serving();
     world.claim("standard", "10Gi", true);

@@ -1,0 +1,85 @@
+//! Decides whether a backup fits the cluster that is to start with it, before any claim is made.
+//! Invariants: a restore never uses volumes that hold other data. It goes on without a copy only if the spec
+//! accepts the loss.
+
+use serde_json::{Value, json};
+
+use super::Inputs;
+use crate::crd::snapshot::{Snapshot, Snapshots, name, size_above};
+
+/// How a message ends that offers to go on with less than the whole backup.
+pub(super) const ACCEPT: &str =
+    "To go on, and lose the writes that the other copies lack, set spec.restoreAcceptsLoss to true";
+
+/// The ordinals that have no claim yet.
+/// Errors: the end of a sentence that says why the backup cannot be restored here.
+pub fn unclaimed(inputs: &Inputs<'_>, backup: &str) -> Result<Vec<u32>, String> {
+    let volumes = inputs.observed.volumes.as_ref().ok_or("the operator may not list claims")?;
+    let has_begun = volumes.iter().any(|(ordinal, volume)| volume.source == Some(name(backup, *ordinal)));
+    if let Some(other) = volumes.values().next().filter(|_| !has_begun) {
+        return Err(format!(
+            "{} exists and was not made from it. To go on with the data on the claims, remove spec.restoreFrom. To \
+             restore the backup beside them, create a KVCluster with another name",
+            other.claim
+        ));
+    }
+    Ok((0..inputs.cluster.spec.replicas).filter(|ordinal| !volumes.contains_key(ordinal)).collect())
+}
+
+/// Those of `unclaimed` whose claims are made from snapshots. The StatefulSet gives the others empty volumes.
+/// Errors: as for [`unclaimed`].
+pub fn copied(inputs: &Inputs<'_>, backup: &str, unclaimed: &[u32], copies: &Snapshots) -> Result<Vec<u32>, String> {
+    let spec = &inputs.cluster.spec;
+    let Some(first) = copies.values().next() else {
+        return Err(format!("this namespace has no VolumeSnapshot {}, nor any other of that backup", name(backup, 0)));
+    };
+    check_settings(inputs, first, copies)?;
+    if let Some(size) = size_above(copies, &spec.storage.size) {
+        return Err(format!("its volumes need {size}. Set spec.storage.size to {size} or more"));
+    }
+    let is_lost = |at: &u32| copies.get(at).is_none_or(|copy| !copy.is_ready && copy.error.is_some());
+    let (lost, copied): (Vec<u32>, Vec<u32>) = unclaimed.iter().copied().partition(is_lost);
+    if let Some(at) = copied.iter().find(|at| copies.get(at).is_some_and(|copy| !copy.is_ready)) {
+        return Err(format!("VolumeSnapshot {} is not ready to use yet", name(backup, *at)));
+    }
+    if let Some(at) = lost.first().filter(|_| !spec.restore_accepts_loss || lost.len() == spec.replicas as usize) {
+        let error = copies.get(at).and_then(|copy| copy.error.as_ref());
+        let why = error.map_or("is missing".to_owned(), |error| format!("has failed ({error:.250})"));
+        let offer = if lost.len() < spec.replicas as usize { format!(". {ACCEPT}") } else { String::new() };
+        return Err(format!("VolumeSnapshot {} {why}. Put it back, or use another backup{offer}", name(backup, *at)));
+    }
+    let is_apart = |copy: &Snapshot| copy.is_late || copy.hold.zip(first.hold).is_some_and(|(a, b)| a != b);
+    if copies.values().any(is_apart) && !spec.restore_accepts_loss {
+        return Err(format!("its snapshots were not all taken under one hold. Use another backup. {ACCEPT}"));
+    }
+    Ok(copied)
+}
+
+/// Checks the fields that the data depends on, as far as the snapshots know them.
+fn check_settings(inputs: &Inputs<'_>, first: &Snapshot, copies: &Snapshots) -> Result<(), String> {
+    let spec = &inputs.cluster.spec;
+    if copies.values().any(|copy| copy.cluster_id.as_ref().zip(first.cluster_id.as_ref()).is_some_and(|(a, b)| a != b))
+    {
+        return Err("its snapshots are of different clusters. Use another backup".to_owned());
+    }
+    let had = |field: &str, default: Value| Some(first.spec.as_ref()?.get(field).cloned().unwrap_or(default));
+    let fields = [
+        ("replicas", json!(spec.replicas), copies.values().find_map(|copy| copy.nodes).map(Value::from)),
+        ("partitions", json!(spec.partitions), had("partitions", json!(spec.partitions))),
+        ("replicationFactor", json!(spec.replication_factor), had("replicationFactor", json!(spec.replication_factor))),
+        ("mode", json!(spec.mode), had("mode", json!("Leaderless"))),
+        ("unsafeLeadership", json!(spec.unsafe_leadership), had("unsafeLeadership", json!(false))),
+    ];
+    let other =
+        |(field, has, had): (&str, Value, Option<Value>)| Some(format!("{field}: {}", had.filter(|had| *had != has)?));
+    match fields.into_iter().filter_map(other).collect::<Vec<_>>().as_slice() {
+        [] => Ok(()),
+        [only] if only.starts_with("replicas") => {
+            Err(format!("it has {only}. Set that in the spec, and scale afterwards"))
+        }
+        others => Err(format!(
+            "it has {}. That cannot change in a KVCluster, so delete this one, which has no data, and create it with that",
+            others.join(", ")
+        )),
+    }
+}

@@ -1,0 +1,129 @@
+//! What the VolumeSnapshots of a backup say. The snapshot `NAME-2` is the copy of the node with the ordinal 2.
+//! Those of release 0.2.0 carry only the number of nodes, and imported ones may carry nothing.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
+use serde_json::{Map, Value};
+
+use crate::amount::billionths;
+
+/// The API group of snapshots.
+pub const GROUP: &str = "snapshot.storage.k8s.io";
+/// The label with the name of the backup.
+pub const LABEL_BACKUP: &str = "driftkv.io/backup";
+/// The label with the name of the cluster.
+pub const LABEL_CLUSTER: &str = "driftkv.io/cluster";
+/// The annotation that says how many snapshots the whole backup has.
+pub const NODES: &str = "driftkv.io/nodes";
+/// The annotation with the id of the cluster's data.
+pub const CLUSTER_ID: &str = "driftkv.io/cluster-id";
+/// The annotation with the id of the hold, in hexadecimal. It tells backups of one name apart.
+pub const HOLD: &str = "driftkv.io/hold";
+/// The annotation with the time at which the hold would end.
+pub const HOLD_UNTIL: &str = "driftkv.io/hold-until";
+/// The annotation with the spec of the cluster, as JSON.
+pub const SPEC: &str = "driftkv.io/spec";
+/// The fields of a spec that a restored cluster does not inherit. Templates may name ports and secrets of the original.
+const NOT_INHERITED: [&str; 5] = ["templates", "backups", "restoreFrom", "restoreAcceptsLoss", "asleep"];
+
+/// The copy of one volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The UID of the object.
+    pub uid: String,
+    /// When the object was created.
+    pub created_at: Timestamp,
+    /// The number of nodes in its backup.
+    pub nodes: Option<u32>,
+    /// The name of its cluster.
+    pub cluster: Option<String>,
+    /// The id of that cluster's data.
+    pub cluster_id: Option<String>,
+    /// The hold under which it was asked for.
+    pub hold: Option<u64>,
+    /// The spec of its cluster.
+    pub spec: Option<Map<String, Value>>,
+    /// The size that a volume needs to take it.
+    pub size: Option<String>,
+    /// Whether its content is fixed. The storage driver may still be uploading it.
+    pub is_taken: bool,
+    /// Whether its content was fixed only after the hold had ended.
+    pub is_late: bool,
+    /// Whether a volume can be made from it.
+    pub is_ready: bool,
+    /// The last error of the storage driver, which keeps trying.
+    pub error: Option<String>,
+}
+
+/// The snapshots of one backup, by ordinal.
+pub type Snapshots = BTreeMap<u32, Snapshot>;
+
+/// The API of this kind of the group, such as `VolumeSnapshot`.
+pub fn resource(kind: &str) -> ApiResource {
+    ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, "v1", kind))
+}
+
+/// The name of one snapshot.
+pub fn name(backup: &str, ordinal: u32) -> String {
+    format!("{backup}-{ordinal}")
+}
+
+/// What a restored cluster inherits of `spec`.
+pub fn inherited(spec: &Value) -> Map<String, Value> {
+    let mut spec = spec.as_object().cloned().unwrap_or_default();
+    spec.retain(|field, _| !NOT_INHERITED.contains(&field.as_str()));
+    spec
+}
+
+/// Those of `objects` that have the names of the snapshots of `backup`, unless they are being deleted.
+pub fn of_backup(objects: &[DynamicObject], backup: &str) -> Snapshots {
+    let ordinal = |object: &DynamicObject| {
+        let ordinal = object.name_any().strip_prefix(backup)?.strip_prefix('-')?.parse().ok()?;
+        (object.name_any() == name(backup, ordinal) && ordinal < driftkv_core::config::REPLICAS_MAX).then_some(ordinal)
+    };
+    let present = objects.iter().filter(|object| object.metadata.deletion_timestamp.is_none());
+    present.filter_map(|object| Some((ordinal(object)?, view(object)))).collect()
+}
+
+fn view(object: &DynamicObject) -> Snapshot {
+    let text = |path| object.data.pointer(path).and_then(Value::as_str);
+    let noted = |key| object.annotations().get(key).map(String::as_str);
+    let time = |text: Option<&str>| text?.parse::<Timestamp>().ok();
+    let is_ready = object.data.pointer("/status/readyToUse") == Some(&Value::Bool(true));
+    let (taken_at, until) = (time(text("/status/creationTime")), time(noted(HOLD_UNTIL)));
+    // An imported snapshot may show the time of its import.
+    let is_original = text("/spec/source/persistentVolumeClaimName").is_some();
+    let size = object.data.pointer("/status/restoreSize").map(|size| size.to_string().trim_matches('"').to_owned());
+    Snapshot {
+        uid: object.uid().unwrap_or_default(),
+        created_at: object.creation_timestamp().map(|time| time.0).unwrap_or_default(),
+        nodes: noted(NODES).and_then(|nodes| nodes.parse().ok()),
+        cluster: object.labels().get(LABEL_CLUSTER).cloned(),
+        cluster_id: noted(CLUSTER_ID).map(str::to_owned),
+        hold: noted(HOLD).and_then(|hold| u64::from_str_radix(hold, 16).ok()),
+        spec: noted(SPEC).and_then(|spec| serde_json::from_str(spec).ok()),
+        size: size.filter(|size| billionths(size).is_some_and(|amount| amount > 0)),
+        is_taken: is_ready || taken_at.is_some(),
+        is_late: is_original && taken_at.zip(until).is_some_and(|(taken_at, until)| taken_at > until),
+        is_ready,
+        error: text("/status/error/message").map(str::to_owned),
+    }
+}
+
+/// Whether these are all snapshots of one backup, taken in time and ready to use.
+pub fn is_whole(snapshots: &Snapshots) -> bool {
+    let Some((first, nodes)) = snapshots.get(&0).and_then(|first| Some((first, first.nodes?))) else { return false };
+    let fits = |it: &Snapshot| it.is_ready && !it.is_late && (it.hold, &it.cluster) == (first.hold, &first.cluster);
+    (0..nodes).all(|ordinal| snapshots.get(&ordinal).is_some_and(fits))
+}
+
+/// The size that volumes need instead of `size`, as `storage.size` can say it.
+pub fn size_above(snapshots: &Snapshots, size: &str) -> Option<String> {
+    let largest = snapshots.values().filter_map(|snapshot| billionths(snapshot.size.as_ref()?)).max()?;
+    let mib = u64::try_from(largest / 1_000_000_000).ok()?.div_ceil(1 << 20);
+    let words = if mib.is_multiple_of(1_024) { format!("{}Gi", mib / 1_024) } else { format!("{mib}Mi") };
+    (Some(largest) > billionths(size)).then_some(words)
+}
