@@ -2,8 +2,8 @@
 //! port-forwards, its nodes. The answers of nodes are shown by the code of `driftkv status`,
 //! `ring`, `get` and `put`.
 //! Invariants: every call has a deadline, except those that follow a log. The only Secret that is
-//! read is the one with the cluster's admin token, and it is never shown. The annotation of an
-//! experiment is the only thing written through the API server.
+//! read is the one with the cluster's admin token, and it is never shown. Only `chaos`, `backup` and
+//! `restore` write through the API server, and they delete nothing.
 //!
 //! Reading order:
 //! - `args`: the command line
@@ -21,6 +21,7 @@ use crate::program;
 use crate::{kv, layout, manual, ring, transfer};
 
 mod args;
+mod backup;
 mod bearer;
 pub mod chaos;
 pub mod cluster;
@@ -34,6 +35,7 @@ pub mod logs;
 mod operator;
 mod proxy;
 mod report;
+mod restore;
 pub mod site;
 mod status;
 pub mod token;
@@ -62,6 +64,8 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             nodes.explain(layout::run(&command, &nodes.endpoints()).await)
         }
         Command::Chaos(command) => chaos::run(&which, &command).await,
+        Command::Backup(args) => backup::run(&which, &args).await,
+        Command::Restore(args) => restore::run(&which, &args).await,
         Command::Logs(args) => logs::run(&which, &args).await,
         Command::Report(args) => report::run(&which, &args).await,
         Command::Get(args) => {

@@ -16,12 +16,12 @@ use crate::style::shell;
 /// The end of `--help`.
 pub const EXIT_CODES: &str = "Exit codes:
   0  done
-  1  failed for another reason: no permission, or an experiment that was refused or ended early
+  1  failed for another reason: no permission, or a backup, restore or experiment that did not succeed
   2  wrong usage or bad input: flags, kubeconfig, context, an unreadable experiment, a value too large
-  3  not found: no such KVCluster, or the key has no live value
+  3  not found: no such KVCluster or backup, or the key has no live value
   4  unavailable: the API server or the nodes do not answer, or too few for the quorum or the deadline
   5  conflict: the key already exists, has too many siblings, or has several and `get` writes to a pipe;
-     or another experiment is running, or this one ran before
+     or another experiment is running, or this one ran before; or the name of a backup or cluster is taken
 
 Environment:
   KUBECONFIG  kubeconfig files, as for kubectl
@@ -140,6 +140,17 @@ pub enum Command {
     /// KVCluster's (allowFaults: true).
     #[command(subcommand)]
     Chaos(ChaosCommand),
+    /// Back a cluster up, and wait until the backup can be restored
+    ///
+    /// The command creates a KVBackup. Ctrl-C stops waiting, not the backup. `kubectl get kvbackups`
+    /// lists all backups.
+    Backup(BackupArgs),
+    /// Create a cluster from a backup, and wait until it serves
+    ///
+    /// The new KVCluster gets the spec that the snapshots carry, and the name that --cluster gives
+    /// or else that of the original. A cluster that exists is never overwritten. If the command is
+    /// interrupted, repeat it.
+    Restore(RestoreArgs),
     /// Show the logs of all nodes, ordered by time
     ///
     /// As text, each line shows its time, the node and the message. `-o json` keeps each line as it
@@ -220,6 +231,42 @@ pub struct StatusArgs {
     /// Output format
     #[arg(short, long, value_enum, default_value_t)]
     pub output: Output,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct BackupArgs {
+    /// The name of the backup, which must be new in the namespace [default: the cluster's name and the time]
+    pub name: Option<String>,
+    #[command(flatten)]
+    pub waiting: Waiting,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct RestoreArgs {
+    /// The name of the backup
+    pub backup: String,
+    /// The namespace that has the backup, if that is another one
+    #[arg(long, value_name = "NAMESPACE")]
+    pub from_namespace: Option<String>,
+    /// Go on although snapshots are missing. Acknowledged writes may be lost
+    #[arg(long)]
+    pub accept_loss: bool,
+    /// Print the KVCluster instead of creating it, so that you can change it first
+    #[arg(long, conflicts_with = "no_wait")]
+    pub print: bool,
+    #[command(flatten)]
+    pub waiting: Waiting,
+}
+
+/// How long a command waits for the operator.
+#[derive(Debug, ClapArgs)]
+pub struct Waiting {
+    /// Return as soon as the operator has been asked
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Stop waiting after this time. The operator goes on
+    #[arg(long, value_name = "TIME", value_parser = parse_time, default_value = "1h")]
+    pub timeout: Duration,
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,0 +1,144 @@
+//! `kubectl driftkv restore`: creates a KVCluster from what the snapshots of a backup say, and follows it.
+//! Invariants: nothing is created before the API server has accepted the KVCluster in a dry run. Of a cluster that
+//! exists, nothing changes but its consent to a loss.
+
+mod import;
+
+use driftkv_operator::crd::snapshot::{self, Snapshots};
+use driftkv_operator::spec::{API_VERSION, KIND};
+use kube::api::{DynamicObject, ListParams, Patch, PatchParams, PostParams};
+use kube::{Api, ResourceExt};
+use serde_json::{Map, Value, json};
+
+use super::args::{RestoreArgs, Which};
+use super::backup::follow;
+use super::cluster::{self, Cluster};
+use super::site::{Site, call, call_opt, check_name};
+use crate::error::{Exit, Failure};
+use crate::style::{one_line, print};
+
+fn snapshots_of(site: &Site) -> Api<DynamicObject> {
+    Api::namespaced_with(site.client.clone(), &site.namespace, &snapshot::resource("VolumeSnapshot"))
+}
+
+async fn list(site: &Site) -> Result<Vec<DynamicObject>, Failure> {
+    let what = format!("list the VolumeSnapshots of namespace {}", site.namespace);
+    Ok(call_opt(&what, snapshots_of(site).list(&ListParams::default()))
+        .await?
+        .map(|list| list.items)
+        .unwrap_or_default())
+}
+
+/// Runs the command.
+pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
+    let (site, backup) = (Site::open(which).await?, &args.backup);
+    let source = Site { namespace: args.from_namespace.clone().unwrap_or(site.namespace.clone()), ..site.clone() };
+    check_name("a backup", backup)?;
+    check_name("the namespace", &source.namespace)?;
+    let objects = list(&source).await?;
+    let copies = snapshot::of_backup(&objects, backup);
+    let Some(first) = copies.values().next() else { return Err(unknown(&source, backup, &objects)) };
+    let name = which.cluster.as_ref().or(first.cluster.as_ref());
+    let name =
+        name.ok_or_else(|| Failure::usage("the snapshots name no cluster").hint("Name the new one: --cluster NAME."))?;
+    check_name("a KVCluster", name)?;
+    let (api, what) = (cluster::api(&site), format!("the KVCluster {name} of namespace {}", site.namespace));
+    match call_opt(&format!("read {what}"), api.get(name)).await? {
+        Some(known) if known.data.pointer("/spec/restoreFrom") != Some(&json!(backup)) || args.print => {
+            let hint = "Restore beside it, with --cluster NAME or -n NAMESPACE --from-namespace.";
+            return Err(Failure::conflict(format!("{what} exists, and is never overwritten")).hint(hint));
+        }
+        Some(known) if known.data.pointer("/status/layoutVersion").and_then(Value::as_u64) > Some(0) => {
+            print(format!("{name} was restored from {backup} before, and keeps the data that it has now.\n"))?;
+        }
+        Some(_) if args.accept_loss => {
+            let patch = Patch::Merge(json!({"spec": {"restoreAcceptsLoss": true}}));
+            call(&format!("change {what}"), api.patch(name, &PatchParams::default(), &patch)).await?;
+        }
+        Some(_) => {}
+        None => {
+            let object = manifest(name, &site.namespace, spec(&source, &copies).await?, &copies, args)?;
+            let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+            call(&format!("create {what}"), api.create(&dry_run, &object)).await?;
+            if source.namespace != site.namespace {
+                import::snapshots(&source, &site, &objects, args).await?;
+            }
+            if args.print {
+                return print(&serde_saphyr::to_string(&object).map_err(|error| Failure::failed(error.to_string()))?);
+            }
+            call(&format!("create {what}"), api.create(&PostParams::default(), &object)).await?;
+            print(format!("Created {what}, from backup {backup}.\n"))?;
+        }
+    }
+    follow(&args.waiting, async || progress(&Cluster::find(&site, Some(name)).await?)).await
+}
+
+fn unknown(source: &Site, backup: &str, objects: &[DynamicObject]) -> Failure {
+    let mut others: Vec<&str> =
+        objects.iter().filter_map(|object| Some(object.labels().get(snapshot::LABEL_BACKUP)?.as_str())).collect();
+    others.dedup();
+    let others = if others.is_empty() { String::new() } else { format!("There are: {}. ", others.join(", ")) };
+    Failure::new(Exit::NotFound, format!("namespace {} has no snapshots of a backup {backup}", source.namespace))
+        .hint(format!("{others}--from-namespace names another namespace."))
+}
+
+/// The spec of the original. Snapshots of 0.2.0 do not carry it, but their cluster may still exist.
+async fn spec(source: &Site, copies: &Snapshots) -> Result<Map<String, Value>, Failure> {
+    if let Some(spec) = copies.values().find_map(|copy| copy.spec.clone()) {
+        return Ok(spec);
+    }
+    let original = match copies.values().find_map(|copy| copy.cluster.as_ref()) {
+        Some(name) => call_opt("read the original KVCluster", cluster::api(source).get(name)).await?,
+        None => None,
+    };
+    original.and_then(|original| Some(snapshot::inherited(original.data.get("spec")?))).ok_or_else(|| {
+        Failure::failed("the snapshots do not carry the spec of their cluster, and that cluster is not here")
+            .hint("Apply the manifest of the original, with `restoreFrom` and the name of the backup in its spec.")
+    })
+}
+
+fn manifest(
+    name: &str,
+    namespace: &str,
+    mut spec: Map<String, Value>,
+    copies: &Snapshots,
+    args: &RestoreArgs,
+) -> Result<DynamicObject, Failure> {
+    spec.extend(copies.values().find_map(|copy| copy.nodes).map(|nodes| ("replicas".to_owned(), json!(nodes))));
+    let nodes = spec.get("replicas").and_then(Value::as_u64).unwrap_or_default().min(1_024) as u32;
+    for (ordinal, copy) in (0..nodes).map(|ordinal| (ordinal, copies.get(&ordinal))) {
+        let name = snapshot::name(&args.backup, ordinal);
+        match copy {
+            Some(copy) if copy.is_ready => {}
+            Some(copy) if copy.error.is_none() => {
+                return Err(
+                    Failure::unavailable(format!("VolumeSnapshot {name} is not ready to use")).hint("Try again later.")
+                );
+            }
+            _ if args.accept_loss => {}
+            _ => {
+                let hint = "Put it back, or use another backup. With --accept-loss, the writes that the other copies lack are lost.";
+                return Err(Failure::failed(format!("VolumeSnapshot {name} is missing or has failed")).hint(hint));
+            }
+        }
+    }
+    spec.insert("restoreFrom".to_owned(), json!(args.backup));
+    spec.extend(args.accept_loss.then(|| ("restoreAcceptsLoss".to_owned(), json!(true))));
+    if let Some(Value::String(size)) = spec.get_mut("storage").and_then(|storage| storage.get_mut("size")) {
+        *size = snapshot::size_above(copies, size).unwrap_or(size.clone());
+    }
+    let object = json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": {"name": name, "namespace": namespace}, "spec": spec});
+    serde_json::from_value(object).map_err(|error| Failure::failed(format!("the spec on the snapshots: {error}")))
+}
+
+/// What the cluster says of itself, and whether it serves.
+fn progress(cluster: &Cluster) -> Result<(String, bool), Failure> {
+    let is_current = cluster.number("/status/observedGeneration") == cluster.number("/metadata/generation");
+    match cluster.conditions().into_iter().find(|condition| condition.type_ == "Ready" && is_current) {
+        Some(ready) if ready.reason == "RestoreRefused" => {
+            Err(Failure::failed(one_line(&ready.message)).hint("The KVCluster stays, and the operator keeps trying."))
+        }
+        Some(ready) => Ok((ready.message, ready.status == "True")),
+        None => Ok((String::new(), false)),
+    }
+}
