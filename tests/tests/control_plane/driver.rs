@@ -47,7 +47,7 @@ pub async fn step(site: &Site) -> bool {
     for snapshot in all.iter().filter(|snapshot| snapshot.data["status"].is_null()) {
         let (serving, held) = site.nodes.census();
         assert_eq!(held, serving, "{}: a snapshot is taken without a hold", site.namespace);
-        let patch = Patch::Merge(json!({"status": {"readyToUse": true}}));
+        let patch = Patch::Merge(json!({"status": {"readyToUse": true, "restoreSize": "10Gi"}}));
         snapshots(site).patch(&snapshot.name_any(), &params, &patch).await.expect("a snapshot");
         moved = true;
     }

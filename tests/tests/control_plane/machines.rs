@@ -242,6 +242,9 @@ impl Machines {
         let (api, name) = (self.api::<PersistentVolumeClaim>(), format!("data-{pod}"));
         let claim = api.get(&name).await.expect("the claim of the pod");
         if claim.status.and_then(|status| status.capacity).is_none() {
+            if claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some()) {
+                self.nodes.give_copy(pod);
+            }
             let asked = claim.spec.and_then(|spec| spec.resources).and_then(|resources| resources.requests);
             let patch = Patch::Merge(json!({"status": {"phase": "Bound", "capacity": asked}}));
             api.patch_status(&name, &PatchParams::default(), &patch).await.expect("a volume");

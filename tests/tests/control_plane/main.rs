@@ -9,6 +9,7 @@
 //! - `kept` runs an experiment where volumes must be kept.
 //! - `storage` and `refused` run the operator where volumes and pods are not as the spec says.
 //! - `templates` adapts the objects. `members` changes nodes and volumes, with `driver` as the storage.
+//! - `backups` and `restores` do that for KVBackups, schedules and `restoreFrom`, also through the plugin.
 //! - `succession` runs operators as processes that take turns, with `link` and `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, and `wire` makes the fault happen.
@@ -25,6 +26,7 @@ use tokio::runtime::Runtime;
 use plane::Plane;
 
 mod audit;
+mod backups;
 mod chart;
 mod driver;
 mod kept;
@@ -35,6 +37,7 @@ mod nodes;
 mod plane;
 mod refusals;
 mod refused;
+mod restores;
 mod selftest;
 mod site;
 mod storage;
@@ -57,6 +60,10 @@ const PARTS: &[(&str, Part)] = &[
     ("refused", |runtime, plane| runtime.block_on(refused::all(plane))),
     ("templates", |runtime, plane| runtime.block_on(templates::all(plane))),
     ("members", |runtime, plane| runtime.block_on(members::all(plane))),
+    ("backups", |runtime, plane| runtime.block_on(backups::all(plane))),
+    ("restores", |runtime, plane| runtime.block_on(restores::all(plane))),
+    ("trials of backups", |runtime, plane| runtime.block_on(backups::fail_each_call(plane))),
+    ("trials of restores", |runtime, plane| runtime.block_on(restores::fail_each_call(plane))),
     ("succession", |runtime, plane| runtime.block_on(succession::all(plane))),
     ("trials", |runtime, plane| runtime.block_on(faults_at_calls(plane))),
 ];

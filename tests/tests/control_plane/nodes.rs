@@ -27,6 +27,8 @@ pub struct Volume {
     bootstraps: u32,
     is_retired: bool,
     hold: Option<BackupHold>,
+    /// Whether it is the copy of a backup, and no layout names it yet.
+    is_copy: bool,
 }
 
 /// The process in a pod.
@@ -155,7 +157,8 @@ impl Nodes {
         }
         let size = &body["spec"]["resources"]["requests"]["storage"];
         let is_growth = body == json!({"spec": {"resources": {"requests": {"storage": size}}}});
-        if path.contains("/persistentvolumeclaims") && !is_growth {
+        let is_restore = method == Method::POST && body["spec"]["dataSource"]["kind"] == "VolumeSnapshot";
+        if path.contains("/persistentvolumeclaims") && !is_growth && !is_restore {
             state.breaches.push(format!("{method} {path}: the operator may only enlarge volume claims"));
         }
         if path.contains("/statefulsets/") && method == Method::PATCH {

@@ -111,12 +111,12 @@ impl Plane {
         Client::try_from(config).expect("a client")
     }
 
-    /// Installs our CRD as a user would, and waits until it is served.
+    /// Installs our CRDs as a user would, and waits until they are served.
     pub fn install(&self) {
-        let crd = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crds/driftkv.io_kvclusters.yaml");
+        let crd = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crds");
         let applied = self.kubectl().arg("apply").arg("-f").arg(crd).output().expect("kubectl");
         assert!(applied.status.success(), "{}", String::from_utf8_lossy(&applied.stderr));
-        let wait = ["wait", "--for=condition=Established", "--timeout=60s", "crd/kvclusters.driftkv.io"];
+        let wait = ["wait", "--for=condition=Established", "--timeout=60s", "crd", "--all"];
         let waited = self.kubectl().args(wait).output().expect("kubectl");
         assert!(waited.status.success(), "{}", String::from_utf8_lossy(&waited.stderr));
     }

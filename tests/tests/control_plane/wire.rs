@@ -297,8 +297,8 @@ impl NodeAdmin for Admin {
         self.0.ask("hold", address, || self.0.nodes.hold(address, request)).await
     }
 
-    async fn restore(&self, address: &str, _: RestoreRequest) -> Result<(), NodeError> {
-        Err(NodeError(format!("{address}: this node runs on no copy")))
+    async fn restore(&self, address: &str, request: RestoreRequest) -> Result<(), NodeError> {
+        self.0.ask("restore", address, || self.0.nodes.restore(address, &request)).await
     }
 
     // No KVCluster here has an experiment, so every call about faults is a mistake.

@@ -3,7 +3,7 @@
 
 use driftkv_operator::controller::nodes::NodeError;
 use driftkv_proto::v1::{
-    BackupHold, Duty, EditLayoutReply, EditLayoutRequest, FormerMember, HoldRequest, Layout, SlotMove,
+    BackupHold, Duty, EditLayoutReply, EditLayoutRequest, FormerMember, HoldRequest, Layout, RestoreRequest, SlotMove,
 };
 use serde_json::Value;
 
@@ -12,6 +12,7 @@ use super::{Nodes, State, Volume, ordinal, owners};
 impl Volume {
     pub(super) fn state(&self) -> &'static str {
         match &self.layout {
+            None if self.is_copy => "restoring",
             None => "empty",
             Some(layout) if layout.members.iter().any(|member| member.incarnation == self.incarnation) => "serving",
             Some(_) if self.is_retired => "retired",
@@ -71,6 +72,35 @@ impl Nodes {
         let pod = state.at(address)?.0.to_owned();
         let hold = BackupHold { id: request.id, until_ms: u64::MAX };
         state.volumes.get_mut(&pod).unwrap().hold = (request.for_ms > 0).then_some(hold);
+        Ok(())
+    }
+
+    /// Gives a pod the copy of a backup.
+    pub fn give_copy(&self, pod: &str) {
+        let copy = Volume { incarnation: 0x1000 + ordinal(pod), is_copy: true, ..Volume::default() };
+        self.state.lock().unwrap().volumes.insert(pod.to_owned(), copy);
+    }
+
+    /// Makes the nodes of the request a cluster.
+    pub fn restore(&self, address: &str, request: &RestoreRequest) -> Result<(), NodeError> {
+        let mut state = self.state.lock().unwrap();
+        if state.at(address)?.2.state() != "restoring" {
+            return Err(NodeError(format!("{address}: this node runs on no copy")));
+        }
+        let members: Vec<_> = request.members.iter().filter_map(|node| node.member.clone()).collect();
+        let copies = members.iter().filter(|member| state.volumes[&member.name].is_copy).count();
+        if request.accept_loss != (copies < 3) {
+            state.breaches.push(format!("a restore of {copies} copies: {request:?}"));
+        }
+        let cluster_id = vec![7; 16].into();
+        state.adopt(Layout {
+            version: 1_000,
+            cluster_id,
+            partitions: 4,
+            replication_factor: 3,
+            members,
+            ..Layout::default()
+        });
         Ok(())
     }
 
