@@ -36,6 +36,10 @@ chaos:
     users: []
     groups: []
 
+# Let the operator move a KVCluster to another StorageClass when a person asks for it (docs/scaling.md).
+# It may then delete claims, and change every PersistentVolume of this Kubernetes.
+replaceVolumes: false
+
 # Turn this on for OpenShift. Pods then get the user and group that OpenShift chooses for their
 # namespace. Otherwise they run as user and group 65532, which OpenShift refuses.
 openshift: false

@@ -8,7 +8,8 @@
 //!    nothing else and must not delay its own healing.
 //! 4. Observe: read all objects, pods and nodes once (`observe`).
 //! 5. Build every object that the spec and the present members need (`resources`).
-//! 6. Plan what to do, as a pure function of what was observed (`plan`).
+//! 6. Plan what to do, as a pure function of what was observed (`plan`). Dry runs tell which of its
+//!    objects the API server would refuse, and the plan then does without them (`review`).
 //! 7. Apply the plan (`apply`), and carry a backup on (`backup`).
 //! 8. Write status, events and metrics, whatever the outcome.
 //!
@@ -18,7 +19,8 @@
 //! - A pass starts from what it reads and from the status, so an operator may stop at any point.
 //! - Objects are written by server-side apply under one field manager, and deleted by UID.
 //! - The operator never writes the spec or the metadata of a KVCluster. They belong to its user.
-//! - A cluster that had data is never bootstrapped again, and no member's volume is deleted.
+//! - A cluster that had data is never bootstrapped again. A member's claim is deleted only if a person
+//!   asks for new volumes, and its volume stays until the successor has all data (`keeping`).
 //! - A settled cluster is read, but not written.
 //!
 //! Reading order:
@@ -38,6 +40,7 @@ pub mod events;
 pub mod fence;
 pub mod homes;
 mod invalid;
+pub mod keeping;
 pub mod kind;
 pub mod metrics;
 pub mod names;
@@ -48,6 +51,7 @@ pub mod plan;
 pub mod reason;
 pub mod reconcile;
 pub mod resources;
+pub mod review;
 pub mod run;
 pub mod selftest;
 pub mod snapshots;

@@ -28,6 +28,9 @@ pub fn crd_yaml() -> Result<String, Box<dyn std::error::Error>> {
         describe_amounts(schema);
         bound_amounts(schema);
     }
+    if let Some(schema) = crd.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status") {
+        begin_unobserved(schema);
+    }
     let header = "# `make fix` writes this file. Change operator/src/spec.rs instead.\n";
     Ok(format!("{header}{}", serde_saphyr::to_string(&crd)?))
 }
@@ -57,6 +60,17 @@ fn make_structural(schema: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(make_structural),
         _ => {}
+    }
+}
+
+/// Gives a new KVCluster a status with `observedGeneration: 0`, because Helm and Flux take an object
+/// without a status for a finished one. The phase stays empty until an operator has looked.
+fn begin_unobserved(status: &mut Value) {
+    if let Some(phase) = status.pointer_mut("/properties/phase").and_then(Value::as_object_mut) {
+        phase.remove("default");
+    }
+    if let Some(status) = status.as_object_mut() {
+        status.insert("default".to_owned(), Value::Object(serde_json::Map::new()));
     }
 }
 

@@ -53,9 +53,12 @@ pub const KIND: &str = "KVCluster";
         derive = "PartialEq",
         validation = Rule::new("self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
             .message("metadata.name must have at most 40 characters (a-z, 0-9 and -), start with a letter and not end with -, because Services and nodes are named after it"),
-        validation = Rule::new("!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0))")
+        validation = Rule::new("!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0 && oldSelf.status.observedGeneration > 0))")
             .message("storage.size cannot be less than the volumes have, because volumes cannot shrink")
             .field_path(".spec.storage.size"),
+        validation = Rule::new("(self.spec.?templates.?claim.hasValue() == oldSelf.spec.?templates.?claim.hasValue() && (!self.spec.?templates.?claim.hasValue() || self.spec.templates.claim == oldSelf.spec.templates.claim)) || (oldSelf.?status.?phase.orValue('') == 'Degraded' && oldSelf.status.layoutVersion == 0 && oldSelf.status.replicas == 0 && !has(oldSelf.status.volumeSize))")
+            .message("templates.claim cannot change, because it would not reach the claims that exist. Only a new cluster that is Degraded and has no pod can correct it.")
+            .field_path(".spec.templates"),
         scale(spec_replicas_path = ".spec.replicas", status_replicas_path = ".status.replicas", label_selector_path = ".status.selector"),
         doc = "A cluster of driftkv, a replicated key-value store in the style of Dynamo.",
         printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
@@ -83,9 +86,6 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = Rule::new("!has(self.restoreFrom) || (has(oldSelf.restoreFrom) && self.restoreFrom == oldSelf.restoreFrom)")
         .message("restoreFrom can only be set when a KVCluster is created. Restore the backup into a new one.")
         .field_path(".restoreFrom")),
-    x_kube(validation = Rule::new("self.?templates.?claim.hasValue() == oldSelf.?templates.?claim.hasValue() && (!self.?templates.?claim.hasValue() || self.templates.claim == oldSelf.templates.claim)")
-        .message("templates.claim cannot change, because it would not reach the claims that exist")
-        .field_path(".templates")),
     x_kube(validation = Rule::new("!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)")
         .message("unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes")
         .field_path(".unsafeLeadership")),
@@ -122,6 +122,10 @@ pub struct KVClusterSpec {
     /// It can change while the cluster serves, unless the cluster has a leader.
     #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1024)))]
     pub replicas: u32,
+    /// Whether all pods are stopped. The volumes stay, and the cluster wakes with its data.
+    /// The default is false. `driftkv up` ignores it.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub asleep: bool,
     /// The number of partitions, which are the equal slices of the hash ring.
     /// It is a power of two from 1 to 65536 and cannot change. The default is 256.
     #[serde(default = "defaults::partitions")]

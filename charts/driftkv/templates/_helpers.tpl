@@ -90,10 +90,10 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]
-# Claims are enlarged, and made from the snapshots of a backup. Neither kind is ever deleted.
+# Claims are enlarged, and made from the snapshots of a backup.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [list, create, patch]
+  verbs: [list, create, patch{{ if .Values.replaceVolumes }}, delete{{ end }}]
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshots]
   verbs: [list, create]

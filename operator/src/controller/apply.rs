@@ -1,5 +1,5 @@
 //! Carries out a plan: applies objects, deletes objects and pods, sends first layouts to nodes, and has
-//! them change members and zones. It also enlarges claims.
+//! them change members and zones. It also enlarges and replaces claims.
 //! Invariants: all objects are written under one field manager. Only the object with the observed
 //! UID is deleted. The first error ends the work, and the next pass finds what was done before it.
 
@@ -13,11 +13,13 @@ use driftkv_proto::ADMIN_PORT;
 
 use super::error::{Error, call, call_opt};
 use super::events::Happening;
+use super::keeping;
 use super::names::{MANAGER, Names};
 use super::nodes::{NodeAdmin, NodeError};
 use super::observe::{api, at};
-use super::plan::{Bootstrap, Change, Doomed, HandOver, Plan, Replacement, Request, Rezoning, Step};
+use super::plan::{Bootstrap, Change, Doomed, HandOver, Plan, Renewal, Replacement, Request, Rezoning, Step};
 use super::reason::Reason;
+use super::resources::Wanted;
 
 /// Carries out `plan`. `done` receives an event for each step, even if a later step fails.
 ///
@@ -32,6 +34,9 @@ pub async fn apply(
     for change in &plan.apply {
         done.push(put(client, names, change).await?);
     }
+    for part in &plan.patch {
+        done.extend(patch(client, names, part).await?);
+    }
     for doomed in &plan.sweep {
         done.push(sweep(client, names, doomed).await?);
     }
@@ -43,6 +48,9 @@ pub async fn apply(
     }
     if let Some(replacement) = &plan.replace {
         done.push(replace(client, names, replacement).await?);
+    }
+    if let Some(renewal) = &plan.renew {
+        done.push(renew(client, names, renewal).await?);
     }
     if let Some(rezoning) = &plan.rezone {
         done.push(rezone(admin, names, rezoning).await);
@@ -105,6 +113,46 @@ async fn put(client: &Client, names: &Names, change: &Change) -> Result<Happenin
         false => Happening::normal(Reason::Created, format!("Created {kind} {name}.")),
     }
     .to(kind, name))
+}
+
+/// Changes some fields of an object that cannot be applied as a whole.
+///
+/// The refusal may be about these very fields. The status has it already, so it fails no pass.
+async fn patch(client: &Client, names: &Names, part: &Wanted) -> Result<Option<Happening>, Error> {
+    let Wanted { kind, name, body } = part;
+    let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
+    let what = format!("patch {kind} {name}");
+    match call(&what, api(client, names, *kind).patch(name, &params, &Patch::Merge(body))).await {
+        Err(Error::Rejected { .. }) => Ok(None),
+        answer => {
+            let words = format!("Updated {kind} {name} as far as its members need it.");
+            answer.map(|_| Some(Happening::normal(Reason::Applied, words).to(kind, name)))
+        }
+    }
+}
+
+/// Takes one step towards a volume of another StorageClass.
+async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<Happening, Error> {
+    let words = match renewal {
+        Renewal::Keep { cluster_id, claim, incarnation } => {
+            keeping::keep(client, cluster_id, claim, *incarnation).await?;
+            let volume = claim.volume.as_deref().unwrap_or_default();
+            format!("PersistentVolume {volume} of {} is kept until its successor is complete.", claim.claim)
+        }
+        Renewal::GiveUp { claim, uid, pod } => {
+            // Order: a pod that is deleted first comes back on the old claim.
+            let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
+            call_opt(&format!("delete PersistentVolumeClaim {claim}"), claims.delete(claim, &by_uid(uid))).await?;
+            replace(client, names, pod).await?;
+            format!("Deleted {claim} and {}: {}.", pod.pod, pod.why)
+        }
+        Renewal::Release(kept) => {
+            keeping::release(client, kept).await?;
+            format!("PersistentVolume {} has the reclaim policy {} again.", kept.volume, kept.policy)
+        }
+    };
+    tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %words, "replacing volumes");
+    Ok(Happening::normal(Reason::ReplacingVolumes, words))
 }
 
 async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<Happening, Error> {

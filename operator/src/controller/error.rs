@@ -56,7 +56,10 @@ pub enum Error {
         why: String,
     },
     /// An object with a name that the cluster needs belongs to somebody else.
-    #[error("{what} exists, but was not made by the operator. Remove it, or create the KVCluster under another name.")]
+    #[error(
+        "{what} exists, but was not made by the operator. Create the KVCluster under another name, or remove that \
+         object if nobody needs it."
+    )]
     NameTaken {
         /// The kind and name of the object.
         what: String,
@@ -183,6 +186,21 @@ pub async fn call_opt<T>(what: &str, request: impl Future<Output = kube::Result<
         }
     };
     call(what, or_none).await
+}
+
+/// Makes a dry run that creates an object in place of one that still has its name. Returns why the API
+/// server would refuse it.
+///
+/// The API server looks at the name last, after its validation and all admission.
+pub async fn refusal_of_successor<T>(
+    what: &str,
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<Option<String>, Error> {
+    match call(what, request).await {
+        Err(Error::Conflict { why, .. }) if why.contains("already exists") => Ok(None),
+        Err(Error::Rejected { why, .. }) => Ok(Some(why)),
+        answer => answer.map(|_| None),
+    }
 }
 
 /// How long to wait after an object failed `failures` times in a row, counted from 1.

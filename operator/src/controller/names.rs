@@ -23,6 +23,9 @@ pub const ANNOTATION_PAUSED: &str = "driftkv.io/paused";
 /// The annotation that declares that a cluster has moved with its volumes. Its value is the new namespace, so
 /// that a later copy of the KVCluster declares nothing.
 pub const ANNOTATION_MOVED: &str = "driftkv.io/moved-to";
+/// The annotation that has the operator replace all volumes with ones of `storage.className`. Its value is
+/// that class, so that a later change of the class is not covered.
+pub const ANNOTATION_REPLACE: &str = "driftkv.io/replace-volumes";
 /// The annotation with the text of an experiment, on a KVCluster.
 pub const ANNOTATION_EXPERIMENT: &str = "chaos.driftkv.io/experiment";
 /// The label that allows experiments in a namespace, if it is `"true"`.

@@ -26,15 +26,17 @@ use serde_json::Value;
 
 use super::error::{Error, call, call_opt};
 use super::homes::Machines;
+use super::keeping::{self, Keeping};
 use super::kind::Kind;
-use super::names::{LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names};
+use super::names::{ANNOTATION_REPLACE, LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names};
 use super::nodes::NodeAdmin;
 use super::plan::hex;
 use super::resources::Wanted;
+use super::review::Objection;
 use crate::crd::{KVCluster, ZoneSource};
 
-pub use pods::PodView;
-pub use volumes::VolumeView;
+pub use pods::{PodView, RESTARTED_AT};
+pub use volumes::{Hitch, VolumeView};
 
 /// An object that exists on the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -89,6 +91,10 @@ pub struct Observed {
     /// The zones of the pods by ordinal. They are read only while a node is empty, while the status does not
     /// say where zones come from, and if a pod has moved to another machine.
     pub zones: BTreeMap<u32, Zone>,
+    /// Why objects cannot be as the spec says.
+    pub objections: Vec<Objection>,
+    /// What replacing volumes needs to know. `None`: nobody has asked for that, or volumes were not read.
+    pub keeping: Option<Keeping>,
 }
 
 impl Observed {
@@ -156,16 +162,37 @@ pub async fn observe(
     }
     observe_nodes(client, admin, names, &mut observed).await?;
     observed.layout = newest_layout(admin, cluster, &observed).await;
+    pods::explain_waits(client, names, &mut observed.pods).await;
     observed.absent = absent::absent(client, names, &observed).await?;
     let has_newcomers =
         observed.nodes.values().any(|node| node.layout_version == 0 || node.state() == NodeState::Restoring);
     if !known.volumes || has_newcomers {
-        observed.volumes = volumes::volumes(client, names, &observed.pods, &cluster.spec.storage.size).await?;
+        let set = wanted.iter().find(|wanted| wanted.kind == Kind::StatefulSet);
+        let template = set.and_then(|set| set.body.pointer("/spec/volumeClaimTemplates/0"));
+        observed.volumes = volumes::volumes(client, names, &observed.pods, &cluster.spec.storage, template).await?;
+        observed.keeping = kept(client, cluster, names, &observed).await?;
     }
     if has_newcomers || !known.zones || !observed.pods.values().all(|pod| known.is_at_home(pod)) {
         observed.zones = zones(client, observed.pods.values()).await?;
     }
     Ok(observed)
+}
+
+/// Reads what replacing volumes needs to know, if a person has asked for that.
+async fn kept(
+    client: &Client,
+    cluster: &KVCluster,
+    names: &Names,
+    observed: &Observed,
+) -> Result<Option<Keeping>, Error> {
+    let is_asked = cluster.annotations().contains_key(ANNOTATION_REPLACE);
+    let Some((layout, volumes)) = observed.layout.as_ref().zip(observed.volumes.as_ref()).filter(|_| is_asked) else {
+        return Ok(None);
+    };
+    let storage = &cluster.spec.storage;
+    let next = volumes.values().find(|volume| volume.is_of_another_class(storage)).map(|volume| volume.claim.as_str());
+    let class = storage.class_name.as_deref().unwrap_or_default();
+    keeping::look(client, names, &hex(&layout.cluster_id), class, next).await.map(Some)
 }
 
 /// Adds the object that has the name of `wanted`, if the lists missed it. It may belong to somebody else,

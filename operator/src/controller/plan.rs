@@ -5,12 +5,15 @@
 //!   known to be healthy.
 //! - A plan deletes at most one pod. It deletes none while objects are still to be written or an
 //!   experiment is under way.
+//! - An object that is refused stays as it is, and everything else goes on.
 //! - While the KVCluster is paused, a plan changes nothing but the status.
 //!
 //! Not here: doing it (`apply`).
 
+mod available;
 pub mod backup;
 pub mod chaos;
+mod degraded;
 mod drift;
 mod formation;
 mod handover;
@@ -20,8 +23,10 @@ mod moved;
 mod opening;
 mod quantity;
 mod reaping;
+mod renewal;
 mod rollout;
 mod shape;
+mod sleep;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -39,15 +44,19 @@ use super::observe::Observed;
 use super::reason::Reason;
 use super::resources::Wanted;
 use crate::crd::{KVCluster, KVClusterStatus};
+use renewal::Renewing;
 
-pub use drift::holds;
+pub use drift::{holds, lacking};
 pub use formation::{Formation, hex};
 pub use handover::HandOver;
 pub use members::{Request, Step};
 pub(super) use quantity::is_less;
+pub use renewal::Renewal;
 pub use rollout::Rollout;
 pub use shape::shape;
+pub use sleep::rest;
 pub use status::{CHAOS_ACTIVE, condition, with_chaos, with_error};
+pub(super) use volumes::keep_claims;
 pub use zones::Rezoning;
 
 /// When to look again without an event. Nodes change their state without one in Kubernetes.
@@ -60,6 +69,8 @@ const REFUSED: Duration = Duration::from_secs(10);
 pub struct Plan {
     /// Objects to apply, in order.
     pub apply: Vec<Change>,
+    /// Merge patches for refused objects, with only the fields that follow the members.
+    pub patch: Vec<Wanted>,
     /// Objects that the cluster no longer needs.
     pub sweep: Vec<Doomed>,
     /// The first layout, for nodes that are empty.
@@ -72,6 +83,8 @@ pub struct Plan {
     pub members: Option<Step>,
     /// The claims that should ask for more, each with the size.
     pub enlarge: Vec<(String, String)>,
+    /// The next step towards volumes of another StorageClass.
+    pub renew: Option<Renewal>,
     /// The zones that the layout must learn.
     pub rezone: Option<Rezoning>,
     /// Whether the layout has the zones of all pods.
@@ -156,6 +169,11 @@ impl<'a> Inputs<'a> {
         pods.unwrap_or(self.cluster.spec.replicas)
     }
 
+    /// Whether the cluster should have no pods now.
+    pub fn is_asleep(&self) -> bool {
+        self.replicas() == 0
+    }
+
     /// The member that has the name of this pod.
     pub fn member(&self, ordinal: u32) -> Option<&'a Member> {
         let name = self.names.node(ordinal);
@@ -178,12 +196,16 @@ impl<'a> Inputs<'a> {
         node.hold.filter(|hold| hold.id != 0 && hold.until_ms > now_ms).map(|hold| hold.id)
     }
 
-    /// What is known about a pod that does not exist.
+    /// What is known about a pod that does not exist, or is being deleted.
     pub fn coming(&self, ordinal: u32) -> String {
         let name = self.names.node(ordinal);
-        match self.observed.absent.get(&ordinal) {
-            Some(why) => format!("{name} has no pod: {why}."),
-            None => format!("{name} is being created."),
+        match (self.observed.absent.get(&ordinal), self.observed.pods.get(&ordinal)) {
+            (Some(why), _) => format!("{name} has no pod: {why}."),
+            (None, Some(pod)) if pod.is_overdue => {
+                format!("{name} was deleted, but does not end. Its machine may be down, or a finalizer holds it.")
+            }
+            (None, Some(_)) => format!("{name} is being created again, once its old pod has ended."),
+            (None, None) => format!("{name} is being created."),
         }
     }
 
@@ -202,46 +224,41 @@ impl<'a> Inputs<'a> {
 /// Plans one pass.
 pub fn plan(inputs: &Inputs<'_>) -> Plan {
     let drift = drift::compare(inputs);
+    if inputs.is_asleep() {
+        return sleep::plan(inputs, drift);
+    }
     let formation = formation::form(inputs);
     let is_written = drift.is_none();
     let rollout = if is_written { rollout::next(inputs, &formation) } else { Rollout::Unknown };
     let members = members::next(inputs, &formation);
-    let status = status::status(inputs, &drift, &formation, &rollout, members.as_ref());
     let is_held = inputs.observed.nodes.values().any(|node| inputs.hold_of(node).is_some());
     let rezone = zones::next(inputs, &formation, &rollout).filter(|_| members.is_none() && !is_held);
+    let is_at_rest = formation == Formation::Formed && rollout == Rollout::Done && members.is_none();
+    let renewing = renewal::next(inputs, is_at_rest && rezone.is_none() && !is_held);
+    let step = members.clone().or_else(|| renewing.as_ref().map(Renewing::step)).or_else(|| sleep::delay(inputs));
+    let step = step.filter(|_| members.is_some() || is_at_rest);
+    let status = status::status(inputs, &drift, &formation, &rollout, step.as_ref());
     let requeue = match (&drift.obstacle, &formation) {
         _ if inputs.is_paused() => SETTLED,
         (Some((Reason::NameTaken | Reason::OtherVolumes, _)), _) | (_, Formation::Refused(..)) => REFUSED,
-        _ if members.is_some() => MOVING,
+        _ if step.is_some() => MOVING,
         _ if rezone.is_some() || (rollout == Rollout::Done && volumes::growing(inputs).is_some()) => REFUSED,
         (None, Formation::Formed) if matches!(rollout, Rollout::Done) && is_written && is_calm(&status) => SETTLED,
+        _ if is_written && drift.is_set_held && inputs.observed.pods.is_empty() => REFUSED,
         _ => MOVING,
     };
-    let mut plan = Plan {
-        apply: drift.apply,
-        sweep: Vec::new(),
-        bootstrap: None,
-        replace: None,
-        hand_over: None,
-        members: None,
-        enlarge: Vec::new(),
-        rezone,
-        has_all_zones: zones::are_known(inputs),
-        status,
-        requeue,
-    };
+    let mut plan = Plan { has_all_zones: zones::are_known(inputs), ..Plan::idle(status, requeue) };
     if inputs.is_paused() {
-        plan.apply.clear();
-        plan.rezone = None;
         return plan;
     }
+    (plan.apply, plan.patch, plan.rezone) = (drift.apply, drift.patch, rezone);
     // Order: a pod that starts before its ServiceAccount and ConfigMap exist fails, and Kubernetes
     // retries it ever more rarely.
     if matches!(drift.obstacle, Some((Reason::WaitingForDeletion, _))) {
         plan.apply.clear();
     }
     // Order: pods that do not match the spec yet may still use the objects that are to be deleted.
-    if matches!(rollout, Rollout::Done) {
+    if matches!(rollout, Rollout::Done) && !drift.is_set_held {
         plan.sweep = drift.orphans;
     }
     plan.sweep.extend(drift.outdated);
@@ -256,7 +273,33 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
         _ if is_written => plan.members = members,
         _ => {}
     }
+    match renewing {
+        Some(Renewing::Act(renewal, _)) => plan.renew = Some(renewal),
+        Some(Renewing::HandOver(hand_over)) => plan.hand_over = Some(hand_over),
+        _ => {}
+    }
     plan
+}
+
+impl Plan {
+    /// A plan that changes nothing but the status.
+    fn idle(status: KVClusterStatus, requeue: Duration) -> Plan {
+        Plan {
+            apply: Vec::new(),
+            patch: Vec::new(),
+            sweep: Vec::new(),
+            bootstrap: None,
+            replace: None,
+            hand_over: None,
+            members: None,
+            enlarge: Vec::new(),
+            renew: None,
+            rezone: None,
+            has_all_zones: false,
+            status,
+            requeue,
+        }
+    }
 }
 
 /// Whether all nodes are ready and no hints are left, so that nothing is expected to change by

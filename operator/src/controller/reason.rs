@@ -46,6 +46,14 @@ reasons! {
     MovingData,
     /// The storage driver enlarges volumes.
     GrowingVolumes,
+    /// One node after the other gets a volume of the new StorageClass.
+    ReplacingVolumes,
+    /// The cluster has no pods, or is losing them, because `spec.asleep` is set.
+    Asleep,
+    /// The loss of one machine would leave some keys without a quorum.
+    QuorumAtRisk,
+    /// Every key keeps its quorum if any one machine is lost.
+    CopiesSpread,
     /// Nodes run on the copies of a backup, and become a cluster.
     Restoring,
     /// The backup in `spec.restoreFrom` cannot be used. Nothing was created.
@@ -101,6 +109,8 @@ reasons! {
     NameTaken,
     /// The API server refuses an object.
     ApplyRejected,
+    /// The API server takes an object, but does not keep one of its fields.
+    FieldDropped,
     /// The API server does not answer in time, or somebody else changes the same object.
     ApiUnavailable,
     /// The operator lacks a right that it needs.

@@ -33,7 +33,8 @@ use super::newest::Newest;
 use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, look_for, observe};
 use super::plan::{self, Inputs, with_error};
-use super::resources::{Defaults, Wanted, build, build_in};
+use super::resources::{Defaults, Shape, Wanted, draft};
+use super::review::review;
 use super::terms::Terms;
 use super::token;
 use super::traces::{Phases, Traces};
@@ -161,7 +162,8 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
     };
     status.fit(&before);
     done.extend(transitions(&before.conditions, &status.conditions));
-    context.metrics.tell(&names, cluster.spec.replicas, &status, outcome.is_ok());
+    let desired = if cluster.spec.asleep { 0 } else { cluster.spec.replicas };
+    context.metrics.tell(&names, desired, &status, outcome.is_ok());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let write = async {
         let is_new = status != before;
@@ -222,12 +224,22 @@ async fn pass(
     let failed = |status, error| failed(cluster, before, status, error);
     let (client, admin) = (&context.client, ready.admin.as_ref());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let (wanted, observed) = match phases.time("observe", look(context, admin, cluster, names)).await {
+    let (wanted, mut observed) = match phases.time("observe", look(context, admin, cluster, names)).await {
         Ok(seen) => seen,
         Err(error) => return failed(before.clone(), error),
     };
     let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now: Timestamp::now() };
     let mut plan = plan::plan(&inputs);
+    let objections = match review(client, &inputs, &plan).await {
+        Ok(objections) => objections,
+        Err(error) => return failed(plan.status, error),
+    };
+    let (now, is_disputed) = (inputs.now, !objections.is_empty());
+    observed.objections.extend(objections);
+    let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now };
+    if is_disputed {
+        plan = plan::plan(&inputs);
+    }
     if plan.has_all_zones {
         context.homes.remember(uid, &observed);
     }
@@ -260,8 +272,12 @@ async fn look(
 ) -> Result<(Vec<Wanted>, Observed), Error> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let known = Known { machines: context.homes.of(uid), ..Known::of(cluster) };
-    let mut observed = observe(&context.client, admin, cluster, &build(cluster, &context.defaults)?, known).await?;
-    let wanted = build_in(cluster, &context.defaults, plan::shape(cluster, names, &observed))?;
+    let (first, _) = draft(cluster, &context.defaults, Shape::new(cluster.spec.replicas))?;
+    let mut observed = observe(&context.client, admin, cluster, &first, known).await?;
+    let shape = plan::shape(cluster, names, &observed);
+    let shape = plan::rest(cluster, names, &observed, shape, Timestamp::now());
+    let (wanted, objections) = draft(cluster, &context.defaults, shape)?;
+    observed.objections = objections;
     if let Some(config) = wanted.iter().find(|wanted| wanted.kind == Kind::ConfigMap) {
         look_for(&context.client, names, config, &mut observed).await?;
     }

@@ -20,6 +20,8 @@ use twox_hash::XxHash3_64;
 use super::error::Error;
 use super::kind::Kind;
 use super::names::{ANNOTATION_APPLIED, Names};
+use super::reason::Reason;
+use super::review::Objection;
 use crate::crd::KVCluster;
 use crate::spec::Optional;
 
@@ -57,7 +59,8 @@ impl Defaults {
 /// What the objects depend on besides the spec, while members come and go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shape {
-    /// The number of pods. It is more than `spec.replicas` until the other nodes have left.
+    /// The number of pods. It is more than `spec.replicas` until the other nodes have left, and 0 while
+    /// the cluster sleeps.
     pub pods: u32,
     /// The setting `replicas` of the nodes, which only matters for the bootstrap.
     pub founders: u32,
@@ -67,29 +70,51 @@ pub struct Shape {
     pub is_healing: bool,
 }
 
+impl Shape {
+    /// The shape of a new cluster.
+    pub fn new(pods: u32) -> Shape {
+        Shape { pods, founders: pods, is_shedding: false, is_healing: false }
+    }
+}
+
 /// Builds every object of a new `cluster`, in the order of creation.
 ///
 /// Errors: a template changes what it must not.
 pub fn build(cluster: &KVCluster, defaults: &Defaults) -> Result<Vec<Wanted>, Error> {
-    let pods = cluster.spec.replicas;
-    build_in(cluster, defaults, Shape { pods, founders: pods, is_shedding: false, is_healing: false })
+    build_in(cluster, defaults, Shape::new(cluster.spec.replicas))
 }
 
 /// Like [`build`], for a cluster that has this shape.
 pub fn build_in(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<Vec<Wanted>, Error> {
+    let (wanted, objections) = draft(cluster, defaults, shape)?;
+    match objections.into_iter().next() {
+        Some(Objection { reason, words, .. }) => Err(Error::Declined { reason, why: words }),
+        None => Ok(wanted),
+    }
+}
+
+/// Like [`build_in`], but a refused template is an objection to its object, which must then not be applied.
+pub fn draft(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<(Vec<Wanted>, Vec<Objection>), Error> {
     let names = Names::new(cluster);
     let objects = plain(cluster, defaults, shape);
     let objects =
         objects.map_err(|error| Error::Unreadable { what: "build objects".to_owned(), why: error.to_string() })?;
     let is_omitted = |kind: Kind| cluster.spec.omit.iter().any(|omitted| kind_of(*omitted) == kind);
-    let complete = |(kind, mut body): (Kind, Value)| {
-        templates::customise(&cluster.spec.templates, &names, kind, &mut body)?;
-        if kind == Kind::PodDisruptionBudget {
-            network::settle_budget(&mut body, shape.is_healing);
+    let (mut all, mut objections) = (Vec::new(), Vec::new());
+    for (kind, plain) in objects.into_iter().filter(|(kind, _)| !is_omitted(*kind)) {
+        let (mut body, templates) = (plain.clone(), &cluster.spec.templates);
+        let refusal = templates::customise(templates, &names, kind, &mut body).err();
+        if refusal.is_some() {
+            body = plain;
         }
-        Ok(finish(cluster, &names, kind, body))
-    };
-    objects.into_iter().filter(|(kind, _)| !is_omitted(*kind)).map(complete).collect()
+        if kind == Kind::PodDisruptionBudget {
+            network::settle_budget(&mut body, &templates.pod_disruption_budget, shape.is_healing);
+        }
+        let wanted = finish(cluster, &names, kind, body);
+        objections.extend(refusal.map(|words| Objection::new(&wanted, Reason::InvalidSpec, words)));
+        all.push(wanted);
+    }
+    Ok((all, objections))
 }
 
 fn kind_of(optional: Optional) -> Kind {

@@ -19,6 +19,7 @@ pub struct KVClusterStatus {
     /// - Running: the nodes form a cluster, and no update is under way.
     /// - Updating: the nodes are being changed to a new spec.
     /// - Degraded: somebody must act. The conditions say what is wrong.
+    /// - Asleep: the cluster has no pods, because `spec.asleep` is set.
     #[serde(default)]
     pub phase: Phase,
     /// The number of pods, including those of nodes that are joining or leaving.
@@ -39,6 +40,7 @@ pub struct KVClusterStatus {
     /// - Progressing: something is under way.
     /// - Degraded: something is wrong.
     /// - Ready: all of the spec is true now.
+    /// - AtRisk: the loss of one machine would cost a quorum. It has no effect on Ready.
     /// - ChaosActive: faults are being injected. It exists once an experiment was requested.
     /// - BackedUp: the last backup is ready to use. It exists once a backup was requested.
     #[serde(default)]
@@ -102,6 +104,8 @@ pub enum Phase {
     Updating,
     /// Somebody must act. The conditions say what is wrong.
     Degraded,
+    /// The cluster has no pods, because `spec.asleep` is set.
+    Asleep,
 }
 
 /// The state of one node when the operator last looked.

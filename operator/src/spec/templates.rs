@@ -28,7 +28,7 @@ pub struct Templates {
     #[cfg_attr(feature = "crd", schemars(schema_with = "any_fields"))]
     pub pod: Template,
     /// A part of each PersistentVolumeClaim.
-    /// It cannot change.
+    /// It cannot change once the cluster has pods or volumes.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[cfg_attr(feature = "crd", schemars(schema_with = "any_fields"))]
     pub claim: Template,

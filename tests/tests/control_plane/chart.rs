@@ -42,7 +42,7 @@ const INSTALLATIONS: &[(&str, &[&str], &[&str])] = &[
             "--set",
             "replicas=1,crds.enabled=false,imagePullSecrets[0].name=s,nodeSelector.a=b,podAnnotations.a=b,test.storage.className=fast,\
              monitoring.serviceMonitor.enabled=true,monitoring.serviceMonitor.labels.release=p,monitoring.rules.enabled=true,\
-             monitoring.rules.runbooks=https://example.org/docs,monitoring.rules.labels=null,tracing.otlpEndpoint=http://collector:4317,priorityClassName=high,chaos.enabled=true,chaos.admissionPolicy.enabled=true,chaos.admissionPolicy.users={me}",
+             monitoring.rules.runbooks=https://example.org/docs,monitoring.rules.labels=null,tracing.otlpEndpoint=http://collector:4317,priorityClassName=high,replaceVolumes=true,chaos.enabled=true,chaos.admissionPolicy.enabled=true,chaos.admissionPolicy.users={me}",
         ],
         &["ServiceMonitor", "PrometheusRule", "ValidatingAdmissionPolicy"],
     ),

@@ -241,7 +241,10 @@ impl Machines {
     async fn provide(&self, pod: &str) {
         let (api, name) = (self.api::<PersistentVolumeClaim>(), format!("data-{pod}"));
         let claim = api.get(&name).await.expect("the claim of the pod");
-        if claim.status.and_then(|status| status.capacity).is_none() {
+        if claim.status.as_ref().and_then(|status| status.capacity.as_ref()).is_none() {
+            if crate::classes::provide(&self.client, &claim, pod).await && self.nodes.boots(pod) > 0 {
+                self.nodes.lose_volume(pod);
+            }
             let asked = claim.spec.and_then(|spec| spec.resources).and_then(|resources| resources.requests);
             let patch = Patch::Merge(json!({"status": {"phase": "Bound", "capacity": asked}}));
             api.patch_status(&name, &PatchParams::default(), &patch).await.expect("a volume");

@@ -9,6 +9,8 @@
 //! - `kept` runs an experiment where volumes must be kept.
 //! - `storage` and `refused` run the operator where volumes and pods are not as the spec says.
 //! - `templates` adapts the objects. `members` changes nodes and volumes, with `driver` as the storage.
+//! - `fields` has fields refused or dropped, `advice` follows messages, and `helm` waits with Helm.
+//! - `sleep` and `classes` put a cluster to sleep, and move it to another StorageClass.
 //! - `succession` runs operators as processes that take turns, with `link` and `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, and `wire` makes the fault happen.
@@ -24,9 +26,13 @@ use tokio::runtime::Runtime;
 
 use plane::Plane;
 
+mod advice;
 mod audit;
 mod chart;
+mod classes;
 mod driver;
+mod fields;
+mod helm;
 mod kept;
 mod link;
 mod machines;
@@ -37,6 +43,7 @@ mod refusals;
 mod refused;
 mod selftest;
 mod site;
+mod sleep;
 mod storage;
 mod succession;
 mod templates;
@@ -56,6 +63,11 @@ const PARTS: &[(&str, Part)] = &[
     ("storage", |runtime, plane| runtime.block_on(storage::all(plane))),
     ("refused", |runtime, plane| runtime.block_on(refused::all(plane))),
     ("templates", |runtime, plane| runtime.block_on(templates::all(plane))),
+    ("fields", |runtime, plane| runtime.block_on(fields::all(plane))),
+    ("advice", |runtime, plane| runtime.block_on(advice::all(plane))),
+    ("helm", |runtime, plane| runtime.block_on(helm::all(plane))),
+    ("sleep", |runtime, plane| runtime.block_on(sleep::all(plane))),
+    ("classes", |runtime, plane| runtime.block_on(classes::all(plane))),
     ("members", |runtime, plane| runtime.block_on(members::all(plane))),
     ("succession", |runtime, plane| runtime.block_on(succession::all(plane))),
     ("trials", |runtime, plane| runtime.block_on(faults_at_calls(plane))),

@@ -44,7 +44,8 @@ pub async fn all(plane: &Plane) -> String {
     format!("the operator converged after so many faults, one at a time: {counts:?}")
 }
 
-async fn site(client: &Client, namespace: &str) -> Site {
+/// A cluster that is Ready, and whose volumes can grow.
+pub async fn site(client: &Client, namespace: &str) -> Site {
     let mut site = Site::new(client, namespace).await;
     site.create_with(IMAGES[0], json!({"storage": {"className": driver::CLASS}})).await;
     settle(&site).await;
@@ -106,7 +107,7 @@ async fn attempt(site: &Site, change: Change, serial: u32, armed: (usize, Fault)
 }
 
 /// Gives demo-1 another claim and another pod.
-async fn lose_volume(site: &Site) {
+pub async fn lose_volume(site: &Site) {
     let (claims, name) = (of::<PersistentVolumeClaim>(site), "data-demo-1");
     let old = claims.get(name).await.expect("a claim");
     claims.delete(name, &DeleteParams::default()).await.expect("a deletion");

@@ -5,6 +5,7 @@
 //! Not here: pods and their states on the API server (`machines`).
 
 mod members;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -48,6 +49,9 @@ struct State {
     deletions: Vec<String>,
     image: String,
     breaches: Vec<String>,
+    may_sleep: bool,
+    /// The incarnation on each PersistentVolume that is kept, by the name of its pod.
+    kept: BTreeMap<String, u64>,
 }
 
 /// The nodes of one cluster.
@@ -143,6 +147,9 @@ impl Nodes {
         }
         let (path, query) = (uri.path(), uri.query().unwrap_or_default());
         let body: Value = serde_json::from_slice(body).unwrap_or_default();
+        if query.split('&').any(|field| field == "dryRun=All") || body["dryRun"] == json!(["All"]) {
+            return;
+        }
         let mut state = self.state.lock().unwrap();
         if path.contains("/kvclusters") && !path.ends_with("/status") {
             state
@@ -155,13 +162,17 @@ impl Nodes {
         }
         let size = &body["spec"]["resources"]["requests"]["storage"];
         let is_growth = body == json!({"spec": {"resources": {"requests": {"storage": size}}}});
-        if path.contains("/persistentvolumeclaims") && !is_growth {
+        if let Some((_, volume)) = path.split_once("/persistentvolumes/") {
+            state.judge_policy(volume, &body);
+        }
+        let is_given_up = method == Method::DELETE && state.is_kept(path, &body);
+        if path.contains("/persistentvolumeclaims") && !is_growth && !is_given_up {
             state.breaches.push(format!("{method} {path}: the operator may only enlarge volume claims"));
         }
         if path.contains("/statefulsets/") && method == Method::PATCH {
             state.judge_size(&body);
             let image = body.pointer("/spec/template/spec/containers/0/image").and_then(Value::as_str);
-            if image != Some(state.image.as_str()) {
+            if body["spec"].get("template").is_some() && image != Some(state.image.as_str()) {
                 let breach = format!("a StatefulSet with image {image:?} was applied, wanted is {}", state.image);
                 state.breaches.push(breach);
             }

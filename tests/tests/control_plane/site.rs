@@ -189,6 +189,30 @@ impl Site {
         journey.wrong.push(format!("not converged in {PASSES_MAX} passes: {status}"));
     }
 
+    /// Runs until the cluster is Ready, and has `fault` happen at one call after the other before the
+    /// machines take their next step. Returns the calls at which it happened.
+    ///
+    /// This costs much less than one whole operation for each call.
+    pub async fn stumble(&self, fault: Fault) -> Vec<Call> {
+        let (cluster, mut fired) = (self.get().await.expect("the KVCluster"), Vec::new());
+        for _ in 0..PASSES_MAX {
+            for at in 1.. {
+                let (operator, mut journey) = (self.operator(Some((at, fault))), Journey::default());
+                let wire = Arc::clone(&operator.wire);
+                self.look(operator, &cluster, &mut journey).await;
+                let wrong = [journey.wrong, self.nodes.breaches()].concat();
+                assert!(wrong.is_empty(), "{}: {fault} at {:?}: {}", self.namespace, wire.fired(), wrong.join("; "));
+                let Some(call) = wire.fired() else { break };
+                fired.push(call);
+            }
+            self.machines.settle().await;
+            if !self.machines.step().await && self.is_ready().await {
+                return fired;
+            }
+        }
+        panic!("{}: not Ready in spite of {fault}: {:?}", self.namespace, self.get().await.and_then(|it| it.status));
+    }
+
     /// Records an error of a pass in which no fault happened, because such a pass must not fail.
     fn excuse(&self, operator: &Operator, error: &Error, journey: &mut Journey) {
         let fired = operator.wire.fired();

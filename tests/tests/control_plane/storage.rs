@@ -55,6 +55,37 @@ pub async fn until(
     }
 }
 
+/// Like [`until`], while the machines run the pods.
+pub async fn run_until(site: &Site, what: &str, is_it: impl Fn(&KVClusterStatus) -> bool) -> KVClusterStatus {
+    let (operator, since) = (site.operator(None), Instant::now());
+    loop {
+        let status = until(site, &operator, what, |_| true).await;
+        if is_it(&status) {
+            assert_eq!(site.nodes.breaches(), [""; 0], "{}", site.namespace);
+            return status;
+        }
+        assert!(since.elapsed() < WITHIN, "{}: waited in vain until {what}: {status:?}", site.namespace);
+        site.machines.settle().await;
+        site.machines.step().await;
+    }
+}
+
+/// Waits until the API server has learnt of a new quota or policy.
+pub async fn await_refusal(is_refused: impl AsyncFn() -> bool) {
+    let since = Instant::now();
+    while !is_refused().await {
+        assert!(since.elapsed() < WITHIN, "the API server refuses nothing");
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Runs the last kubectl command of a message.
+pub fn follow(plane: &Plane, words: &str) {
+    let (_, command) = words.rsplit_once("kubectl ").unwrap_or_else(|| panic!("no advice: {words}"));
+    let output = plane.kubectl().args(command.split(' ')).output().expect("kubectl");
+    assert!(output.status.success(), "{command}: {output:?}");
+}
+
 /// The message of the condition Degraded, if it is true for this reason.
 pub fn degraded<'a>(status: &'a KVClusterStatus, reason: &str) -> Option<&'a str> {
     let is_it = |kind: &str, value: &str| kind == "Degraded" && value == "True";
@@ -158,9 +189,7 @@ async fn corrects_a_class(plane: &Plane, client: &Client) -> Site {
     let is_told = |status: &KVClusterStatus| degraded(status, "OtherVolumes").is_some();
     let status = until(&site, &operator, "claims are in the way", is_told).await;
     let words = degraded(&status, "OtherVolumes").unwrap();
-    let (_, command) = words.split_once("kubectl ").unwrap_or_else(|| panic!("no advice: {words}"));
-    let deleted = plane.kubectl().args(command.split(' ')).output().expect("kubectl");
-    assert!(deleted.status.success(), "{command}: {deleted:?}");
+    follow(plane, words);
     settle(&site).await;
     let claims = of::<PersistentVolumeClaim>(&site).list(&ListParams::default()).await.expect("the claims").items;
     let classes: Vec<String> =

@@ -26,7 +26,13 @@ impl Operator {
 
     /// Like [`Operator::install`], with that program of Helm.
     pub fn install_with(&self, helm: &str) {
-        install(helm, RELEASE, HOME, &chart(), &["--take-ownership", "--set", "chaos.enabled=true"]);
+        install(
+            helm,
+            RELEASE,
+            HOME,
+            &chart(),
+            &["--take-ownership", "--set", "chaos.enabled=true,replaceVolumes=true"],
+        );
     }
 
     /// Removes the operators. The CRD and the clusters stay.

@@ -14,6 +14,7 @@ mod members;
 mod plugin;
 mod reaping;
 pub mod released;
+mod volumes;
 
 /// A scenario. It panics if it fails.
 pub type Scenario = fn(&Operator);
@@ -51,6 +52,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("resources changed while a node is in a crash loop", changes::crash_loop),
     ("a backup under load, restored", backup::restored),
     ("a copy in another namespace waits, and moves in when the original is gone", backup::copied_to_another_namespace),
+    ("volumes: moved to another StorageClass under load", volumes::moved_to_another_class),
     ("members: lost volumes are replaced", members::lost_volumes),
     ("members: a machine is gone with its volume", members::lost_machine),
     ("chaos: a kill in a restart, once; ids are used up", chaos::kill_and_ids),
@@ -58,6 +60,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("kubectl driftkv: the plugin", plugin::plugin_commands),
     ("examples", chart::examples),
     ("expired keys wait for a node that is down", reaping::blocked_and_removed),
+    ("volumes: asleep, and woken with its data", volumes::asleep_and_woken),
     ("deleted and applied again", life::delete_and_reapply),
     ("all pods killed at once", failures::all_killed),
     ("a killed pod", failures::killed_pod),

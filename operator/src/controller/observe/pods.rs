@@ -2,12 +2,19 @@
 //! Invariant: every pod waits for a machine and for readiness while it starts. That counts as a
 //! problem only after [`PATIENCE_S`].
 
-use k8s_openapi::api::core::v1::{ContainerState, Pod, PodCondition};
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt;
+use kube::{Client, ResourceExt};
 
 use super::super::names::{LABEL_ZONE, Names};
+use super::news::{News, about};
 
+/// The annotation that `kubectl rollout restart` puts into the template of the pods.
+pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+/// The name of the container of driftkv.
+const NODE: &str = "node";
 /// How many seconds a pod may wait for a machine, or for readiness, before a person should look.
 const PATIENCE_S: i64 = 30;
 
@@ -36,6 +43,10 @@ pub struct PodView {
     pub is_late: bool,
     /// Whether the pod is being deleted.
     pub is_deleting: bool,
+    /// Whether the pod should have ended long ago, and still exists.
+    pub is_overdue: bool,
+    /// The value of [`RESTARTED_AT`] in the pod.
+    pub restarted_at: Option<String>,
     /// Why the pod cannot start without help, if that is so.
     pub stuck: Option<String>,
     /// The exit code with which the node last ended in this pod.
@@ -66,7 +77,10 @@ pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -
         is_ready: holds("Ready"),
         is_late: unready.is_some_and(|condition| is_old(condition, now)),
         is_deleting: pod.metadata.deletion_timestamp.is_some(),
-        stuck: stuck(&pod, now),
+        is_overdue: pod.metadata.deletion_timestamp.as_ref().is_some_and(|due| is_long_ago(due.0, now)),
+        restarted_at: pod.annotations().get(RESTARTED_AT).cloned(),
+        // Containers may fail while they are stopped, and the next pod starts anew anyway.
+        stuck: stuck(&pod, now).filter(|_| pod.metadata.deletion_timestamp.is_none()),
         last_exit_code: last_exit_code(&pod),
         name,
     };
@@ -86,8 +100,11 @@ const STUCK: [&str; 8] = [
 ];
 
 fn is_old(condition: &PodCondition, now: Timestamp) -> bool {
-    let since = condition.last_transition_time.as_ref();
-    since.is_some_and(|since| now.as_second().saturating_sub(since.0.as_second()) >= PATIENCE_S)
+    condition.last_transition_time.as_ref().is_some_and(|since| is_long_ago(since.0, now))
+}
+
+fn is_long_ago(time: Timestamp, now: Timestamp) -> bool {
+    now.as_second().saturating_sub(time.as_second()) >= PATIENCE_S
 }
 
 fn stuck(pod: &Pod, now: Timestamp) -> Option<String> {
@@ -104,17 +121,42 @@ fn stuck(pod: &Pod, now: Timestamp) -> Option<String> {
     if let Some(condition) = unschedulable {
         return Some(format!("it cannot be scheduled: {}", condition.message.as_deref().unwrap_or_default()));
     }
-    status.container_statuses.iter().flatten().find_map(|container| {
+    let containers = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
+    let (node, others): (Vec<&ContainerStatus>, Vec<&ContainerStatus>) = containers.partition(|it| it.name == NODE);
+    node.into_iter().chain(others).find_map(|container| {
         let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref())?;
         let reason = waiting.reason.as_deref().filter(|reason| STUCK.contains(reason))?;
         let message = waiting.message.as_deref().unwrap_or_default();
         let last = container.last_state.as_ref().map(ended).unwrap_or_default();
-        Some(format!("{reason}: {message}{last}"))
+        let whose = if container.name == NODE { String::new() } else { format!("container {}: ", container.name) };
+        Some(format!("{whose}{reason}: {message}{last}"))
     })
 }
 
+/// Marks the pods as stuck that their machine cannot set up, as with a Secret that is missing. Only
+/// events say that.
+pub(super) async fn explain_waits(client: &Client, names: &Names, pods: &mut BTreeMap<u32, PodView>) {
+    /// For how many pods to read events in one pass.
+    const PODS_MAX: usize = 3;
+    let is_waiting = |pod: &&mut PodView| {
+        pod.is_late && pod.machine.is_some() && pod.ip.is_none() && pod.stuck.is_none() && !pod.is_deleting
+    };
+    let waiting: Vec<&mut PodView> = pods.values_mut().filter(is_waiting).take(PODS_MAX).collect();
+    for pod in waiting {
+        pod.stuck = failed_setup(&about(client, names, &pod.uid).await);
+    }
+}
+
+/// What the newest event says, if it reports that a pod cannot be set up. An older one was overcome.
+pub(super) fn failed_setup(news: &[News]) -> Option<String> {
+    let is_failure =
+        |news: &News| ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"].contains(&news.reason.as_str());
+    let last = news.iter().max_by_key(|news| (news.at_s, is_failure(news)))?;
+    is_failure(last).then(|| format!("{}: {}", last.reason, last.words))
+}
+
 fn last_exit_code(pod: &Pod) -> Option<i32> {
-    let node = pod.status.as_ref()?.container_statuses.iter().flatten().find(|container| container.name == "node")?;
+    let node = pod.status.as_ref()?.container_statuses.iter().flatten().find(|container| container.name == NODE)?;
     [&node.state, &node.last_state].into_iter().find_map(|state| Some(state.as_ref()?.terminated.as_ref()?.exit_code))
 }
 

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::absent::{refusal, stranger};
 use super::news::News;
-use super::pods::{PodView, view};
-use super::{Known, VolumeView, at, meant, volumes, zone};
+use super::pods::{PodView, failed_setup, view};
+use super::{Hitch, Known, VolumeView, at, meant, volumes, zone};
 use crate::controller::names::Names;
 use crate::crd::{KVCluster, ZoneSource};
 
@@ -172,4 +172,46 @@ fn volumes_are_read_only_while_the_spec_is_not_known_to_be_true() {
     };
     assert!(known("True", 2, Some("1Gi")));
     assert!(!known("True", 1, Some("1Gi")) && !known("False", 2, Some("1Gi")) && !known("True", 2, None));
+}
+
+#[test]
+fn a_sidecar_is_named_and_a_pod_that_is_being_deleted_is_not_stuck() {
+    let state = json!({"waiting": {"reason": "ImagePullBackOff", "message": "words"}});
+    let agent =
+        json!([{"name": "agent", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state}]);
+    for list in ["initContainerStatuses", "containerStatuses"] {
+        assert_eq!(seen(json!({list: agent})).stuck.unwrap(), "container agent: ImagePullBackOff: words");
+    }
+    let ending = |due: i64| {
+        let pod =
+            json!({"metadata": {"name": "demo-1", "deletionTimestamp": at_second(due)}, "status": {"phase": "Failed"}});
+        let now = Timestamp::from_second(100).unwrap();
+        let (_, pod) = view(&names(), None, serde_json::from_value(pod).unwrap(), now).unwrap();
+        (pod.stuck, pod.is_overdue)
+    };
+    assert_eq!([ending(110), ending(20)], [(None, false), (None, true)]);
+}
+
+#[test]
+fn a_mount_that_failed_counts_until_something_else_happens() {
+    let news = |at_s: i64, reason: &str| News { at_s, reason: reason.to_owned(), words: "words".to_owned() };
+    assert_eq!(failed_setup(&[news(1, "FailedMount"), news(1, "Scheduled")]).unwrap(), "FailedMount: words");
+    assert_eq!(failed_setup(&[news(1, "FailedMount"), news(2, "Pulling")]), None);
+}
+
+#[test]
+fn a_growth_has_a_hitch_if_it_is_infeasible_or_has_waited_for_long() {
+    let hitch = |kind: &str, since: i64, stage: &str| {
+        let condition =
+            json!({"type": kind, "status": "True", "message": "words", "lastTransitionTime": at_second(since)});
+        let claim = json!({"status": {"conditions": [condition], "allocatedResourceStatuses": {"storage": stage}}});
+        volumes::hitch(&serde_json::from_value(claim).unwrap(), Timestamp::from_second(200).unwrap())
+    };
+    let failed = Some(Hitch::Failed("words".to_owned()));
+    assert_eq!(hitch("ControllerResizeError", 199, "ControllerResizeInfeasible"), failed);
+    assert_eq!(hitch("ControllerResizeError", 199, "ControllerResizeInProgress"), None);
+    assert_eq!(hitch("NodeResizeError", 1, "NodeResizeInProgress"), failed);
+    assert_eq!(hitch("FileSystemResizePending", 150, "NodeResizePending"), None);
+    assert_eq!(hitch("FileSystemResizePending", 1, "NodeResizePending"), Some(Hitch::NeedsRestart));
+    assert_eq!(hitch("Resizing", 1, "ControllerResizeInProgress"), None);
 }

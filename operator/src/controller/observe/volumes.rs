@@ -1,18 +1,35 @@
 //! Reads the PersistentVolumeClaims of the nodes.
-//! Invariant: nothing here changes a claim. Whether one can grow is found out by a dry run.
+//! Invariant: nothing here changes a claim. Dry runs find out whether one can grow, and whether
+//! Kubernetes would take a new claim in its place.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::api::{Api, ListParams};
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Api, ListParams, PostParams};
 use kube::{Client, ResourceExt};
+use serde_json::Value;
 
 use super::super::apply::enlarge;
-use super::super::error::{Error, call};
+use super::super::error::{Error, call, refusal_of_successor};
 use super::super::names::{LABEL_CLUSTER, Names};
 use super::super::plan::is_less;
 use super::news::about;
 use super::pods::PodView;
+use crate::spec::StorageSpec;
+
+/// How many seconds a claim may report an error or wait for its machine while it grows. A kubelet
+/// finishes the growth of a mounted volume within about a minute.
+const PATIENCE_S: i64 = 120;
+
+/// Why a volume does not reach the size that its claim asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Hitch {
+    /// The storage driver cannot enlarge it, and says this.
+    Failed(String),
+    /// The storage driver finishes only when the pod starts again.
+    NeedsRestart,
+}
 
 /// The volume of a node, or its claim to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +44,14 @@ pub struct VolumeView {
     pub asked: String,
     /// Why it may not ask for the size of the spec.
     pub refusal: Option<String>,
+    /// Why it does not get the size that it asks for.
+    pub hitch: Option<Hitch>,
+    /// Why Kubernetes would refuse a new claim in its place. Only the first claim that needs one is tried.
+    pub successor_refusal: Option<String>,
+    /// The name of its PersistentVolume.
+    pub volume: Option<String>,
+    /// Whether the claim is being deleted.
+    pub is_deleting: bool,
     /// Its StorageClass.
     pub class: Option<String>,
     /// The size of the volume. While there is none, the size that the claim asks for.
@@ -42,14 +67,29 @@ impl VolumeView {
     pub fn lacks(&self, size: &str) -> bool {
         self.is_bound && is_less(&self.size, size) && is_less(&self.asked, size)
     }
+
+    /// Whether the claim and `storage` name different classes.
+    pub fn is_of_another_class(&self, storage: &StorageSpec) -> bool {
+        self.class.as_ref().zip(storage.class_name.as_ref()).is_some_and(|(has, wanted)| has != wanted)
+    }
+
+    /// Whether only a new volume can be as `storage` says. That is so if the StorageClass is the
+    /// obstacle, and not a quota or a policy. The text is that of the API server's check for growth.
+    pub fn needs_successor(&self, storage: &StorageSpec) -> bool {
+        let is_rigid = self.refusal.as_ref().is_some_and(|why| why.contains("must support resize"));
+        self.is_bound && (is_rigid || self.is_of_another_class(storage))
+    }
 }
 
 /// The volumes by ordinal. `None`: the operator may not read claims, which it can do without.
+///
+/// `template`: the claim that a new pod gets.
 pub(super) async fn volumes(
     client: &Client,
     names: &Names,
     pods: &BTreeMap<u32, PodView>,
-    size: &str,
+    storage: &StorageSpec,
+    template: Option<&Value>,
 ) -> Result<Option<BTreeMap<u32, VolumeView>>, Error> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
     let list = async |params| call("list PersistentVolumeClaims", api.list(&params)).await;
@@ -63,10 +103,10 @@ pub(super) async fn volumes(
             claims.extend(list(ListParams::default().fields(&format!("metadata.name={name}"))).await?.items);
         }
     }
-    let mut volumes = BTreeMap::new();
+    let (mut volumes, size) = (BTreeMap::new(), &storage.size);
     for claim in &claims {
         if let Some(ordinal) = names.ordinal_of_claim(&claim.name_any()) {
-            volumes.insert(ordinal, view(claim));
+            volumes.insert(ordinal, VolumeView { hitch: hitch(claim, Timestamp::now()), ..view(claim) });
         }
     }
     // The message of the status describes one pod, so one claim is enough.
@@ -83,7 +123,43 @@ pub(super) async fn volumes(
             }
         }
     }
+    let next = volumes.values_mut().find(|volume| volume.needs_successor(storage));
+    if let Some((volume, template)) = next.zip(template) {
+        volume.successor_refusal = try_successor(&api, &volume.claim, template).await?;
+    }
     Ok(Some(volumes))
+}
+
+async fn try_successor(
+    api: &Api<PersistentVolumeClaim>,
+    name: &str,
+    template: &Value,
+) -> Result<Option<String>, Error> {
+    let mut claim: PersistentVolumeClaim = match serde_json::from_value(template.clone()) {
+        Ok(claim) => claim,
+        Err(error) => return Ok(Some(error.to_string())),
+    };
+    claim.metadata.name = Some(name.to_owned());
+    let (what, params) = (format!("try the successor of {name}"), PostParams { dry_run: true, field_manager: None });
+    match refusal_of_successor(&what, api.create(&params, &claim)).await {
+        Err(Error::Forbidden { why, .. }) => Ok(Some(why)),
+        refusal => refusal,
+    }
+}
+
+/// What the status of a growing claim says against its growth.
+pub(super) fn hitch(claim: &PersistentVolumeClaim, now: Timestamp) -> Option<Hitch> {
+    let status = claim.status.as_ref()?;
+    let holding = || status.conditions.iter().flatten().filter(|condition| condition.status == "True");
+    let error = holding().find(|condition| condition.type_.ends_with("ResizeError"));
+    let stage = status.allocated_resource_statuses.as_ref().and_then(|stages| stages.get("storage"));
+    if let Some(stage) = stage.filter(|stage| stage.ends_with("Infeasible") || stage.ends_with("Failed")) {
+        return Some(Hitch::Failed(error.and_then(|error| error.message.clone()).unwrap_or_else(|| stage.clone())));
+    }
+    let lasting = error.or_else(|| holding().find(|condition| condition.type_ == "FileSystemResizePending"))?;
+    let age_s = now.as_second().saturating_sub(lasting.last_transition_time.as_ref()?.0.as_second());
+    let hitch = error.map_or(Hitch::NeedsRestart, |error| Hitch::Failed(error.message.clone().unwrap_or_default()));
+    (age_s >= PATIENCE_S).then_some(hitch)
 }
 
 /// Whether the pod has waited for a machine for too long, which a claim may be the cause of.
@@ -94,7 +170,7 @@ fn is_waiting(pod: &PodView) -> bool {
 pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
     let spec = claim.spec.clone().unwrap_or_default();
     let status = claim.status.clone().unwrap_or_default();
-    let has_volume = spec.volume_name.as_ref().is_some_and(|name| !name.is_empty());
+    let volume = spec.volume_name.filter(|name| !name.is_empty());
     let asked = spec.resources.and_then(|resources| resources.requests?.remove("storage"));
     let size = status.capacity.and_then(|mut amounts| amounts.remove("storage")).or(asked.clone());
     VolumeView {
@@ -102,10 +178,11 @@ pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
         uid: claim.uid().unwrap_or_default(),
         source: spec.data_source.map(|source| source.name),
         asked: asked.map(|size| size.0).unwrap_or_default(),
-        refusal: None,
+        is_deleting: claim.metadata.deletion_timestamp.is_some(),
         class: spec.storage_class_name.filter(|class| !class.is_empty()),
         size: size.map(|size| size.0).unwrap_or_default(),
-        is_bound: has_volume || matches!(status.phase.as_deref(), Some("Bound" | "Lost")),
-        news: None,
+        is_bound: volume.is_some() || matches!(status.phase.as_deref(), Some("Bound" | "Lost")),
+        volume,
+        ..VolumeView::default()
     }
 }

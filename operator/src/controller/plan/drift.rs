@@ -4,20 +4,27 @@
 //!   causes no writes.
 //! - An object that belongs to somebody else is neither written nor deleted.
 //! - Fields that the operator does not set are left alone.
+//! - A refused object is not applied, and is no reason to wait. Only its fields that follow the members change.
 
 use serde_json::{Value, json};
 
 use super::quantity::is_same;
+use super::status::was_formed;
 use super::{Change, Doomed, Inputs, volumes};
 use crate::controller::kind::Kind;
-use crate::controller::observe::Found;
+use crate::controller::observe::{Found, RESTARTED_AT};
 use crate::controller::reason::Reason;
-use crate::controller::resources::Wanted;
+use crate::controller::resources::{Wanted, merge};
+use crate::controller::review::Objection;
 
 /// What differs between the objects that exist and those that the spec asks for.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Drift {
     pub(super) apply: Vec<Change>,
+    /// Merge patches for refused objects.
+    pub(super) patch: Vec<Wanted>,
+    /// Whether the StatefulSet must stay as it is, because it or something that its pods need is refused.
+    pub(super) is_set_held: bool,
     pub(super) orphans: Vec<Doomed>,
     /// The StatefulSet, if it cannot be changed to what the spec asks for and must be created again.
     pub(super) outdated: Option<Doomed>,
@@ -26,20 +33,27 @@ pub(super) struct Drift {
 }
 
 pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
-    let mut drift = Drift::default();
+    let mut drift = Drift { is_set_held: is_set_held(inputs), ..Drift::default() };
     let observed = inputs.observed;
     for wanted in inputs.wanted.iter().filter(|wanted| !observed.kinds_absent.contains(&wanted.kind)) {
+        let objection = observed.objections.iter().find(|it| it.kind == wanted.kind && it.name == wanted.name);
+        let is_held =
+            objection.is_some_and(Objection::is_refusal) || (wanted.kind == Kind::StatefulSet && drift.is_set_held);
+        let wanted = &keep_restart(inputs, wanted);
         match observed.object(wanted.kind, &wanted.name) {
+            None if is_held => {}
             None => match volumes::left_over(inputs).filter(|_| wanted.kind == Kind::StatefulSet) {
                 Some(words) => drift.obstacle = drift.obstacle.or(Some((Reason::OtherVolumes, words))),
                 None => drift.apply.push(Change { wanted: wanted.clone(), exists: false }),
             },
             Some(found) => match obstacle(found, inputs.uid()) {
                 Some(obstacle) => drift.obstacle = drift.obstacle.or(Some(obstacle)),
+                None if is_held => drift.patch.extend(patch(found, wanted)),
                 None if volumes::is_outdated(inputs, found) => {
                     let set = doomed(found, "because the spec asks for other volumes");
                     drift.outdated = Some(Doomed { keeps_pods: observed.layout.is_some(), ..set });
                 }
+                None if objection.is_some_and(|objection| objection.is_settled) => {}
                 None => drift.apply.extend(change(found, wanted)),
             },
         }
@@ -49,6 +63,52 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
     let orphans = observed.objects.iter().filter(|found| is_ours(found) && !is_wanted(found) && !found.is_deleting);
     drift.orphans = orphans.map(|found| doomed(found, "which the cluster does not need any more")).collect();
     drift
+}
+
+/// Whether the StatefulSet is refused, or an object that is missing and that its pods need.
+///
+/// A new cluster needs every object. Without its NetworkPolicy, for example, it would be open to everybody.
+fn is_set_held(inputs: &Inputs<'_>) -> bool {
+    let observed = inputs.observed;
+    let is_new = !was_formed(inputs) && observed.object(Kind::StatefulSet, &inputs.names.cluster).is_none();
+    observed.objections.iter().filter(|objection| objection.is_refusal()).any(|Objection { kind, name, .. }| {
+        let is_needed = is_new || matches!(kind, Kind::ConfigMap | Kind::ServiceAccount);
+        *kind == Kind::StatefulSet || (is_needed && observed.object(*kind, name).is_none())
+    })
+}
+
+/// The fields of a refused object that follow the members, if any of them differs.
+fn patch(found: &Found, wanted: &Wanted) -> Option<Wanted> {
+    let fields = match wanted.kind {
+        Kind::StatefulSet => ["replicas", "persistentVolumeClaimRetentionPolicy"],
+        Kind::PodDisruptionBudget => ["maxUnavailable", "minAvailable"],
+        _ => return None,
+    };
+    let part = |body: &Value| {
+        let value = |field: &str| body.pointer(&format!("/spec/{field}")).cloned().unwrap_or_default();
+        json!({"spec": Value::from_iter(fields.map(|field| (field, value(field))))})
+    };
+    let body = part(&wanted.body);
+    (body != part(&found.body)).then(|| Wanted { body, ..wanted.clone() })
+}
+
+/// `wanted` with the mark of the last `kubectl rollout restart`. Without it, a StatefulSet that is created
+/// again would have another template than its pods.
+fn keep_restart(inputs: &Inputs<'_>, wanted: &Wanted) -> Wanted {
+    let mark = |set: &Value| Some(set.pointer("/spec/template/metadata/annotations")?.get(RESTARTED_AT)?.clone());
+    let mut wanted = wanted.clone();
+    if wanted.kind != Kind::StatefulSet || mark(&wanted.body).is_some() {
+        return wanted;
+    }
+    let newest = inputs.observed.pods.values().max_by_key(|pod| pod.made_s);
+    let known = match inputs.observed.object(wanted.kind, &wanted.name) {
+        Some(found) => mark(&found.body),
+        None => newest.and_then(|pod| pod.restarted_at.clone()).map(Value::from),
+    };
+    if let Some(time) = known {
+        merge(&mut wanted.body, json!({"spec": {"template": {"metadata": {"annotations": {RESTARTED_AT: time}}}}}));
+    }
+    wanted
 }
 
 fn doomed(found: &Found, why: &'static str) -> Doomed {
@@ -83,7 +143,8 @@ fn obstacle(found: &Found, uid: &str) -> Option<(Reason, String)> {
     let is_ours = found.is_labelled && found.owner.as_deref().is_none_or(|owner| owner == uid);
     let words = || {
         format!(
-            "{kind} {name} exists, but was not made by the operator. Remove it, or create the KVCluster under another name."
+            "{kind} {name} exists, but was not made by the operator. Create the KVCluster under another name, or \
+             remove that object if nobody needs it."
         )
     };
     (!is_ours).then(|| (Reason::NameTaken, words()))
@@ -94,20 +155,41 @@ fn obstacle(found: &Found, uid: &str) -> Option<(Reason, String)> {
 /// Additional fields do not matter. Neither do additional elements of lists whose elements have a
 /// key. All other lists must have the same elements.
 pub fn holds(live: &Value, wanted: &Value) -> bool {
+    lacking(live, wanted).is_none()
+}
+
+/// The first field that keeps [`holds`] from being true, such as `spec.containers[node].image`.
+pub fn lacking(live: &Value, wanted: &Value) -> Option<String> {
+    path_to_lack(live, wanted).map(|path| path.trim_start_matches('.').to_owned())
+}
+
+fn path_to_lack(live: &Value, wanted: &Value) -> Option<String> {
+    let here = |holds: bool| (!holds).then(String::new);
     match (live, wanted) {
-        (Value::Object(live), Value::Object(wanted)) => wanted.iter().all(|(key, wanted)| match live.get(key) {
-            Some(live) if wanted.is_object() && (key == "limits" || key == "requests") => has_amounts(live, wanted),
-            Some(live) if key == "sizeLimit" || key == "divisor" => is_same_amount(live, wanted),
-            Some(live) => holds(live, wanted),
-            None => is_left_out(key, wanted),
+        (Value::Object(live), Value::Object(wanted)) => wanted.iter().find_map(|(key, wanted)| {
+            let rest = match live.get(key) {
+                Some(live) if wanted.is_object() && (key == "limits" || key == "requests") => {
+                    here(has_amounts(live, wanted))
+                }
+                Some(live) if key == "sizeLimit" || key == "divisor" => here(is_same_amount(live, wanted)),
+                Some(live) => path_to_lack(live, wanted),
+                None => here(is_left_out(key, wanted)),
+            };
+            Some(format!(".{key}{}", rest?))
         }),
         (Value::Array(live), Value::Array(wanted)) => match wanted.first().and_then(merge_key) {
-            Some(key) => wanted
-                .iter()
-                .all(|wanted| live.iter().any(|live| live.get(key) == wanted.get(key) && holds(live, wanted))),
-            None => live.len() == wanted.len() && live.iter().zip(wanted).all(|(live, wanted)| holds(live, wanted)),
+            Some(key) => wanted.iter().find_map(|wanted| {
+                let namesakes = live.iter().filter(|live| live.get(key) == wanted.get(key));
+                let rests: Vec<String> = namesakes.map(|live| path_to_lack(live, wanted)).collect::<Option<_>>()?;
+                let name = wanted.get(key).and_then(Value::as_str).unwrap_or_default();
+                Some(format!("[{name}]{}", rests.first().map_or("", String::as_str)))
+            }),
+            None => here(live.len() == wanted.len()).or_else(|| {
+                let mut pairs = live.iter().zip(wanted).enumerate();
+                pairs.find_map(|(index, (live, wanted))| Some(format!("[{index}]{}", path_to_lack(live, wanted)?)))
+            }),
         },
-        _ => live == wanted,
+        _ => here(live == wanted),
     }
 }
 
@@ -138,7 +220,7 @@ fn merge_key(element: &Value) -> Option<&'static str> {
 }
 
 impl Drift {
-    /// Whether every object is as the spec says.
+    /// Whether every object is as the spec says, as far as it can be.
     pub(super) fn is_none(&self) -> bool {
         self.apply.is_empty() && self.obstacle.is_none() && self.outdated.is_none()
     }

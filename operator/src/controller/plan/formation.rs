@@ -168,14 +168,14 @@ fn adopt(inputs: &Inputs<'_>, layout: &Layout) -> Formation {
     if replicas < layout.replication_factor || (is_fixed && layout.members.len() != replicas as usize) {
         let words = format!(
             "The volumes hold data of a cluster of {0} nodes, but spec.replicas is {replicas}. Nothing was changed. \
-             Delete the KVCluster, and apply it again with replicas: {0}.",
+             Delete the KVCluster, which keeps the volumes, and apply it again with replicas: {0}.",
             layout.members.len()
         );
         return Formation::Refused(Reason::OtherSize, words);
     }
     if layout.mode() != inputs.cluster.spec.wire_mode() {
         let words = "The volumes hold data of a cluster with another spec.mode. Nothing was changed. Delete the \
-                     KVCluster, and apply it again with the mode that it had.";
+                     KVCluster, which keeps the volumes, and apply it again with the mode that it had.";
         return Formation::Refused(Reason::OtherSize, words.to_owned());
     }
     if let Some(words) = lost::doubt(inputs, layout) {
@@ -204,8 +204,8 @@ fn gone(inputs: &Inputs<'_>, id: &str) -> Formation {
         return Formation::Waiting(missing);
     }
     let words = format!(
-        "All volumes are empty, but cluster {id} had data. Nothing was changed. Put its volumes back. \
-         To start with an empty cluster instead, delete the KVCluster and apply it again."
+        "All volumes are empty, but cluster {id} had data. Nothing was changed. Put its volumes back, or restore \
+         a backup. To start without any of that data instead, delete the KVCluster and apply it again."
     );
     Formation::Refused(Reason::DataGone, words)
 }

@@ -1,7 +1,9 @@
 //! Decides whether the volume of a member is lost, and tells a person what to do if that is not certain.
 //! It is certain if the pod of the member has an empty directory on another claim than before. An empty
 //! directory on the same claim may be a disk that is not mounted, and its data may come back.
-//! Invariant: the operator suggests giving up a volume only while all other members serve.
+//! Invariants:
+//! - The operator suggests giving up a volume only while all other members serve.
+//! - It names every harmless way first, and says what is lost.
 
 use driftkv_admin::NodeState;
 use driftkv_proto::v1::{Layout, Member, StatusReply};
@@ -21,10 +23,13 @@ pub(super) fn strangers<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &
 pub(super) fn home(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
     let both = inputs.member(ordinal).zip(inputs.observed.nodes.get(&ordinal));
     let is_there = both.is_some_and(|(member, node)| member.incarnation == node.incarnation);
-    claim(inputs, ordinal).filter(|_| is_there).or_else(|| {
-        let name = inputs.names.node(ordinal);
-        inputs.cluster.status.as_ref()?.nodes.iter().find(|node| node.name == name)?.claim_uid.clone()
-    })
+    claim(inputs, ordinal).filter(|_| is_there).or_else(|| recorded_home(inputs, ordinal))
+}
+
+/// Like [`home`], as the last status has it.
+pub(super) fn recorded_home(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
+    let name = inputs.names.node(ordinal);
+    inputs.cluster.status.as_ref()?.nodes.iter().find(|node| node.name == name)?.claim_uid.clone()
 }
 
 fn claim(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
@@ -34,11 +39,13 @@ fn claim(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
 /// What a person must decide. `None`: every stranger can replace its member.
 pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
     if let Some(ordinal) = unknown(inputs, layout) {
+        let is_free = is_dispensable(inputs, ordinal) || inputs.is_outsider(ordinal);
+        let last = is_free
+            .then(|| format!(" If that is gone, and nobody needs this one, give it up. {}", give_up(inputs, ordinal)));
         return Some(format!(
-            "The volume of {} is another one than the cluster knows. Nothing was changed. Put its old volume back, \
-             or give this one up: {}",
+            "The volume of {} is another one than the cluster knows. Nothing was changed. Put its old volume back.{}",
             inputs.names.node(ordinal),
-            give_up(inputs, ordinal)
+            last.unwrap_or_default()
         ));
     }
     let empty: Vec<&str> = strangers(inputs).map(|(_, member, _)| member.name.as_str()).collect();
@@ -48,8 +55,8 @@ pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
     if empty.len() * 2 >= layout.members.len() {
         return Some(format!(
             "The volumes of {all} are empty, and the other members are no majority that could replace them. Put the \
-             old volumes back, restore a backup, or save what is left with kubectl driftkv export --node POD, for each pod \
-             that has its data."
+             old volumes back. Otherwise save what is left with kubectl driftkv export --node POD, for each pod that \
+             has its data, before you restore a backup."
         ));
     }
     let is_empty =
@@ -93,26 +100,52 @@ pub(super) fn is_dispensable(inputs: &Inputs<'_>, ordinal: u32) -> bool {
     is_whole && others >= 2 && write_quorum >= 2 && inputs.member(ordinal).is_some()
 }
 
-/// The commands that give a pod a new, empty volume. Once the claim is deleted, the operator may delete the
-/// pod before the second command does.
+/// What is lost with the volume of a pod, and the commands that give the pod a new, empty one. Once the
+/// claim is deleted, the operator may delete the pod before the second command does.
 pub(super) fn give_up(inputs: &Inputs<'_>, ordinal: u32) -> String {
     let (namespace, claim, pod) = (&inputs.names.namespace, inputs.names.claim(ordinal), inputs.names.node(ordinal));
     let kubectl = format!("kubectl -n {namespace}");
-    format!("{kubectl} delete pvc {claim} --wait=false && {kubectl} delete pod {pod} --ignore-not-found")
+    format!(
+        "All data on {claim} is then lost, with any write that no other node has (W=1). If you accept that, this has \
+         {pod} replaced: {kubectl} delete pvc {claim} --wait=false && {kubectl} delete pod {pod} --ignore-not-found"
+    )
 }
 
-/// A sentence to append for a pod that may have lost its machine or its data. It is empty for other pods.
+/// Sentences to append for a pod that may have lost its machine or its data. They are empty for other pods.
 pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
-    let has_given_up = |why: &str| ["exit code 1)", "exit code 3)"].iter().any(|code| why.contains(code));
-    let (case, flag) = match &pod.stuck {
-        _ if !is_dispensable(inputs, pod.ordinal) => return String::new(),
-        Some(why) if has_given_up(why) => ("its log says that its data is damaged or was set back", ""),
-        Some(_) if pod.machine.is_none() => ("its volume was on a machine that is gone for good", ""),
-        // No kubelet will confirm that this pod has ended.
-        None if inputs.observed.silent.contains_key(&pod.ordinal) => {
-            ("its machine is gone for good, and its volume with it", " --force")
-        }
-        _ => return String::new(),
+    let (namespace, name) = (&inputs.names.namespace, &pod.name);
+    let last = |case: &str, flag: &str| match is_dispensable(inputs, pod.ordinal) {
+        true => format!(" Give up the volume only if {case}. {}{flag}", give_up(inputs, pod.ordinal)),
+        false => String::new(),
     };
-    format!(" If {case}, this has {} replaced: {}{flag}", pod.name, give_up(inputs, pod.ordinal))
+    match &pod.stuck {
+        // The message about any other container begins with its name.
+        Some(why) if why.starts_with("CrashLoopBackOff") && matches!(pod.last_exit_code, Some(1 | 3)) => format!(
+            " Its log says why (kubectl -n {namespace} logs {name} -c node --previous). Correct a wrong setting, or put \
+             the right volume back.{}",
+            last("the log says that its data is damaged or was set back", "")
+        ),
+        Some(why) if pod.machine.is_none() && is_about_a_volume(why) => format!(
+            " If its volume is on one machine, start or uncordon that machine, or make room on it.{}",
+            last("that machine is gone for good", "")
+        ),
+        None if inputs.observed.silent.contains_key(&pod.ordinal) => {
+            let machine = pod.machine.as_deref().unwrap_or("MACHINE");
+            // No kubelet will confirm that this pod has ended, so deleting it needs force.
+            format!(
+                " If its machine is down, start it again. If it stays off, a taint lets a network volume move to \
+                 another machine with its data (kubectl taint node {machine} \
+                 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute).{}",
+                last("it was on the disk of a machine that is gone for good", " --force")
+            )
+        }
+        _ => String::new(),
+    }
+}
+
+/// Whether the scheduler blames the place of a volume. Its words differ between versions of Kubernetes.
+fn is_about_a_volume(why: &str) -> bool {
+    ["volume node affinity", "PersistentVolume's node affinity", "volume zone", "[VolumeBinding]", "nodeinfo not found"]
+        .iter()
+        .any(|words| why.contains(words))
 }

@@ -36,7 +36,7 @@ fn advice(inputs: &Inputs<'_>, name: &str, why: &str) -> String {
         _ => {
             let dispensable = inputs.names.ordinal(name).filter(|ordinal| lost::is_dispensable(inputs, *ordinal));
             let otherwise = dispensable.map(|ordinal| {
-                format!(" If its data is lost for good, this has it replaced: {}", lost::give_up(inputs, ordinal))
+                format!(" Give up its volume only if its data is lost for good. {}", lost::give_up(inputs, ordinal))
             });
             format!("{name} is {why}, and must agree. Bring it back.{}", otherwise.unwrap_or_default())
         }

@@ -110,7 +110,7 @@ fn is_sick(inputs: &Inputs<'_>, pod: &PodView) -> bool {
 }
 
 /// Why the healthy node `candidate` must not be taken away now.
-fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
+pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
     let layout = inputs.observed.layout.as_ref();
     let Some(layout) = layout else { return Some("no node reports its layout".to_owned()) };
     let mut others = Vec::new();

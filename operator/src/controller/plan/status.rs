@@ -4,14 +4,14 @@
 //! - The transition time of a condition changes only with its status.
 //! - Ready is true only if the whole spec is true now. A paused cluster can be Ready, too.
 
-use std::collections::BTreeSet;
-
-use driftkv_proto::v1::{Layout, StatusReply};
+use driftkv_proto::v1::Layout;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
+use super::available::{at_risk, available};
 use super::backup::BACKED_UP;
 use super::chaos::{ChaosPlan, Verdict};
+use super::degraded::{degraded, not_ready, objection};
 use super::drift::Drift;
 use super::formation::hex;
 use super::rollout::revision;
@@ -21,21 +21,25 @@ use crate::controller::kind::Kind;
 use crate::controller::names::pause;
 use crate::controller::reason::Reason;
 use crate::crd::{KVCluster, KVClusterStatus, NodeStatus, Phase};
-use crate::spec::Mode;
 
 /// The type of the condition that reports experiments.
 pub const CHAOS_ACTIVE: &str = "ChaosActive";
 
 /// What a condition says, before it gets its transition time.
 #[derive(Clone, Debug, PartialEq)]
-struct Claim {
+pub(super) struct Claim {
     kind: &'static str,
     holds: Option<bool>,
     reason: Reason,
     message: String,
 }
 
-fn claim(kind: &'static str, holds: impl Into<Option<bool>>, reason: Reason, message: impl Into<String>) -> Claim {
+pub(super) fn claim(
+    kind: &'static str,
+    holds: impl Into<Option<bool>>,
+    reason: Reason,
+    message: impl Into<String>,
+) -> Claim {
     Claim { kind, holds: holds.into(), reason, message: message.into() }
 }
 
@@ -46,22 +50,29 @@ pub(super) fn status(
     rollout: &Rollout,
     step: Option<&Step>,
 ) -> KVClusterStatus {
+    let claims = claims(inputs, drift, formation, rollout, step);
+    assemble(inputs, phase(inputs, formation, &claims), claims)
+}
+
+/// The status with these conditions.
+pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, claims: Vec<Claim>) -> KVClusterStatus {
     let observed = inputs.observed;
     let last = inputs.cluster.status.clone().unwrap_or_default();
     let layout = observed.layout.as_ref();
     let revision = observed.object(Kind::StatefulSet, &inputs.names.cluster).and_then(revision);
     let updated = observed.pods.values().filter(|pod| Some(pod.revision.as_str()) == revision && !pod.is_deleting);
-    let claims = claims(inputs, drift, formation, rollout, step);
+    // A cluster that sleeps must remember the claims of its nodes.
+    let nodes = inputs.replicas().max(inputs.cluster.spec.replicas);
     let from = observed.zones.values().map(|zone| zone.source).max();
     let from = from.filter(|_| layout.is_none_or(|layout| are_zones_of(inputs, layout)));
     KVClusterStatus {
-        phase: phase(inputs, formation, &claims),
+        phase,
         replicas: Some(count(observed.pods.len())),
         selector: Some(inputs.names.pod_query()),
         ready_replicas: count(observed.pods.values().filter(|pod| pod.is_ready && !pod.is_deleting).count()),
         updated_replicas: count(updated.count()),
         conditions: conditions(inputs.cluster, claims, inputs.now),
-        nodes: (0..inputs.replicas()).map(|ordinal| node(inputs, ordinal)).collect(),
+        nodes: (0..nodes).map(|ordinal| node(inputs, ordinal)).collect(),
         endpoints: Some(inputs.names.endpoints(inputs.cluster.spec.replicas)),
         layout_version: layout.map_or(last.layout_version, |layout| layout.version),
         cluster_id: layout.map(|layout| hex(&layout.cluster_id)).or(last.cluster_id),
@@ -80,7 +91,7 @@ fn are_zones_of(inputs: &Inputs<'_>, layout: &Layout) -> bool {
     layout.members.iter().all(|member| zone(&member.name).is_some_and(|zone| zone.name == member.zone))
 }
 
-fn count(number: usize) -> u32 {
+pub(super) fn count(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
@@ -101,6 +112,7 @@ fn phase(inputs: &Inputs<'_>, formation: &Formation, claims: &[Claim]) -> Phase 
                     | Reason::ReplacingNode
                     | Reason::MovingData
                     | Reason::GrowingVolumes
+                    | Reason::ReplacingVolumes
             )
         ) =>
         {
@@ -128,7 +140,9 @@ fn claims(
         None => progressing(inputs, drift, formation, rollout),
     };
     let degraded = degraded(inputs, drift, formation);
-    let ready = if degraded.holds == Some(true) {
+    let ready = if let Some((reason, words)) = objection(inputs) {
+        claim("Ready", false, reason, words)
+    } else if degraded.holds == Some(true) {
         claim("Ready", false, degraded.reason, degraded.message.clone())
     } else if progressing.holds == Some(true) || progressing.reason == Reason::Paused {
         let is_true = progressing.reason == Reason::Paused && drift.apply.is_empty() && *rollout == Rollout::Done;
@@ -142,61 +156,12 @@ fn claims(
     };
     let reaping =
         reaping::verdict(inputs).map(|(reason, words)| claim("Reaping", reason == Reason::KeysWaiting, reason, words));
-    [available, progressing, degraded, ready].into_iter().chain(reaping).collect()
+    [available, progressing, degraded, ready].into_iter().chain(at_risk(inputs)).chain(reaping).collect()
 }
 
 /// Whether the nodes formed one cluster when they were last seen.
 pub(super) fn was_formed(inputs: &Inputs<'_>) -> bool {
     inputs.cluster.status.as_ref().is_some_and(|last| last.layout_version > 0)
-}
-
-/// Whether every key has enough serving owners for the quorums of the spec.
-fn available(inputs: &Inputs<'_>) -> Claim {
-    let spec = &inputs.cluster.spec;
-    let [n, r, w] = spec.quorums();
-    let needed = r.max(w);
-    let serving: Vec<u32> =
-        inputs.observed.pods.values().filter(|pod| pod.is_ready && !pod.is_deleting).map(|pod| pod.ordinal).collect();
-    let (ready, all) = (serving.len(), inputs.replicas());
-    let Some(layout) = &inputs.observed.layout else {
-        // The probes of Kubernetes still tell how many nodes serve. The cluster is available only
-        // if the quorums survive the loss of the others, whichever keys those own.
-        let away = all.saturating_sub(count(ready));
-        let words = format!("{ready} of {all} nodes are ready, but none reports its layout to the operator.");
-        return match (was_formed(inputs), away <= n.saturating_sub(needed)) {
-            (false, _) => claim(
-                "Available",
-                false,
-                Reason::NotBootstrapped,
-                "The cluster has no layout yet, so it takes no requests.",
-            ),
-            (true, true) => claim("Available", true, Reason::QuorumServing, words),
-            (true, false) => claim("Available", false, Reason::QuorumLost, words),
-        };
-    };
-    let filling: BTreeSet<(u32, u64)> =
-        layout.moves.iter().filter(|slot| slot.from == 0).map(|slot| (slot.partition, slot.to)).collect();
-    let is_serving = |partition: u32, owner: u32| {
-        let member = layout.members.get(owner as usize).filter(|it| !filling.contains(&(partition, it.incarnation)));
-        member.and_then(|member| inputs.names.ordinal(&member.name)).is_some_and(|ordinal| serving.contains(&ordinal))
-    };
-    let rows = (0..).zip(layout.owners.chunks(layout.replication_factor.max(1) as usize));
-    let copies = rows.map(|(partition, row)| row.iter().filter(|owner| is_serving(partition, **owner)).count());
-    let short = copies.filter(|copies| *copies < needed as usize).count();
-    if short == 0 {
-        return claim("Available", true, Reason::QuorumServing, format!("{ready} of {all} nodes serve."));
-    }
-    if spec.sloppy && spec.mode == Mode::Leaderless && ready >= needed as usize {
-        let words = format!(
-            "{ready} of {all} nodes serve. For {short} partitions, other nodes stand in for owners that are away."
-        );
-        return claim("Available", true, Reason::QuorumServing, words);
-    }
-    let words = format!(
-        "{ready} of {all} nodes serve. {short} partitions have fewer than {needed} serving owners, so requests for \
-         their keys can fail. status.nodes shows which nodes are away."
-    );
-    claim("Available", false, Reason::QuorumLost, words)
 }
 
 fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> Claim {
@@ -222,6 +187,9 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
             yes(Reason::RollingUpdate, &format!("{} takes over from {}, which is replaced next.", next.to, next.from))
         }
         (_, Rollout::Blocked(why)) => yes(Reason::WaitingForNodes, why),
+        _ if drift.is_set_held && inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_none() => {
+            at_rest(inputs)
+        }
         (Formation::Waiting(why), _) if was_formed(inputs) => yes(Reason::Recovering, why),
         (Formation::Waiting(why), _) => yes(Reason::Creating, why),
         (Formation::Restoring(step), _) => yes(step.reason, &step.words),
@@ -235,122 +203,19 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
         (Formation::Formed, Rollout::Settling(why)) => yes(Reason::Recovering, why),
         (Formation::Formed, Rollout::Done) => match not_ready(inputs) {
             Some(words) => yes(Reason::Recovering, &words),
-            None => match (volumes::growing(inputs), volumes::unlike_spec(inputs)) {
-                (Some(words), _) => yes(Reason::GrowingVolumes, &words),
-                (None, Some(words)) => claim("Progressing", false, Reason::OtherVolumes, words),
-                (None, None) => claim("Progressing", false, Reason::AsSpecified, "All nodes match the spec."),
+            None => match volumes::growing(inputs) {
+                Some(words) => yes(Reason::GrowingVolumes, &words),
+                None => at_rest(inputs),
             },
         },
     }
 }
 
-fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim {
-    if let Some((reason @ (Reason::NameTaken | Reason::OtherVolumes), words)) = &drift.obstacle {
-        return claim("Degraded", true, *reason, words.clone());
-    }
-    if let Formation::Refused(reason, words) = formation {
-        return claim("Degraded", true, *reason, words.clone());
-    }
-    if let Some(words) = opening::refusal(inputs) {
-        return claim("Degraded", true, Reason::CannotConvert, words);
-    }
-    if let Some(words) = stuck(inputs) {
-        return claim("Degraded", true, Reason::NodeStuck, words);
-    }
-    let ready: Vec<u32> = inputs.observed.pods.values().filter(|pod| pod.is_ready).map(|pod| pod.ordinal).collect();
-    let silent = ready.first().and_then(|first| inputs.observed.silent.get(first));
-    if let (Some(why), true) = (silent, ready.iter().all(|ordinal| inputs.observed.silent.contains_key(ordinal))) {
-        let words = format!(
-            "No ready node answers the operator on the admin port (7402). Check your NetworkPolicies. The first error: {why}"
-        );
-        return claim("Degraded", true, Reason::NodesSilent, words);
-    }
-    if let Some(words) = full_disks(inputs) {
-        return claim("Degraded", true, Reason::DiskFull, words);
-    }
-    if let Some(words) = full_indexes(inputs) {
-        return claim("Degraded", true, Reason::IndexFull, words);
-    }
-    let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
-    let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
-    let is_excused = |ordinal| inputs.is_outsider(ordinal) || opening::progress(inputs, ordinal).is_some();
-    let late = inputs.observed.pods.values().find(|pod| pod.is_late && !is_excused(pod.ordinal));
-    match not_ready(inputs) {
-        Some(words) if (is_formed || has_set) && lacks_pods(inputs) => {
-            let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
-            let words = format!(
-                "{words} If a pod stays away, this says why: kubectl -n {namespace} describe statefulset {cluster}"
-            );
-            claim("Degraded", true, Reason::NodesNotReady, words)
-        }
-        Some(words) if is_formed && late.is_some() => {
-            let advice = late.map(|pod| lost::advice(inputs, pod)).unwrap_or_default();
-            claim("Degraded", true, Reason::NodesNotReady, words + &advice)
-        }
-        _ => match volumes::unlike_spec(inputs) {
-            Some(words) => claim("Degraded", true, Reason::OtherVolumes, words),
-            None => claim("Degraded", false, Reason::AsSpecified, "No problem was found."),
-        },
-    }
-}
-
-/// Says which pod cannot run without help, or cannot even be created.
-fn stuck(inputs: &Inputs<'_>) -> Option<String> {
-    let observed = inputs.observed;
-    let pod = observed.pods.values().find_map(|pod| Some((pod, pod.stuck.as_ref()?)));
-    let running = pod.map(|(pod, why)| {
-        let claim = volumes::awaited(inputs, pod).map(|claim| format!(". {claim}")).unwrap_or_default();
-        let advice = if claim.is_empty() { lost::advice(inputs, pod) } else { String::new() };
-        let stop = if advice.is_empty() { "" } else { "." };
-        format!("{} cannot run: {}{claim}{stop}{advice}", pod.name, why.trim_end_matches('.'))
-    });
-    running.or_else(|| observed.absent.keys().next().map(|ordinal| inputs.coming(*ordinal)))
-}
-
-/// Names the nodes that refuse puts for want of space, and their volumes, if there are any. What is
-/// left is not told, because it changes all the time, and each change would write the status.
-fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
-    let full = |(ordinal, node): (&u32, &StatusReply)| {
-        let needed = node.disk.as_ref().filter(|disk| disk.is_full)?.bytes_reserved >> 20;
-        let (name, volume) = (inputs.names.node(*ordinal), inputs.names.claim(*ordinal));
-        Some(format!("{name} needs {needed} MiB of free space on its volume {volume}"))
-    };
-    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
-    (!full.is_empty()).then(|| format!("Puts are refused, because disks are almost full: {}.", full.join(", ")))
-}
-
-/// Names the nodes that refuse new keys for want of memory, if there are any.
-fn full_indexes(inputs: &Inputs<'_>) -> Option<String> {
-    let full = |(ordinal, node): (&u32, &StatusReply)| {
-        let limit = node.index.filter(|index| index.is_full)?.bytes_max >> 20;
-        Some(format!("{} ({limit} MiB)", inputs.names.node(*ordinal)))
-    };
-    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
-    let advice = "Raise the memory limit in spec.resources, add nodes, or delete keys.";
-    (!full.is_empty())
-        .then(|| format!("New keys are refused, because indexes are near their limits: {}. {advice}", full.join(", ")))
-}
-
-/// Whether a pod has not existed for longer than its creation takes.
-fn lacks_pods(inputs: &Inputs<'_>) -> bool {
-    const PATIENCE_S: i64 = 60;
-    let pods = &inputs.observed.pods;
-    let is_missing = (0..inputs.replicas()).any(|ordinal| !pods.contains_key(&ordinal) && !inputs.is_outsider(ordinal));
-    let conditions = inputs.cluster.status.iter().flat_map(|status| &status.conditions);
-    let was_not_ready = conditions.into_iter().any(|condition| {
-        let age_s = inputs.now.as_second().saturating_sub(condition.last_transition_time.0.as_second());
-        condition.type_ == "Ready" && condition.status == "False" && age_s >= PATIENCE_S
-    });
-    is_missing && was_not_ready
-}
-
-/// Names the nodes that are not ready, if there are any.
-fn not_ready(inputs: &Inputs<'_>) -> Option<String> {
-    let pods = &inputs.observed.pods;
-    let is_ready = |ordinal: &u32| pods.get(ordinal).is_some_and(|pod| pod.is_ready && !pod.is_deleting);
-    let name = |ordinal| inputs.names.node(ordinal) + &opening::aside(inputs, ordinal);
-    let names: Vec<String> = (0..inputs.replicas()).filter(|ordinal| !is_ready(ordinal)).map(name).collect();
-    (!names.is_empty()).then(|| format!("Not ready: {}.", names.join(", ")))
+/// The condition Progressing while nothing more can be done.
+fn at_rest(inputs: &Inputs<'_>) -> Claim {
+    let obstacle = objection(inputs).or_else(|| Some((Reason::OtherVolumes, volumes::unlike_spec(inputs)?)));
+    let (reason, words) = obstacle.unwrap_or_else(|| (Reason::AsSpecified, "All nodes match the spec.".to_owned()));
+    claim("Progressing", false, reason, words)
 }
 
 fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
@@ -450,7 +315,7 @@ pub fn condition(
 
 /// Cuts a message to a length that people read. The API server would take 32,768 characters.
 fn cut(message: String) -> String {
-    const CHARACTERS_MAX: usize = 1_000;
+    const CHARACTERS_MAX: usize = 1_500;
     match message.char_indices().nth(CHARACTERS_MAX) {
         Some((at, _)) => format!("{}…", message.get(..at).unwrap_or_default()),
         None => message,

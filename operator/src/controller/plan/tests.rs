@@ -2,12 +2,16 @@
 //! Tables of worlds, and what is planned in each. A world is objects, pods and the answers of
 //! nodes, so no cluster is needed.
 
+mod advice;
 mod backup;
 mod bootstrap;
 mod drift;
 mod members;
+mod objections;
 mod opening;
+mod renewal;
 mod rollout;
+mod sleep;
 mod status;
 mod volumes;
 mod zones;
@@ -18,12 +22,12 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::chaos::{ChaosPlan, Verdict};
-use super::{Inputs, Plan, plan, shape, with_chaos};
+use super::{Inputs, Plan, plan, rest, shape, with_chaos};
 use crate::controller::kind::Kind;
 use crate::controller::names::Names;
 use crate::controller::observe::{Found, Observed, PodView, Zone};
 use crate::controller::reason::Reason;
-use crate::controller::resources::{Defaults, Shape, Wanted, build_in};
+use crate::controller::resources::{Defaults, Shape, Wanted, draft};
 use crate::crd::{ChaosPhase, ChaosState, ChaosStatus, ChaosTarget, KVCluster, ZoneSource};
 
 pub const UID: &str = "aa11bea4-0158-4e82-a02d-22e41eb2a434";
@@ -132,11 +136,12 @@ impl World {
     }
 
     pub fn shape(&self) -> Shape {
-        shape(&self.cluster, &self.names(), &self.observed)
+        let (names, now) = (self.names(), Timestamp::from_second(1_000_000).unwrap());
+        rest(&self.cluster, &names, &self.observed, shape(&self.cluster, &names, &self.observed), now)
     }
 
     pub fn wanted(&self) -> Vec<Wanted> {
-        build_in(&self.cluster, &Defaults::new("driftkv:1"), self.shape()).unwrap()
+        draft(&self.cluster, &Defaults::new("driftkv:1"), self.shape()).unwrap().0
     }
 
     /// Writes every object as it should be, with the fields that a server adds.
@@ -239,6 +244,8 @@ pub fn words(plan: &Plan, kind: &str) -> String {
 /// Whether the plan writes nothing but the status.
 pub fn touches_nothing(plan: &Plan) -> bool {
     plan.apply.is_empty()
+        && plan.patch.is_empty()
+        && plan.renew.is_none()
         && plan.sweep.is_empty()
         && plan.bootstrap.is_none()
         && plan.replace.is_none()

@@ -5,15 +5,17 @@
 //! - Volumes that are too small are asked to grow.
 //! - Claims that were made from another `spec.storage` and never got a volume are in the way. A
 //!   person must delete them.
-//! - Volumes that cannot become what the spec asks for are used. The status offers to replace them.
+//! - Volumes that cannot become what the spec asks for are used. The status offers to replace them
+//!   only if their StorageClass is the obstacle, and a dry run has accepted the new claim.
 //!
-//! Invariant: the operator changes nothing of a claim but its size, and deletes none.
+//! Not here: replacing volumes, which a person must ask for (`renewal`).
 
 use super::quantity::{is_less, is_same};
 use super::status::was_formed;
-use super::{Inputs, lost};
+use super::{Inputs, lost, renewal};
 use crate::controller::kind::Kind;
-use crate::controller::observe::{Found, PodView, VolumeView};
+use crate::controller::names::{ANNOTATION_APPLIED, ANNOTATION_REPLACE};
+use crate::controller::observe::{Found, Hitch, PodView, VolumeView};
 use crate::controller::resources::Wanted;
 use crate::spec::StorageSpec;
 
@@ -23,14 +25,14 @@ const CLAIMS: &str = "/spec/volumeClaimTemplates";
 const NAMED_MAX: usize = 10;
 
 /// The volumes that the nodes of the spec use. Others may be left from a larger cluster.
-fn used<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = &'a VolumeView> {
+pub(super) fn used<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = &'a VolumeView> {
     let replicas = inputs.cluster.spec.replicas;
     let volumes = inputs.observed.volumes.iter().flat_map(move |volumes| volumes.range(..replicas));
     volumes.map(|(_, volume)| volume)
 }
 
 /// `wanted` with the claims of `found`, which is the same object on the server.
-pub(super) fn keep_claims(wanted: &Wanted, found: &Found) -> Wanted {
+pub fn keep_claims(wanted: &Wanted, found: &Found) -> Wanted {
     let mut wanted = wanted.clone();
     if let (Some(claims), Some(known)) = (wanted.body.pointer_mut(CLAIMS), found.body.pointer(CLAIMS)) {
         *claims = known.clone();
@@ -49,7 +51,23 @@ pub(super) fn is_outdated(inputs: &Inputs<'_>, found: &Found) -> bool {
     let is_unused = observed.volumes.is_some()
         && used(inputs).all(|volume| !volume.is_bound)
         && observed.pods.values().all(|pod| pod.machine.is_none());
-    found.kind == Kind::StatefulSet && !is_same && (observed.layout.is_some() || (is_unused && !was_formed(inputs)))
+    let is_outdated = !is_same && (observed.layout.is_some() || (is_unused && !was_formed(inputs)));
+    found.kind == Kind::StatefulSet && (is_outdated || is_fruitless(inputs, found))
+}
+
+/// Whether `set` is from an earlier spec, and Kubernetes has refused all its claims and pods. Creating it
+/// again is how a corrected `templates.claim` takes effect.
+fn is_fruitless(inputs: &Inputs<'_>, set: &Found) -> bool {
+    let observed = inputs.observed;
+    let hash = |body: &serde_json::Value| body.pointer("/metadata/annotations")?.get(ANNOTATION_APPLIED).cloned();
+    let is_other = inputs.wanted.iter().any(|it| it.kind == Kind::StatefulSet && hash(&it.body) != hash(&set.body));
+    let has_nothing = observed.pods.is_empty() && observed.volumes.as_ref().is_some_and(|claims| claims.is_empty());
+    is_other && has_nothing && !observed.absent.is_empty() && !was_formed(inputs)
+}
+
+/// Whether the StatefulSet makes claims as the spec says.
+pub(super) fn is_prepared(inputs: &Inputs<'_>) -> bool {
+    inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some_and(|set| !is_outdated(inputs, set))
 }
 
 /// Says which claims must be deleted before the StatefulSet can be created.
@@ -63,7 +81,7 @@ pub(super) fn left_over(inputs: &Inputs<'_>) -> Option<String> {
     let names: Vec<&str> = others.iter().take(NAMED_MAX).map(|(volume, _)| volume.claim.as_str()).collect();
     Some(format!(
         "PersistentVolumeClaim {} {difference}. It is left from an earlier spec, never got a volume, and holds no data. \
-         The operator deletes no claims, so delete it yourself: kubectl -n {} delete pvc {}",
+         Set spec.storage back to use it. Or delete it, which loses nothing: kubectl -n {} delete pvc {}",
         first.claim,
         inputs.names.namespace,
         names.join(" ")
@@ -72,8 +90,10 @@ pub(super) fn left_over(inputs: &Inputs<'_>) -> Option<String> {
 
 /// Whether the volume is too small, and that can be mended in place.
 fn can_grow(volume: &VolumeView, storage: &StorageSpec) -> bool {
-    let is_of_class = volume.class.as_ref().zip(storage.class_name.as_ref()).is_none_or(|(has, wanted)| has == wanted);
-    volume.is_bound && is_of_class && volume.refusal.is_none() && is_less(&volume.size, &storage.size)
+    volume.is_bound
+        && !volume.is_of_another_class(storage)
+        && volume.refusal.is_none()
+        && is_less(&volume.size, &storage.size)
 }
 
 /// The claims that should ask for more, each with the size.
@@ -87,6 +107,9 @@ pub(super) fn to_enlarge(inputs: &Inputs<'_>) -> Vec<(String, String)> {
 
 /// Says which volumes the storage driver has yet to enlarge.
 pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
+    if stalled(inputs).is_some() {
+        return None;
+    }
     let storage = &inputs.cluster.spec.storage;
     let asks_more =
         |volume: &&VolumeView| is_less(&volume.size, &volume.asked) && is_less(&storage.size, &volume.asked);
@@ -102,34 +125,89 @@ pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
     (!names.is_empty()).then_some(words)
 }
 
-/// Says which volumes cannot become what the spec asks for, and how to replace the next one.
+/// Says which volume does not grow although its claim asks for more, and what helps.
+fn stalled(inputs: &Inputs<'_>) -> Option<String> {
+    let mut growing = used(inputs).filter(|volume| is_less(&volume.size, &volume.asked));
+    let (VolumeView { claim, asked, .. }, hitch) = growing.find_map(|volume| Some((volume, volume.hitch.as_ref()?)))?;
+    let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
+    Some(match hitch {
+        Hitch::Failed(why) => format!(
+            "The storage driver cannot enlarge {claim} to {asked}: {why:.250}. Remove that cause. Or lower \
+             storage.size, and then the claim, where Kubernetes allows that: kubectl -n {namespace} edit pvc {claim}"
+        ),
+        Hitch::NeedsRestart => format!(
+            "{claim} gets {asked} only when its pod starts again. This restarts one pod after the other: \
+             kubectl -n {namespace} rollout restart statefulset/{cluster}"
+        ),
+    })
+}
+
+/// Says which volumes cannot become what the spec asks for, and what helps.
 pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
     /// The command at the end of the message must not be cut off.
     const DESCRIBED_MAX: usize = 3;
     let storage = &inputs.cluster.spec.storage;
+    let is_renewed = renewal::is_asked(inputs) && renewal::refusal(inputs).is_none();
     let (volumes, words): (Vec<&VolumeView>, Vec<String>) = used(inputs)
         .filter(|volume| volume.is_bound && !can_grow(volume, storage))
+        .filter(|volume| !(is_renewed && volume.is_of_another_class(storage)))
         .filter_map(|volume| Some((volume, format!("{} {}", volume.claim, difference(volume, storage)?))))
         .take(DESCRIBED_MAX)
         .unzip();
-    let first = volumes.first()?;
-    let refusal = first.refusal.as_ref().map(|why| format!(" They cannot grow: {why:.250}.")).unwrap_or_default();
-    // Order: only the new StatefulSet makes claims as the spec says.
-    let set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster);
-    let is_prepared = set.is_some_and(|set| !is_outdated(inputs, set));
-    let offer = match inputs.names.ordinal_of_claim(&first.claim) {
-        Some(next) if is_prepared && lost::is_dispensable(inputs, next) => {
-            // Nobody should give up a volume for a class that was mistyped.
-            let new = storage.class_name.as_ref().filter(|class| first.class.as_ref() != Some(class));
-            let check = new.map(|class| format!("kubectl get storageclass {class} && ")).unwrap_or_default();
+    let Some(first) = volumes.first() else { return stalled(inputs) };
+    let offer = match first.is_of_another_class(storage) {
+        true => offer_class(inputs, first),
+        false => offer_size(inputs, first),
+    };
+    Some(format!("The volumes are not as spec.storage says: {}. {offer}", words.join(", ")))
+}
+
+/// What helps if volumes have another StorageClass.
+fn offer_class(inputs: &Inputs<'_>, volume: &VolumeView) -> String {
+    let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
+    let class = inputs.cluster.spec.storage.class_name.as_deref().unwrap_or_default();
+    match renewal::refusal(inputs) {
+        Some(why) => {
+            let is_denied = inputs.observed.keeping.as_ref().is_some_and(|keeping| keeping.denial.is_some());
+            let last = replaceable(inputs, volume).filter(|_| is_denied).map(|next| {
+                // Nobody should give up a volume for a class that was mistyped.
+                let check = format!("If `kubectl get storageclass {class}` finds the class");
+                format!(" {check}, you can also replace one node after the other. {}", lost::give_up(inputs, next))
+            });
+            let last = last.unwrap_or_default();
             format!(
-                "The nodes can be replaced one after the other. For the next one: {check}{}",
-                lost::give_up(inputs, next)
+                "To keep them, set storage.className back. The operator does not replace them, because {why}.{last}"
             )
+        }
+        None => format!(
+            "To keep them, set storage.className back. Or have the operator replace one after the other, and keep each \
+             until its successor has all data: kubectl -n {namespace} annotate --overwrite kvcluster/{cluster} {ANNOTATION_REPLACE}={class}"
+        ),
+    }
+}
+
+/// What helps if `volume` is too small and may not grow.
+fn offer_size(inputs: &Inputs<'_>, volume: &VolumeView) -> String {
+    let refusal = format!("They cannot grow: {:.250}.", volume.refusal.as_deref().unwrap_or_default());
+    if !volume.needs_successor(&inputs.cluster.spec.storage) {
+        return format!("{refusal} Raise that quota or change that rule, or set storage.size back.");
+    }
+    let harmless = "Set allowVolumeExpansion in the StorageClass if its driver can do that, or set storage.size back.";
+    let last = match (&volume.successor_refusal, replaceable(inputs, volume)) {
+        (Some(why), _) => format!("A new volume is no way out, because Kubernetes would refuse its claim: {why:.250}"),
+        (None, Some(next)) => {
+            format!("Otherwise replace one node after the other. {}", lost::give_up(inputs, next))
         }
         _ => "A node can be replaced only while two others serve and have all its writes.".to_owned(),
     };
-    Some(format!("The volumes are not as spec.storage says: {}.{refusal} {offer}", words.join(", ")))
+    format!("{refusal} {harmless} {last}")
+}
+
+/// The ordinal of `volume`, if giving it up is known to bring a volume as the spec says.
+fn replaceable(inputs: &Inputs<'_>, volume: &VolumeView) -> Option<u32> {
+    // Order: only the new StatefulSet makes claims as the spec says.
+    let would_come = is_prepared(inputs) && volume.successor_refusal.is_none();
+    inputs.names.ordinal_of_claim(&volume.claim).filter(|next| would_come && lost::is_dispensable(inputs, *next))
 }
 
 /// How the volume or claim differs from what the spec asks for.
@@ -157,16 +235,23 @@ pub(super) fn smallest(inputs: &Inputs<'_>) -> Option<String> {
 /// Names the claim without a volume that keeps `pod` from being scheduled.
 ///
 /// If the spec names no StorageClass, nobody can tell whether the class of the claim is the default
-/// or left from an earlier spec. So the message then says how to get a new claim.
+/// or left from an earlier spec. So the message then says how to get a new claim. It never does so for a
+/// claim with a source, because the new one would be empty.
 pub(super) fn awaited(inputs: &Inputs<'_>, pod: &PodView) -> Option<String> {
     let volume = inputs.observed.volumes.as_ref()?.get(&pod.ordinal)?;
     let class = volume.class.as_ref().map_or("no StorageClass".to_owned(), |class| format!("StorageClass {class}"));
     let news = volume.news.as_ref().map(|news| format!(": {news}")).unwrap_or_default();
     let is_unsure = volume.class.is_some() && inputs.cluster.spec.storage.class_name.is_none();
-    let advice = is_unsure.then(|| {
-        let (namespace, claim) = (&inputs.names.namespace, &volume.claim);
-        format!(". If that is the wrong StorageClass, run: kubectl -n {namespace} delete pvc {claim}")
-    });
+    let (namespace, claim) = (&inputs.names.namespace, &volume.claim);
+    let advice = match &volume.source {
+        Some(source) => Some(format!(". The storage driver fills it from {source}, which can take long")),
+        None => is_unsure.then(|| {
+            format!(
+                ". Check the storage driver of that class. If it is the wrong StorageClass, a new claim gets the \
+                 default one. This claim holds no data, so nothing is lost if you run: kubectl -n {namespace} delete pvc {claim}"
+            )
+        }),
+    };
     (!volume.is_bound && pod.machine.is_none()).then(|| {
         format!("PersistentVolumeClaim {} ({class}) has no volume{news}{}", volume.claim, advice.unwrap_or_default())
     })

@@ -18,6 +18,7 @@ use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, METRICS_PORT, PEER_PORT};
 
 use super::super::names::{LABEL_SERVICE, MANAGER, Names};
 use crate::crd::{LAB, LABEL_LAB_CLUSTER};
+use crate::spec::Template;
 
 /// The ports of a node by name.
 pub(super) const PORTS: [(&str, u16); 4] =
@@ -118,8 +119,14 @@ pub(super) fn disruption_budget(names: &Names) -> PodDisruptionBudget {
 }
 
 /// Leaves one limit in a budget with a template, and allows no eviction while a replacement lacks data.
-pub(super) fn settle_budget(budget: &mut Value, is_healing: bool) {
+///
+/// The limit of `template` counts even if another of its fields is refused.
+pub(super) fn settle_budget(budget: &mut Value, template: &Template, is_healing: bool) {
     let Some(spec) = budget.get_mut("spec").and_then(Value::as_object_mut) else { return };
+    for field in ["minAvailable", "maxUnavailable"] {
+        let limit = template.get("spec").and_then(|spec| spec.get(field)).filter(|limit| !limit.is_null());
+        spec.extend(limit.map(|limit| (field.to_owned(), limit.clone())));
+    }
     if is_healing {
         spec.remove("minAvailable");
         spec.insert("maxUnavailable".to_owned(), json!(0));

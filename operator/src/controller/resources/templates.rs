@@ -7,11 +7,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::super::error::Error;
 use super::super::kind::Kind;
 use super::super::names::Names;
 use super::super::plan::holds;
-use super::super::reason::Reason;
 use super::statefulset::VOLUME_DIR;
 use crate::spec::{Template, Templates};
 
@@ -36,7 +34,9 @@ const KEPT: [&str; 6] = [
 const MOUNTS: &str = "/spec/containers/0/volumeMounts";
 
 /// Merges the templates for this object into `body`.
-pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: &mut Value) -> Result<(), Error> {
+///
+/// Errors: the message about a template that is refused.
+pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: &mut Value) -> Result<(), String> {
     let mut common = Template::new();
     if !templates.metadata.is_empty() {
         common.insert("metadata".to_owned(), json!(templates.metadata));
@@ -44,12 +44,11 @@ pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: 
     let is_for_clients = body.pointer("/metadata/name") == Some(&json!(names.cluster));
     let mut put = |place: &str, field: &str, template: &Template| {
         let merged = body.pointer_mut(place).map_or(Ok(()), |part| merge_checked(names, part, template));
-        merged.map_err(|what| Error::Declined {
-            reason: Reason::InvalidSpec,
-            why: format!(
+        merged.map_err(|what| {
+            format!(
                 "spec.templates.{field} changes {what}, which belongs to the operator or to another field of the \
-                 spec. Nothing was changed. Remove it from the template."
-            ),
+                 spec. Remove it from the template."
+            )
         })
     };
     put("", "metadata", &common)?;
@@ -57,12 +56,11 @@ pub(super) fn customise(templates: &Templates, names: &Names, kind: Kind, body: 
         Kind::ServiceAccount => put("", "serviceAccount", &templates.service_account),
         Kind::Service if is_for_clients => put("", "service", &templates.service),
         Kind::Service | Kind::ConfigMap => Ok(()),
-        Kind::NetworkPolicy if opens_all_ports(&templates.network_policy) => Err(Error::Declined {
-            reason: Reason::InvalidSpec,
-            why: "spec.templates.networkPolicy has a rule without ports, which would also open the peer and admin \
-                  ports. Nothing was changed. For clients, add ports: [{port: 7400}]."
+        Kind::NetworkPolicy if opens_all_ports(&templates.network_policy) => Err(
+            "spec.templates.networkPolicy has a rule without ports, which would also open the peer and admin ports. \
+             For clients, add ports: [{port: 7400}]."
                 .to_owned(),
-        }),
+        ),
         Kind::NetworkPolicy => put("", "networkPolicy", &templates.network_policy),
         Kind::PodDisruptionBudget => put("", "podDisruptionBudget", &templates.pod_disruption_budget),
         Kind::ServiceMonitor => put("", "serviceMonitor", &templates.service_monitor),
@@ -152,13 +150,21 @@ fn merge(field: &str, body: &mut Value, more: &Value) {
     };
 }
 
+/// Whether both elements are ports with the same number, by which Kubernetes tells ports apart.
+fn is_same_port(ours: &Value, more: &Value) -> bool {
+    let has_number = |field| ours.get(field).is_some_and(|number| number.is_u64() && more.get(field) == Some(number));
+    let is_tcp = more.get("protocol").is_none_or(|protocol| protocol == "TCP");
+    is_tcp && ["port", "containerPort"].into_iter().any(has_number)
+}
+
 fn merged_list(key: Option<&str>, ours: &Value, more: &[Value]) -> Vec<Value> {
     let mut ours: Vec<(Value, bool)> =
         key.and(ours.as_array()).into_iter().flatten().map(|item| (item.clone(), false)).collect();
     let key = key.unwrap_or_default();
+    let is_same = |known: &Value, item: &Value| known.pointer(key) == item.pointer(key) || is_same_port(known, item);
     for item in more {
         // Each of ours takes in one element at most, so a second rule for a port stays a rule of its own.
-        match ours.iter_mut().find(|(known, is_taken)| !is_taken && known.pointer(key) == item.pointer(key)) {
+        match ours.iter_mut().find(|(known, is_taken)| !is_taken && is_same(known, item)) {
             Some((known, is_taken)) => {
                 merge("", known, item);
                 *is_taken = true;

@@ -242,3 +242,13 @@ fn a_template_that_changes_what_the_operator_relies_on_is_refused_by_name() {
         assert!(error.to_string().contains(named), "{error}");
     }
 }
+
+#[test]
+fn a_port_is_merged_by_its_name_or_by_its_number() {
+    for port in [json!({"name": "client", "nodePort": 30400}), json!({"port": 7400, "nodePort": 30400})] {
+        let objects = objects(json!({"replicas": 3, "templates": {"service": {"spec": {"ports": [port]}}}}));
+        let service = objects.iter().find(|it| it.kind == Kind::Service && it.name == "demo").unwrap();
+        let [port] = service.body["spec"]["ports"].as_array().unwrap().clone().try_into().unwrap();
+        assert_eq!([&port["name"], &port["port"], &port["nodePort"]], [&json!("client"), &json!(7400), &json!(30400)]);
+    }
+}

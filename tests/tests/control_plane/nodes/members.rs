@@ -74,6 +74,11 @@ impl Nodes {
         Ok(())
     }
 
+    /// Allows a StatefulSet without pods, if it keeps their claims.
+    pub fn allow_sleep(&self) {
+        self.state.lock().unwrap().may_sleep = true;
+    }
+
     /// Gives a pod a new, empty volume.
     pub fn lose_volume(&self, pod: &str) {
         self.state.lock().unwrap().wipe(pod);
@@ -119,6 +124,10 @@ impl State {
     /// Judges the size of a StatefulSet that is applied.
     pub(super) fn judge_size(&mut self, set: &Value) {
         let size = set["spec"]["replicas"].as_u64().unwrap();
+        if self.may_sleep && size == 0 && set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Retain"
+        {
+            return;
+        }
         for (pod, volume) in self.volumes.iter().filter(|(pod, _)| ordinal(pod) >= size) {
             if self.machines.contains_key(pod) && !matches!(volume.state(), "retired" | "empty") {
                 self.breaches.push(format!("pod {pod} was removed while its node was {}", volume.state()));

@@ -32,7 +32,7 @@ impl World {
     }
 
     /// Four members, of which the spec wants three.
-    fn shrinking() -> World {
+    pub(super) fn shrinking() -> World {
         let mut world = World::growing(4);
         let name = "demo-3".to_owned();
         *world.node(3) = StatusReply { incarnation: 103, name: name.clone(), ..world.node(0).clone() };
@@ -48,7 +48,7 @@ impl World {
         self.node(3).state = state.to_owned();
     }
 
-    fn wipe(&mut self, ordinal: u32) {
+    pub(super) fn wipe(&mut self, ordinal: u32) {
         let (incarnation, name) = (900 + u64::from(ordinal), format!("demo-{ordinal}"));
         let node = StatusReply { incarnation, name, state: "empty".to_owned(), ..StatusReply::default() };
         self.observed.nodes.insert(ordinal, node);
@@ -58,7 +58,7 @@ impl World {
         Some(self.plan().members?.request?.1)
     }
 
-    fn edit(&self) -> EditLayoutRequest {
+    pub(super) fn edit(&self) -> EditLayoutRequest {
         let Some(Request::Edit(request)) = self.request() else { panic!("{:?}", self.plan().status.conditions) };
         request
     }
@@ -133,6 +133,14 @@ fn a_pod_goes_only_after_its_node_has_retired() {
     assert_eq!(world.shape().pods, 4, "silence is no report");
     (world.observed.layout, world.pod(3).ip) = (None, None);
     assert_eq!(world.shape().pods, 4, "nobody says who is a member");
+}
+
+#[test]
+fn a_node_that_has_left_does_not_count_as_serving() {
+    let mut world = World::shrinking();
+    world.dismiss_last("retired");
+    world.pod(3).is_ready = true;
+    assert_eq!(words(&world.plan(), "Available"), "3 of 3 nodes serve.");
 }
 
 #[test]

@@ -8,7 +8,14 @@ use crate::controller::observe::VolumeView;
 use crate::controller::plan::Plan;
 use crate::crd::Phase;
 
+/// How the API server says that a StorageClass lets no volume grow.
+pub(super) const RIGID: &str = "the storageclass that provisions the pvc must support resize";
+
 impl World {
+    pub(super) fn volume(&mut self, ordinal: u32) -> &mut VolumeView {
+        self.observed.volumes.as_mut().unwrap().get_mut(&ordinal).unwrap()
+    }
+
     /// Gives every node a claim of this class and size.
     pub(super) fn claim(&mut self, class: &str, size: &str, is_bound: bool) {
         let claim = |ordinal: u32| VolumeView {
@@ -82,6 +89,9 @@ fn without_a_class_in_the_spec_the_way_to_a_new_claim_is_told() {
     world.write_objects();
     let told = words(&world.plan(), "Degraded");
     assert!(told.ends_with("run: kubectl -n db delete pvc data-demo-0"), "{told}");
+    world.volume(0).source = Some("monday-0".to_owned());
+    let told = words(&world.plan(), "Degraded");
+    assert!(told.contains("fills it from monday-0") && !told.contains("delete"), "{told}");
 }
 
 #[test]
@@ -144,14 +154,18 @@ fn ready_is_not_claimed_for_volumes_that_are_smaller_or_of_another_class() {
         world.write_objects();
         world.claim(class, size, true);
         let volumes = world.observed.volumes.as_mut().unwrap();
-        volumes.values_mut().for_each(|volume| volume.refusal = Some("the class forbids it".to_owned()));
-        assert!(words(&world.plan(), "Ready").ends_with("kubectl -n db delete pod demo-0 --ignore-not-found"));
+        volumes.values_mut().for_each(|volume| volume.refusal = Some(RIGID.to_owned()));
+        let end = match class {
+            "slow" => "kubectl -n db annotate --overwrite kvcluster/demo driftkv.io/replace-volumes=standard",
+            _ => "kubectl -n db delete pod demo-0 --ignore-not-found",
+        };
+        assert!(words(&world.plan(), "Ready").ends_with(end));
         let plan = world.plan();
         let told = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
         assert_eq!(told, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
         assert!(words(&plan, "Ready").contains(difference), "{}", words(&plan, "Ready"));
         assert_eq!(plan.status.volume_size.as_deref(), Some(size));
-        assert_eq!(words(&plan, "Ready").contains("kubectl get storageclass standard && "), class == "slow");
+        assert_eq!(words(&plan, "Ready").contains("delete"), class != "slow");
         assert!(touches_nothing(&plan));
     }
     for size in ["10Gi", "10240Mi", "11Gi"] {

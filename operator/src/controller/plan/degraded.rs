@@ -1,0 +1,125 @@
+//! The condition Degraded, which names the most urgent thing that is wrong.
+//! Troubles of nodes come before a refused field. The condition Ready names that field meanwhile.
+
+use driftkv_proto::v1::StatusReply;
+
+use super::drift::Drift;
+use super::status::{Claim, claim, was_formed};
+use super::{Formation, Inputs, lost, opening, volumes};
+use crate::controller::kind::Kind;
+use crate::controller::reason::Reason;
+
+pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim {
+    if let Some((reason @ (Reason::NameTaken | Reason::OtherVolumes), words)) = &drift.obstacle {
+        return claim("Degraded", true, *reason, words.clone());
+    }
+    if let Formation::Refused(reason, words) = formation {
+        return claim("Degraded", true, *reason, words.clone());
+    }
+    if let Some(words) = opening::refusal(inputs) {
+        return claim("Degraded", true, Reason::CannotConvert, words);
+    }
+    if let Some(words) = stuck(inputs) {
+        return claim("Degraded", true, Reason::NodeStuck, words);
+    }
+    let ready: Vec<u32> = inputs.observed.pods.values().filter(|pod| pod.is_ready).map(|pod| pod.ordinal).collect();
+    let silent = ready.first().and_then(|first| inputs.observed.silent.get(first));
+    if let (Some(why), true) = (silent, ready.iter().all(|ordinal| inputs.observed.silent.contains_key(ordinal))) {
+        let words = format!(
+            "No ready node answers the operator on the admin port (7402). Check your NetworkPolicies. The first error: {why}"
+        );
+        return claim("Degraded", true, Reason::NodesSilent, words);
+    }
+    if let Some(words) = full_disks(inputs) {
+        return claim("Degraded", true, Reason::DiskFull, words);
+    }
+    if let Some(words) = full_indexes(inputs) {
+        return claim("Degraded", true, Reason::IndexFull, words);
+    }
+    let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
+    let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
+    let is_excused = |ordinal| inputs.is_outsider(ordinal) || opening::progress(inputs, ordinal).is_some();
+    let late = inputs.observed.pods.values().find(|pod| pod.is_late && !is_excused(pod.ordinal));
+    match not_ready(inputs) {
+        Some(words) if (is_formed || has_set) && lacks_pods(inputs) => {
+            let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
+            let words = format!(
+                "{words} If a pod stays away, this says why: kubectl -n {namespace} describe statefulset {cluster}"
+            );
+            claim("Degraded", true, Reason::NodesNotReady, words)
+        }
+        Some(words) if is_formed && late.is_some() => {
+            let advice = late.map(|pod| lost::advice(inputs, pod)).unwrap_or_default();
+            claim("Degraded", true, Reason::NodesNotReady, words + &advice)
+        }
+        _ => match objection(inputs).or_else(|| Some((Reason::OtherVolumes, volumes::unlike_spec(inputs)?))) {
+            Some((reason, words)) => claim("Degraded", true, reason, words),
+            None => claim("Degraded", false, Reason::AsSpecified, "No problem was found."),
+        },
+    }
+}
+
+/// The first field that is refused, or else the first that is dropped.
+pub(super) fn objection(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
+    let first = inputs.observed.objections.iter().min_by_key(|objection| !objection.is_refusal())?;
+    Some((first.reason, first.words.clone()))
+}
+
+/// Says which pod cannot run without help, or cannot even be created.
+fn stuck(inputs: &Inputs<'_>) -> Option<String> {
+    let observed = inputs.observed;
+    let pod = observed.pods.values().find_map(|pod| Some((pod, pod.stuck.as_ref()?)));
+    let running = pod.map(|(pod, why)| {
+        let claim = volumes::awaited(inputs, pod).map(|claim| format!(". {claim}")).unwrap_or_default();
+        let advice = if claim.is_empty() { lost::advice(inputs, pod) } else { String::new() };
+        let stop = if advice.is_empty() { "" } else { "." };
+        format!("{} cannot run: {:.500}{claim}{stop}{advice}", pod.name, why.trim_end_matches('.'))
+    });
+    running.or_else(|| observed.absent.keys().next().map(|ordinal| inputs.coming(*ordinal)))
+}
+
+/// Names the nodes that refuse puts for want of space, and their volumes, if there are any. What is
+/// left is not told, because it changes all the time, and each change would write the status.
+fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
+    let full = |(ordinal, node): (&u32, &StatusReply)| {
+        let needed = node.disk.as_ref().filter(|disk| disk.is_full)?.bytes_reserved >> 20;
+        let (name, volume) = (inputs.names.node(*ordinal), inputs.names.claim(*ordinal));
+        Some(format!("{name} needs {needed} MiB of free space on its volume {volume}"))
+    };
+    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
+    (!full.is_empty()).then(|| format!("Puts are refused, because disks are almost full: {}.", full.join(", ")))
+}
+
+/// Names the nodes that refuse new keys for want of memory, if there are any.
+fn full_indexes(inputs: &Inputs<'_>) -> Option<String> {
+    let full = |(ordinal, node): (&u32, &StatusReply)| {
+        let limit = node.index.filter(|index| index.is_full)?.bytes_max >> 20;
+        Some(format!("{} ({limit} MiB)", inputs.names.node(*ordinal)))
+    };
+    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
+    let advice = "Raise the memory limit in spec.resources, add nodes, or delete keys.";
+    (!full.is_empty())
+        .then(|| format!("New keys are refused, because indexes are near their limits: {}. {advice}", full.join(", ")))
+}
+
+/// Whether a pod has not existed for longer than its creation takes.
+fn lacks_pods(inputs: &Inputs<'_>) -> bool {
+    const PATIENCE_S: i64 = 60;
+    let pods = &inputs.observed.pods;
+    let is_missing = (0..inputs.replicas()).any(|ordinal| !pods.contains_key(&ordinal) && !inputs.is_outsider(ordinal));
+    let conditions = inputs.cluster.status.iter().flat_map(|status| &status.conditions);
+    let was_not_ready = conditions.into_iter().any(|condition| {
+        let age_s = inputs.now.as_second().saturating_sub(condition.last_transition_time.0.as_second());
+        condition.type_ == "Ready" && condition.status == "False" && age_s >= PATIENCE_S
+    });
+    is_missing && was_not_ready
+}
+
+/// Names the nodes that are not ready, if there are any.
+pub(super) fn not_ready(inputs: &Inputs<'_>) -> Option<String> {
+    let pods = &inputs.observed.pods;
+    let is_ready = |ordinal: &u32| pods.get(ordinal).is_some_and(|pod| pod.is_ready && !pod.is_deleting);
+    let name = |ordinal| inputs.names.node(ordinal) + &opening::aside(inputs, ordinal);
+    let names: Vec<String> = (0..inputs.replicas()).filter(|ordinal| !is_ready(ordinal)).map(name).collect();
+    (!names.is_empty()).then(|| format!("Not ready: {}.", names.join(", ")))
+}

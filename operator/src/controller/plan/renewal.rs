@@ -1,0 +1,181 @@
+//! Moves a cluster to another StorageClass, if the annotation `driftkv.io/replace-volumes` names it.
+//! For one node after the other, the operator keeps the volume, deletes the claim and the pod, lets the
+//! empty node replace the member (`members`), and releases the old volume.
+//! Invariants:
+//! - Each step follows from the claims, the kept volumes and the layout, so an operator may stop anywhere.
+//! - A claim with a volume is deleted only after an earlier pass has kept that volume, while all other nodes
+//!   are healthy, and if a dry run has accepted the new claim.
+//! - A volume without its claim is released only when all members serve and have all their data.
+//!
+//! Not here: the calls (`controller/keeping.rs`).
+
+use kube::ResourceExt;
+
+use super::formation::hex;
+use super::members::serving;
+use super::{HandOver, Inputs, Replacement, Step, handover, lost, rollout, volumes};
+use crate::controller::keeping::{Keeping, Kept};
+use crate::controller::names::ANNOTATION_REPLACE;
+use crate::controller::observe::{PodView, VolumeView};
+use crate::controller::reason::Reason;
+
+/// With fewer copies, a write may have only one while a node is replaced.
+const COPIES_MIN: u32 = 3;
+
+/// One step towards a volume of another StorageClass.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Renewal {
+    /// Make the volume of a claim outlive it.
+    Keep {
+        /// The id of the cluster, in hexadecimal.
+        cluster_id: String,
+        /// The claim.
+        claim: Box<VolumeView>,
+        /// The member whose data is on the volume.
+        incarnation: u64,
+    },
+    /// Delete a claim and its pod, so that Kubernetes makes both again.
+    GiveUp {
+        /// The name of the claim.
+        claim: String,
+        /// The UID that was observed. No other claim of that name is deleted.
+        uid: String,
+        /// The pod.
+        pod: Replacement,
+    },
+    /// Give a kept volume its reclaim policy back.
+    Release(Kept),
+}
+
+/// What happens next, with the message for the status.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Renewing {
+    Act(Renewal, String),
+    HandOver(HandOver),
+    Wait(String),
+}
+
+impl Renewing {
+    pub(super) fn step(&self) -> Step {
+        let words = match self {
+            Renewing::Act(_, words) | Renewing::Wait(words) => words.clone(),
+            Renewing::HandOver(next) => format!("{} takes over from {}, whose volume is next.", next.to, next.from),
+        };
+        Step::wait(Reason::ReplacingVolumes, words)
+    }
+}
+
+/// Whether a person has asked for volumes of the class that the spec names now.
+pub(super) fn is_asked(inputs: &Inputs<'_>) -> bool {
+    let class = inputs.cluster.spec.storage.class_name.as_ref();
+    class.is_some() && inputs.cluster.annotations().get(ANNOTATION_REPLACE) == class
+}
+
+/// Why the operator does not replace the volumes of this cluster, even if it is asked to.
+pub(super) fn refusal(inputs: &Inputs<'_>) -> Option<String> {
+    let spec = &inputs.cluster.spec;
+    let [copies, _, write_quorum] = spec.quorums();
+    if copies < COPIES_MIN || write_quorum < 2 {
+        return Some("it needs at least three copies of each key and a writeQuorum of at least 2".to_owned());
+    }
+    if let Some(why) = volumes::used(inputs).find_map(|volume| volume.successor_refusal.as_ref()) {
+        return Some(format!("Kubernetes would refuse the new claim: {why:.250}"));
+    }
+    let keeping = inputs.observed.keeping.as_ref()?;
+    if let Some(why) = &keeping.denial {
+        return Some(format!("it needs the rights that the chart grants with replaceVolumes=true ({why:.300})"));
+    }
+    let class = spec.storage.class_name.as_deref().unwrap_or_default();
+    (!keeping.has_class).then(|| format!("StorageClass {class} does not exist"))
+}
+
+/// The next step. `None`: there is nothing to replace or to release, or the operator refuses.
+///
+/// `is_at_rest`: all objects, pods and members match the spec, and no backup holds them.
+pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Renewing> {
+    let keeping = inputs.observed.keeping.as_ref()?;
+    let claims = inputs.observed.volumes.as_ref()?;
+    let storage = &inputs.cluster.spec.storage;
+    let is_allowed = is_asked(inputs) && refusal(inputs).is_none();
+    let is_due = |claim: &VolumeView| is_allowed && claim.is_of_another_class(storage);
+    let is_calm = is_at_rest && inputs.experiment().is_none();
+    if let Some(kept) = keeping.kept.first() {
+        return Some(match claims.get(&kept.ordinal) {
+            Some(claim) if claim.volume.as_ref() == Some(&kept.volume) => match is_due(claim) || claim.is_deleting {
+                true => begin(inputs, keeping, kept.ordinal, claim, is_calm),
+                false => release(kept),
+            },
+            // The class was changed again, because it provides no volume.
+            Some(claim) if !claim.is_bound && is_due(claim) && is_calm && volumes::is_prepared(inputs) => {
+                give_up(claim, inputs.observed.pods.get(&kept.ordinal)?)
+            }
+            _ if is_calm && is_complete(inputs, kept) => release(kept),
+            _ => Renewing::Wait(format!(
+                "PersistentVolume {} is kept until {} has all its data again.",
+                kept.volume,
+                inputs.names.node(kept.ordinal)
+            )),
+        });
+    }
+    let pods = inputs.observed.pods.range(..inputs.cluster.spec.replicas).map(|(_, pod)| pod);
+    let due: Vec<&PodView> =
+        pods.filter(|pod| claims.get(&pod.ordinal).is_some_and(|it| it.is_bound && is_due(it))).collect();
+    let ordinal = handover::candidate(inputs, &due)?.ordinal;
+    Some(begin(inputs, keeping, ordinal, claims.get(&ordinal)?, is_calm))
+}
+
+/// Keeps the volume of a healthy node, or gives up its claim if the volume is kept.
+fn begin(inputs: &Inputs<'_>, keeping: &Keeping, ordinal: u32, claim: &VolumeView, is_calm: bool) -> Renewing {
+    let wait = |why: &str| Renewing::Wait(format!("{} is replaced next, but {why}.", claim.claim));
+    let observed = inputs.observed;
+    let (true, Some(layout), Some(member), Some(pod)) =
+        (is_calm, &observed.layout, inputs.member(ordinal), observed.pods.get(&ordinal))
+    else {
+        return wait("another change, a backup or an experiment is under way");
+    };
+    if !volumes::is_prepared(inputs) {
+        return wait("the StatefulSet does not ask for the new volumes yet");
+    }
+    // Only the node itself knows whether it holds writes for others.
+    if !claim.is_deleting && serving(inputs).all(|(other, _)| other != ordinal) {
+        return wait("its node does not serve");
+    }
+    if let Some(why) = rollout::obstacle(inputs, ordinal) {
+        return wait(&why);
+    }
+    // Order: an empty node replaces its member only if the status has the old claim.
+    if !lost::is_dispensable(inputs, ordinal) || lost::recorded_home(inputs, ordinal).as_ref() != Some(&claim.uid) {
+        return wait("it is not known yet that the other nodes can replace it");
+    }
+    if !keeping.kept.iter().any(|kept| kept.is_retained && claim.volume.as_ref() == Some(&kept.volume)) {
+        let (cluster_id, words) = (hex(&layout.cluster_id), format!("{} is replaced next.", claim.claim));
+        let claim = Box::new(claim.clone());
+        return Renewing::Act(Renewal::Keep { cluster_id, claim, incarnation: member.incarnation }, words);
+    }
+    handover::before(inputs, pod).map_or_else(|| give_up(claim, pod), Renewing::HandOver)
+}
+
+fn give_up(claim: &VolumeView, pod: &PodView) -> Renewing {
+    let why = "it gets a volume of the new StorageClass".to_owned();
+    let words = format!("Replacing {}: {why}.", pod.name);
+    let pod = Replacement { pod: pod.name.clone(), uid: pod.uid.clone(), why };
+    Renewing::Act(Renewal::GiveUp { claim: claim.claim.clone(), uid: claim.uid.clone(), pod }, words)
+}
+
+fn release(kept: &Kept) -> Renewing {
+    Renewing::Act(
+        Renewal::Release(kept.clone()),
+        format!("PersistentVolume {} need not be kept any more.", kept.volume),
+    )
+}
+
+/// Whether the member of a kept volume has been replaced, and all members serve with all their data.
+fn is_complete(inputs: &Inputs<'_>, kept: &Kept) -> bool {
+    inputs.observed.layout.as_ref().is_some_and(|layout| {
+        let is_replaced = layout.members.iter().all(|member| member.incarnation != kept.incarnation);
+        is_replaced
+            && layout.slots_left == 0
+            && layout.moves.is_empty()
+            && serving(inputs).count() == layout.members.len()
+    })
+}

@@ -1,0 +1,102 @@
+//! Destructive advice comes last, and only where it is known to help.
+
+use super::volumes::RIGID;
+use super::{World, said, words};
+use crate::controller::observe::Hitch;
+
+/// Checks that `parts` stand in the message of Degraded, in this order.
+fn assert_in_order(world: &World, parts: &[&str]) {
+    let told = words(&world.plan(), "Degraded");
+    let places: Vec<Option<usize>> = parts.iter().map(|part| told.find(part)).collect();
+    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{parts:?}: {told}");
+}
+
+fn assert_harmless(world: &World, part: &str) {
+    let told = words(&world.plan(), "Degraded");
+    assert!(told.contains(part) && !told.contains("delete"), "{told}");
+}
+
+fn stuck(why: &str) -> World {
+    let mut world = World::serving();
+    world.observed.nodes.remove(&1);
+    (world.pod(1).is_ready, world.pod(1).stuck) = (false, Some(why.to_owned()));
+    world
+}
+
+#[test]
+fn a_new_volume_is_offered_only_if_the_class_is_the_obstacle_and_its_claim_would_be_taken() {
+    let mut world = World::serving();
+    world.claim("standard", "1Gi", true);
+    world.volume(0).refusal = Some("exceeded quota: storage".to_owned());
+    assert_harmless(&world, "exceeded quota: storage. Raise that quota");
+    world.volume(0).refusal = Some(RIGID.to_owned());
+    assert_in_order(&world, &["allowVolumeExpansion", "set storage.size back", "is then lost", "delete pvc"]);
+    world.volume(0).successor_refusal = Some("exceeded quota: storage".to_owned());
+    assert_harmless(&world, "would refuse its claim: exceeded quota");
+}
+
+#[test]
+fn a_growth_that_has_stalled_is_a_problem() {
+    let mut world = World::serving();
+    world.claim("standard", "1Gi", true);
+    (0..3).for_each(|ordinal| world.volume(ordinal).asked = "10Gi".to_owned());
+    assert_eq!(said(&world.plan(), "Ready"), "False/GrowingVolumes");
+    world.volume(1).hitch = Some(Hitch::Failed("the pool is full".to_owned()));
+    assert_harmless(&world, "cannot enlarge data-demo-1 to 10Gi: the pool is full");
+    world.volume(1).hitch = Some(Hitch::NeedsRestart);
+    assert_harmless(&world, "kubectl -n db rollout restart statefulset/demo");
+    assert_eq!(said(&world.plan(), "Progressing"), "False/OtherVolumes");
+}
+
+#[test]
+fn only_the_exit_of_the_node_itself_is_a_sign_of_damaged_data() {
+    let mut world = stuck("CrashLoopBackOff: back-off (last exit code 1)");
+    world.pod(1).last_exit_code = Some(1);
+    assert_in_order(&world, &["logs demo-1", "Correct a wrong setting", "is then lost", "delete pvc"]);
+    world.pod(1).stuck = Some("container agent: CrashLoopBackOff: back-off (last exit code 1)".to_owned());
+    assert_harmless(&world, "container agent");
+}
+
+#[test]
+fn only_a_pod_that_its_volume_keeps_from_a_machine_may_give_it_up() {
+    assert_harmless(&stuck("it cannot be scheduled: 3 Insufficient cpu"), "Insufficient cpu");
+    let world = stuck("it cannot be scheduled: 3 node(s) had volume node affinity conflict");
+    assert_in_order(&world, &["uncordon", "gone for good", "is then lost", "delete pvc"]);
+}
+
+#[test]
+fn the_volume_of_a_dead_machine_may_be_intact() {
+    let mut world = World::outdated();
+    world.observed.nodes.remove(&1);
+    world.observed.silent.insert(1, "no route".to_owned());
+    let pod = world.pod(1);
+    (pod.is_ready, pod.is_late, pod.is_deleting, pod.is_overdue) = (false, true, true, true);
+    pod.machine = Some("m1".to_owned());
+    assert_in_order(&world, &["start it again", "kubectl taint node m1", "is then lost", "delete pvc"]);
+    assert!(words(&world.plan(), "Progressing").starts_with("demo-1 was deleted, but does not end"));
+    world.observed.nodes.remove(&2);
+    assert_harmless(&world, "kubectl taint node m1");
+}
+
+#[test]
+fn a_volume_with_unknown_data_is_given_up_only_while_all_others_serve() {
+    let mut world = World::serving();
+    world.node(1).incarnation = 7;
+    assert_in_order(&world, &["Put its old volume back", "is then lost", "delete pvc"]);
+    world.observed.nodes.remove(&2);
+    assert_harmless(&world, "Put its old volume back");
+}
+
+#[test]
+fn two_copies_on_one_machine_are_a_risk_and_leave_the_cluster_ready() {
+    let on = |machines: [&str; 3]| {
+        let mut world = World::serving();
+        (0..).zip(machines).for_each(|(ordinal, machine)| world.pod(ordinal).machine = Some(machine.to_owned()));
+        world.plan()
+    };
+    assert_eq!(said(&on(["a", "b", "c"]), "AtRisk"), "False/CopiesSpread");
+    let plan = on(["a", "b", "a"]);
+    let told = ["AtRisk", "Degraded", "Ready"].map(|kind| said(&plan, kind));
+    assert_eq!(told, ["True/QuorumAtRisk", "False/AsSpecified", "True/QuorumServing"]);
+    assert!(words(&plan, "AtRisk").starts_with("If machine a is lost with demo-0, demo-2, 2 partitions"));
+}

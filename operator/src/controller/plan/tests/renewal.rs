@@ -1,0 +1,131 @@
+//! Volumes that are replaced with ones of another StorageClass.
+
+use driftkv_proto::v1::{HintStatus, SlotMove};
+
+use super::{World, said, touches_nothing, words};
+use crate::controller::keeping::{Keeping, Kept};
+use crate::controller::kind::Kind;
+use crate::controller::plan::Renewal;
+
+impl World {
+    /// The volumes have the class `slow`, and a person has asked for `fast`.
+    fn renewing() -> World {
+        let mut world = World::serving();
+        world.cluster.spec.storage.class_name = Some("fast".to_owned());
+        world.annotate("fast");
+        world.write_objects();
+        world.claim("slow", "10Gi", true);
+        for ordinal in 0..3 {
+            let volume = world.volume(ordinal);
+            (volume.uid, volume.volume) = (format!("claim-{ordinal}"), Some(format!("pv-{ordinal}")));
+        }
+        world.observed.keeping = Some(Keeping { has_class: true, ..Keeping::default() });
+        world.remember();
+        world
+    }
+
+    /// Like [`World::renewing`], after the volume of demo-2 was kept.
+    fn keeping() -> World {
+        let mut world = World::renewing();
+        let (volume, policy) = ("pv-2".to_owned(), "Delete".to_owned());
+        world.kept().kept.push(Kept { volume, ordinal: 2, incarnation: 102, policy, is_retained: true });
+        world
+    }
+
+    fn kept(&mut self) -> &mut Keeping {
+        self.observed.keeping.as_mut().unwrap()
+    }
+
+    fn annotate(&mut self, class: &str) {
+        self.cluster.metadata.annotations = Some([("driftkv.io/replace-volumes".to_owned(), class.to_owned())].into());
+    }
+}
+
+#[test]
+fn a_claim_is_deleted_only_after_its_volume_was_kept() {
+    let plan = World::renewing().plan();
+    assert!(matches!(&plan.renew, Some(Renewal::Keep { claim, incarnation: 102, .. }) if claim.uid == "claim-2"));
+    assert_eq!([said(&plan, "Degraded"), said(&plan, "Ready")], ["False/AsSpecified", "False/ReplacingVolumes"]);
+    let mut world = World::keeping();
+    assert!(
+        matches!(world.plan().renew, Some(Renewal::GiveUp { uid, pod, .. }) if uid == "claim-2" && pod.uid == "pod-2")
+    );
+    world.kept().kept[0].is_retained = false;
+    assert!(matches!(world.plan().renew, Some(Renewal::Keep { .. })));
+}
+
+#[test]
+fn no_claim_is_deleted_while_anything_is_in_doubt() {
+    let doubts: [fn(&mut World); 9] = [
+        |world| world.pod(0).is_ready = false,
+        |world| drop(world.observed.nodes.remove(&2)),
+        |world| world.peer(0, 1).anti_entropy_rounds = 0,
+        |world| world.node(2).hints.push(HintStatus { target: 100, hints: 1, ..HintStatus::default() }),
+        |world| world.node(0).hold = Some(driftkv_proto::v1::BackupHold { id: 1, until_ms: u64::MAX }),
+        |world| world.layout().slots_left = 1,
+        |world| world.cluster.status = None,
+        |world| *world.body(Kind::StatefulSet, "/spec/volumeClaimTemplates/0/spec/storageClassName") = "slow".into(),
+        |world| {
+            drop(world.cluster.metadata.annotations.as_mut().unwrap().insert("driftkv.io/paused".into(), "".into()))
+        },
+    ];
+    for (index, doubt) in doubts.into_iter().enumerate() {
+        let mut world = World::keeping();
+        doubt(&mut world);
+        assert_eq!(world.plan().renew, None, "{index}");
+    }
+}
+
+#[test]
+fn a_move_that_is_unsafe_or_cannot_work_is_refused_with_the_reason() {
+    type Change = fn(&mut World);
+    let cases: [(&str, Change); 6] = [
+        ("at least three copies", |world| world.cluster.spec.replication_factor = 2),
+        ("writeQuorum of at least 2", |world| world.cluster.spec.write_quorum = 1),
+        ("StorageClass fast does not exist", |world| world.kept().has_class = false),
+        ("refuse the new claim: quota", |world| world.volume(0).successor_refusal = Some("quota".to_owned())),
+        ("replaceVolumes=true", |world| world.kept().denial = Some("cannot list".to_owned())),
+        ("driftkv.io/replace-volumes=fast", |world| world.annotate("slow")),
+    ];
+    for (cause, change) in cases {
+        let mut world = World::renewing();
+        change(&mut world);
+        world.write_objects();
+        let plan = world.plan();
+        let told = words(&plan, "Degraded");
+        assert!(touches_nothing(&plan) && told.contains(cause), "{cause}: {told}");
+        assert_eq!(told.contains("delete pvc"), cause == "replaceVolumes=true", "{told}");
+    }
+}
+
+#[test]
+fn an_old_volume_is_released_only_when_its_successor_has_all_data() {
+    let mut world = World::keeping();
+    let volume = world.volume(2);
+    (volume.uid, volume.volume, volume.class) = ("new".to_owned(), Some("pv-3".to_owned()), Some("fast".to_owned()));
+    world.observed.nodes.remove(&2);
+    assert_eq!(world.plan().renew, None);
+    world.wipe(2);
+    assert_eq!((world.plan().renew, world.edit().lost), (None, vec![102]));
+    *world.node(2) = driftkv_proto::v1::StatusReply { incarnation: 902, ..world.node(0).clone() };
+    world.layout().members[2].incarnation = 902;
+    world.layout().moves = vec![SlotMove { to: 902, ..SlotMove::default() }];
+    world.write_objects();
+    assert_eq!(world.plan().renew, None);
+    world.layout().moves.clear();
+    world.write_objects();
+    assert!(matches!(world.plan().renew, Some(Renewal::Release(kept)) if kept.volume == "pv-2"));
+}
+
+#[test]
+fn a_change_of_mind_releases_a_volume_in_use_and_replaces_a_claim_that_never_got_one() {
+    let mut world = World::keeping();
+    world.cluster.spec.storage.class_name = Some("slow".to_owned());
+    world.annotate("slow");
+    world.write_objects();
+    assert!(matches!(world.plan().renew, Some(Renewal::Release(_))));
+    let volume = world.volume(2);
+    (volume.is_bound, volume.volume, volume.class) = (false, None, Some("fast".to_owned()));
+    world.observed.nodes.remove(&2);
+    assert!(matches!(world.plan().renew, Some(Renewal::GiveUp { claim, .. }) if claim == "data-demo-2"));
+}
