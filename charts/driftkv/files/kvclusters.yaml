@@ -58,6 +58,11 @@ spec:
                   Whether experiments may inject faults into this cluster.
                   The default is false. Leave it off where data matters.
                 type: boolean
+              asleep:
+                description: |-
+                  Whether all pods are stopped. The volumes stay, and the cluster wakes with its data.
+                  The default is false. `driftkv up` ignores it.
+                type: boolean
               defaultTtl:
                 description: |-
                   How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
@@ -483,7 +488,7 @@ spec:
                   claim:
                     description: |-
                       A part of each PersistentVolumeClaim.
-                      It cannot change.
+                      It cannot change once the cluster has pods or volumes.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadata:
@@ -604,12 +609,6 @@ spec:
                 restoreFrom can only be set when a KVCluster is created. Restore the backup
                 into a new one.
               rule: "!has(self.restoreFrom) || (has(oldSelf.restoreFrom) && self.restoreFrom == oldSelf.restoreFrom)"
-            - fieldPath: .templates
-              message: templates.claim cannot change, because it would not reach the claims that exist
-              rule: >-
-                self.?templates.?claim.hasValue() == oldSelf.?templates.?claim.hasValue() &&
-                (!self.?templates.?claim.hasValue() || self.templates.claim ==
-                oldSelf.templates.claim)
             - fieldPath: .unsafeLeadership
               message: "unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
               rule: "!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)"
@@ -620,6 +619,7 @@ spec:
               message: writeQuorum must be at most replicationFactor
               rule: self.writeQuorum <= self.replicationFactor
           status:
+            default: {}
             description: What the operator last saw of the cluster.
             nullable: true
             properties:
@@ -803,6 +803,7 @@ spec:
                   - Progressing: something is under way.
                   - Degraded: something is wrong.
                   - Ready: all of the spec is true now.
+                  - AtRisk: the loss of one machine would cost a quorum. It has no effect on Ready.
                   - ChaosActive: faults are being injected. It exists once an experiment was requested.
                   - BackedUp: the last backup is ready to use. It exists once a backup was requested.
                 items:
@@ -945,7 +946,6 @@ spec:
                 format: int64
                 type: integer
               phase:
-                default: Pending
                 description: |-
                   The state of the cluster in one word.
                   - Pending: not all nodes have answered yet.
@@ -953,12 +953,14 @@ spec:
                   - Running: the nodes form a cluster, and no update is under way.
                   - Updating: the nodes are being changed to a new spec.
                   - Degraded: somebody must act. The conditions say what is wrong.
+                  - Asleep: the cluster has no pods, because `spec.asleep` is set.
                 enum:
                 - Pending
                 - Bootstrapping
                 - Running
                 - Updating
                 - Degraded
+                - Asleep
                 type: string
               readyReplicas:
                 default: 0
@@ -1012,7 +1014,17 @@ spec:
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - fieldPath: .spec.storage.size
           message: storage.size cannot be less than the volumes have, because volumes cannot shrink
-          rule: "!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0))"
+          rule: "!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0 && oldSelf.status.observedGeneration > 0))"
+        - fieldPath: .spec.templates
+          message: >-
+            templates.claim cannot change, because it would not reach the claims that
+            exist. Only a new cluster that is Degraded and has no pod can correct it.
+          rule: >-
+            (self.spec.?templates.?claim.hasValue() ==
+            oldSelf.spec.?templates.?claim.hasValue() && (!self.spec.?templates.?claim.hasValue() || self.spec.templates.claim ==
+            oldSelf.spec.templates.claim)) || (oldSelf.?status.?phase.orValue('') ==
+            'Degraded' && oldSelf.status.layoutVersion == 0 && oldSelf.status.replicas == 0 &&
+            !has(oldSelf.status.volumeSize))
     served: true
     storage: true
     subresources:
