@@ -58,35 +58,11 @@ spec:
                   Whether experiments may inject faults into this cluster.
                   The default is false. Leave it off where data matters.
                 type: boolean
-              backups:
+              asleep:
                 description: |-
-                  When backups are made, and how many stay.
-                  By default there are only those that a person asks for.
-                nullable: true
-                properties:
-                  keep:
-                    default: 7
-                    description: |-
-                      How many good scheduled backups stay, from 1 to 1000. The default is 7.
-                      Older ones are deleted with their snapshots. Backups that a person asked for are never deleted.
-                    maximum: 1000
-                    minimum: 1
-                    type: integer
-                  schedule:
-                    description: |-
-                      When a backup is due, in the five fields of cron and in UTC, such as `30 2 * * *` or `@daily`.
-                      The first backup is made at once.
-                    maxLength: 200
-                    minLength: 1
-                    type: string
-                    x-kubernetes-validations:
-                    - message: >-
-                        backups.schedule must have the five fields of cron, such as '30 2 * * *', or be
-                        a word such as @daily
-                      rule: self.matches('^(@[a-z]+|[^ ]+( +[^ ]+){4})$')
-                required:
-                - schedule
-                type: object
+                  Whether all pods are stopped. The volumes stay, and the cluster wakes with its data.
+                  The default is false. `driftkv up` ignores it.
+                type: boolean
               defaultTtl:
                 description: |-
                   How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
@@ -433,11 +409,6 @@ spec:
                   rule: "!has(self.limits) || !has(self.requests) || self.requests.all(name, !(name in self.limits) || !isQuantity(string(self.requests[name])) || !isQuantity(string(self.limits[name])) || quantity(string(self.requests[name])).compareTo(quantity(string(self.limits[name]))) <= 0)"
                 - message: resources.claims must be empty, because the pods have no resource claims
                   rule: "!has(self.claims) || self.claims.size() == 0"
-              restoreAcceptsLoss:
-                description: |-
-                  Whether the restore goes on although snapshots are missing, or were not taken under one hold.
-                  The default is false. With true, acknowledged writes may be lost.
-                type: boolean
               restoreFrom:
                 description: |-
                   The backup whose VolumeSnapshots a new cluster starts with.
@@ -517,7 +488,7 @@ spec:
                   claim:
                     description: |-
                       A part of each PersistentVolumeClaim.
-                      It cannot change.
+                      It cannot change once the cluster has pods or volumes.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadata:
@@ -638,12 +609,6 @@ spec:
                 restoreFrom can only be set when a KVCluster is created. Restore the backup
                 into a new one.
               rule: "!has(self.restoreFrom) || (has(oldSelf.restoreFrom) && self.restoreFrom == oldSelf.restoreFrom)"
-            - fieldPath: .templates
-              message: templates.claim cannot change, because it would not reach the claims that exist
-              rule: >-
-                self.?templates.?claim.hasValue() == oldSelf.?templates.?claim.hasValue() &&
-                (!self.?templates.?claim.hasValue() || self.templates.claim ==
-                oldSelf.templates.claim)
             - fieldPath: .unsafeLeadership
               message: "unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
               rule: "!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)"
@@ -654,6 +619,7 @@ spec:
               message: writeQuorum must be at most replicationFactor
               rule: self.writeQuorum <= self.replicationFactor
           status:
+            default: {}
             description: What the operator last saw of the cluster.
             nullable: true
             properties:
@@ -837,9 +803,9 @@ spec:
                   - Progressing: something is under way.
                   - Degraded: something is wrong.
                   - Ready: all of the spec is true now.
+                  - AtRisk: the loss of one machine would cost a quorum. It has no effect on Ready.
                   - ChaosActive: faults are being injected. It exists once an experiment was requested.
-                  - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
-                  - Scheduled: backups are made as `spec.backups` says.
+                  - BackedUp: the last backup is ready to use. It exists once a backup was requested.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -980,7 +946,6 @@ spec:
                 format: int64
                 type: integer
               phase:
-                default: Pending
                 description: |-
                   The state of the cluster in one word.
                   - Pending: not all nodes have answered yet.
@@ -988,12 +953,14 @@ spec:
                   - Running: the nodes form a cluster, and no update is under way.
                   - Updating: the nodes are being changed to a new spec.
                   - Degraded: somebody must act. The conditions say what is wrong.
+                  - Asleep: the cluster has no pods, because `spec.asleep` is set.
                 enum:
                 - Pending
                 - Bootstrapping
                 - Running
                 - Updating
                 - Degraded
+                - Asleep
                 type: string
               readyReplicas:
                 default: 0
@@ -1047,7 +1014,17 @@ spec:
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - fieldPath: .spec.storage.size
           message: storage.size cannot be less than the volumes have, because volumes cannot shrink
-          rule: "!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0))"
+          rule: "!isQuantity(self.spec.storage.size) || !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.spec.storage.size)) || (has(oldSelf.status) && (has(oldSelf.status.volumeSize) ? !quantity(self.spec.storage.size).isLessThan(quantity(oldSelf.status.volumeSize)) : oldSelf.status.layoutVersion == 0 && oldSelf.status.observedGeneration > 0))"
+        - fieldPath: .spec.templates
+          message: >-
+            templates.claim cannot change, because it would not reach the claims that
+            exist. Only a new cluster that is Degraded and has no pod can correct it.
+          rule: >-
+            (self.spec.?templates.?claim.hasValue() ==
+            oldSelf.spec.?templates.?claim.hasValue() && (!self.spec.?templates.?claim.hasValue() || self.spec.templates.claim ==
+            oldSelf.spec.templates.claim)) || (oldSelf.?status.?phase.orValue('') ==
+            'Degraded' && oldSelf.status.layoutVersion == 0 && oldSelf.status.replicas == 0 &&
+            !has(oldSelf.status.volumeSize))
     served: true
     storage: true
     subresources:

@@ -97,10 +97,10 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, delete]
-# Claims are enlarged, and made from the snapshots of a backup. They are never deleted.
+# Claims are enlarged, and made from the snapshots of a backup.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
-  verbs: [list, create, patch]
+  verbs: [list, create, patch{{ if .Values.replaceVolumes }}, delete{{ end }}]
 # The admin token of each cluster: made, rotated, never listed.
 - apiGroups: [""]
   resources: [secrets]

@@ -43,14 +43,17 @@ pub async fn pass(
     let annotated = Asked::by_annotation(inputs).filter(|_| !inputs.is_paused());
     let mut all: Vec<Asked> = annotated.into_iter().chain(objects.iter().map(Asked::by)).collect();
     all.sort_by_key(|backup| backup.held(inputs).is_empty());
-    let is_restless = plan.rezone.is_some() || plan.members.as_ref().is_some_and(|step| step.request.is_some());
+    let is_restless = plan.rezone.is_some()
+        || plan.renew.is_some()
+        || plan.members.as_ref().is_some_and(|step| step.request.is_some());
     let mut obstacle = is_restless.then(|| "a change of the layout".to_owned());
-    if inputs.is_paused() {
-        obstacle = Some("its cluster, which is paused".to_owned());
+    let is_idle = inputs.is_paused() || inputs.is_asleep();
+    if is_idle {
+        obstacle = Some("its cluster, which is paused or asleep".to_owned());
     }
     for backup in &all {
         if release(admin, inputs, backup).await.is_err() || !backup.is_over() {
-            plan.requeue = if inputs.is_paused() { plan.requeue } else { MOVING };
+            plan.requeue = if is_idle { plan.requeue } else { MOVING };
         }
         if backup.is_over() {
             continue;

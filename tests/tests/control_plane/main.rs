@@ -10,6 +10,8 @@
 //! - `storage` and `refused` run the operator where volumes and pods are not as the spec says.
 //! - `templates` adapts the objects. `members` changes nodes and volumes, with `driver` as the storage.
 //! - `backups` and `restores` do that for KVBackups, schedules and `restoreFrom`, also through the plugin.
+//! - `fields` has fields refused or dropped, `advice` follows messages, and `helm` waits with Helm.
+//! - `sleep` and `classes` put a cluster to sleep, and move it to another StorageClass.
 //! - `succession` runs operators as processes that take turns, with `link` and `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, and `wire` makes the fault happen.
@@ -25,10 +27,14 @@ use tokio::runtime::Runtime;
 
 use plane::Plane;
 
+mod advice;
 mod audit;
 mod backups;
 mod chart;
+mod classes;
 mod driver;
+mod fields;
+mod helm;
 mod kept;
 mod link;
 mod machines;
@@ -40,6 +46,7 @@ mod refused;
 mod restores;
 mod selftest;
 mod site;
+mod sleep;
 mod storage;
 mod succession;
 mod templates;
@@ -59,6 +66,11 @@ const PARTS: &[(&str, Part)] = &[
     ("storage", |runtime, plane| runtime.block_on(storage::all(plane))),
     ("refused", |runtime, plane| runtime.block_on(refused::all(plane))),
     ("templates", |runtime, plane| runtime.block_on(templates::all(plane))),
+    ("fields", |runtime, plane| runtime.block_on(fields::all(plane))),
+    ("advice", |runtime, plane| runtime.block_on(advice::all(plane))),
+    ("helm", |runtime, plane| runtime.block_on(helm::all(plane))),
+    ("sleep", |runtime, plane| runtime.block_on(sleep::all(plane))),
+    ("classes", |runtime, plane| runtime.block_on(classes::all(plane))),
     ("members", |runtime, plane| runtime.block_on(members::all(plane))),
     ("backups", |runtime, plane| runtime.block_on(backups::all(plane))),
     ("restores", |runtime, plane| runtime.block_on(restores::all(plane))),

@@ -59,7 +59,7 @@ pub(super) async fn follow(
     let left = if is_new { MOVING } else { next.duration_since(now).unsigned_abs() };
     plan.requeue = plan.requeue.min(left);
     say(inputs, plan, SCHEDULED, true, Reason::BackupScheduled, format!("The next backup is due at {next}."));
-    Ok(schedule.good_one_due(backups))
+    Ok(schedule.good_one_due(backups).filter(|_| !inputs.is_asleep()))
 }
 
 async fn create(client: &Client, inputs: &Inputs<'_>) -> Result<(), Error> {
