@@ -11,6 +11,7 @@ mod failures;
 mod lab;
 mod life;
 mod members;
+mod notes;
 mod plugin;
 mod reaping;
 pub mod released;
@@ -62,6 +63,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("all pods killed at once", failures::all_killed),
     ("a killed pod", failures::killed_pod),
     ("the NetworkPolicy keeps strangers from the admin port", consents::strangers),
+    ("the notes of the chart, pasted into a shell", notes::pasted),
     ("helm test", chart::helm_test),
     ("two clusters in one namespace", life::two_clusters),
     ("apply to ready", life::apply_to_ready),
