@@ -121,7 +121,12 @@ impl<'a> Load<'a> {
 
     /// Checks once more what the finished load `name` wrote.
     pub fn check_again(site: &'a Site, name: &str) {
-        Load { site, name: name.to_owned() }.check("again");
+        Load::check_in(site, name, site);
+    }
+
+    /// Checks that the cluster `copy` has what the finished load `name` wrote at `site`.
+    pub fn check_in(site: &'a Site, name: &str, copy: &Site) {
+        Load { site, name: name.to_owned() }.check("again", copy);
     }
 
     fn begin(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
@@ -130,7 +135,7 @@ impl<'a> Load<'a> {
             "lab load --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
              --timeout 500ms --retry 2s --in-flight 2000 --out /run/load -o json {flags}"
         );
-        apply(&site.namespace, &format!("{}\n{}", load.claim(), load.pod(name, &words)));
+        apply(&site.namespace, &format!("{}\n{}", load.claim(), load.pod(name, &words, site)));
         load
     }
 
@@ -141,9 +146,9 @@ impl<'a> Load<'a> {
         })
     }
 
-    /// A pod that runs `driftkv` with these words, and has the volume of the load.
-    fn pod(&self, name: &str, words: &str) -> Value {
-        let mut pod = command_pod(name, words, &self.site.endpoints());
+    /// A pod that runs `driftkv` with these words against `target`, and has the volume of the load.
+    fn pod(&self, name: &str, words: &str, target: &Site) -> Value {
+        let mut pod = command_pod(name, words, &target.endpoints());
         pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "run", "mountPath": "/run"}]);
         pod["spec"]["volumes"] = json!([{"name": "run", "persistentVolumeClaim": {"claimName": self.name}}]);
         pod
@@ -157,14 +162,14 @@ impl<'a> Load<'a> {
     fn checked(&self) -> Outcome {
         exit_code(self.site, &self.name);
         let outcome = self.outcome();
-        self.check("check");
+        self.check("check", self.site);
         outcome
     }
 
     /// Fails the scenario if an acknowledged write is lost.
-    fn check(&self, suffix: &str) {
+    fn check(&self, suffix: &str, target: &Site) {
         let name = format!("{}-{suffix}", self.name);
-        apply(&self.site.namespace, &self.pod(&name, "lab check /run/load -o json --timeout 20s").to_string());
+        apply(&self.site.namespace, &self.pod(&name, "lab check /run/load -o json --timeout 20s", target).to_string());
         let (code, verdict) = (exit_code(self.site, &name), self.output(&name));
         say(format!(
             "{} writes acknowledged, {} lost, {} values wrong",

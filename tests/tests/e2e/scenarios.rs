@@ -15,6 +15,7 @@ mod notes;
 mod plugin;
 mod reaping;
 pub mod released;
+mod s3;
 
 /// A scenario. It panics if it fails.
 pub type Scenario = fn(&Operator);
@@ -47,6 +48,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
     ("members: scaling up and down under load", members::scaling),
+    ("an export under load to S3, imported in another namespace", s3::exported_and_imported),
     ("rolling update and new settings under load", changes::rolling_update),
     ("a broken image and its repair", changes::broken_image),
     ("resources changed while a node is in a crash loop", changes::crash_loop),

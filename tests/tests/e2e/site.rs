@@ -120,7 +120,8 @@ impl Site {
         self.apply_with_storage(image, "{size: 1Gi}", spec);
     }
 
-    fn apply_with_storage(&self, image: &str, storage: &str, spec: &str) {
+    /// Like [`Site::apply`], with this value of `storage`.
+    pub fn apply_with_storage(&self, image: &str, storage: &str, spec: &str) {
         let (cluster, replicas, spec) = (&self.cluster, self.replicas, spec.replace('\n', "\n  "));
         let yaml = format!(
             "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {{name: {cluster}}}\nspec:\n  replicas: {replicas}\n  partitions: 64\n  \

@@ -1,0 +1,58 @@
+# Imports an export from S3 into the cluster `demo`. docs/s3.md explains it, and the Secret `s3`.
+# Use the namespace of the cluster, and change the lines marked with `!`.
+#   kubectl apply -f examples/kubernetes/import-from-s3.yaml
+#   kubectl wait --for=condition=Complete job/demo-import --timeout=1h
+#   kubectl logs job/demo-import -c import
+#   kubectl delete job demo-import      # before you repeat it
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: demo-import
+spec:
+  backoffLimit: 2                       # a further attempt writes only what is still missing
+  podReplacementPolicy: Failed          # two imports at the same time could both add a value
+  template:
+    spec:
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      # imagePullSecrets: [{name: registry}]  # ! if your registry asks for a login
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532                # ! not on OpenShift, which chooses the user itself
+        seccompProfile: {type: RuntimeDefault}
+      initContainers:
+      - name: download
+        image: rclone/rclone:1.73.3
+        envFrom:
+        - secretRef: {name: s3}
+        env:
+        - name: EXPORT                  # ! the S3 bucket, the folder and the export
+          value: backups/demo/NAME.jsonl.gz
+        args:
+        - copyto
+        - :s3:$(EXPORT)
+        - /work/export.jsonl.gz
+        - --error-on-no-transfer        # otherwise a wrong name would pass for an empty folder
+        - --config=
+        - --verbose
+        resources: &resources
+          requests: {cpu: 100m, memory: 256Mi}
+        securityContext: &restricted
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        volumeMounts: &work
+        - {name: work, mountPath: /work}
+      containers:
+      - name: import                    # checks the whole file before it writes
+        image: &image driftkv:0.3.0     # ! the image of your nodes
+        env:
+        - name: DRIFTKV_ENDPOINTS       # ! the nodes of the cluster
+          value: demo-0.demo-nodes,demo-1.demo-nodes,demo-2.demo-nodes
+        command: [/usr/local/bin/driftkv, import, --file=/work/export.jsonl.gz]
+        resources: *resources
+        securityContext: *restricted
+        volumeMounts: *work
+      volumes:
+      - name: work                      # ! it must have room for the compressed export
+        emptyDir: {}
