@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::plugin::plugin;
-use crate::kube::{eventually, items, kubectl};
+use crate::kube::{eventually, get, items, kubectl};
 use crate::load::Load;
 use crate::operator::{HOME, Operator};
 use crate::report;
@@ -58,6 +58,8 @@ pub fn rolling_update(_: &Operator) {
 
 /// How long writes may pause while the leader changes and the pods are replaced.
 const HANDOVER: Duration = Duration::from_secs(1);
+/// The StorageClass of the project's own cluster whose volumes are on a tmpfs.
+const MEMORY: &str = "memory";
 
 /// The name of the node that leads, as the nodes say.
 fn leader(site: &Site) -> String {
@@ -67,21 +69,19 @@ fn leader(site: &Site) -> String {
 
 pub fn rolling_update_with_leader(_: &Operator) {
     // The pods may share one disk with Kubernetes, and starting a container can stop it for seconds. No
-    // store can answer a write then. A single node, to which nothing happens, shows how long that was.
-    let witness = Site { replicas: 1, ..Site::new("witness") };
-    witness.apply(&image(), "replicationFactor: 1\nreadQuorum: 1\nwriteQuorum: 1");
+    // store can answer a write then.
+    let is_in_memory = get(&["storageclass", MEMORY]).is_some();
+    let storage = if is_in_memory { format!("{{size: 1Gi, className: {MEMORY}}}") } else { "{size: 1Gi}".to_owned() };
     let site = Site::new("leader");
-    site.apply(&image(), "mode: Leader");
+    site.apply_with_storage(&image(), &storage, "mode: Leader");
     site.ready(PATIENCE);
     let first = leader(&site);
     assert_eq!(first, "demo-0", "the first node leads at first");
     // A node in the middle must be left out, and so must the last one.
     plugin(&site, &["layout", "lead", "demo-2"]);
-    witness.ready(PATIENCE);
-    let calm = Load::start(&witness, "load");
     let load = Load::start_with(&site, "load", "--read-mode linearizable");
     let before = site.uids();
-    site.apply(&next_image(), "mode: Leader");
+    site.apply_with_storage(&next_image(), &storage, "mode: Leader");
     let (last, _) = eventually("only the leader is left to replace", PATIENCE, || {
         let old: Vec<_> = site.uids().into_iter().filter(|pod| before.contains(pod)).collect();
         if let [(last, _)] = old.as_slice() { Ok(last.clone()) } else { Err(format!("{old:?}")) }
@@ -90,13 +90,14 @@ pub fn rolling_update_with_leader(_: &Operator) {
     wanted("another image on three nodes, one of which leads", rolled(&site, &before), ROLLOUT);
     assert_ne!(leader(&site), "demo-2", "it has handed over");
     let outcome = load.finish();
-    let (slowest, stood) = (outcome.slowest("put"), calm.finish().slowest("put"));
+    let slowest = outcome.slowest("put");
     report::note("the slowest write, while the leader changed", slowest, HANDOVER);
-    report::say(format!("the machine itself held up a synced write for {:.1} s", stood.as_secs_f64()));
-    assert!(slowest < HANDOVER + stood, "writes paused for {slowest:?}, and the machine only for {stood:?}");
-    // The load tries a request for two seconds.
-    assert!(outcome.failed == 0 || stood > HANDOVER, "{} requests failed", outcome.failed);
-    witness.end();
+    if is_in_memory {
+        assert!(slowest < HANDOVER, "writes paused for {slowest:?}");
+        assert_eq!(outcome.failed, 0, "the rollout cost requests");
+    } else {
+        report::skip(&format!("there is no StorageClass `{MEMORY}`, so a slow request may be the fault of the disk"));
+    }
     site.end();
 }
 
