@@ -66,7 +66,7 @@ fn a_cut_upload_leaves_nothing(site: &Site) {
     let words = ["create", "job", "--from=cronjob/demo-export", "cut", "--dry-run=client", "-o", "json", "-n"];
     let mut job: Value = serde_json::from_str(&kubectl(&[&words[..], &[&site.namespace]].concat())).expect("a Job");
     let arguments = job["spec"]["template"]["spec"]["containers"][0]["args"].as_array_mut().expect("arguments");
-    arguments.extend([json!("--bwlimit-file=100B"), json!("--stats=1s")]);
+    arguments.extend([json!("--bwlimit=1Ki"), json!("--stats=1s")]);
     apply(&site.namespace, &job.to_string());
     eventually("the upload is under way", PATIENCE, || {
         let said = try_kubectl(&["logs", "job/cut", "-c", "upload", "-n", &site.namespace]);
