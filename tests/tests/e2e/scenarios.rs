@@ -11,9 +11,11 @@ mod failures;
 mod lab;
 mod life;
 mod members;
+mod notes;
 mod plugin;
 mod reaping;
 pub mod released;
+mod s3;
 mod volumes;
 
 /// A scenario. It panics if it fails.
@@ -47,6 +49,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
     ("members: scaling up and down under load", members::scaling),
+    ("an export under load to S3, imported in another namespace", s3::exported_and_imported),
     ("rolling update and new settings under load", changes::rolling_update),
     ("a broken image and its repair", changes::broken_image),
     ("resources changed while a node is in a crash loop", changes::crash_loop),
@@ -65,6 +68,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("all pods killed at once", failures::all_killed),
     ("a killed pod", failures::killed_pod),
     ("the NetworkPolicy keeps strangers from the admin port", consents::strangers),
+    ("the notes of the chart, pasted into a shell", notes::pasted),
     ("helm test", chart::helm_test),
     ("two clusters in one namespace", life::two_clusters),
     ("apply to ready", life::apply_to_ready),
