@@ -38,7 +38,8 @@ fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
     let is_chosen = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word.as_str()));
     let released = if scenarios::released::folder().is_some() { scenarios::RELEASED } else { &[] };
-    let [alone, beside] = [[scenarios::ALONE, released].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
+    let csi = if std::env::var_os("E2E_CSI").is_some() { scenarios::CSI } else { &[] };
+    let [alone, beside] = [[scenarios::ALONE, released, csi].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
         .map(|all| all.into_iter().filter(|(name, _)| is_chosen(name)).collect::<Vec<_>>());
     if alone.is_empty() && beside.is_empty() {
         eprintln!("No scenario has one of the words {words:?} in its name. tests/tests/e2e/scenarios.rs lists them.");

@@ -7,6 +7,7 @@ mod changes;
 mod chaos;
 mod chart;
 mod consents;
+mod csi;
 mod failures;
 mod lab;
 mod life;
@@ -41,6 +42,10 @@ pub const RELEASED: &[(&str, Scenario)] = &[
     ("upgrade from the released operator and chart", released::upgrade),
     ("a rollout from the released nodes stops where one cannot convert", released::refused_conversion),
 ];
+
+/// The scenarios that need the CSI driver of `tests/e2e/run --csi`. They run alone, too.
+pub const CSI: &[(&str, Scenario)] =
+    &[("csi: a backup under load, restored", csi::restored), ("csi: volumes grow under load", csi::grown)];
 
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
 /// about the same time.
