@@ -37,9 +37,11 @@ pub async fn all(plane: &Plane) -> String {
             run_until(&site, "a move is offered", |it| degraded(it, "OtherVolumes").is_some_and(is_offered)).await;
         follow(plane, degraded(&status, "OtherVolumes").unwrap());
         let fired = site.stumble(fault).await;
-        for (verb, path) in
-            [("PATCH", "/persistentvolumes/"), ("DELETE", "/persistentvolumeclaims/"), ("DELETE", "/pods/")]
-        {
+        for (verb, path) in [
+            ("PATCH", "/persistentvolumes/demo-2"),
+            ("DELETE", "/persistentvolumeclaims/data-demo-2"),
+            ("DELETE", "/pods/demo-2"),
+        ] {
             assert!(
                 fired.iter().any(|call| call.verb == verb && call.path.contains(path)),
                 "no {fault} at {verb} {path}"

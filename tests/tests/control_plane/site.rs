@@ -195,14 +195,25 @@ impl Site {
     /// This costs much less than one whole operation for each call.
     pub async fn stumble(&self, fault: Fault) -> Vec<Call> {
         let (cluster, mut fired) = (self.get().await.expect("the KVCluster"), Vec::new());
+        let mut written = Vec::new();
         for _ in 0..PASSES_MAX {
-            for at in 1.. {
+            let mut at = 0;
+            loop {
+                at += 1;
                 let (operator, mut journey) = (self.operator(Some((at, fault))), Journey::default());
                 let wire = Arc::clone(&operator.wire);
                 self.look(operator, &cluster, &mut journey).await;
                 let wrong = [journey.wrong, self.nodes.breaches()].concat();
                 assert!(wrong.is_empty(), "{}: {fault} at {:?}: {}", self.namespace, wire.fired(), wrong.join("; "));
                 let Some(call) = wire.fired() else { break };
+                // After a new write, the next pass does something else, so the count begins again.
+                let is_done = |write: &Call| *write != call || fault == Fault::CrashAfter;
+                for write in wire.writes(0).into_iter().filter(|write| is_done(write) && !write.is_dispensable()) {
+                    if !written.contains(&write) {
+                        written.push(write);
+                        at = 0;
+                    }
+                }
                 fired.push(call);
             }
             self.machines.settle().await;
