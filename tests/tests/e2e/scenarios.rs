@@ -17,6 +17,7 @@ mod plugin;
 mod reaping;
 pub mod released;
 mod s3;
+mod scheduled;
 mod volumes;
 
 /// A scenario. It panics if it fails.
@@ -45,8 +46,11 @@ pub const RELEASED: &[(&str, Scenario)] = &[
 ];
 
 /// The scenarios that need the CSI driver of `tests/e2e/run --csi`. They run alone, too.
-pub const CSI: &[(&str, Scenario)] =
-    &[("csi: a backup under load, restored", csi::restored), ("csi: volumes grow under load", csi::grown)];
+pub const CSI: &[(&str, Scenario)] = &[
+    ("csi: a backup under load, restored", csi::restored),
+    ("csi: volumes grow under load", csi::grown),
+    ("csi: two clusters on a schedule, and drills in other namespaces", scheduled::two_clusters),
+];
 
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
 /// about the same time.
