@@ -5,7 +5,9 @@ groups:
 - name: driftkv-clusters
   rules:
   - alert: KVClusterUnavailable
-    expr: max by (namespace, cluster) (driftkv_operator_cluster_condition{type="Available"}) == 0
+    expr: >-
+      max by (namespace, cluster) (driftkv_operator_cluster_condition{type="Available"}) == 0
+      unless on (namespace, cluster) driftkv_operator_cluster_nodes{state="desired"} == 0
     for: 2m
     labels: {severity: critical}
     annotations:

@@ -63,6 +63,35 @@ spec:
                   Whether all pods are stopped. The volumes stay, and the cluster wakes with its data.
                   The default is false. `driftkv up` ignores it.
                 type: boolean
+              backups:
+                description: |-
+                  When backups are made, and how many stay.
+                  By default there are only those that a person asks for.
+                nullable: true
+                properties:
+                  keep:
+                    default: 7
+                    description: |-
+                      How many good scheduled backups stay, from 1 to 1000. The default is 7.
+                      Older ones are deleted with their snapshots. Backups that a person asked for are never deleted.
+                    maximum: 1000
+                    minimum: 1
+                    type: integer
+                  schedule:
+                    description: |-
+                      When a backup is due, in the five fields of cron and in UTC, such as `30 2 * * *` or `@daily`.
+                      The first backup is made at once.
+                    maxLength: 200
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        backups.schedule must have the five fields of cron, such as '30 2 * * *', or be
+                        a word such as @daily
+                      rule: self.matches('^(@[a-z]+|[^ ]+( +[^ ]+){4})$')
+                required:
+                - schedule
+                type: object
               defaultTtl:
                 description: |-
                   How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
@@ -409,6 +438,11 @@ spec:
                   rule: "!has(self.limits) || !has(self.requests) || self.requests.all(name, !(name in self.limits) || !isQuantity(string(self.requests[name])) || !isQuantity(string(self.limits[name])) || quantity(string(self.requests[name])).compareTo(quantity(string(self.limits[name]))) <= 0)"
                 - message: resources.claims must be empty, because the pods have no resource claims
                   rule: "!has(self.claims) || self.claims.size() == 0"
+              restoreAcceptsLoss:
+                description: |-
+                  Whether the restore goes on although snapshots are missing, or were not taken under one hold.
+                  The default is false. With true, acknowledged writes may be lost.
+                type: boolean
               restoreFrom:
                 description: |-
                   The backup whose VolumeSnapshots a new cluster starts with.
@@ -805,7 +839,8 @@ spec:
                   - Ready: all of the spec is true now.
                   - AtRisk: the loss of one machine would cost a quorum. It has no effect on Ready.
                   - ChaosActive: faults are being injected. It exists once an experiment was requested.
-                  - BackedUp: the last backup is ready to use. It exists once a backup was requested.
+                  - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
+                  - Scheduled: backups are made as `spec.backups` says.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

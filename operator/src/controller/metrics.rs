@@ -170,9 +170,17 @@ impl Metrics {
                 for state in ["desired", "ready", "updated"] {
                     self.nodes.remove(&with("state", state));
                 }
-                for kind in
-                    ["Available", "Progressing", "Degraded", "Ready", "Reaping", "BackedUp", "Scheduled", CHAOS_ACTIVE]
-                {
+                for kind in [
+                    "Available",
+                    "Progressing",
+                    "Degraded",
+                    "Ready",
+                    "AtRisk",
+                    "Reaping",
+                    "BackedUp",
+                    "Scheduled",
+                    CHAOS_ACTIVE,
+                ] {
                     self.conditions.remove(&with("type", kind));
                 }
                 self.success.remove(&base);
