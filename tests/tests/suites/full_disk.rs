@@ -26,6 +26,8 @@ use tonic::transport::Channel;
 
 const OTHER_FILE_BYTES: usize = 8 << 20;
 const VALUE_BYTES: usize = 100 << 10;
+/// How long the load may take to fill a disk. A debug build needs about 25 s for the largest one.
+const FILLING_MAX: Duration = Duration::from_secs(180);
 /// How long the load goes on once the disk is full.
 const FULL_FOR: Duration = Duration::from_secs(60);
 
@@ -100,8 +102,8 @@ async fn fill(cluster: &Cluster) -> Arc<Tally> {
         load.spawn(read_on(cluster.client_of(node), Arc::clone(&tally)));
     }
     for node in 0..cluster.nodes.len() {
-        eventually("the node says that its disk is full", async || disk(cluster, node).await?.is_full.then_some(()))
-            .await;
+        let is_full = async || disk(cluster, node).await?.is_full.then_some(());
+        within(FILLING_MAX, "the node says that its disk is full", is_full).await;
     }
     let (reads, refused) = (count(&tally.reads), count(&tally.refused));
     assert!(timeout(FULL_FOR, load.join_next()).await.is_err(), "the load goes on");
