@@ -19,6 +19,10 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
     if let Some(words) = opening::refusal(inputs) {
         return claim("Degraded", true, Reason::CannotConvert, words);
     }
+    if let Some(words) = volumes::left_over(inputs).filter(|_| was_formed(inputs) && !super::renewal::is_asked(inputs))
+    {
+        return claim("Degraded", true, Reason::OtherVolumes, words);
+    }
     if let Some(words) = stuck(inputs) {
         return claim("Degraded", true, Reason::NodeStuck, words);
     }

@@ -35,6 +35,8 @@ pub(super) struct Drift {
 pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
     let mut drift = Drift { is_set_held: is_set_held(inputs), ..Drift::default() };
     let observed = inputs.observed;
+    // A cluster with data needs its StatefulSet, whatever one of its claims waits for.
+    let is_new = observed.layout.is_none() && !super::status::was_formed(inputs);
     for wanted in inputs.wanted.iter().filter(|wanted| !observed.kinds_absent.contains(&wanted.kind)) {
         let objection = observed.objections.iter().find(|it| it.kind == wanted.kind && it.name == wanted.name);
         let is_held =
@@ -42,7 +44,7 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
         let wanted = &keep_restart(inputs, wanted);
         match observed.object(wanted.kind, &wanted.name) {
             None if is_held => {}
-            None => match volumes::left_over(inputs).filter(|_| wanted.kind == Kind::StatefulSet) {
+            None => match volumes::left_over(inputs).filter(|_| wanted.kind == Kind::StatefulSet && is_new) {
                 Some(words) => drift.obstacle = drift.obstacle.or(Some((Reason::OtherVolumes, words))),
                 None => drift.apply.push(Change { wanted: wanted.clone(), exists: false }),
             },

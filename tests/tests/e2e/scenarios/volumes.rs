@@ -2,11 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::kube::{eventually, kubectl, list, look};
+use crate::kube::{apply, eventually, kubectl, list, look};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
 use crate::site::{PATIENCE, Site, name};
+
+const DEAD: &str = "e2e-dead";
 
 fn change(site: &Site, patch: Value) {
     kubectl(&["patch", "kvcluster", &site.cluster, "-n", &site.namespace, "--type=merge", "-p", &patch.to_string()]);
@@ -38,8 +40,21 @@ pub fn moved_to_another_class(_: &Operator) {
     let old = [0, 1, 2].map(|ordinal| name(&site.volume(ordinal)));
     let load = Load::start(&site, "load");
     load.warm_up();
-    let metadata = json!({"annotations": {"driftkv.io/replace-volumes": class}});
-    change(&site, json!({"metadata": metadata, "spec": {"storage": {"className": class}}}));
+    let move_to = |class: &str| {
+        let metadata = json!({"annotations": {"driftkv.io/replace-volumes": class}});
+        change(&site, json!({"metadata": metadata, "spec": {"storage": {"className": class}}}));
+    };
+    // The first choice is a class that provides no volume.
+    let dead = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": DEAD},
+        "provisioner": "kubernetes.io/no-provisioner"});
+    apply(&site.namespace, &dead.to_string());
+    move_to(DEAD);
+    eventually("a claim waits for that class", PATIENCE, || {
+        let claim = look(&format!("/api/v1/namespaces/{}/persistentvolumeclaims/data-demo-2", site.namespace));
+        claim.filter(|claim| claim["spec"]["storageClassName"] == DEAD).ok_or_else(|| site.seen()["status"].to_string())
+    });
+    move_to(&class);
+    kubectl(&["delete", "storageclass", DEAD]);
     // Each node has its own deadline.
     for volume in old.iter().rev() {
         let (_, took) = eventually("the old volume is released and deleted", PATIENCE, || {
