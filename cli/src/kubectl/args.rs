@@ -251,7 +251,8 @@ pub struct RestoreArgs {
     /// Go on although snapshots are missing. Acknowledged writes may be lost
     #[arg(long)]
     pub accept_loss: bool,
-    /// Print the KVCluster instead of creating it, so that you can change it first
+    /// Print the KVCluster instead of creating it, so that you can change it first. --from-namespace still
+    /// imports the snapshots
     #[arg(long, conflicts_with = "no_wait")]
     pub print: bool,
     #[command(flatten)]

@@ -6,6 +6,7 @@ mod import;
 
 use driftkv_operator::crd::snapshot::{self, Snapshots};
 use driftkv_operator::spec::{API_VERSION, KIND};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Map, Value, json};
@@ -16,6 +17,9 @@ use super::cluster::{self, Cluster};
 use super::site::{Site, call, call_opt, check_name};
 use crate::error::{Exit, Failure};
 use crate::style::{one_line, print};
+
+/// Part of the operator's message while it waits for old claims to go.
+const STILL_DELETED: &str = "is still being deleted";
 
 fn snapshots_of(site: &Site) -> Api<DynamicObject> {
     Api::namespaced_with(site.client.clone(), &site.namespace, &snapshot::resource("VolumeSnapshot"))
@@ -58,6 +62,7 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
         Some(_) => {}
         None => {
             let object = manifest(name, &site.namespace, spec(&source, &copies).await?, &copies, args)?;
+            refuse_old_claims(&site, name).await?;
             let dry_run = PostParams { dry_run: true, ..PostParams::default() };
             call(&format!("create {what}"), api.create(&dry_run, &object)).await?;
             if source.namespace != site.namespace {
@@ -71,6 +76,20 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
         }
     }
     follow(&args.waiting, async || progress(&Cluster::find(&site, Some(name)).await?)).await
+}
+
+/// The operator would go on with the claims of an earlier restore, which have been written to since.
+async fn refuse_old_claims(site: &Site, cluster: &str) -> Result<(), Failure> {
+    let (namespace, query) = (&site.namespace, format!("{}={cluster}", snapshot::LABEL_CLUSTER));
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(site.client.clone(), namespace);
+    let claims = call("list the PersistentVolumeClaims", claims.list(&ListParams::default().labels(&query))).await?;
+    let Some(old) = claims.iter().find(|claim| claim.metadata.deletion_timestamp.is_none()) else { return Ok(()) };
+    Err(Failure::conflict(format!("the claim {} is left from an earlier cluster {cluster}", old.name_any())).hint(
+        format!(
+            "Restore beside it, with --cluster NAME. To use this name, and lose all data that the earlier cluster had: \
+         kubectl -n {namespace} delete pvc -l {query}"
+        ),
+    ))
 }
 
 fn unknown(source: &Site, backup: &str, objects: &[DynamicObject]) -> Failure {
@@ -135,8 +154,9 @@ fn manifest(
 fn progress(cluster: &Cluster) -> Result<(String, bool), Failure> {
     let is_current = cluster.number("/status/observedGeneration") == cluster.number("/metadata/generation");
     match cluster.conditions().into_iter().find(|condition| condition.type_ == "Ready" && is_current) {
-        Some(ready) if ready.reason == "RestoreRefused" => {
-            Err(Failure::failed(one_line(&ready.message)).hint("The KVCluster stays, and the operator keeps trying."))
+        Some(ready) if ready.reason == "RestoreRefused" && !ready.message.contains(STILL_DELETED) => {
+            Err(Failure::failed(one_line(&ready.message))
+                .hint("The KVCluster stays. docs/kvbackup.md says what is checked."))
         }
         Some(ready) => Ok((ready.message, ready.status == "True")),
         None => Ok((String::new(), false)),

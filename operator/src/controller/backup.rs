@@ -79,7 +79,8 @@ pub async fn pass(
             done.push(Happening { is_warning: has_failed(step.reason), ..Happening::normal(step.reason, words) });
         }
     }
-    let of_this_data = listed.map(|objects| objects::of_data(objects, plan.status.cluster_id.as_deref()));
+    let of_this_data =
+        listed.map(|objects| objects::of_data(objects, inputs.cluster, plan.status.cluster_id.as_deref()));
     let due = schedule::follow(client, inputs, of_this_data.as_deref(), plan, done).await?;
     let objects = of_this_data.unwrap_or_default();
     let last = objects.iter().rfind(|backup| backup.is_over());

@@ -158,6 +158,12 @@ async fn schedule(client: &Client) {
     let (backups, copies) = names(&site).await;
     assert_eq!(backups.join(" "), "by-hand x y");
     assert_eq!(copies.join(" "), "by-hand-0 by-hand-1 by-hand-2 x-0 x-2 y-0 y-1 y-2");
+
+    let of_earlier_cluster = Patch::Merge(json!({"status": {"endedAt": "2020-01-01T00:00:00Z"}}));
+    of::<KVBackup>(&site).patch_status("y", &PatchParams::default(), &of_earlier_cluster).await.expect("a status");
+    ask(&site, "z", "demo", true).await;
+    settle(&site).await;
+    assert_eq!(names(&site).await.0.join(" "), "by-hand x y z");
 }
 
 /// The fault that follows `armed`, which happened at `call`. After each call that changes something, the operator

@@ -123,6 +123,8 @@ async fn by_plugin(plane: &Plane, client: &Client, copies: &[DynamicObject]) {
     ends("restore monday", 0, "keeps the data that it has now");
     site.change(json!({"spec": {"restoreFrom": null}})).await;
     ends("restore monday", 5, "is never overwritten");
+    site.delete().await;
+    ends("restore monday --accept-loss", 5, "data-demo-0 is left from an earlier cluster");
 }
 
 /// Fails each call of a restore once.

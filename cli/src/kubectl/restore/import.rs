@@ -56,8 +56,11 @@ pub(super) async fn snapshots(
 }
 
 fn taken(to: &Site, backup: &str) -> Failure {
-    Failure::conflict(format!("namespace {} has other snapshots with the name {backup}", to.namespace))
-        .hint("Restore into another namespace.")
+    Failure::conflict(format!(
+        "namespace {} has snapshots of {backup} that the original backup lacks, or other ones of that name",
+        to.namespace
+    ))
+    .hint("Restore into another namespace.")
 }
 
 async fn import(from: &Site, to: &Site, original: &DynamicObject, backup: &str) -> Result<(), Failure> {

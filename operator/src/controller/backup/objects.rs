@@ -15,7 +15,7 @@ use crate::controller::plan::condition;
 use crate::controller::plan::schedule::created;
 use crate::controller::reason::Reason;
 use crate::crd::snapshot::{Snapshots, name, size_above};
-use crate::crd::{BackupPhase, KVBackup, KVBackupStatus};
+use crate::crd::{BackupPhase, KVBackup, KVBackupStatus, KVCluster};
 
 /// The KVBackups of a cluster, the oldest first. `None`: their CRD or the right to read them is missing.
 pub(super) async fn list(client: &Client, names: &Names) -> Result<Option<Vec<KVBackup>>, Error> {
@@ -30,10 +30,13 @@ pub(super) async fn list(client: &Client, names: &Names) -> Result<Option<Vec<KV
     Ok(Some(all))
 }
 
-/// Leaves out the backups of an earlier cluster of the same name.
-pub(super) fn of_data(mut backups: Vec<KVBackup>, cluster_id: Option<&str>) -> Vec<KVBackup> {
+/// Leaves out the backups of an earlier cluster of the same name. After a restore, that had the same id.
+pub(super) fn of_data(mut backups: Vec<KVBackup>, cluster: &KVCluster, cluster_id: Option<&str>) -> Vec<KVBackup> {
     let id = |backup: &KVBackup| backup.status.as_ref()?.cluster_id.clone();
-    backups.retain(|backup| !backup.is_over() || id(backup).as_deref() == cluster_id);
+    let ended = |backup: &KVBackup| backup.status.as_ref()?.ended_at.clone();
+    let is_ours =
+        |backup: &KVBackup| id(backup).as_deref() == cluster_id && ended(backup) >= cluster.creation_timestamp();
+    backups.retain(|backup| !backup.is_over() || is_ours(backup));
     backups
 }
 

@@ -36,7 +36,12 @@ pub(super) async fn follow(
     };
     let schedule = match Schedule::parse(&spec.schedule, now) {
         Ok(schedule) => schedule,
-        Err(why) => return refuse(format!("No backups are made, because spec.backups.schedule is wrong: {why}.")),
+        Err(why) => {
+            return refuse(format!(
+                "No backups are made, because spec.backups.schedule is wrong: {}.",
+                why.trim_end_matches('.')
+            ));
+        }
     };
     let Some(backups) = backups else {
         return refuse("No backups are made. Install the CRD of KVBackups, and let the operator list them.".to_owned());

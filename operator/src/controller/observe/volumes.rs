@@ -31,6 +31,9 @@ pub enum Hitch {
     NeedsRestart,
 }
 
+/// For how many claims that are being filled a pass reads the events.
+const FILLING_MAX: usize = 3;
+
 /// The volume of a node, or its claim to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeView {
@@ -58,6 +61,10 @@ pub struct VolumeView {
     pub size: String,
     /// Whether the claim has ever had a volume. If not, it has no data.
     pub is_bound: bool,
+    /// When the claim was created.
+    pub created_at: Timestamp,
+    /// Whether `news` is a failure to make the volume from its source.
+    pub has_failed: bool,
     /// The last event of a claim that keeps a pod from running.
     pub news: Option<String>,
 }
@@ -114,6 +121,13 @@ pub(super) async fn volumes(
         volumes.iter_mut().find(|(ordinal, volume)| !volume.is_bound && pods.get(*ordinal).is_some_and(is_waiting));
     if let Some((_, volume)) = waiting {
         volume.news = about(client, names, &volume.uid).await.pop().map(|news| news.words);
+    }
+    let filling = volumes.iter_mut().filter(|(at, it)| !it.is_bound && it.source.is_some() && pods.contains_key(at));
+    for (_, volume) in filling.take(FILLING_MAX) {
+        let mut news = about(client, names, &volume.uid).await.into_iter();
+        if let Some(failure) = news.rfind(|news| news.reason == "ProvisioningFailed") {
+            (volume.news, volume.has_failed) = (Some(format!("{:.200}", failure.words)), true);
+        }
     }
     for (ordinal, volume) in &mut volumes {
         if pods.contains_key(ordinal) && volume.lacks(size) {
@@ -176,6 +190,7 @@ pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
     VolumeView {
         claim: claim.name_any(),
         uid: claim.uid().unwrap_or_default(),
+        created_at: claim.creation_timestamp().map(|time| time.0).unwrap_or_default(),
         source: spec.data_source.map(|source| source.name),
         asked: asked.map(|size| size.0).unwrap_or_default(),
         is_deleting: claim.metadata.deletion_timestamp.is_some(),

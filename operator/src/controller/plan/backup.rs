@@ -12,7 +12,7 @@ use kube::ResourceExt;
 use twox_hash::XxHash3_64;
 
 use super::members::serving;
-use super::{Inputs, hex};
+use super::{Inputs, hex, lost};
 use crate::controller::names::BACKUP;
 use crate::controller::reason::Reason;
 use crate::crd::KVBackup;
@@ -134,6 +134,10 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
     let unheld: Vec<u32> = unheld.map(|(ordinal, _)| ordinal).collect();
     if !snapshots.is_empty() && !unheld.is_empty() {
         return BackupPlan::failure(&format!("the hold ended before its snapshots were taken{trouble}"));
+    }
+    // The hold would keep the member from being replaced, and the backup waits for that member.
+    if let Some((_, member, _)) = lost::strangers(inputs).next().filter(|_| !backup.held(inputs).is_empty()) {
+        return BackupPlan::failure(&format!("{} has lost its volume meanwhile", member.name));
     }
     let running = |words: &str| BackupPlan::say(Reason::BackupRunning, words);
     if let Some(obstacle) = obstacle {

@@ -75,7 +75,10 @@ fn first(inputs: &Inputs<'_>) -> Formation {
     }
     let (spec, nodes) = (&inputs.cluster.spec, &inputs.observed.nodes);
     if let Some(backup) = &spec.restore_from {
-        let words = format!("All volumes are empty, so the storage driver has not filled them with backup {backup}.");
+        let words = format!(
+            "All volumes are empty, so they were not filled with backup {backup}. Check that the StorageClass can use \
+             snapshots, and restore it again into a KVCluster with another name."
+        );
         return Formation::Refused(Reason::RestoreRefused, words);
     }
     // A node refuses a first layout of another size than it was started for.

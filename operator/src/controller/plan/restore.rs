@@ -15,6 +15,12 @@ pub(super) const ACCEPT: &str =
 /// Errors: the end of a sentence that says why the backup cannot be restored here.
 pub fn unclaimed(inputs: &Inputs<'_>, backup: &str) -> Result<Vec<u32>, String> {
     let volumes = inputs.observed.volumes.as_ref().ok_or("the operator may not list claims")?;
+    if let Some(going) = volumes.values().find(|volume| volume.is_deleting) {
+        return Err(format!(
+            "the old claim {} is still being deleted. The restore begins once it is gone",
+            going.claim
+        ));
+    }
     let has_begun = volumes.iter().any(|(ordinal, volume)| volume.source == Some(name(backup, *ordinal)));
     if let Some(other) = volumes.values().next().filter(|_| !has_begun) {
         return Err(format!(
@@ -22,6 +28,11 @@ pub fn unclaimed(inputs: &Inputs<'_>, backup: &str) -> Result<Vec<u32>, String> 
              restore the backup beside them, create a KVCluster with another name",
             other.claim
         ));
+    }
+    // The claims of an earlier KVCluster have been written to since the backup, so a missing one is a lost volume.
+    let created = inputs.cluster.metadata.creation_timestamp.as_ref().map(|time| time.0);
+    if volumes.values().any(|volume| volume.is_bound && Some(volume.created_at) < created) {
+        return Ok(Vec::new());
     }
     Ok((0..inputs.cluster.spec.replicas).filter(|ordinal| !volumes.contains_key(ordinal)).collect())
 }

@@ -1,7 +1,7 @@
 //! Decides when a schedule makes a backup, and which of its old ones go.
 //! Invariants:
-//! - Only scheduled backups of the cluster's present data are deleted. A cluster that starts empty under an old
-//!   name must not push out the backups of the old data.
+//! - Only scheduled backups of this very KVCluster are deleted. One that starts under an old name, empty or from an
+//!   older backup, must not push out the backups of the old data.
 //! - A good backup goes only while `keep` newer ones have all their snapshots.
 
 use chrono::{DateTime, Utc};

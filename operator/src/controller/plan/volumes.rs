@@ -244,6 +244,9 @@ pub(super) fn awaited(inputs: &Inputs<'_>, pod: &PodView) -> Option<String> {
     let is_unsure = volume.class.is_some() && inputs.cluster.spec.storage.class_name.is_none();
     let (namespace, claim) = (&inputs.names.namespace, &volume.claim);
     let advice = match &volume.source {
+        Some(source) if volume.has_failed => Some(format!(
+            ". If that lasts, check the class and the data behind {source}, and restore again under another name"
+        )),
         Some(source) => Some(format!(". The storage driver fills it from {source}, which can take long")),
         None => is_unsure.then(|| {
             format!(

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{Inputs, Reason, World};
 use crate::controller::plan::backup::{Asked, BackupPlan, next};
-use crate::controller::plan::restore::copied;
+use crate::controller::plan::restore::{copied, unclaimed};
 use crate::crd::snapshot::{Snapshot, Snapshots};
 
 const HOLD: u64 = 7;
@@ -70,6 +70,28 @@ fn a_backup_waits_for_silent_members_for_moves_and_for_other_holds() {
     held.node(2).hold = Some(BackupHold { id: HOLD + 2, until_ms: 1 });
     assert_eq!(step(silent, 2, &[true; 3]).reason, Reason::BackupRunning);
     assert!(step(moving, 0, &[]).hold.is_empty() && step(held, 0, &[]).hold.is_empty());
+}
+
+#[test]
+fn a_backup_gives_its_hold_up_for_a_member_that_must_be_replaced() {
+    let mut world = World::serving();
+    world.node(2).incarnation = 99;
+    assert_eq!(next_of(&world, RUNNING, &Snapshots::new()).reason, Reason::BackupRunning);
+    assert_eq!(step(world, 2, &[false; 3]).reason, Reason::BackupFailed);
+}
+
+#[test]
+fn a_restore_waits_for_claims_that_go_and_fills_none_beside_those_of_an_earlier_cluster() {
+    let mut world = World::empty();
+    world.cluster.metadata.creation_timestamp = Some(Time(Timestamp::from_second(200).unwrap()));
+    world.claim("standard", "10Gi", true);
+    world.observed.volumes.as_mut().unwrap().retain(|ordinal, _| *ordinal == 0);
+    world.volume(0).source = Some("b-0".to_owned());
+    assert_eq!(with(&world, |inputs| unclaimed(inputs, "b")), Ok(vec![]));
+    world.volume(0).created_at = Timestamp::from_second(200).unwrap();
+    assert_eq!(with(&world, |inputs| unclaimed(inputs, "b")), Ok(vec![1, 2]));
+    world.volume(0).is_deleting = true;
+    assert!(with(&world, |inputs| unclaimed(inputs, "b")).unwrap_err().contains("is still being deleted"));
 }
 
 #[test]
