@@ -193,7 +193,8 @@ fn settle(disk: &dyn Disk, head: &Segment, anchor: &mut Anchor) -> Result<(), Er
     }
     // A torn frame loses its header. Otherwise the next torn frame could happen to complete it.
     if head.file != 0 && Walk::new(head.file, head.salt, head.end, head.size).find_frame(disk)? {
-        disk.write_synced(head.file, head.end, &[0; SECTOR as usize])?;
+        // A file that was cut short may end within that sector.
+        disk.write_synced(head.file, head.end, &vec![0; SECTOR.min(head.size - head.end) as usize])?;
     }
     if anchor.sequence < head.sequence {
         anchor.sequence = head.sequence;
