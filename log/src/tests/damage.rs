@@ -34,7 +34,7 @@ fn head(state: &State) -> u32 {
 /// `DAMAGE_TRIALS` asks for more.
 pub(super) fn trial() -> Finding {
     let (mut refused, mut whole, mut shorter) = (0, 0, 0);
-    for seed in 0..setting("DAMAGE_TRIALS", 30) {
+    for seed in 0..setting("DAMAGE_TRIALS", 110) {
         let mut rng = seeded(seed);
         let (disk, mut log, mut writer, mut history) = worked(60, &mut rng)?;
         let older = disk.state().clone();

@@ -78,7 +78,9 @@ impl Writer {
         if bytes <= self.rest() {
             return Ok(true);
         }
-        let grown = (head.end + bytes).next_multiple_of(PAGE);
+        // The header does not show that a head has grown, so a cut there passes for a torn write. That may cost
+        // only the newest frame, so no later one may fit.
+        let grown = (head.end + bytes).next_multiple_of(SECTOR);
         if self.rest() > head.size / 8 && self.allocate(head.file, grown)? {
             self.segments.head.size = grown;
             return Ok(true);
