@@ -95,6 +95,8 @@ fn find_segments(disk: &dyn Disk, files: &Files, anchor: &Anchor) -> Result<(Seg
     if commit < anchor.commit && !planted(Bug::AnchorIgnored) {
         return Err(disk.damaged(head.file, head.end, "commits from before the last stop are missing"));
     }
+    // The file may have grown for a frame that was torn. A cut in that part would not be noticed, so it stays unused.
+    head.size = header.size.max(head.end);
     let mut sealed = BTreeMap::new();
     for entry in header.ledger.iter().filter(|entry| !retired.contains(&entry.file)) {
         let segment = found.remove(&entry.file).filter(|segment| segment.sequence == entry.sequence);
