@@ -132,7 +132,7 @@ fn exit_of(error: &KvError) -> Exit {
         ErrorCode::InvalidArgument | ErrorCode::TooLarge | ErrorCode::BadContext | ErrorCode::RequestIdReused => {
             Exit::Usage
         }
-        ErrorCode::ReplyTooLarge => Exit::Failed,
+        ErrorCode::ReplyTooLarge | ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => Exit::Failed,
         ErrorCode::AlreadyExists | ErrorCode::TooManySiblings | ErrorCode::Conflict => Exit::Conflict,
         ErrorCode::Unspecified => match error.grpc {
             Code::InvalidArgument => Exit::Usage,

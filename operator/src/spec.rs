@@ -20,12 +20,14 @@ use serde::{Deserialize, Serialize};
 mod backups;
 mod pods;
 mod resources;
+mod security;
 mod storage;
 mod templates;
 
 pub use backups::BackupsSpec;
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use resources::{Claim, Resources};
+pub use security::{SecurityMode, SecuritySpec, UserSpec};
 pub use storage::StorageSpec;
 #[cfg(feature = "crd")]
 pub(crate) use templates::any_fields;
@@ -201,6 +203,10 @@ pub struct KVClusterSpec {
     /// By default there are only those that a person asks for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupsSpec>,
+    /// TLS, and users with rights to buckets.
+    /// Without it, the cluster is open to anyone who reaches it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security: Option<SecuritySpec>,
     /// Limits on the sizes of keys, values and hints, and on the use of the disk.
     #[serde(default)]
     pub limits: LimitsSpec,

@@ -14,6 +14,7 @@
 
 mod caller;
 mod connector;
+mod credentials;
 mod options;
 mod retry;
 mod session;
@@ -27,16 +28,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use crate::error::{KvError, from_status};
-use crate::v1::kv_client::KvClient;
 use crate::v1::{ErrorCode, GetReply, GetRequest, ListReply, ListRequest, PutReply};
+use connector::KvAs;
 use retry::Route;
 
 pub use caller::{Caller, TERM_METADATA};
 pub use connector::{AdminAs, Connector, admin, admin_as};
+pub use credentials::Credentials;
 pub use options::{GetOptions, PutOptions, TIMEOUT_DEFAULT};
 pub use session::Session;
 
@@ -64,7 +65,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Node {
     address: String,
-    kv: KvClient<Channel>,
+    kv: KvAs,
 }
 
 /// What an attempt tells the node about itself.
@@ -135,7 +136,7 @@ impl Client {
     pub async fn get(&self, bucket: &str, key: impl Into<Bytes>, options: GetOptions) -> Result<GetReply, KvError> {
         let key = key.into();
         options::check_size(&options.request(bucket, key.clone(), 0))?;
-        let call = |mut kv: KvClient<Channel>, attempt: Attempt| {
+        let call = |mut kv: KvAs, attempt: Attempt| {
             let get = options.request(bucket, key.clone(), attempt.timeout_ms);
             let request =
                 self.request(GetRequest { reply_bytes_max: self.reply_bytes_max, max_age_ms: self.max_age_ms, ..get });
@@ -157,7 +158,7 @@ impl Client {
     ) -> Result<PutReply, KvError> {
         let (key, value, options) = (key.into(), value.into(), options.identified());
         options::check_size(&options.put_request(bucket, key.clone(), value.clone(), 0))?;
-        let call = |mut kv: KvClient<Channel>, attempt: Attempt| {
+        let call = |mut kv: KvAs, attempt: Attempt| {
             let mut request = options.put_request(bucket, key.clone(), value.clone(), attempt.timeout_ms);
             request.ttl_ms = self.ttl_ms;
             request.is_retry = attempt.is_retry;
@@ -174,7 +175,7 @@ impl Client {
     pub async fn delete(&self, bucket: &str, key: impl Into<Bytes>, options: PutOptions) -> Result<PutReply, KvError> {
         let (key, options) = (key.into(), options.identified());
         options::check_size(&options.delete_request(bucket, key.clone(), 0))?;
-        let call = |mut kv: KvClient<Channel>, attempt: Attempt| {
+        let call = |mut kv: KvAs, attempt: Attempt| {
             let mut request = options.delete_request(bucket, key.clone(), attempt.timeout_ms);
             request.is_retry = attempt.is_retry;
             let request = self.request(request);
@@ -187,7 +188,7 @@ impl Client {
     ///
     /// Errors: the first page fails after [`TIMEOUT_DEFAULT`] if all nodes refuse it. Later ones are tried for longer.
     pub async fn list(&self, request: ListRequest) -> Result<ListReply, KvError> {
-        let call = |mut kv: KvClient<Channel>, _| {
+        let call = |mut kv: KvAs, _| {
             let request = self.request(request.clone());
             async move { kv.list(request).await }
         };
@@ -207,7 +208,7 @@ impl Client {
         call: F,
     ) -> Result<T, KvError>
     where
-        F: Fn(KvClient<Channel>, Attempt) -> Call,
+        F: Fn(KvAs, Attempt) -> Call,
         Call: Future<Output = Result<Response<T>, Status>>,
     {
         let began = Instant::now();

@@ -71,6 +71,8 @@ impl KvError {
             | ErrorCode::AlreadyExists
             | ErrorCode::ReplyTooLarge
             | ErrorCode::RequestIdReused
+            | ErrorCode::Unauthenticated
+            | ErrorCode::PermissionDenied
             | ErrorCode::Conflict => false,
             ErrorCode::Unspecified => matches!(
                 self.grpc,
@@ -200,6 +202,8 @@ fn grpc_code(code: ErrorCode) -> Code {
         ErrorCode::TooManySiblings => Code::FailedPrecondition,
         ErrorCode::AlreadyExists => Code::AlreadyExists,
         ErrorCode::Conflict => Code::Aborted,
+        ErrorCode::Unauthenticated => Code::Unauthenticated,
+        ErrorCode::PermissionDenied => Code::PermissionDenied,
         ErrorCode::QuorumNotReached
         | ErrorCode::NotReady
         | ErrorCode::NotResponsible
@@ -227,5 +231,7 @@ fn phrase(code: ErrorCode) -> &'static str {
         ErrorCode::RequestIdReused => "request id reused",
         ErrorCode::Conflict => "conflict",
         ErrorCode::TooOld => "too old",
+        ErrorCode::Unauthenticated => "unauthenticated",
+        ErrorCode::PermissionDenied => "permission denied",
     }
 }

@@ -18,6 +18,8 @@ pub mod listen;
 mod opening;
 #[cfg(feature = "grpc")]
 pub mod peer;
+#[cfg(feature = "grpc")]
+pub mod security;
 mod state;
 
 pub use opening::Opening;

@@ -9,11 +9,16 @@ use tonic::transport::Channel;
 
 use crate::FRAME_BYTES_MAX;
 use crate::client::Connector;
+use crate::security::tls::Tls;
 use crate::v1::peer_client::PeerClient;
 
 /// Connects to the peer port at `address` at once. The caller sets the deadline.
-pub async fn dial(connector: &Connector, address: &str) -> Result<PeerClient<Channel>, Box<dyn Error + Send + Sync>> {
-    Ok(PeerClient::new(connector.channel(address).await?)
+pub async fn dial(
+    connector: &Connector,
+    address: &str,
+    tls: Option<Tls>,
+) -> Result<PeerClient<Channel>, Box<dyn Error + Send + Sync>> {
+    Ok(PeerClient::new(connector.channel(address, tls).await?)
         .max_decoding_message_size(FRAME_BYTES_MAX)
         .max_encoding_message_size(FRAME_BYTES_MAX))
 }

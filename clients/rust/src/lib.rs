@@ -13,6 +13,7 @@
 //! ```
 //!
 //! - A [`Connector`] says how nodes are reached, and makes clients.
+//! - [`Credentials`] let a connector into a closed cluster. They come from the folder of a user.
 //! - A [`Client`] sends single requests, and turns to other nodes while that may help.
 //! - [`Client::list`] returns the keys of a bucket page by page, or those with a prefix.
 //! - A [`Session`] has many requests in flight on one stream, and repeats none.
@@ -30,8 +31,8 @@ mod update;
 
 pub use bytes::Bytes;
 pub use driftkv_proto::client::{
-    AdminAs, Caller, Client, Connector, GetOptions, PutOptions, Session, TERM_METADATA, TIMEOUT_DEFAULT, admin,
-    admin_as,
+    AdminAs, Caller, Client, Connector, Credentials, GetOptions, PutOptions, Session, TERM_METADATA, TIMEOUT_DEFAULT,
+    admin, admin_as,
 };
 pub use driftkv_proto::error::KvError;
 pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NodeState, REQUEST_ID_BYTES, v1};

@@ -155,7 +155,7 @@ pub(super) async fn greet(
 ) -> Result<(mpsc::Sender<PeerFrame>, Streaming<PeerFrame>, Handshake), String> {
     let patience = if class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
     let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, patience);
-    let dialled = peer::dial(&connector, address).await;
+    let dialled = peer::dial(&connector, address, None).await;
     let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
     let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);
     let ours = Handshake { dialled: address.to_owned(), ..identity.handshake(peer, String::new()) };

@@ -1,5 +1,4 @@
-//! Who calls an admin port: a token that the node was told to accept, and the term of an operator
-//! that holds a lease.
+//! Who calls: a token that the node was told to accept, and the term of an operator that holds a lease.
 //!
 //! Invariant: the token is never shown, neither in errors nor by `Debug`.
 //! Not here: what a node makes of them (`node/src/api/admin/`).
@@ -10,6 +9,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+use super::Credentials;
 use crate::error::KvError;
 
 /// The name of the metadata that carries the term of an operator.
@@ -21,25 +21,36 @@ pub const TERM_METADATA: &str = "driftkv-operator-term";
 pub struct Caller {
     bearer: Option<MetadataValue<Ascii>>,
     term: Option<u64>,
+    /// Their token is sent if there is no `bearer`.
+    credentials: Option<Credentials>,
 }
 
 impl Caller {
     /// A caller with this token.
     /// Errors: it has characters that no token has.
     pub fn with_token(token: &str) -> Result<Self, KvError> {
-        let wrong = || KvError::invalid_argument("a token is one line of visible ASCII characters");
-        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(wrong());
-        }
-        let mut bearer: MetadataValue<Ascii> = format!("Bearer {token}").parse().map_err(|_| wrong())?;
-        bearer.set_sensitive(true);
-        Ok(Self { bearer: Some(bearer), term: None })
+        Ok(Self { bearer: Some(bearer(token)?), ..Self::default() })
     }
 
     /// The same caller, for an operator in this term.
     pub fn in_term(self, term: Option<u64>) -> Self {
         Self { term, ..self }
     }
+
+    pub(super) fn backed_by(self, credentials: Option<Credentials>) -> Self {
+        Self { credentials, ..self }
+    }
+}
+
+/// The value of the header `authorization`.
+pub(super) fn bearer(token: &str) -> Result<MetadataValue<Ascii>, KvError> {
+    let wrong = || KvError::invalid_argument("a token is one line of visible ASCII characters");
+    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(wrong());
+    }
+    let mut bearer: MetadataValue<Ascii> = format!("Bearer {token}").parse().map_err(|_| wrong())?;
+    bearer.set_sensitive(true);
+    Ok(bearer)
 }
 
 impl fmt::Debug for Caller {
@@ -50,8 +61,8 @@ impl fmt::Debug for Caller {
 
 impl Interceptor for Caller {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(bearer) = &self.bearer {
-            request.metadata_mut().insert("authorization", bearer.clone());
+        if let Some(bearer) = self.bearer.clone().or_else(|| self.credentials.as_ref()?.bearer()) {
+            request.metadata_mut().insert("authorization", bearer);
         }
         if let Some(term) = self.term {
             request.metadata_mut().insert(TERM_METADATA, term.into());

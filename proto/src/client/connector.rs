@@ -6,14 +6,19 @@
 //! Not here: which node to ask, and when to ask again (`retry`).
 
 use std::error::Error;
+use std::io;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use hyper_util::rt::TokioIo;
+use tonic::codegen::{BoxFuture, Service};
 use tonic::service::interceptor::InterceptedService;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{ConnectError, Status};
 
-use super::{Caller, Client, Session};
+use super::{Caller, Client, Credentials, Session};
 use crate::error::KvError;
+use crate::security::tls::{Stream, Tls};
 use crate::v1::{admin_client::AdminClient, kv_client::KvClient};
 use crate::{FRAME_BYTES_MAX, REPLY_BYTES_MAX};
 
@@ -22,13 +27,16 @@ const WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// A client of an admin port that sends its [`Caller`] with each call.
 pub type AdminAs = AdminClient<InterceptedService<Channel, Caller>>;
 
+pub(super) type KvAs = KvClient<InterceptedService<Channel, Caller>>;
+
 /// How to reach the nodes of one cluster. It holds no connection, and is cheap to clone.
 ///
-/// An endpoint is `host:port` or `http://host:port`. All that a connector makes needs a tokio
-/// runtime.
+/// An endpoint is `host:port` or `http://host:port`, and with credentials also `https://host:port`. The
+/// credentials decide about TLS, not the scheme. All that a connector makes needs a tokio runtime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Connector {
     caller: Caller,
+    credentials: Option<Credentials>,
     connect_timeout: Duration,
     keep_alive_interval: Duration,
     keep_alive_timeout: Duration,
@@ -38,6 +46,7 @@ impl Default for Connector {
     fn default() -> Self {
         Self {
             caller: Caller::default(),
+            credentials: None,
             connect_timeout: Duration::from_secs(2),
             keep_alive_interval: Duration::from_secs(10),
             keep_alive_timeout: Duration::from_secs(5),
@@ -49,6 +58,17 @@ impl Connector {
     /// The same connector, but it names `caller` to admin ports. Client ports never get its token.
     pub fn with_caller(self, caller: Caller) -> Self {
         Self { caller, ..self }
+    }
+
+    /// The same connector, but for a closed cluster. It speaks TLS, and sends the token of `credentials` to client
+    /// ports. Admin ports get it too, unless the caller has a token of its own.
+    pub fn with_credentials(self, credentials: Credentials) -> Self {
+        Self { credentials: Some(credentials), ..self }
+    }
+
+    /// What [`Connector::with_credentials`] was given.
+    pub fn credentials(&self) -> Option<&Credentials> {
+        self.credentials.as_ref()
     }
 
     /// The same connector, but opening a connection may take this long. The default is 2 s.
@@ -80,30 +100,45 @@ impl Connector {
     ///
     /// Errors: `endpoint` is not an address.
     pub fn admin(&self, endpoint: &str) -> Result<AdminAs, KvError> {
-        Ok(AdminClient::with_interceptor(self.lazy_channel(endpoint)?, self.caller.clone())
+        let caller = self.caller.clone().backed_by(self.credentials.clone());
+        Ok(AdminClient::with_interceptor(self.lazy_channel(endpoint)?, caller)
             .max_decoding_message_size(FRAME_BYTES_MAX)
             .max_encoding_message_size(FRAME_BYTES_MAX))
     }
 
-    pub(super) fn kv(&self, endpoint: &str) -> Result<KvClient<Channel>, KvError> {
-        Ok(KvClient::new(self.lazy_channel(endpoint)?)
+    pub(super) fn kv(&self, endpoint: &str) -> Result<KvAs, KvError> {
+        let caller = Caller::default().backed_by(self.credentials.clone());
+        Ok(KvClient::with_interceptor(self.lazy_channel(endpoint)?, caller)
             .max_decoding_message_size(REPLY_BYTES_MAX)
             .max_encoding_message_size(FRAME_BYTES_MAX))
     }
 
     #[expect(clippy::disallowed_methods, reason = "this is the connector")]
     fn lazy_channel(&self, endpoint: &str) -> Result<Channel, KvError> {
-        Ok(self.endpoint(endpoint)?.connect_timeout(self.connect_timeout).connect_lazy())
+        let endpoint = self.endpoint(endpoint)?.connect_timeout(self.connect_timeout);
+        Ok(match self.credentials.clone() {
+            Some(credentials) => endpoint.connect_with_connector_lazy(Dial(move || credentials.tls())),
+            None => endpoint.connect_lazy(),
+        })
     }
 
     /// Connects at once, and only once. The caller sets the deadline.
     #[expect(clippy::disallowed_methods, reason = "this is the connector")]
-    pub(crate) async fn channel(&self, endpoint: &str) -> Result<Channel, Box<dyn Error + Send + Sync>> {
-        Ok(self.endpoint(endpoint)?.connect().await?)
+    pub(crate) async fn channel(
+        &self,
+        endpoint: &str,
+        tls: Option<Tls>,
+    ) -> Result<Channel, Box<dyn Error + Send + Sync>> {
+        let endpoint = self.endpoint(endpoint)?;
+        Ok(match tls {
+            Some(tls) => endpoint.connect_with_connector(Dial(move || tls.clone())).await?,
+            None => endpoint.connect().await?,
+        })
     }
 
     fn endpoint(&self, endpoint: &str) -> Result<Endpoint, KvError> {
-        let uri = if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") };
+        let address = endpoint.strip_prefix("https://").filter(|_| self.credentials.is_some()).unwrap_or(endpoint);
+        let uri = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
         let wrong =
             |why: String| KvError::invalid_argument(format!("`{endpoint}` is not host:port or http://host:port{why}"));
         let parsed = Endpoint::from_shared(uri).map_err(|error| wrong(format!(" ({error})")))?;
@@ -117,6 +152,24 @@ impl Connector {
             .keep_alive_while_idle(true)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES))
+    }
+}
+
+/// Opens each connection with the TLS of that moment. The TLS of tonic could not follow a new CA.
+struct Dial<F>(F);
+
+impl<F: Fn() -> Tls> Service<Uri> for Dial<F> {
+    type Response = TokioIo<Box<dyn Stream>>;
+    type Error = io::Error;
+    type Future = BoxFuture<Self::Response, io::Error>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let (tls, address) = (self.0(), uri.authority().map(ToString::to_string).unwrap_or_default());
+        Box::pin(async move { tls.connect(&address).await.map(TokioIo::new) })
     }
 }
 

@@ -14,12 +14,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
-use super::Connector;
+use super::credentials::READ_EVERY;
 use super::options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, check_size, node_timeout_ms};
+use super::{Connector, Credentials};
 use crate::error::{KvError, from_status};
 use crate::v1::{ErrorCode, GetReply, GetRequest, PutReply, PutRequest, SessionReply, SessionRequest};
 use crate::v1::{session_reply::Reply, session_request::Request};
@@ -41,6 +42,7 @@ struct Stream {
     permits: Semaphore,
     next_id: AtomicU64,
     reader: JoinHandle<()>,
+    renewer: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
@@ -62,13 +64,17 @@ impl Session {
         }
         let mut kv = connector.kv(endpoint)?;
         let (requests, queue) = mpsc::channel(in_flight);
+        // Order: the token is noted before it is sent, so that no later one is missed.
+        let renewing =
+            connector.credentials().map(|from| renew_token(from.clone(), from.token(), requests.downgrade()));
         let opened = timeout(TIMEOUT_DEFAULT, kv.session(ReceiverStream::new(queue))).await;
         let silent = |_| KvError::no_answer(Code::DeadlineExceeded, format!("{endpoint} opened no session"), false);
         let replies = opened.map_err(silent)?.map_err(|status| from_status(&status, false))?.into_inner();
         let waiting = Arc::new(Mutex::new(Waiting::default()));
         let reader = tokio::spawn(read_replies(replies, Arc::clone(&waiting)));
+        let renewer = renewing.map(tokio::spawn);
         let (permits, next_id) = (Semaphore::new(in_flight), AtomicU64::new(1));
-        let stream = Arc::new(Stream { requests, waiting, permits, next_id, reader });
+        let stream = Arc::new(Stream { requests, waiting, permits, next_id, reader, renewer });
         Ok(Self { stream, traceparent: None, reply_bytes_max: 0, ttl_ms: None })
     }
 
@@ -161,7 +167,7 @@ impl Session {
         let remaining = deadline.saturating_duration_since(Instant::now());
         let request = Some(request(node_timeout_ms(remaining)));
         let traceparent = self.traceparent.as_deref().unwrap_or_default().to_owned();
-        let message = SessionRequest { id: ticket.id, request, traceparent };
+        let message = SessionRequest { id: ticket.id, request, traceparent, token: String::new() };
         check_size(&message)?;
         let queued = timeout_at(deadline, stream.requests.send(message)).await;
         queued.map_err(|_| late("the stream did not take the request", false))?.map_err(|_| stream.end(false))?;
@@ -187,6 +193,7 @@ impl Stream {
 impl Drop for Stream {
     fn drop(&mut self) {
         self.reader.abort();
+        self.renewer.iter().for_each(JoinHandle::abort);
     }
 }
 
@@ -211,6 +218,20 @@ impl<'a> Ticket<'a> {
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
         lock(&self.stream.waiting).calls.remove(&self.id);
+    }
+}
+
+/// Tells the node each token that follows `sent`, also while the session rests.
+async fn renew_token(credentials: Credentials, mut sent: String, requests: mpsc::WeakSender<SessionRequest>) {
+    loop {
+        sleep(READ_EVERY).await;
+        let (token, Some(requests)) = (credentials.token(), requests.upgrade()) else { return };
+        if token != sent {
+            sent.clone_from(&token);
+            if requests.send(SessionRequest { token, ..SessionRequest::default() }).await.is_err() {
+                return;
+            }
+        }
     }
 }
 

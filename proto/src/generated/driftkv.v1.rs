@@ -227,6 +227,10 @@ pub struct SessionRequest {
     /// W3C Trace Context, like the metadata of this name in unary calls. Empty: none.
     #[prost(string, tag = "5")]
     pub traceparent: ::prost::alloc::string::String,
+    /// Replaces the token with which the session was opened, so that it outlasts a rotation. A message that has
+    /// a token and no request gets no reply. Empty: the token stays.
+    #[prost(string, tag = "6")]
+    pub token: ::prost::alloc::string::String,
     #[prost(oneof = "session_request::Request", tags = "2, 3, 4")]
     pub request: ::core::option::Option<session_request::Request>,
 }
@@ -409,6 +413,14 @@ pub enum ErrorCode {
     ///
     /// UNAVAILABLE
     TooOld = 16,
+    /// The cluster is closed, and the caller lacks TLS or a valid token.
+    ///
+    /// UNAUTHENTICATED
+    Unauthenticated = 17,
+    /// The user has no right to do this. The message names the user, the right and the bucket.
+    ///
+    /// PERMISSION_DENIED
+    PermissionDenied = 18,
 }
 impl ErrorCode {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -434,6 +446,8 @@ impl ErrorCode {
             Self::RequestIdReused => "ERROR_CODE_REQUEST_ID_REUSED",
             Self::Conflict => "ERROR_CODE_CONFLICT",
             Self::TooOld => "ERROR_CODE_TOO_OLD",
+            Self::Unauthenticated => "ERROR_CODE_UNAUTHENTICATED",
+            Self::PermissionDenied => "ERROR_CODE_PERMISSION_DENIED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -456,6 +470,8 @@ impl ErrorCode {
             "ERROR_CODE_REQUEST_ID_REUSED" => Some(Self::RequestIdReused),
             "ERROR_CODE_CONFLICT" => Some(Self::Conflict),
             "ERROR_CODE_TOO_OLD" => Some(Self::TooOld),
+            "ERROR_CODE_UNAUTHENTICATED" => Some(Self::Unauthenticated),
+            "ERROR_CODE_PERMISSION_DENIED" => Some(Self::PermissionDenied),
             _ => None,
         }
     }
@@ -2396,6 +2412,54 @@ pub struct StatusReply {
     /// missing: the node runs a release without an index in memory
     #[prost(message, optional, tag = "30")]
     pub index: ::core::option::Option<IndexStatus>,
+    /// missing: the node is open, and speaks no TLS
+    #[prost(message, optional, tag = "31")]
+    pub security: ::core::option::Option<SecurityStatus>,
+}
+/// What a node has made of the folder of --security-dir.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SecurityStatus {
+    /// false: the mode is Optional
+    #[prost(bool, tag = "1")]
+    pub is_required: bool,
+    /// Names the newest content of the folder that is in use everywhere, also on the links to other nodes.
+    #[prost(string, tag = "2")]
+    pub folder_hash: ::prost::alloc::string::String,
+    /// since 1970
+    #[prost(uint64, tag = "3")]
+    pub certificate_ends_ms: u64,
+    /// why some of the folder is not in use; empty: all of it is
+    #[prost(string, tag = "4")]
+    pub problem: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "5")]
+    pub tokens: ::prost::alloc::vec::Vec<TokenUse>,
+    /// the last 16 that were served without a token
+    #[prost(message, repeated, tag = "6")]
+    pub anonymous: ::prost::alloc::vec::Vec<AnonymousCaller>,
+}
+/// How one valid token is used at this node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TokenUse {
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    /// since 1970; 0: not since the process started
+    #[prost(uint64, tag = "3")]
+    pub last_used_ms: u64,
+    /// that are open now
+    #[prost(uint32, tag = "4")]
+    pub sessions: u32,
+}
+/// Someone whom the mode Required would refuse.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AnonymousCaller {
+    /// an IP address
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// since 1970
+    #[prost(uint64, tag = "2")]
+    pub last_seen_ms: u64,
 }
 /// What waits to be removed from the disk of this node.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -73,6 +73,8 @@ impl Failed {
             ErrorCode::RequestIdReused => ("request_id_reused", true),
             ErrorCode::Conflict => ("conflict", true),
             ErrorCode::TooOld => ("too_old", true),
+            ErrorCode::Unauthenticated => ("unauthenticated", true),
+            ErrorCode::PermissionDenied => ("permission_denied", true),
         };
         let took_part = Replicas { primaries: error.primaries, fallbacks: error.fallbacks };
         let replicas = (error.code == ErrorCode::QuorumNotReached).then_some(took_part);

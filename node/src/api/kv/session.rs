@@ -94,7 +94,7 @@ impl Session {
     }
 
     /// Hands one request to the engine. Returns the reply if the request is refused here.
-    fn ask(&mut self, SessionRequest { id, request, traceparent }: SessionRequest) -> Option<SessionReply> {
+    fn ask(&mut self, SessionRequest { id, request, traceparent, .. }: SessionRequest) -> Option<SessionReply> {
         let reply_bytes_max = match &request {
             Some(Asked::Get(get)) => get.reply_bytes_max,
             _ => 0,

@@ -1,0 +1,309 @@
+//! All secrets of a closed cluster, and the one function that takes them a step towards the manifest.
+//! The operator keeps them in the Secret `CLUSTER-keys`. `driftkv secure` and `driftkv up` keep them in a file.
+//!
+//! Invariants:
+//! - The files of nodes and users follow from the keys alone. Store the keys first, and a crash loses no step.
+//! - Nodes with the folders of any two steps that can be in use together accept each other, and every user.
+//! - A step that takes something away from callers waits until all nodes have confirmed the one before.
+//!   Only revoking does not wait.
+//!
+//! Not here: the admin token, which open clusters have too, and any I/O.
+
+mod certificates;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use driftkv_proto::security::folder::{self, Files, hex};
+use driftkv_proto::security::{Access, Mode, TokenHash, User, token_hash};
+use serde::{Deserialize, Serialize};
+
+use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
+use certificates::{Authority, Certificate, NodeCertificate};
+
+/// The name of the file, or of the key in the Secret, that holds [`Keys::to_text`].
+pub const KEYS_FILE: &str = "keys.json";
+
+const DAY_SECONDS: u64 = 86_400;
+const RENEW_AFTER_SECONDS: u64 = 90 * DAY_SECONDS;
+const REPLACE_AFTER_SECONDS: u64 = 9 * 365 * DAY_SECONDS;
+/// How many earlier CAs still vouch for the nodes. Clients follow only short chains.
+const BRIDGES_MAX: usize = 3;
+
+/// The secrets of one cluster. `Debug` shows none of them.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Keys {
+    mode: SecurityMode,
+    closed_at: Option<u64>,
+    ca_generation: u32,
+    ca: Authority,
+    /// The CA before `ca`, while some node may still show a certificate of it.
+    leaving_ca: Option<Certificate>,
+    /// Each CA as the one before it has signed it, the newest first.
+    bridges: Vec<Certificate>,
+    node: NodeCertificate,
+    page_key: String,
+    users: Vec<Holder>,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Holder {
+    name: String,
+    read: Vec<String>,
+    write: Vec<String>,
+    tokens: BTreeMap<u32, String>,
+    /// The number of the token in the user's files. `None`: it has no files yet.
+    given: Option<u32>,
+}
+
+/// What is known of one node. A node that does not exist yet has no report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// How messages call the node.
+    pub name: String,
+    /// Whether it has a folder, as it says or as its pod shows.
+    pub has_folder: bool,
+    /// What it uses.
+    pub uses: Uses,
+}
+
+/// The folder that a node uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Uses {
+    /// The one with this hash, which is empty if the node has none.
+    Folder(String),
+    /// It does not answer, and may use any.
+    Unknown,
+    /// It does not run, and will read the newest one when it starts.
+    Stopped,
+}
+
+/// Why there are no keys. Nothing was changed.
+#[derive(Debug, thiserror::Error)]
+pub enum KeysError {
+    /// The stored keys cannot be read. The place is given, because the text is secret.
+    #[error("the keys are damaged, or of a later release (line {line}, column {column})")]
+    Damaged {
+        /// Counts from 1.
+        line: usize,
+        /// Counts from 1.
+        column: usize,
+    },
+    /// A name is not allowed in a certificate, or a stored key is damaged.
+    #[error("cannot make a certificate: {0}")]
+    Certificate(#[from] rcgen::Error),
+}
+
+impl Keys {
+    /// The keys that follow `last`. They are equal to it if there is nothing to do yet.
+    ///
+    /// `hosts`: the names of the cluster, besides `spec.names` and those that every certificate has.
+    /// `now`: seconds since 1970. For a manifest without `security`, pass a `spec` with the mode `Disabled`.
+    pub fn next(
+        last: Option<&Keys>,
+        spec: &SecuritySpec,
+        hosts: &[String],
+        now: u64,
+        reports: &[Report],
+    ) -> Result<Keys, KeysError> {
+        let names = certificates::names(hosts.iter().chain(&spec.names));
+        let mut keys = match last {
+            Some(last) => last.clone(),
+            None => Keys::first(spec, names.clone(), now, reports)?,
+        };
+        let was_confirmed = keys.awaited(reports).is_empty();
+        keys.follow_mode(spec.mode, now, reports);
+        if spec.mode == SecurityMode::Disabled {
+            return keys.renewed(now);
+        }
+        keys.users = spec.users.iter().map(|user| keys.holder(user)).collect();
+        if keys.leaving_ca.is_some() {
+            keys.leaving_ca.take_if(|_| was_confirmed);
+        } else if spec.ca_generation > keys.ca_generation || keys.ca.certificate.age(now) >= REPLACE_AFTER_SECONDS {
+            keys.replace_ca(now)?;
+            keys.ca_generation = keys.ca_generation.max(spec.ca_generation);
+        }
+        if keys.node.names != names {
+            keys.node = keys.ca.certify_nodes(names, now)?;
+        }
+        keys = keys.renewed(now)?;
+        if keys.awaited(reports).is_empty() && reports.iter().all(|report| report.has_folder) {
+            keys.users.iter_mut().for_each(Holder::give_newest);
+        }
+        Ok(keys)
+    }
+
+    /// The same keys, but with a new certificate if that is due. This needs no answer from any node.
+    pub fn renewed(mut self, now: u64) -> Result<Keys, KeysError> {
+        if self.node.certificate.age(now) >= RENEW_AFTER_SECONDS || self.node.certificate.begins_after(now) {
+            self.node = self.ca.certify_nodes(self.node.names.clone(), now)?;
+            self.bridges.retain(|bridge| bridge.ends_at > now);
+        }
+        Ok(self)
+    }
+
+    fn first(spec: &SecuritySpec, names: Vec<String>, now: u64, reports: &[Report]) -> Result<Keys, KeysError> {
+        let ca = Authority::new(now)?;
+        let is_closed = spec.mode == SecurityMode::Required && reports.iter().all(|report| report.has_folder);
+        Ok(Keys {
+            mode: if is_closed { SecurityMode::Required } else { SecurityMode::Optional },
+            closed_at: None,
+            ca_generation: spec.ca_generation,
+            node: ca.certify_nodes(names, now)?,
+            ca,
+            leaving_ca: None,
+            bridges: Vec::new(),
+            page_key: secret(),
+            users: Vec::new(),
+        })
+    }
+
+    fn follow_mode(&mut self, wanted: SecurityMode, now: u64, reports: &[Report]) {
+        use SecurityMode::{Disabled, Optional, Required};
+        // A node that has not run under Optional refuses to start without its folder, so stopped ones count.
+        let may_lose_folder = |report: &Report| !report.has_folder || report.uses == Uses::Folder(self.folder_hash());
+        self.mode = match (self.mode, wanted) {
+            (Optional, Required) if reports.iter().all(|report| report.has_folder) => {
+                self.closed_at = Some(now);
+                Required
+            }
+            (Optional, Disabled) if !reports.is_empty() && reports.iter().all(may_lose_folder) => Disabled,
+            (mode, wanted) if mode == wanted => mode,
+            _ => Optional,
+        };
+    }
+
+    fn holder(&self, user: &UserSpec) -> Holder {
+        let known = self.users.iter().find(|holder| holder.name == user.name);
+        let token = |number| known.and_then(|known| known.tokens.get(number)).cloned().unwrap_or_else(secret);
+        let tokens = user.tokens.iter().map(|number| (*number, token(number))).collect();
+        let UserSpec { name, read, write, .. } = user.clone();
+        let mut holder = Holder { name, read, write, tokens, given: known.and_then(|known| known.given) };
+        if holder.given.is_some_and(|given| !holder.tokens.contains_key(&given)) {
+            holder.give_newest();
+        }
+        holder
+    }
+
+    fn replace_ca(&mut self, now: u64) -> Result<(), KeysError> {
+        let new = Authority::new(now)?;
+        self.bridges.insert(0, self.ca.vouch_for(&new, now)?);
+        self.bridges.retain(|bridge| bridge.ends_at > now);
+        self.bridges.truncate(BRIDGES_MAX);
+        self.node = new.certify_nodes(self.node.names.clone(), now)?;
+        self.leaving_ca = Some(std::mem::replace(&mut self.ca, new).certificate);
+        Ok(())
+    }
+
+    /// The mode that nodes are given. With `Disabled`, they may be started without a folder.
+    pub fn mode(&self) -> SecurityMode {
+        self.mode
+    }
+
+    /// When the cluster last went from `Optional` to `Required`. An admin token from before may have travelled in
+    /// clear text.
+    pub fn closed_at(&self) -> Option<u64> {
+        self.closed_at
+    }
+
+    /// The `caGeneration` of the newest CA.
+    pub fn ca_generation(&self) -> u32 {
+        self.ca_generation
+    }
+
+    /// Whether the CA before the newest one is still trusted.
+    pub fn is_replacing_ca(&self) -> bool {
+        self.leaving_ca.is_some()
+    }
+
+    /// When the nodes' certificate ends, in seconds since 1970.
+    pub fn certificate_ends_at(&self) -> u64 {
+        self.node.certificate.ends_at
+    }
+
+    /// The names of the running nodes that have not confirmed the folder of these keys.
+    pub fn awaited<'a>(&self, reports: &'a [Report]) -> Vec<&'a str> {
+        let confirmed = Uses::Folder(self.folder_hash());
+        let awaited = reports.iter().filter(|report| report.uses != confirmed && report.uses != Uses::Stopped);
+        awaited.map(|report| report.name.as_str()).collect()
+    }
+
+    /// What a node reports when it uses [`Keys::node_files`].
+    pub fn folder_hash(&self) -> String {
+        self.node_files().hash()
+    }
+
+    /// The content of every `ca.crt`.
+    pub fn ca_pem(&self) -> String {
+        [&self.ca.certificate].into_iter().chain(&self.leaving_ca).map(|ca| ca.pem.as_str()).collect()
+    }
+
+    /// The folder of the nodes.
+    pub fn node_files(&self) -> Files {
+        let mode = if self.mode == SecurityMode::Required { Mode::Required } else { Mode::Optional };
+        let users = self.users.iter().map(Holder::for_nodes).collect();
+        // JSON is YAML, and its writer cannot fail on these types.
+        let access = serde_json::to_string_pretty(&Access { mode, page_key: self.page_key.clone(), users });
+        let chain = [&self.node.certificate].into_iter().chain(&self.bridges).map(|link| link.pem.as_str());
+        Files::from([
+            (folder::CA, self.ca_pem()),
+            (folder::CERTIFICATE, chain.collect()),
+            (folder::KEY, self.node.key.clone()),
+            (folder::ACCESS, access.unwrap_or_default() + "\n"),
+        ])
+    }
+
+    /// The files of each user that has some, by its name. They follow servicebinding.io.
+    pub fn user_files(&self, host: &str, port: u16) -> BTreeMap<String, Files> {
+        let files = |user: &Holder| {
+            let files = Files::from([
+                ("type", "driftkv".to_owned()),
+                ("username", user.name.clone()),
+                (folder::HOST, host.to_owned()),
+                (folder::PORT, port.to_string()),
+                (folder::TOKEN, user.tokens.get(&user.given?)?.clone()),
+                (folder::CA, self.ca_pem()),
+            ]);
+            Some((user.name.clone(), files))
+        };
+        self.users.iter().filter_map(files).collect()
+    }
+
+    /// The keys as they are stored.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
+    }
+
+    /// Reads what [`Keys::to_text`] wrote.
+    pub fn from_text(text: &str) -> Result<Keys, KeysError> {
+        serde_json::from_str(text).map_err(|error| KeysError::Damaged { line: error.line(), column: error.column() })
+    }
+}
+
+impl Holder {
+    fn give_newest(&mut self) {
+        self.given = self.tokens.keys().next_back().copied();
+    }
+
+    fn for_nodes(&self) -> User {
+        let hash =
+            |(number, token): (&u32, &String)| TokenHash { number: *number, sha256: token_hash(token.as_bytes()) };
+        let tokens = self.tokens.iter().map(hash).collect();
+        User { name: self.name.clone(), read: self.read.clone(), write: self.write.clone(), tokens }
+    }
+}
+
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Keys").field("mode", &self.mode).field("folder", &self.folder_hash()).finish_non_exhaustive()
+    }
+}
+
+/// A new token or key: 32 random bytes, in hexadecimal digits.
+pub fn secret() -> String {
+    hex(&rand::random::<[u8; 32]>())
+}

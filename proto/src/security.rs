@@ -1,0 +1,10 @@
+//! What the nodes of a closed cluster share with their clients, and with whoever makes their keys.
+//! `docs/security.md` says what it protects.
+//!
+//! Not here: making keys (`operator/src/keys.rs`) and checking callers (`node/src/security.rs`).
+
+mod access;
+pub mod folder;
+pub mod tls;
+
+pub use access::{Access, Mode, Right, TokenHash, User, token_hash};
