@@ -7,6 +7,7 @@
 pub mod admin;
 pub mod arriving;
 mod deadline;
+pub mod guard;
 pub mod health;
 pub mod kv;
 pub mod late;

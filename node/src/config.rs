@@ -77,6 +77,8 @@ pub struct Config {
     /// A file with one token a line. A caller of the admin port must send one of them. With `None`,
     /// anyone may call.
     pub admin_token_file: Option<PathBuf>,
+    /// The folder with certificates and rights. With `None`, the node is open.
+    pub security_dir: Option<PathBuf>,
     /// The settings that all nodes of the cluster share. They have passed their own checks.
     pub cluster: ClusterConfig,
     /// The timeout of a request that sets none.

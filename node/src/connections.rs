@@ -4,27 +4,31 @@
 //! Invariants: clients never take the files that the store and the streams of peers need. If the
 //! system has no file left, accepting pauses and does not spin. A new connection must greet within
 //! 10 seconds, or it is closed. It is closed at once if another connection needs its place. A
-//! connection that has greeted may stay idle.
+//! connection that has greeted may stay idle. Under `Required`, it counts as silent until a call other than health is
+//! accepted, and a port keeps at most 1,024 silent ones.
 //! Not here: what a connection may ask (`api`), and how dead connections are found, which is
 //! HTTP/2's keepalive (`server`).
 
+mod connection;
+mod greeting;
+
 use std::collections::VecDeque;
 use std::io;
-use std::pin::Pin;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::server::Connected;
 
-use crate::api::replies::Unsent;
+use crate::security::{PortKind, Security};
+pub use connection::{ConnectInfo, Connection};
+use greeting::{Greeter, Newcomer};
 
 /// How many open files are kept for the store, the listeners, and the streams of peers and
 /// operators.
@@ -34,16 +38,8 @@ const FILES_UNLIMITED: u64 = 1 << 20;
 /// How many connections peers may have, and how many operators may have. It is enough for both
 /// streams of every node in the largest cluster.
 pub const OTHERS_MAX: usize = 4_096;
-/// How long a new connection may take to greet if no other needs its place.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// How an HTTP/2 client greets (RFC 9113, 3.4).
-const GREETING: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// How often we look for the rest of a greeting that has begun. This is seldom, because thousands
-/// of connections may begin one and stop there. Clients send theirs in one piece, and one that is
-/// already there needs no waiting.
-const GREETING_POLL: Duration = Duration::from_millis(250);
 /// How many new connections are remembered before those that have greeted are removed from the
-/// list.
+/// list. Under `Required`, no more than these stay.
 const SILENT_FEW: usize = 1_024;
 /// How many refused connections may still be open.
 const REFUSED_MAX: usize = 128;
@@ -70,21 +66,26 @@ pub fn raise_file_limit() -> usize {
 
 /// The connections that `listener` accepts, with at most `connections_max` open at a time. It stops
 /// when the receiver is dropped.
-pub fn accept(listener: TcpListener, connections_max: usize) -> ReceiverStream<io::Result<Connection>> {
+pub fn accept(
+    listener: TcpListener,
+    connections_max: usize,
+    security: Option<Security>,
+    port: PortKind,
+) -> ReceiverStream<io::Result<Connection>> {
     let (to, accepted) = mpsc::channel(1);
-    tokio::spawn(accept_all(listener, connections_max, to));
+    tokio::spawn(accept_all(listener, connections_max, Greeter { security, port, to }));
     ReceiverStream::new(accepted)
 }
 
-async fn accept_all(listener: TcpListener, connections_max: usize, to: mpsc::Sender<io::Result<Connection>>) {
-    let mut door = Door::new(connections_max, to);
+async fn accept_all(listener: TcpListener, connections_max: usize, greeter: Greeter) {
+    let mut door = Door::new(connections_max, greeter);
     loop {
         let stream = tokio::select! {
             accepted = listener.accept() => accepted,
-            () = door.to.closed() => return,
+            () = door.greeter.to.closed() => return,
         };
         match stream {
-            Ok((stream, _)) => door.admit(stream).await,
+            Ok((stream, address)) => door.admit(stream, address).await,
             Err(error) => {
                 tracing::warn!(%error, "a connection could not be accepted");
                 sleep(REST).await;
@@ -101,24 +102,27 @@ struct Door {
     silent: Silent,
     /// Whether a connection has been refused since there was room.
     is_full: bool,
-    to: mpsc::Sender<io::Result<Connection>>,
+    greeter: Greeter,
 }
 
 impl Door {
-    fn new(connections_max: usize, to: mpsc::Sender<io::Result<Connection>>) -> Door {
+    fn new(connections_max: usize, greeter: Greeter) -> Door {
         let (room, refused) = (Semaphore::new(connections_max), Semaphore::new(REFUSED_MAX));
         let (room, refused) = (Arc::new(room), Arc::new(refused));
-        Door { connections_max, room, refused, silent: Silent::default(), is_full: false, to }
+        Door { connections_max, room, refused, silent: Silent::default(), is_full: false, greeter }
     }
 
-    async fn admit(&mut self, stream: TcpStream) {
+    async fn admit(&mut self, stream: TcpStream, address: SocketAddr) {
         // Without this, small answers wait until earlier ones are acknowledged. If it fails, the
         // first read shows it.
         let _ = stream.set_nodelay(true);
+        if self.greeter.security.as_ref().is_some_and(Security::is_required) {
+            self.silent.keep_few().await;
+        }
         match self.place().await {
             Some(permit) => {
                 self.is_full = false;
-                self.silent.push(Connection { stream, _permit: permit }, self.to.clone());
+                self.silent.push(Newcomer { stream, address, permit }, self.greeter.clone());
             }
             None => self.refuse(stream),
         }
@@ -143,7 +147,7 @@ impl Door {
         }
         self.is_full = true;
         if let Ok(permit) = Arc::clone(&self.refused).try_acquire_owned() {
-            tokio::spawn(refuse(stream, connections_max, permit));
+            tokio::spawn(refuse(stream, connections_max, self.greeter.security.is_some(), permit));
         }
     }
 }
@@ -163,14 +167,22 @@ impl Default for Silent {
 }
 
 impl Silent {
-    /// Passes `connection` on to the server once it has greeted.
-    fn push(&mut self, connection: Connection, to: mpsc::Sender<io::Result<Connection>>) {
+    /// Passes `newcomer` on to the server once it has greeted.
+    fn push(&mut self, newcomer: Newcomer, greeter: Greeter) {
         if self.waiting.len() >= self.prune_at {
             self.waiting.retain(|(_, task)| !task.is_finished());
             self.prune_at = SILENT_FEW.max(self.waiting.len().saturating_mul(2));
         }
         let (close, closed) = oneshot::channel();
-        self.waiting.push_back((close, tokio::spawn(hand_over(connection, to, closed))));
+        self.waiting.push_back((close, tokio::spawn(greeter.hand_over(newcomer, closed))));
+    }
+
+    /// Makes room for one more among [`SILENT_FEW`].
+    async fn keep_few(&mut self) {
+        if self.waiting.len() >= SILENT_FEW {
+            self.waiting.retain(|(_, task)| !task.is_finished());
+        }
+        while self.waiting.len() >= SILENT_FEW && self.close_oldest().await {}
     }
 
     /// Closes the oldest connection that is still silent. Returns false if there is none.
@@ -178,7 +190,7 @@ impl Silent {
         while let Some((close, task)) = self.waiting.pop_front() {
             if !task.is_finished() {
                 drop(close);
-                // Its place is free once the task has ended. That takes a single poll now.
+                // Its place is free once the task has ended. That takes only a moment now.
                 let _ = task.await;
                 return true;
             }
@@ -187,42 +199,15 @@ impl Silent {
     }
 }
 
-/// Waits until `connection` greets, until its time is over, or until its place is needed.
-async fn hand_over(connection: Connection, to: mpsc::Sender<io::Result<Connection>>, closed: oneshot::Receiver<()>) {
-    let has_greeted = tokio::select! {
-        biased;
-        greeted = timeout(SILENCE_MAX, greeted(&connection.stream)) => matches!(greeted, Ok(Ok(true))),
-        _ = closed => false,
-    };
-    if has_greeted {
-        // This runs in a task of its own, because the server may be slow to take the connection,
-        // and `close_oldest` waits for the task that we are in. The receiver is gone only when the
-        // server ends.
-        tokio::spawn(async move { to.send(Ok(connection)).await });
-    }
-}
-
-/// Waits for a whole greeting or for anything else, which the server then refuses. Returns false if
-/// the client has gone.
-async fn greeted(stream: &TcpStream) -> io::Result<bool> {
-    let mut bytes = [0; GREETING.len()];
-    loop {
-        // The bytes are only peeked at, because the server must read them. A socket may be reported
-        // as readable without any.
-        let count = stream.peek(&mut bytes).await?;
-        let said = bytes.get(..count).unwrap_or_default();
-        if count == 0 || count == GREETING.len() || !GREETING.starts_with(said) {
-            return Ok(count > 0);
-        }
-        sleep(GREETING_POLL).await;
-    }
-}
-
 /// Tells a client why it is not served, with an HTTP/2 frame (RFC 9113, 6.8). Then waits a moment
 /// so that the client can read it.
-async fn refuse(mut stream: TcpStream, connections_max: usize, _permit: OwnedSemaphorePermit) {
+async fn refuse(mut stream: TcpStream, connections_max: usize, offers_tls: bool, _permit: OwnedSemaphorePermit) {
     let words = format!("no room: {connections_max} connections are open, as many as the limit on open files allows");
     let told = async {
+        if offers_tls && greeting::speaks_tls(&stream).await? {
+            // Clear text would make the caller believe that this node is open.
+            return Ok(());
+        }
         stream.write_all(&go_away(&words)).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
@@ -248,60 +233,6 @@ fn go_away(words: &str) -> Vec<u8> {
     frames
 }
 
-/// What every request knows about its connection.
-#[derive(Clone, Debug, Default)]
-pub struct ConnectInfo {
-    /// The replies that the connection has not taken yet.
-    pub unsent: Unsent,
-}
-
-/// An accepted connection. Dropping it frees its place.
-#[derive(Debug)]
-pub struct Connection {
-    stream: TcpStream,
-    _permit: OwnedSemaphorePermit,
-}
-
-impl Connected for Connection {
-    type ConnectInfo = ConnectInfo;
-
-    fn connect_info(&self) -> ConnectInfo {
-        ConnectInfo::default()
-    }
-}
-
-impl AsyncRead for Connection {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buf)
-    }
-}
-
-impl AsyncWrite for Connection {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
@@ -321,7 +252,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let kv = KvApi::new(Handle::new().0, ClusterConfig::default()).into_service();
-        let connections = accept(listener, connections_max);
+        let connections = accept(listener, connections_max, None, PortKind::Client);
         tokio::spawn(Server::builder().serve_with_incoming(kv, connections));
         address
     }
@@ -383,7 +314,7 @@ mod tests {
         let (_second, served) = ask(&address).await;
         assert_eq!(served.code(), Code::InvalidArgument, "{served:?}");
         assert_eq!(soon(oldest.read(&mut [0])).await.unwrap(), 0, "closed without a word");
-        younger.write_all(GREETING).await.unwrap();
+        younger.write_all(greeting::GREETING).await.unwrap();
         let (_third, refused) = ask(&address).await;
         assert!(format!("{refused:?}").contains("no room: 3 connections are open"), "{refused:?}");
     }

@@ -25,6 +25,7 @@ use driftkv_wire::traceparent::Caller;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::metrics::{Metrics, Operation};
+use crate::security::Permitted;
 use crate::store::volume::Volume;
 
 mod engine;
@@ -243,7 +244,8 @@ impl Handle {
     /// Hands over a client's request without waiting.
     ///
     /// Errors: too much is queued already, or the engine has ended. Nothing was done.
-    pub fn ask(&self, request: Request, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
+    pub fn ask(&self, request: Permitted, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
+        let request = request.into_request();
         let (operation, is_retry) = (Operation::from_request(&request), request.is_retry());
         self.hand_over(request, caller, to)
             .map_err(|failure| if is_retry { failure.of_retry() } else { failure })
@@ -266,8 +268,8 @@ impl Handle {
 
     /// Hands over a client's request and waits for the outcome. If the engine ends without an
     /// answer, the error says that a put may have been applied.
-    pub async fn client(&self, request: Request, caller: Caller) -> Outcome {
-        let is_put = matches!(request, Request::Put(_));
+    pub async fn client(&self, request: Permitted, caller: Caller) -> Outcome {
+        let is_put = request.is_put();
         let (to, outcome) = oneshot::channel();
         self.ask(request, caller, ReplyTo::Once(to))?;
         outcome.await.unwrap_or(Err(Failure::ShuttingDown { maybe_applied: is_put }))

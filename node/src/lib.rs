@@ -10,6 +10,7 @@
 //! - `store`: the data directory and the database
 //! - `peers`: the streams between nodes
 //! - `api`: the services for clients, peers and operators
+//! - `security`: the certificates and rights of a closed node
 //! - `faults`, `metrics`, `traces`: what can be injected into a node and observed of it
 pub mod api;
 pub mod config;
@@ -18,6 +19,7 @@ pub mod driver;
 pub mod faults;
 pub mod metrics;
 pub mod peers;
+pub mod security;
 pub mod server;
 pub mod store;
 pub mod telemetry;

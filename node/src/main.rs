@@ -43,6 +43,7 @@ fn main() -> ExitCode {
         Err(error) => {
             tracing::error!("{error}");
             ExitCode::from(match error {
+                ServeError::Security(_) => 2,
                 ServeError::Halted(_) => 3,
                 ServeError::CannotConvert(_) => Opening::EXIT_CANNOT_CONVERT,
                 _ => 1,

@@ -34,6 +34,7 @@ use tonic::transport::Server;
 
 use crate::api::admin::{AdminApi, Gate, Guarded};
 use crate::api::arriving::Bounded;
+use crate::api::guard::Guard;
 use crate::api::health::Health;
 use crate::api::kv::{KvApi, KvService};
 use crate::api::late::Late;
@@ -47,6 +48,7 @@ use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
 use crate::peers::place::{self, Place};
 use crate::peers::{Identity, Peers, Quorums};
+use crate::security::{self, PortKind, Reloader, Security};
 use crate::store::dir::DirError;
 use crate::store::progress::Progress;
 use crate::store::restore::Lineage;
@@ -77,6 +79,9 @@ pub enum ServeError {
         /// The system's error.
         error: std::io::Error,
     },
+    /// The node cannot be closed as its flags or its data demand. Nothing was changed.
+    #[error("{0}")]
+    Security(String),
     /// The data directory cannot be used.
     #[error(transparent)]
     Dir(#[from] DirError),
@@ -125,10 +130,13 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     if !config.ignored.is_empty() {
         tracing::warn!(flags = %config.ignored.join(", "), "these settings have no effect any more, and can be removed");
     }
+    let gate = Gate::new(config.admin_token_file.clone());
+    let reloader = security::start(&config, &gate).map_err(ServeError::Security)?;
+    let security = reloader.as_ref().map(Reloader::security);
     let (ports, peer_port) = bind(&config).await?;
     let (clock, cluster, mut stop) = (Clock::start(), config.cluster, pin!(stop));
     let ((handle, inbox), faults) = (Handle::new(), Faults::new(&config.name, config.allow_faults));
-    let mut services = Services::start(ports, &config, &handle, faults.clone()).await?;
+    let mut services = Services::start(ports, &config, &handle, faults.clone(), gate, security.clone()).await?;
     let (node, store, syncer, lineage, _dir) = tokio::select! {
         opened = opening::run(&config, clock, &services.opening) => opened?,
         () = &mut stop => {
@@ -137,6 +145,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         }
     };
     contradictions::check(node.layout(), lineage.incarnation, &config)?;
+    reloader.map_or(Ok(()), Reloader::follow).map_err(ServeError::Thread)?;
     lineage.begin().map_err(|error| dir_failed(&config, error))?;
     tracing::info!(
         name = %config.name, incarnation = %lineage.incarnation, boot = node.boot(), data = ?config.data,
@@ -144,7 +153,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         metrics = %config.listen_metrics, index_bytes_max = config.index_bytes_max, "starting"
     );
     let place = Place::of(node.layout(), lineage.incarnation, &config);
-    let identity = Arc::new(Identity::new(lineage.incarnation, node.process(), place));
+    let identity = Arc::new(Identity::new(lineage.incarnation, node.process(), place, security));
     tokio::spawn(place::search(Arc::clone(&identity)));
     if let Err(error) = handle.volume().watch(&config.data, config.disk_bytes_reserved) {
         tracing::warn!(%error, "the free space is not known: no put is refused before the disk is full");
@@ -269,7 +278,14 @@ struct Services {
 
 impl Services {
     /// Serves all ports but that for peers.
-    async fn start(ports: Ports, config: &Config, handle: &Handle, faults: Faults) -> Result<Services, ServeError> {
+    async fn start(
+        ports: Ports,
+        config: &Config,
+        handle: &Handle,
+        faults: Faults,
+        gate: Gate,
+        security: Option<Security>,
+    ) -> Result<Services, ServeError> {
         let (mut tasks, (closing, closed)) = (JoinSet::new(), watch::channel(false));
         let health = Health::new(handle.serving(), handle.turning().clone(), handle.syncing().clone()).await;
         let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
@@ -277,12 +293,25 @@ impl Services {
         let ((kv, late_kv), (admin, late_admin)) = (Late::new(opening.subscribe()), Late::new(opening.subscribe()));
         let clients = Port::new(late_kv, health.service(), described(kv_server::SERVICE_NAME)?);
         let clients = Bounded::new(clients, KvApi::new(handle.clone(), config.cluster).request_bytes_max());
-        let guarded = Guarded::new(late_admin, Gate::new(config.admin_token_file.clone()));
+        // On a closed node, the guard of the port checks the admin token.
+        let guarded = Guarded::new(late_admin, if security.is_some() { Gate::new(None) } else { gate });
         let operators = Port::new(guarded, health.service(), described(admin_server::SERVICE_NAME)?);
         let operators = Bounded::new(operators, crate::api::admin::REQUEST_BYTES_MAX);
-        tasks.spawn(listen(ports.client, ports.clients_max, clients, closed.clone()));
-        tasks.spawn(listen(ports.admin, connections::OTHERS_MAX, operators, closed.clone()));
-        let web = Web::new(handle.clone(), faults);
+        tasks.spawn(listen(
+            ports.client,
+            ports.clients_max,
+            clients,
+            (security.clone(), PortKind::Client),
+            closed.clone(),
+        ));
+        tasks.spawn(listen(
+            ports.admin,
+            connections::OTHERS_MAX,
+            operators,
+            (security.clone(), PortKind::Admin),
+            closed.clone(),
+        ));
+        let web = Web::new(handle.clone(), faults, security);
         tasks.spawn(async move {
             web.serve(ports.metrics, closed).await;
             Ok(())
@@ -307,7 +336,13 @@ impl Services {
             .max_decoding_message_size(FRAME_BYTES_MAX)
             .max_encoding_message_size(FRAME_BYTES_MAX);
         let peer = Bounded::new(peer, FRAME_BYTES_MAX);
-        self.tasks.spawn(listen(port, connections::OTHERS_MAX, peer, self.closing.subscribe()));
+        self.tasks.spawn(listen(
+            port,
+            connections::OTHERS_MAX,
+            peer,
+            (identity.security.clone(), PortKind::Peer),
+            self.closing.subscribe(),
+        ));
         self.kv.send_replace(Some(KvApi::new(handle.clone(), config.cluster).into_service()));
         self.admin.send_replace(Some(AdminApi::new(handle.clone(), faults, config, identity).into_service()));
     }
@@ -326,13 +361,14 @@ async fn listen<S>(
     listener: TcpListener,
     connections_max: usize,
     service: S,
+    (security, port): (Option<Security>, PortKind),
     mut closed: watch::Receiver<bool>,
 ) -> Result<(), ServeError>
 where
     S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send + 'static,
 {
-    let incoming = connections::accept(listener, connections_max);
+    let incoming = connections::accept(listener, connections_max, security.clone(), port);
     let closing = async move {
         let _ = closed.wait_for(|closed| *closed).await;
     };
@@ -342,7 +378,7 @@ where
         .max_concurrent_streams(STREAMS_MAX)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
-        .serve_with_incoming_shutdown(service, incoming, closing)
+        .serve_with_incoming_shutdown(Guard::new(service, security, port), incoming, closing)
         .await
         .map_err(|error| ServeError::Serve(error.to_string()))
 }

@@ -27,6 +27,7 @@ use crate::config::{Config, unix_ms};
 use crate::driver::{Handle, Job};
 use crate::faults::{FaultError, Faults};
 use crate::peers::{Identity, place, probe};
+use crate::security::Security;
 use crate::store::anew::{self, OldData};
 use crate::store::volume::Space;
 use driftkv_wire::admin::{self, About};
@@ -221,6 +222,7 @@ impl Admin for AdminApi {
                 let (syncs, written) = self.handle.metrics().syncs();
                 Ok(Response::new(v1::StatusReply {
                     displacement: self.identity.place.displacement().filter(|_| status.state == NodeState::Displaced),
+                    security: self.identity.security.as_ref().map(Security::status),
                     faults,
                     disk,
                     settings: self.settings.clone(),

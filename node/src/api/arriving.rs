@@ -22,7 +22,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 
-use super::status;
+use super::{health, status};
 use room::{Room, Ticket};
 
 /// How many bytes may wait at a port, unless two of its largest messages need more.
@@ -60,7 +60,9 @@ impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S
 
     fn call(&mut self, request: http::Request<Body>) -> S::Future {
         let is_stream = request.uri().path().rsplit('/').next().is_some_and(|method| STREAMS.contains(&method));
-        let (room, message_bytes_max) = (self.room.clone(), self.message_bytes_max);
+        let is_health = health::is_health(request.uri().path());
+        let message_bytes_max = if is_health { health::REQUEST_BYTES_MAX } else { self.message_bytes_max };
+        let room = self.room.clone();
         let arriving = |body| Arriving {
             body: Some(body),
             room,

@@ -79,6 +79,14 @@ impl Health {
     }
 }
 
+/// The largest request to health. It has only a name, and it needs no token.
+pub(super) const REQUEST_BYTES_MAX: usize = 1 << 10;
+
+/// Whether a call with this path is for health.
+pub(super) fn is_health(path: &str) -> bool {
+    path.starts_with("/grpc.health.v1.Health/")
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

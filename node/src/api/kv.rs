@@ -21,12 +21,13 @@ use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use prost::Message;
 use tokio::sync::Semaphore;
 use tonic::metadata::MetadataMap;
-use tonic::{Response, Status, Streaming};
+use tonic::{Extensions, Response, Status, Streaming};
 
 use super::replies::UNSENT_BYTES_MAX;
 use super::{deadline, status};
 use crate::connections::ConnectInfo;
 use crate::driver::{Handle, Outcome};
+use crate::security::Pass;
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::page::Page;
@@ -74,10 +75,17 @@ impl KvApi {
         KvService::new(self)
     }
 
-    async fn put(&self, mut put: Put, metadata: &MetadataMap) -> Result<Response<v1::PutReply>, Status> {
+    async fn put(
+        &self,
+        call: &str,
+        mut put: Put,
+        metadata: &MetadataMap,
+        mut pass: Pass,
+    ) -> Result<Response<v1::PutReply>, Status> {
         put.timeout_ms = deadline::timeout_ms(put.timeout_ms, metadata);
         let (id, request) = (put.request, Request::Put(put));
         let quorum = Quorum::of(&request, &self.cluster);
+        let request = pass.permit(call, request).map_err(refused)?;
         match wire(self.handle.client(request, caller(metadata)).await, Some(id), quorum)? {
             Wire::Put(reply) => Ok(Response::new(reply)),
             Wire::Get(_) | Wire::Error(_) => Err(wrong_kind()),
@@ -90,12 +98,13 @@ impl Kv for KvApi {
     type SessionStream = tokio_stream::Empty<Result<v1::SessionReply, Status>>;
 
     async fn get(&self, request: tonic::Request<v1::GetRequest>) -> Result<Response<v1::GetReply>, Status> {
-        let (metadata, extensions, request) = request.into_parts();
+        let (metadata, mut extensions, request) = request.into_parts();
         let reply_bytes_max = request.reply_bytes_max;
         let mut get = client::get(request).map_err(status::invalid)?;
         get.timeout_ms = deadline::timeout_ms(get.timeout_ms, &metadata);
         let request = Request::Get(get);
         let quorum = Quorum::of(&request, &self.cluster);
+        let request = pass(&mut extensions).permit("Get", request).map_err(refused)?;
         match wire(self.handle.client(request, caller(&metadata)).await, None, quorum)? {
             Wire::Get(reply) => match answer::exceeds(reply.encoded_len(), reply_bytes_max) {
                 None => held(reply, extensions.get::<ConnectInfo>()),
@@ -106,17 +115,19 @@ impl Kv for KvApi {
     }
 
     async fn put(&self, request: tonic::Request<v1::PutRequest>) -> Result<Response<v1::PutReply>, Status> {
-        let (metadata, _, request) = request.into_parts();
-        self.put(client::put(request).map_err(status::invalid)?, &metadata).await
+        let (metadata, mut extensions, request) = request.into_parts();
+        self.put("Put", client::put(request).map_err(status::invalid)?, &metadata, pass(&mut extensions)).await
     }
 
     async fn delete(&self, request: tonic::Request<v1::DeleteRequest>) -> Result<Response<v1::PutReply>, Status> {
-        let (metadata, _, request) = request.into_parts();
-        self.put(client::delete(request).map_err(status::invalid)?, &metadata).await
+        let (metadata, mut extensions, request) = request.into_parts();
+        self.put("Delete", client::delete(request).map_err(status::invalid)?, &metadata, pass(&mut extensions)).await
     }
 
     async fn list(&self, request: tonic::Request<v1::ListRequest>) -> Result<Response<v1::ListReply>, Status> {
-        let (_, extensions, request) = request.into_parts();
+        let (_, mut extensions, request) = request.into_parts();
+        let mut pass = pass(&mut extensions);
+        let request = pass.permit_listing(request).map_err(refused)?;
         let (mut page, began) = (Page::new(request).map_err(status::invalid)?, Instant::now());
         let too_many = |_| status::failed(&Failure::Overloaded { in_flight: PAGES_MAX });
         let _turn = self.pages.try_acquire().map_err(too_many)?;
@@ -130,7 +141,11 @@ impl Kv for KvApi {
                 break;
             }
         }
-        held(page.finish().map_err(|error| status::status(&error, None))?, extensions.get::<ConnectInfo>())
+        let reply = page.finish().map_err(refused)?;
+        held(
+            v1::ListReply { next_page_token: pass.sign(reply.next_page_token), ..reply },
+            extensions.get::<ConnectInfo>(),
+        )
     }
 
     async fn session(
@@ -140,6 +155,15 @@ impl Kv for KvApi {
         // `KvService` takes sessions before they get here.
         Err(Status::internal("a session has reached the generated server; this is a bug in driftkv"))
     }
+}
+
+/// The pass that the guard has given to a call. An open node has no guard.
+fn pass(extensions: &mut Extensions) -> Pass {
+    extensions.remove().unwrap_or_default()
+}
+
+fn refused(error: v1::Error) -> Status {
+    status::status(&error, None)
 }
 
 fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum) -> Result<Wire, Status> {

@@ -20,7 +20,7 @@ use super::arriving::STREAMS;
 use super::reflection::Reflection;
 use super::{replies, status};
 
-/// The largest request to health or reflection. Theirs have only a name, and they need no token.
+/// The largest request to reflection. It has only a name, and on an open node it needs no token.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
 /// How many sessions, watches of health and streams of reflection a port has open at most.
 const STREAMS_MAX: usize = 16_384;
@@ -44,7 +44,12 @@ impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
             v1alpha: reflection.v1alpha.max_decoding_message_size(QUESTION_BYTES_MAX),
         };
         let streams = Arc::new(Semaphore::new(STREAMS_MAX));
-        Port { service, health: health.max_decoding_message_size(QUESTION_BYTES_MAX), reflection, streams }
+        Port {
+            service,
+            health: health.max_decoding_message_size(super::health::REQUEST_BYTES_MAX),
+            reflection,
+            streams,
+        }
     }
 }
 

@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use crate::driver::Handle;
 use crate::faults::Faults;
 use crate::metrics::scrape::Snapshot;
+use crate::security::Security;
 
 /// How many connections may be open at a time. Further ones wait to be accepted.
 pub const CONNECTIONS_MAX: usize = 256;
@@ -48,12 +49,13 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 pub struct Web {
     handle: Handle,
     faults: Faults,
+    security: Option<Security>,
 }
 
 impl Web {
     /// Asks the engine behind `handle`.
-    pub fn new(handle: Handle, faults: Faults) -> Web {
-        Web { handle, faults }
+    pub fn new(handle: Handle, faults: Faults, security: Option<Security>) -> Web {
+        Web { handle, faults, security }
     }
 
     /// Serves until `closed`.
@@ -116,7 +118,7 @@ async fn allow_only_reading(request: Request, next: Next) -> Response {
 }
 
 async fn metrics(State(web): State<Web>) -> Response {
-    let now = Snapshot::take(&web.handle, &web.faults).await;
+    let now = Snapshot::take(&web.handle, &web.faults, web.security.clone()).await;
     match web.handle.metrics().page(&now) {
         Ok(page) => ([(CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),

@@ -59,6 +59,7 @@ settings! {
     advertise_peer: String,
     advertise_admin: String,
     admin_token_file: PathBuf,
+    security_dir: PathBuf,
     mode: Mode,
     replicas: u32,
     partitions: u32,

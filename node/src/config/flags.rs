@@ -131,6 +131,11 @@ pub struct Flags {
     /// setting, anyone who reaches the admin port may use it
     #[arg(long, env = "DRIFTKV_ADMIN_TOKEN_FILE", help_heading = ADDRESSES, value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
+    /// Folder with ca.crt, tls.crt, tls.key and access.yaml, as `driftkv secure` writes it. The node then
+    /// speaks TLS and holds users to their rights. The folder is read again every second. It needs
+    /// --admin-token-file. Without this setting, the node is open
+    #[arg(long, env = "DRIFTKV_SECURITY_DIR", help_heading = ADDRESSES, value_name = "DIR")]
+    pub security_dir: Option<PathBuf>,
 
     /// Who orders the writes. It is fixed for the cluster's life. With a leader, every node must own every
     /// key

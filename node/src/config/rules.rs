@@ -31,6 +31,9 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
     if cluster.mode == Mode::UnsafeLeader && !flags.allow_faults {
         problems.add("--mode is unsafe-leader, which can lose writes; allowed is that only with --allow-faults");
     }
+    if flags.security_dir.is_some() && flags.admin_token_file.is_none() {
+        problems.add("--security-dir needs --admin-token-file, such as the file admin/accepted of `driftkv secure`");
+    }
     problems.times(&flags);
     problems.resources(&flags);
     problems.telemetry(&flags);
@@ -52,6 +55,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         advertise_peer: flags.advertise_peer,
         advertise_admin: flags.advertise_admin,
         admin_token_file: flags.admin_token_file,
+        security_dir: flags.security_dir,
         cluster,
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),

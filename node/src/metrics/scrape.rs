@@ -10,7 +10,7 @@ use std::time::Duration;
 use driftkv_core::effect::{AdminReply, AdminRequest, IndexStatus, Status};
 use driftkv_proto::faults::kinds;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
-use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
@@ -18,6 +18,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use crate::driver::Handle;
 use crate::faults::Faults;
+use crate::security::Security;
 use crate::store::volume::Space;
 
 /// How long the engine may take to answer. This is less than scrapers usually wait.
@@ -38,11 +39,13 @@ pub struct Snapshot {
     pub faults: Vec<(&'static str, u64)>,
     /// How many jobs wait for the engine.
     pub queued: usize,
+    /// `None`: the node is open.
+    pub security: Option<Security>,
 }
 
 impl Snapshot {
     /// Reads the current values, for which it asks the engine.
-    pub async fn take(handle: &Handle, faults: &Faults) -> Snapshot {
+    pub async fn take(handle: &Handle, faults: &Faults, security: Option<Security>) -> Snapshot {
         let is_ready = handle.is_ready();
         let asked = tokio::time::timeout(ANSWER_MAX, handle.admin(AdminRequest::Status)).await;
         let status = match asked {
@@ -50,7 +53,7 @@ impl Snapshot {
             _ => None,
         };
         let disk = handle.volume().space().map(|(path, space)| (path.display().to_string(), space));
-        Snapshot { is_ready, disk, status, faults: faults.active_kinds(), queued: handle.queued() }
+        Snapshot { is_ready, disk, status, faults: faults.active_kinds(), queued: handle.queued(), security }
     }
 
     fn registry(&self) -> Registry {
@@ -65,6 +68,9 @@ impl Snapshot {
         registry.register("faults_active", "Injected faults that touch this node", family("kind", faults));
         if let Some((path, space)) = &self.disk {
             tell_disk(&mut registry, path, *space);
+        }
+        if let Some(security) = &self.security {
+            tell_security(&mut registry, security);
         }
         if let Some(status) = &self.status {
             tell(&mut registry, status);
@@ -83,6 +89,19 @@ fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
     let sizes = sizes.map(|(state, bytes)| (state.to_owned(), bytes));
     let words = "The volume with the data directory";
     registry.register_with_unit("disk", words, Unit::Bytes, family("state", sizes));
+}
+
+fn tell_security(registry: &mut Registry, security: &Security) {
+    let refusals = Family::<Labels, Counter>::default();
+    for (reason, count) in security.refusals() {
+        refusals.get_or_create(&[("reason", reason.to_owned())]).inc_by(count);
+    }
+    registry.register("refusals", "Callers that were refused for want of TLS, a token or a right", refusals);
+    let status = security.status();
+    let end = gauge(status.certificate_ends_ms / 1_000);
+    registry.register_with_unit("certificate_end_timestamp", "When the node's certificate ends", Unit::Seconds, end);
+    let words = "1 while some of the security folder is not in use, or the certificate is not valid";
+    registry.register("security_problem", words, gauge(u64::from(!status.problem.is_empty())));
 }
 
 fn tell_index(registry: &mut Registry, index: IndexStatus) {

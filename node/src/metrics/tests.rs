@@ -60,7 +60,14 @@ fn status() -> Status {
 fn snapshot(status: Option<Status>) -> Snapshot {
     let space = Space { total: 1_000, free: 60, limit: 100, needed: 112, is_full: true };
     let disk = Some(("/data".to_owned(), space));
-    Snapshot { is_ready: true, disk, status: status.map(Box::new), faults: vec![("pause", 2)], queued: 5 }
+    Snapshot {
+        is_ready: true,
+        disk,
+        status: status.map(Box::new),
+        faults: vec![("pause", 2)],
+        queued: 5,
+        security: None,
+    }
 }
 
 /// Metrics in which everything has been recorded at least once.

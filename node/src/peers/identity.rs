@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::place::Place;
+use crate::security::Security;
 
 /// The way back to a node that called us: the replies of the stream that it opened.
 pub type Back = mpsc::Sender<Result<PeerFrame, Status>>;
@@ -29,6 +30,8 @@ pub const ANSWERS_MAX: usize = 256;
 pub struct Identity {
     /// Whether this node runs where its peers look for it.
     pub place: Place,
+    /// How it proves that it is a member, unless it is open.
+    pub security: Option<Security>,
     incarnation: Incarnation,
     process: Process,
     synced: AtomicU64,
@@ -70,9 +73,10 @@ pub struct Caller {
 
 impl Identity {
     /// The identity of a node that has no layout yet.
-    pub fn new(incarnation: Incarnation, process: Process, place: Place) -> Identity {
+    pub fn new(incarnation: Incarnation, process: Process, place: Place, security: Option<Security>) -> Identity {
         Identity {
             place,
+            security,
             incarnation,
             process,
             synced: AtomicU64::new(0),
@@ -241,7 +245,8 @@ mod tests {
     #[test]
     fn an_address_that_an_operator_gave_holds_until_the_layout_has_a_newer_one() {
         let first = Layout::first(ClusterId(7), 2, 2, vec![member(1), member(2)]).unwrap();
-        let (identity, peer) = (Identity::new(Incarnation(1), Process::default(), Place::default()), Incarnation(2));
+        let (identity, peer) =
+            (Identity::new(Incarnation(1), Process::default(), Place::default(), None), Incarnation(2));
         let address = || identity.address(peer).unwrap();
         identity.set_layout(&first);
         identity.meet(peer, "met:1".to_owned());

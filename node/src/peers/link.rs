@@ -3,6 +3,8 @@
 //! foreground stream opens and when it is lost.
 //! Invariants: a message that was queued before a loss is not sent after it. SWIM overtakes the
 //! queue. Injected faults apply here, on the sending side, before a message reaches the wire.
+//! When the CAs or the mode change, the link moves to a new stream and lets the old one drain. The engine is not
+//! told, because a lost link would fail the puts that were forwarded on it.
 //! Not here: the queues (`peers`) and the streams that other nodes dial (`api/peer`).
 
 use std::sync::Arc;
@@ -24,9 +26,12 @@ use super::inbound::Inbound;
 use super::{LANE_BYTES_MAX, LANE_MESSAGES_MAX, LaneState, size};
 use crate::driver::{Handle, Job};
 use crate::faults::{DelayLine, Fate, Faults};
+use crate::security::{Era, Security};
 
 /// How long it may take to dial and shake hands.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a link tries to move to a new stream, and how long the old one may drain.
+const MOVE_PATIENCE: Duration = Duration::from_secs(10);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -58,6 +63,8 @@ struct Open {
     frames: mpsc::Sender<PeerFrame>,
     answers: Streaming<PeerFrame>,
     callee: Caller,
+    /// `None`: this node is open.
+    era: Option<Era>,
 }
 
 impl Link {
@@ -96,9 +103,41 @@ impl Link {
     }
 
     async fn dial(&self) -> Result<Open, String> {
+        // Order: the era is taken before the settings of the dial, so that it is never newer than they are.
+        let era = self.identity.security.as_ref().map(Security::era);
         let (frames, answers, theirs) = greet(&self.identity, self.peer, &self.address(), self.class).await?;
         let callee = self.judge(theirs)?;
-        Ok(Open { frames, answers, callee })
+        Ok(Open { frames, answers, callee, era })
+    }
+
+    /// Waits for the end of `era`, and then opens the stream that takes over from one to `process`.
+    ///
+    /// Errors: why there is none. The old stream must end all the same.
+    async fn successor(&self, era: Option<&Era>, process: Process) -> Result<Open, String> {
+        let Some((security, era)) = self.identity.security.as_ref().zip(era) else {
+            return std::future::pending().await;
+        };
+        security.era_ends(era).await;
+        let until = Instant::now() + MOVE_PATIENCE;
+        loop {
+            match self.open().await {
+                Ok(open) if open.callee.process == process => return Ok(open),
+                Ok(_) => return Err("another process answers for the peer".to_owned()),
+                Err(why) if Instant::now() >= until => return Err(why),
+                Err(_) => tokio::time::sleep(BACKOFF_MAX / 4).await,
+            }
+        }
+    }
+
+    /// Reads the last answers of a stream on which nothing more is sent.
+    fn drain(&self, mut answers: Streaming<PeerFrame>, mut inbound: Inbound, era: Option<Era>) {
+        let (faults, handle) = (self.faults.clone(), self.handle.clone());
+        tokio::spawn(timeout(MOVE_PATIENCE, async move {
+            while let Ok(Some(frame)) = answers.message().await
+                && inbound.take(frame, &faults, &handle).await.is_ok()
+            {}
+            drop(era);
+        }));
     }
 
     fn judge(&self, theirs: Handshake) -> Result<Caller, String> {
@@ -134,7 +173,7 @@ impl Link {
         let line = DelayLine::new(LANE_MESSAGES_MAX, LANE_BYTES_MAX, size);
         let mut pump = Pump { link: self, frames: open.frames, framer: Framer::default(), line, out: Vec::new() };
         let why = tokio::select! {
-            why = pump.run(open.answers, queue, urgent) => why,
+            why = pump.run(open.answers, open.era, process, queue, urgent) => why,
             () = self.lost.notified(), if !is_foreground => "the foreground stream was lost".to_owned(),
         };
         self.state.set_up(false);
@@ -155,7 +194,7 @@ pub(super) async fn greet(
 ) -> Result<(mpsc::Sender<PeerFrame>, Streaming<PeerFrame>, Handshake), String> {
     let patience = if class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
     let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, patience);
-    let dialled = peer::dial(&connector, address, None).await;
+    let dialled = peer::dial(&connector, address, identity.security.as_ref().map(Security::dialling)).await;
     let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
     let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);
     let ours = Handshake { dialled: address.to_owned(), ..identity.handshake(peer, String::new()) };
@@ -165,7 +204,7 @@ pub(super) async fn greet(
         Class::Foreground => client.foreground(outgoing).await,
         Class::Background => client.background(outgoing).await,
     };
-    let mut answers = opened.map_err(|status| status.message().to_owned())?.into_inner();
+    let mut answers = opened.map_err(|status| cause(&status))?.into_inner();
     let first = answers.message().await.map_err(|status| status.message().to_owned())?;
     let theirs = first.and_then(|frame| frame.handshake).ok_or("the peer sent no handshake")?;
     Ok((frames, answers, theirs))
@@ -189,32 +228,52 @@ struct Pump<'a> {
 }
 
 impl Pump<'_> {
-    /// Runs until the stream is lost, and returns the reason.
+    /// Runs until the link is lost, and returns the reason. `process` is the one that it leads to.
     async fn run(
         &mut self,
         mut answers: Streaming<PeerFrame>,
+        mut era: Option<Era>,
+        process: Process,
         queue: &mut mpsc::Receiver<Envelope>,
         urgent: &mut Option<mpsc::Receiver<Envelope>>,
     ) -> String {
-        let mut inbound = Inbound::new(self.link.peer, Some(self.link.name.clone()));
-        let mut taken = Vec::with_capacity(TAKE_MAX);
+        let link = self.link;
+        loop {
+            let mut inbound = Inbound::new(link.peer, Some(link.name.clone()));
+            let successor = link.successor(era.as_ref(), process);
+            let next = match self.carry(&mut answers, &mut inbound, successor, queue, urgent).await {
+                Ok(next) => next,
+                Err(why) => return why,
+            };
+            (self.frames, self.framer) = (next.frames, Framer::default());
+            link.drain(std::mem::replace(&mut answers, next.answers), inbound, std::mem::replace(&mut era, next.era));
+        }
+    }
+
+    /// Uses one stream until it is lost or has a successor. It changes over only between whole messages.
+    async fn carry(
+        &mut self,
+        answers: &mut Streaming<PeerFrame>,
+        inbound: &mut Inbound,
+        successor: impl Future<Output = Result<Open, String>>,
+        queue: &mut mpsc::Receiver<Envelope>,
+        urgent: &mut Option<mpsc::Receiver<Envelope>>,
+    ) -> Result<Open, String> {
+        let (mut taken, mut successor) = (Vec::with_capacity(TAKE_MAX), Box::pin(successor));
         loop {
             let due = self.line.next_due();
             tokio::select! {
                 biased;
+                next = &mut successor => return next,
                 answer = answers.message() => match answer {
-                    Ok(Some(frame)) => {
-                        if let Err(why) = inbound.take(frame, &self.link.faults, &self.link.handle).await {
-                            return why;
-                        }
-                    }
-                    Ok(None) => return "the peer ended it".to_owned(),
-                    Err(status) => return status.message().to_owned(),
+                    Ok(Some(frame)) => inbound.take(frame, &self.link.faults, &self.link.handle).await?,
+                    Ok(None) => return Err("the peer ended it".to_owned()),
+                    Err(status) => return Err(status.message().to_owned()),
                 },
                 Some(swim) = next(urgent) => self.meet_faults(swim),
                 count = queue.recv_many(&mut taken, TAKE_MAX) => {
                     if count == 0 {
-                        return "this node no longer needs it".to_owned();
+                        return Err("this node no longer needs it".to_owned());
                     }
                     self.link.state.taken(&taken);
                     taken.drain(..).for_each(|envelope| self.meet_faults(envelope));
@@ -222,7 +281,7 @@ impl Pump<'_> {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
             }
             if !self.flush(urgent).await {
-                return "the transport closed it".to_owned();
+                return Err("the transport closed it".to_owned());
             }
         }
     }
@@ -275,6 +334,11 @@ async fn next(queue: &mut Option<mpsc::Receiver<Envelope>>) -> Option<Envelope> 
         Some(queue) => queue.recv().await,
         None => std::future::pending().await,
     }
+}
+
+/// Why a call failed. A peer that refuses our certificate says so only in the error of the connection.
+fn cause(status: &tonic::Status) -> String {
+    std::error::Error::source(status).map_or_else(|| status.message().to_owned(), root)
 }
 
 /// The innermost cause of an error, which is the system's own message.

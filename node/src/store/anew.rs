@@ -11,6 +11,7 @@ use driftkv_core::store::StoreError;
 use rustix::io::Errno;
 
 use super::dir::{CONTENT, make, write_whole};
+use crate::security::CLOSED;
 
 const ORDER: &str = "start-anew";
 /// Here the old content is gathered.
@@ -61,6 +62,9 @@ pub(super) fn obey(path: &Path) -> io::Result<()> {
         if path.join(name).try_exists()? {
             fs::rename(path.join(name), draft.join(name))?;
         }
+    }
+    if path.join(CLOSED).exists() {
+        File::create(draft.join(CLOSED))?;
     }
     File::open(&draft)?.sync_all()?;
     if fs::read(path.join(ORDER))?.trim_ascii() == b"delete" {

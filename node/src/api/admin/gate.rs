@@ -5,7 +5,8 @@
 //! The file is read again when the last reading is older than [`READ_EVERY`], so tokens can be
 //! changed without a restart. Without the flag, anyone may call. That suits a laptop, or a port
 //! behind a firewall.
-//! Not here: health and reflection, which reveal nothing about the data and stay open (`port`).
+//! Not here: health and reflection, which reveal nothing about the data and stay open (`port`). On a closed
+//! node, `security` takes the tokens from here and checks callers itself.
 
 use std::convert::Infallible;
 use std::io::Read;
@@ -14,6 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use driftkv_proto::security::token_hash;
 use subtle::ConstantTimeEq;
 use tonic::Status;
 use tonic::body::Body;
@@ -62,6 +64,14 @@ impl Gate {
     pub fn admit(&self, headers: &http::HeaderMap) -> Result<(), Status> {
         let Some(door) = &self.0 else { return Ok(()) };
         door.admit(headers, Instant::now())
+    }
+
+    /// The hashes of the tokens that the file has now.
+    pub fn hashes(&self) -> Vec<String> {
+        let Some(door) = &self.0 else { return Vec::new() };
+        let mut known = door.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known.renew(&door.file, Instant::now());
+        known.tokens.iter().flatten().map(|token| token_hash(token)).collect()
     }
 }
 

@@ -27,7 +27,7 @@ fn config(flags: &[&str]) -> Config {
 }
 
 fn identity() -> Arc<Identity> {
-    Arc::new(Identity::new(Incarnation(1), Default::default(), Default::default()))
+    Arc::new(Identity::new(Incarnation(1), Default::default(), Default::default(), None))
 }
 
 async fn start(flags: &[&str]) -> (AdminClient<Channel>, Inbox, Faults) {

@@ -33,9 +33,10 @@ impl KvService {
         KvService { generated: Explained::new(generated, api.cluster.limits), api }
     }
 
-    fn session(&self, body: Body) -> http::Response<Body> {
-        let requests = Requests::new(body, self.api.request_bytes_max());
-        let session = Session::new(requests, self.api.handle.clone(), self.api.cluster);
+    fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
+        let pass = super::pass(request.extensions_mut());
+        let requests = Requests::new(request.into_body(), self.api.request_bytes_max());
+        let session = Session::new(requests, self.api.handle.clone(), self.api.cluster, pass);
         let mut response = http::Response::new(Body::new(Replies::new(session)));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response
@@ -59,7 +60,7 @@ impl Service<http::Request<Body>> for KvService {
         // The generated server refuses compression in the way that clients know.
         let is_plain = request.headers().get("grpc-encoding").is_none_or(|encoding| encoding == "identity");
         if is_plain && request.uri().path() == SESSION_PATH {
-            return Box::pin(std::future::ready(Ok(self.session(request.into_body()))));
+            return Box::pin(std::future::ready(Ok(self.session(request))));
         }
         self.generated.call(request)
     }

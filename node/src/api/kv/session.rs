@@ -8,7 +8,8 @@
 //! Invariants: at most [`IN_FLIGHT_MAX`] requests are with the engine, and fewer while replies are
 //! large. Beyond that, no requests are read. Every request gets exactly one reply, even if it
 //! cannot be read or if the engine ends. No timer delays a reply. If a client uses a number for two
-//! requests at once, both are answered under that number.
+//! requests at once, both are answered under that number. When the caller's token is no longer valid, the
+//! session reads nothing more, answers what the engine has, and ends.
 
 mod frames;
 
@@ -20,14 +21,15 @@ use driftkv_core::effect::{Failure, Request};
 use driftkv_core::id::RequestId;
 use driftkv_proto::v1::session_reply::Reply as Wire;
 use driftkv_proto::v1::session_request::Request as Asked;
-use driftkv_proto::v1::{SessionReply, SessionRequest};
+use driftkv_proto::v1::{self, ErrorCode, SessionReply, SessionRequest};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tonic::Status;
 
-use super::oversize;
+use super::{oversize, refused};
 use crate::driver::{Handle, Outcome, ReplyTo};
+use crate::security::Pass;
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::traceparent;
@@ -41,6 +43,10 @@ pub const IN_FLIGHT_MAX: usize = 1_024;
 const REPLY_BYTES_MAX: usize = 32 << 20;
 /// The size that we assume for a reply before the first one.
 const REPLY_BYTES_FIRST: usize = 256 << 10;
+
+const CALL: &str = "Session";
+
+type Awaited = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The replies of one session.
 pub struct Session {
@@ -58,17 +64,44 @@ pub struct Session {
     outcomes: mpsc::Receiver<(u64, Outcome)>,
     to: mpsc::Sender<(u64, Outcome)>,
     /// Completes when the engine ends. `None` means that it has ended.
-    engine: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    engine: Option<Awaited>,
+    pass: Pass,
+    /// Completes when the rights change, so that a session which rests learns of that too.
+    rights: Option<Awaited>,
 }
 
 impl Session {
     /// A session that hands its requests to the engine behind `handle`, a node of `cluster`.
-    pub fn new(requests: Requests, handle: Handle, cluster: ClusterConfig) -> Session {
+    pub fn new(requests: Requests, handle: Handle, cluster: ClusterConfig, pass: Pass) -> Session {
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
         let mut serving = handle.serving();
         let engine = Box::pin(async move { while serving.changed().await.is_ok() {} });
-        let waiting = Waiting::default();
-        Session { requests: Some(requests), end: None, cluster, handle, waiting, outcomes, to, engine: Some(engine) }
+        let (requests, engine, rights) = (Some(requests), Some(engine as Awaited), next_change(&pass));
+        Session {
+            requests,
+            end: None,
+            cluster,
+            handle,
+            waiting: Waiting::default(),
+            outcomes,
+            to,
+            engine,
+            pass,
+            rights,
+        }
+    }
+
+    fn poll_rights(&mut self, cx: &mut Context<'_>) {
+        while self.rights.as_mut().is_some_and(|rights| rights.as_mut().poll(cx).is_ready()) {
+            match self.pass.renew(CALL) {
+                Ok(()) => self.rights = next_change(&self.pass),
+                Err(error) => self.shut_out(error),
+            }
+        }
+    }
+
+    fn shut_out(&mut self, error: v1::Error) {
+        (self.requests, self.rights, self.end) = (None, None, Some(refused(error)));
     }
 
     /// Reads requests while there is room for them. It is ready if one of them is answered at once.
@@ -94,7 +127,11 @@ impl Session {
     }
 
     /// Hands one request to the engine. Returns the reply if the request is refused here.
-    fn ask(&mut self, SessionRequest { id, request, traceparent, .. }: SessionRequest) -> Option<SessionReply> {
+    fn ask(&mut self, SessionRequest { id, request, traceparent, token }: SessionRequest) -> Option<SessionReply> {
+        if !token.is_empty() {
+            self.pass.show(CALL, token.as_bytes()).map_err(|error| self.shut_out(error)).ok()?;
+            request.as_ref()?;
+        }
         let reply_bytes_max = match &request {
             Some(Asked::Get(get)) => get.reply_bytes_max,
             _ => 0,
@@ -108,6 +145,15 @@ impl Session {
             Request::Put(put) => Some(put.request),
         };
         let quorum = Quorum::of(&request, &self.cluster);
+        let request = match self.pass.permit(CALL, request) {
+            Ok(request) => request,
+            Err(error) => {
+                if error.code() == ErrorCode::Unauthenticated {
+                    self.shut_out(error.clone());
+                }
+                return Some(SessionReply { id, reply: Some(Wire::Error(error)) });
+            }
+        };
         let slot = self.waiting.enter(Caller { id, put, quorum, reply_bytes_max });
         let to = ReplyTo::Session { id: slot, to: self.to.clone() };
         let refused = self.handle.ask(request, traceparent::parse(&traceparent), to).err()?;
@@ -162,6 +208,7 @@ impl Stream for Session {
                 return Poll::Ready(Some(Ok(reply)));
             }
         }
+        session.poll_rights(cx);
         if let Poll::Ready(reply) = session.poll_requests(cx) {
             return Poll::Ready(Some(Ok(reply)));
         }
@@ -173,6 +220,10 @@ impl Stream for Session {
             false => Poll::Pending,
         }
     }
+}
+
+fn next_change(pass: &Pass) -> Option<Awaited> {
+    pass.change().map(|change| Box::pin(change) as Awaited)
 }
 
 fn failed(id: u64, failure: &Failure) -> SessionReply {

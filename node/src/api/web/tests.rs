@@ -18,7 +18,7 @@ async fn start() -> (SocketAddr, Inbox, watch::Sender<bool>) {
     let (closing, closed) = watch::channel(false);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    tokio::spawn(Web::new(handle, Faults::new("n0", true)).serve(listener, closed));
+    tokio::spawn(Web::new(handle, Faults::new("n0", true), None).serve(listener, closed));
     (address, inbox, closing)
 }
 

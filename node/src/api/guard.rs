@@ -1,0 +1,101 @@
+//! Stands before all services of a port of a closed node, and gives each call its [`Pass`].
+//!
+//! Invariants: a caller is refused before a byte of its request is read. Only health needs no pass, so a call that
+//! is added later is closed until somebody decides otherwise.
+//! Not here: rights to buckets, which `kv` checks with the pass, and the admin token of an open node (`admin/gate`).
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use tokio::sync::Semaphore;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, Service, http};
+
+use super::health::is_health;
+use super::{replies, status};
+use crate::connections::ConnectInfo;
+use crate::security::{Pass, PortKind, Security};
+
+/// How many watches of health a port keeps. They need no token, so they must not take the places of sessions.
+const WATCHES_MAX: usize = 1_024;
+/// The calls of the admin port that change nothing and show no value. All others are audited.
+const LOOKS: [&str; 7] =
+    ["GetLayout", "GetLayouts", "Status", "Digest", "Digests", "GetFaults", "ServerReflectionInfo"];
+
+type Response = http::Response<Body>;
+
+/// The services of a port behind their guard. On an open node, it lets everything through.
+#[derive(Clone)]
+pub struct Guard<S> {
+    service: S,
+    security: Option<Security>,
+    port: PortKind,
+    watches: Arc<Semaphore>,
+}
+
+impl<S> Guard<S> {
+    /// Guards `service`.
+    pub fn new(service: S, security: Option<Security>, port: PortKind) -> Guard<S> {
+        Guard { service, security, port, watches: Arc::new(Semaphore::new(WATCHES_MAX)) }
+    }
+
+    fn admit(&self, security: &Security, request: &http::Request<Body>) -> Result<Pass, Status> {
+        let Some(visitor) = request.extensions().get::<ConnectInfo>().map(|info| Arc::clone(&info.visitor)) else {
+            return Err(Status::internal("a call has no connection; this is a bug in driftkv"));
+        };
+        let call = request.uri().path().rsplit('/').next().unwrap_or_default();
+        let token = request.headers().get(http::header::AUTHORIZATION).map(|said| bearer(said.as_bytes()));
+        let pass =
+            Pass::new(security, visitor, self.port, call, token).map_err(|error| status::status(&error, None))?;
+        if self.port == PortKind::Admin && !LOOKS.contains(&call) {
+            pass.audit(call);
+        }
+        Ok(pass)
+    }
+}
+
+impl<S> Service<http::Request<Body>> for Guard<S>
+where
+    S: Service<http::Request<Body>, Response = Response, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    type Response = Response;
+    type Error = Infallible;
+    type Future = BoxFuture<Response, Infallible>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.service.poll_ready(cx)
+    }
+
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        let Some(security) = &self.security else { return Box::pin(self.service.call(request)) };
+        let path = request.uri().path();
+        if self.port == PortKind::Peer || !is_health(path) {
+            match self.admit(security, &request) {
+                Ok(pass) => drop(request.extensions_mut().insert(pass)),
+                Err(refusal) => return refuse(refusal),
+            }
+        } else if !path.ends_with("/Check") {
+            let Ok(place) = Arc::clone(&self.watches).try_acquire_owned() else {
+                return refuse(status::overloaded(format!("this port has {WATCHES_MAX} watches of health open")));
+            };
+            let response = self.service.call(request);
+            return Box::pin(async move { response.await.map(|response| replies::tie(response, place)) });
+        }
+        Box::pin(self.service.call(request))
+    }
+}
+
+fn refuse(refusal: Status) -> BoxFuture<Response, Infallible> {
+    Box::pin(std::future::ready(Ok(refusal.into_http())))
+}
+
+/// The token in the header `authorization`. The name of the scheme may have any case (RFC 9110, 11.1).
+fn bearer(said: &[u8]) -> &[u8] {
+    match said.split_at_checked(7) {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"Bearer ") => token.trim_ascii(),
+        _ => &[],
+    }
+}

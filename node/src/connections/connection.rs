@@ -1,0 +1,129 @@
+//! A connection as the server gets it, with or without TLS. The node can cut it from outside.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use rustls::pki_types::CertificateDer;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio_rustls::server::TlsStream;
+use tonic::transport::server::Connected;
+
+use crate::api::replies::Unsent;
+use crate::security::Visitor;
+
+/// What every request knows about its connection.
+#[derive(Clone, Debug)]
+pub struct ConnectInfo {
+    /// The replies that the connection has not taken yet.
+    pub unsent: Unsent,
+    /// Who is at its other end.
+    pub visitor: Arc<Visitor>,
+}
+
+/// An accepted connection. Dropping it frees its place.
+#[derive(Debug)]
+pub struct Connection {
+    stream: Stream,
+    visitor: Arc<Visitor>,
+    _permit: OwnedSemaphorePermit,
+    /// `None` once nobody can cut it any more. Order: it is dropped after the permit, so the place is free when
+    /// the sender sees that.
+    cut: Option<mpsc::Receiver<()>>,
+    is_cut: bool,
+}
+
+#[derive(Debug)]
+pub(super) enum Stream {
+    Clear(TcpStream),
+    /// `unread`: what we have read of it, and the server has not.
+    Tls {
+        stream: Box<TlsStream<TcpStream>>,
+        unread: &'static [u8],
+    },
+}
+
+impl Stream {
+    pub(super) fn has_tls(&self) -> bool {
+        matches!(self, Stream::Tls { .. })
+    }
+
+    /// The certificates that the caller has shown.
+    pub(super) fn chain(&self) -> Option<Vec<CertificateDer<'static>>> {
+        let Stream::Tls { stream, .. } = self else { return None };
+        Some(stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec())
+    }
+}
+
+impl Connection {
+    /// A message to the sender cuts the connection, and dropping the sender does not.
+    pub(super) fn new(stream: Stream, visitor: Arc<Visitor>, permit: OwnedSemaphorePermit) -> (Self, mpsc::Sender<()>) {
+        let (sender, cut) = mpsc::channel(1);
+        (Connection { stream, visitor, _permit: permit, cut: Some(cut), is_cut: false }, sender)
+    }
+
+    fn check_cut(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        match self.cut.as_mut().map(|cut| cut.poll_recv(cx)) {
+            Some(Poll::Ready(Some(()))) => self.is_cut = true,
+            Some(Poll::Ready(None)) => self.cut = None,
+            _ => {}
+        }
+        if self.is_cut { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
+    }
+
+    fn writer(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut (dyn AsyncWrite + Unpin)>> {
+        self.check_cut(cx)?;
+        Ok(match &mut self.stream {
+            Stream::Clear(stream) => Pin::new(stream),
+            Stream::Tls { stream, .. } => Pin::new(stream),
+        })
+    }
+}
+
+impl Connected for Connection {
+    type ConnectInfo = ConnectInfo;
+
+    fn connect_info(&self) -> ConnectInfo {
+        ConnectInfo { unsent: Unsent::default(), visitor: Arc::clone(&self.visitor) }
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.check_cut(cx)?;
+        match &mut self.stream {
+            Stream::Clear(stream) => Pin::new(stream).poll_read(cx, buf),
+            Stream::Tls { stream, unread: [] } => Pin::new(stream).poll_read(cx, buf),
+            Stream::Tls { unread, .. } => Pin::new(unread).poll_read(cx, buf),
+        }
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.writer(cx)?.poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.writer(cx)?.poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.writer(cx)?.poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.writer(cx)?.poll_shutdown(cx)
+    }
+}

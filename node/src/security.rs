@@ -1,0 +1,159 @@
+//! What closes a node to strangers: the folder of `--security-dir`, as it is in use now.
+//!
+//! - `trust`: the certificates. `rules`: the mode and the tokens. `reload`: how both follow their files.
+//! - `pass`: who calls, and what they may do. `audit`: what is logged and counted.
+//!
+//! Invariant: core knows nothing of users. The node that receives a request checks it.
+//! Not here: handshakes (`connections/greeting`), and which call needs a pass (`api/guard`).
+
+mod audit;
+mod pass;
+mod reload;
+mod rules;
+mod trust;
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use driftkv_proto::security::Mode;
+use driftkv_proto::security::tls::Tls;
+use driftkv_proto::v1;
+use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
+use tokio::sync::watch;
+
+use crate::config::unix_ms;
+use audit::{Audit, Line, Reason};
+pub use pass::{Pass, Permitted, Visitor};
+pub use reload::{CLOSED, Reloader, start};
+use rules::Rules;
+use trust::Trust;
+
+/// How many callers without a token are remembered.
+const ANONYMOUS_MAX: usize = 16;
+
+/// The ports that speak gRPC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum PortKind {
+    Client,
+    Peer,
+    Admin,
+}
+
+/// The certificates and rights of a node that has a folder. An open node has none. Clones share them.
+#[derive(Clone)]
+pub struct Security(Arc<Shared>);
+
+struct Shared {
+    state: watch::Sender<State>,
+    report: Mutex<Report>,
+    /// The newest last.
+    anonymous: Mutex<VecDeque<(IpAddr, u64)>>,
+    audit: Audit,
+}
+
+struct State {
+    trust: Arc<Trust>,
+    rules: Rules,
+    era: Era,
+}
+
+#[derive(Clone, Default)]
+struct Report {
+    folder_hash: String,
+    problem: String,
+}
+
+/// Lasts while the CAs and the mode stay the same. Each link holds the one in which it was dialled, and the node
+/// confirms a folder only when nobody holds an earlier one.
+#[derive(Clone, Default)]
+pub struct Era(Arc<()>);
+
+impl Security {
+    /// Whether callers need TLS and a token.
+    pub fn is_required(&self) -> bool {
+        self.0.state.borrow().rules.mode == Mode::Required
+    }
+
+    /// How to shake hands with a caller now.
+    pub fn server_config(&self, port: PortKind) -> Arc<ServerConfig> {
+        self.0.state.borrow().trust.server_config(port)
+    }
+
+    /// How to dial a peer now.
+    pub fn dialling(&self) -> Tls {
+        let state = self.0.state.borrow();
+        state.trust.dialling.clone().falling_back(state.rules.mode == Mode::Optional)
+    }
+
+    /// The era of a link that is dialled now.
+    pub fn era(&self) -> Era {
+        self.0.state.borrow().era.clone()
+    }
+
+    /// Completes when links of `era` must be dialled again.
+    pub async fn era_ends(&self, era: &Era) {
+        let _ = self.0.state.subscribe().wait_for(|state| !Arc::ptr_eq(&state.era.0, &era.0)).await;
+    }
+
+    /// Completes when a peer that showed `chain` would no longer be accepted. `None` stands for clear text.
+    pub async fn distrusts(&self, chain: Option<&[CertificateDer<'static>]>) {
+        let mut states = self.0.state.subscribe();
+        let distrusts = |state: &State| match chain {
+            Some(chain) => !state.trust.knows_issuer(chain),
+            None => state.rules.mode == Mode::Required,
+        };
+        let _ = states.wait_for(distrusts).await;
+    }
+
+    /// Counts and logs a handshake that failed.
+    pub fn refuse_handshake(&self, visitor: &Visitor, why: &str) {
+        self.0.audit.refused(Reason::Handshake, &Line::of(visitor, "handshake"), why);
+    }
+
+    /// How many callers were refused, for each reason.
+    pub fn refusals(&self) -> Vec<(&'static str, u64)> {
+        self.0.audit.refusals()
+    }
+
+    /// What `Status` says.
+    pub fn status(&self) -> v1::SecurityStatus {
+        // Order: the report is read first, so that it is never newer than the rest.
+        let Report { folder_hash, problem } = lock(&self.0.report).clone();
+        let caller = |(address, last_seen_ms): &(IpAddr, u64)| v1::AnonymousCaller {
+            address: address.to_string(),
+            last_seen_ms: *last_seen_ms,
+        };
+        let anonymous = lock(&self.0.anonymous).iter().map(caller).collect();
+        let state = self.0.state.borrow();
+        v1::SecurityStatus {
+            is_required: state.rules.mode == Mode::Required,
+            folder_hash,
+            certificate_ends_ms: state.trust.validity_ms.end,
+            problem,
+            tokens: state.rules.uses(),
+            anonymous,
+        }
+    }
+
+    fn saw_anonymous(&self, address: IpAddr) {
+        let mut anonymous = lock(&self.0.anonymous);
+        anonymous.retain(|(known, _)| *known != address);
+        if anonymous.len() == ANONYMOUS_MAX {
+            anonymous.pop_front();
+        }
+        anonymous.push_back((address, unix_ms()));
+    }
+}
+
+impl std::fmt::Debug for Security {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Security").finish_non_exhaustive()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

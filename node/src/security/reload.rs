@@ -1,0 +1,256 @@
+//! Keeps [`Security`] equal to its folder and to the file of admin tokens, which are read every second.
+//!
+//! Invariants:
+//! - A content counts once it was read twice, so a folder that is being copied is never used in half.
+//! - A part that cannot be used leaves the last good one in place, and stops no other part. So a bad
+//!   certificate delays no revocation.
+//! - The hash of a folder is reported only when all of it is in use, the links have followed, and the data
+//!   directory says whether it is closed.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use driftkv_proto::security::folder::{
+    ACCESS, CA, CERTIFICATE, EXTERNAL_CERTIFICATE, EXTERNAL_KEY, Files, KEY, OF_NODES,
+};
+use driftkv_proto::security::{Access, tls};
+use rustls::sign::CertifiedKey;
+use tokio::sync::watch;
+
+use super::rules::{self, Rules};
+use super::trust::Trust;
+use super::{Era, Report, Security, Shared, State, lock};
+use crate::api::admin::Gate;
+use crate::config::{Config, unix_ms};
+
+/// The file in a data directory that says that its node must not start open.
+pub const CLOSED: &str = "closed";
+const READ_EVERY: Duration = Duration::from_secs(1);
+const EXTERNAL: [&str; 2] = [EXTERNAL_CERTIFICATE, EXTERNAL_KEY];
+const OWN: [&str; 3] = [CA, CERTIFICATE, KEY];
+
+/// Follows the files.
+pub struct Reloader {
+    security: Security,
+    folder: PathBuf,
+    data: PathBuf,
+    gate: Gate,
+    last_read: Result<Files, String>,
+    /// The newest content that was read twice.
+    wanted: Result<Files, String>,
+    /// The files as they are in use, and what was made of them.
+    used: Files,
+    access: Access,
+    admins: Vec<String>,
+    external: Option<Arc<CertifiedKey>>,
+    past_eras: Vec<Weak<()>>,
+}
+
+/// Reads the folder for the first time. An open node gets `None`.
+///
+/// Errors: the folder cannot be used, or the data needs one and there is none. Nothing was changed.
+pub fn start(config: &Config, gate: &Gate) -> Result<Option<Reloader>, String> {
+    if let Some(folder) = &config.security_dir {
+        let reloader = Reloader::new(folder, &config.data, gate).map_err(|why| {
+            format!("--security-dir {}: {why}; it must be the folder `node` of `driftkv secure`, or the Secret CLUSTER-node", folder.display())
+        })?;
+        return Ok(Some(reloader));
+    }
+    if config.data.join(CLOSED).exists() {
+        return Err(format!(
+            "the data in {} belongs to a closed cluster, so the node needs --security-dir (spec.security in a manifest). \
+             To open the cluster, run it in the mode Optional first",
+            config.data.display()
+        ));
+    }
+    if ![config.listen_client, config.listen_peer, config.listen_admin].iter().all(|port| port.ip().is_loopback()) {
+        tracing::warn!(
+            "this node is open: anyone who reaches it can read and write everything; --security-dir closes it"
+        );
+    }
+    Ok(None)
+}
+
+impl Reloader {
+    fn new(folder: &Path, data: &Path, gate: &Gate) -> Result<Reloader, String> {
+        let files = read(folder)?;
+        let (access, admins) = (rules::parse(files.get(ACCESS).unwrap_or_default())?, gate.hashes());
+        let mut used = files.clone();
+        let external = external(&files).unwrap_or_else(|_| {
+            used.0.retain(|name, _| !EXTERNAL.contains(&name.as_str()));
+            None
+        });
+        let trust = Arc::new(Trust::new(&files, external.clone())?);
+        let state = watch::Sender::new(State { trust, rules: Rules::new(&access, &admins, None), era: Era::default() });
+        let shared = Shared { state, report: Mutex::default(), anonymous: Mutex::default(), audit: Default::default() };
+        Ok(Reloader {
+            security: Security(Arc::new(shared)),
+            folder: folder.to_owned(),
+            data: data.to_owned(),
+            gate: gate.clone(),
+            last_read: Ok(files.clone()),
+            wanted: Ok(files),
+            used,
+            access,
+            admins,
+            external,
+            past_eras: Vec::new(),
+        })
+    }
+
+    /// What it keeps up to date.
+    pub fn security(&self) -> Security {
+        self.security.clone()
+    }
+
+    /// Takes what has changed while the data was opened, and then follows the files on a thread of its own.
+    /// The data directory must be locked.
+    pub fn follow(mut self) -> io::Result<()> {
+        self.look();
+        self.look();
+        let follow = move || {
+            // The node has ended when nobody else needs the rules.
+            while Arc::strong_count(&self.security.0) > 1 {
+                std::thread::sleep(READ_EVERY);
+                self.look();
+            }
+        };
+        std::thread::Builder::new().name("driftkv-rights".to_owned()).spawn(follow).map(drop)
+    }
+
+    fn look(&mut self) {
+        let read = read(&self.folder);
+        if std::mem::replace(&mut self.last_read, read.clone()) == read {
+            self.wanted = read;
+        }
+        let mut problems = self.adopt();
+        let marked = mark(&self.data, self.security.is_required());
+        problems.extend(
+            marked.as_ref().err().map(|error| format!("cannot update the file `{CLOSED}` of the data: {error}")),
+        );
+        problems
+            .extend(untimely(&self.security.0.state.borrow().trust).map(|why| format!("the certificate in use {why}")));
+        self.past_eras.retain(|era| era.strong_count() > 0);
+        self.report(marked.is_ok() && self.past_eras.is_empty(), problems.join("; "));
+    }
+
+    /// Puts to use what can be used. Returns what is wrong with the rest.
+    fn adopt(&mut self) -> Vec<String> {
+        let (ca, mode, admins) = (self.used.get(CA).map(str::to_owned), self.access.mode, self.gate.hashes());
+        let (before, mut problems, mut trust) = (self.used.clone(), Vec::new(), None);
+        match self.wanted.clone() {
+            Err(why) => problems.push(why),
+            Ok(wanted) => {
+                problems.extend(self.adopt_access(&wanted).err());
+                problems.extend(self.adopt_external(&wanted).err());
+                match self.adopt_certificate(&wanted) {
+                    Ok(new) => trust = new,
+                    Err(why) => problems.push(why),
+                }
+            }
+        }
+        if self.used == before && self.admins == admins {
+            return problems;
+        }
+        self.admins = admins;
+        let trust = trust.or_else(|| Trust::new(&self.used, self.external.clone()).ok());
+        let is_new_era = self.used.get(CA) != ca.as_deref() || self.access.mode != mode;
+        self.security.0.state.send_modify(|state| {
+            state.rules = Rules::new(&self.access, &self.admins, Some(&state.rules));
+            state.trust = trust.map_or_else(|| Arc::clone(&state.trust), Arc::new);
+            if is_new_era {
+                self.past_eras.push(Arc::downgrade(&std::mem::take(&mut state.era).0));
+            }
+        });
+        problems
+    }
+
+    fn adopt_access(&mut self, wanted: &Files) -> Result<(), String> {
+        if self.lacks(wanted, &[ACCESS]) {
+            self.access = rules::parse(wanted.get(ACCESS).unwrap_or_default())?;
+            self.take(wanted, &[ACCESS]);
+        }
+        Ok(())
+    }
+
+    fn adopt_external(&mut self, wanted: &Files) -> Result<(), String> {
+        if self.lacks(wanted, &EXTERNAL) {
+            self.external = external(wanted)?;
+            self.take(wanted, &EXTERNAL);
+        }
+        Ok(())
+    }
+
+    fn adopt_certificate(&mut self, wanted: &Files) -> Result<Option<Trust>, String> {
+        if !self.lacks(wanted, &OWN) {
+            return Ok(None);
+        }
+        let trust = Trust::new(wanted, self.external.clone())?;
+        if let Some(why) = untimely(&trust) {
+            return Err(format!("the new {CERTIFICATE} {why}"));
+        }
+        self.take(wanted, &OWN);
+        Ok(Some(trust))
+    }
+
+    fn lacks(&self, wanted: &Files, names: &[&str]) -> bool {
+        names.iter().any(|name| self.used.get(name) != wanted.get(name))
+    }
+
+    fn take(&mut self, wanted: &Files, names: &[&str]) {
+        self.used.0.retain(|name, _| !names.contains(&name.as_str()));
+        self.used.0.extend(names.iter().filter_map(|name| Some(((*name).to_owned(), wanted.get(name)?.to_owned()))));
+    }
+
+    fn report(&self, is_settled: bool, problem: String) {
+        let before = lock(&self.security.0.report).clone();
+        // A mixture of two folders has a hash that nobody waits for.
+        let folder_hash = if is_settled { self.used.hash() } else { String::new() };
+        if is_settled && folder_hash != before.folder_hash {
+            let (mode, users) = (self.access.mode, self.access.users.len());
+            tracing::info!(target: "driftkv::audit", folder = folder_hash, %mode, users, outcome = "adopted", "audit");
+        }
+        if !problem.is_empty() && problem != before.problem {
+            tracing::error!(folder = ?self.folder, problem, "some of the security folder is not in use");
+        }
+        *lock(&self.security.0.report) = Report { folder_hash, problem };
+    }
+}
+
+fn read(folder: &Path) -> Result<Files, String> {
+    let files = Files::read(folder, &[&OF_NODES[..], &EXTERNAL].concat())?;
+    match OF_NODES.into_iter().find(|name| files.get(name).is_none()) {
+        Some(name) => Err(format!("there is no {name}")),
+        None => Ok(files),
+    }
+}
+
+fn external(files: &Files) -> Result<Option<Arc<CertifiedKey>>, String> {
+    let [chain, key] = EXTERNAL.map(|name| files.get(name).unwrap_or_default());
+    if chain.is_empty() && key.is_empty() {
+        return Ok(None);
+    }
+    tls::identity(chain, key).map(Some).map_err(|why| format!("{EXTERNAL_CERTIFICATE} {why}"))
+}
+
+fn untimely(trust: &Trust) -> Option<&'static str> {
+    match unix_ms() {
+        now_ms if now_ms < trust.validity_ms.start => Some("is not valid yet by this node's clock"),
+        now_ms if now_ms > trust.validity_ms.end => Some("has expired by this node's clock"),
+        _ => None,
+    }
+}
+
+/// Makes the data directory say whether it is closed.
+fn mark(data: &Path, is_closed: bool) -> io::Result<()> {
+    let path = data.join(CLOSED);
+    match (path.try_exists()?, is_closed) {
+        (false, true) => File::create(path)?.sync_all()?,
+        (true, false) => fs::remove_file(path)?,
+        _ => return Ok(()),
+    }
+    File::open(data)?.sync_all()
+}

@@ -1,0 +1,84 @@
+//! The mode, the users and the administrator, arranged so that a token is found by its hash.
+//! Invariant: no token is kept or compared, so the time of a lookup reveals nothing about one.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+use driftkv_proto::security::folder::ACCESS;
+use driftkv_proto::security::{Access, Mode, User};
+use driftkv_proto::v1;
+use ring::hmac;
+
+/// A shorter key for page tokens could be guessed.
+const PAGE_KEY_BYTES_MIN: usize = 32;
+
+pub(super) struct Rules {
+    pub(super) mode: Mode,
+    pub(super) page_key: hmac::Key,
+    holders: HashMap<String, Holder>,
+}
+
+/// Whose a token is.
+#[derive(Clone)]
+pub(super) enum Holder {
+    Admin,
+    User { user: Arc<User>, number: u32, usage: Arc<Usage> },
+}
+
+/// How one token is used. It outlasts changes of the rules.
+#[derive(Default)]
+pub(super) struct Usage {
+    pub(super) last_ms: AtomicU64,
+    pub(super) sessions: AtomicU32,
+}
+
+/// Reads `access.yaml`.
+/// Errors: what is wrong. It never quotes the file, which has a secret.
+pub(super) fn parse(text: &str) -> Result<Access, String> {
+    let access: Access = serde_saphyr::from_str(text).map_err(|error| {
+        let line = error.location().map(|place| format!(" (see line {})", place.line())).unwrap_or_default();
+        format!("{ACCESS} is damaged, or of a later release{line}")
+    })?;
+    if access.page_key.len() < PAGE_KEY_BYTES_MIN {
+        return Err(format!("{ACCESS} needs a pageKey of at least {PAGE_KEY_BYTES_MIN} characters"));
+    }
+    Ok(access)
+}
+
+impl Rules {
+    /// `admins`: the hashes of the admin tokens. Tokens that `before` has too keep their usage.
+    pub(super) fn new(access: &Access, admins: &[String], before: Option<&Rules>) -> Rules {
+        let mut holders: HashMap<_, _> = admins.iter().map(|hash| (hash.clone(), Holder::Admin)).collect();
+        for user in access.users.iter().cloned().map(Arc::new) {
+            for token in &user.tokens {
+                let usage = match before.and_then(|before| before.holder(&token.sha256)) {
+                    Some(Holder::User { usage, .. }) => usage,
+                    _ => Arc::default(),
+                };
+                let holder = Holder::User { user: Arc::clone(&user), number: token.number, usage };
+                holders.insert(token.sha256.clone(), holder);
+            }
+        }
+        Rules { mode: access.mode, page_key: hmac::Key::new(hmac::HMAC_SHA256, access.page_key.as_bytes()), holders }
+    }
+
+    pub(super) fn holder(&self, hash: &str) -> Option<Holder> {
+        self.holders.get(hash).cloned()
+    }
+
+    pub(super) fn uses(&self) -> Vec<v1::TokenUse> {
+        let used = |holder: &Holder| match holder {
+            Holder::Admin => None,
+            Holder::User { user, number, usage } => Some(v1::TokenUse {
+                user: user.name.clone(),
+                number: *number,
+                last_used_ms: usage.last_ms.load(Ordering::Relaxed),
+                sessions: usage.sessions.load(Ordering::Relaxed),
+            }),
+        };
+        let mut uses: Vec<_> = self.holders.values().filter_map(used).collect();
+        uses.sort_by(|a, b| (&a.user, a.number).cmp(&(&b.user, b.number)));
+        uses
+    }
+}
