@@ -3,6 +3,7 @@
 //!
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
+//! - `closed`: what TLS and a token cost.
 //! - `moving`: a partition on its way to another node.
 //! - `reaping`: what is left of many deleted keys, and what their removal costs.
 //! - `usage`: processor time, bytes written and memory of a process.
@@ -12,6 +13,7 @@
 //!
 //! `bin/bench.rs` runs them in order.
 
+pub mod closed;
 pub mod disk;
 pub mod echo;
 pub mod moving;

@@ -8,13 +8,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_proto::client::{Client, GetOptions, admin};
+use driftkv_proto::client::{Client, Connector, GetOptions};
 use driftkv_proto::v1::{BootstrapRequest, DigestRequest, Mode, ReadMode, StatusReply, StatusRequest};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use crate::binaries;
 
+pub mod keyring;
 mod members;
 mod process;
 mod stored;
@@ -47,6 +48,10 @@ pub struct Shape {
     pub files_max: Option<u64>,
     /// The program that the nodes run. With `None` it is the `driftkv-node` of this build.
     pub program: Option<PathBuf>,
+    /// Has a folder with keys for each node, under its name. With `None` the nodes are open.
+    pub folders: Option<PathBuf>,
+    /// How the cluster calls its nodes.
+    pub connector: Connector,
 }
 
 impl Shape {
@@ -54,7 +59,18 @@ impl Shape {
     pub fn of(nodes: usize) -> Shape {
         let flags = vec!["--allow-faults".to_owned()];
         let (partitions, replicas, mode) = (64, 3, Mode::Leaderless);
-        Shape { nodes, partitions, replicas, mode, flags, variables: Vec::new(), files_max: None, program: None }
+        Shape {
+            nodes,
+            partitions,
+            replicas,
+            mode,
+            flags,
+            variables: Vec::new(),
+            files_max: None,
+            program: None,
+            folders: None,
+            connector: Connector::default(),
+        }
     }
 
     /// `nodes` nodes that all own every key, one of which leads.
@@ -134,8 +150,7 @@ impl Cluster {
     async fn bootstrap(&self) {
         let request = self.bootstrap_request().await;
         for node in &self.nodes {
-            let mut client = admin(&node.admin.to_string()).expect("an address");
-            client.bootstrap(request.clone()).await.expect("the node adopts its layout");
+            node.operator().bootstrap(request.clone()).await.expect("the node adopts its layout");
         }
     }
 
@@ -176,12 +191,12 @@ impl Cluster {
     /// A client that asks node `first` first and may turn to all others.
     pub fn client(&self, first: usize) -> Client {
         let endpoints = (0..self.nodes.len()).map(|i| self.nodes[(first + i) % self.nodes.len()].client.to_string());
-        Client::connect(endpoints.collect()).expect("addresses")
+        self.shape.connector.client(endpoints).expect("addresses")
     }
 
     /// A client that knows one node only.
     pub fn client_of(&self, node: usize) -> Client {
-        Client::connect(vec![self.nodes[node].client.to_string()]).expect("an address")
+        self.shape.connector.client([self.nodes[node].client.to_string()]).expect("an address")
     }
 
     /// Waits until no node holds a hint for another.
@@ -210,8 +225,7 @@ impl Cluster {
     async fn digests_agree(&self, partition: u32) -> Option<u64> {
         let mut seen = Vec::new();
         for node in &self.nodes {
-            let mut client = admin(&node.admin.to_string()).ok()?;
-            if let Ok(reply) = client.digest(DigestRequest { partition }).await {
+            if let Ok(reply) = node.operator().digest(DigestRequest { partition }).await {
                 let reply = reply.into_inner();
                 seen.push((reply.is_built, reply.root, reply.keys));
             }
@@ -262,7 +276,7 @@ pub fn node_binary() -> PathBuf {
 impl NodeProcess {
     /// The node's status, or `None` while it gives no answer.
     pub async fn status(&self) -> Option<StatusReply> {
-        let mut client = admin(&self.admin.to_string()).ok()?;
+        let mut client = self.operator();
         let answer = tokio::time::timeout(Duration::from_secs(2), client.status(StatusRequest {})).await;
         answer.ok()?.ok().map(tonic::Response::into_inner)
     }

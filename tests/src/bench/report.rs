@@ -21,6 +21,8 @@ pub struct Report {
     pub runs: Vec<Run>,
     /// Some of the loops again, on a cluster with a leader.
     pub led: Vec<Run>,
+    /// What TLS and a token cost.
+    pub closed: super::closed::Costs,
     /// Idle nodes after the loops, with the data of those.
     pub idle_with_data: Idle,
     /// Nodes that hold many small records.

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use driftkv_client::Connector;
 use driftkv_load::client::{self, LoadSummary, Progress, Reading, Sessions};
 use driftkv_load::plan::{Action, Distribution, Mix, Pace, Plan, Reads, Request, Until, Workload, Writes};
 use serde::Serialize;
@@ -84,6 +85,7 @@ struct Synced {
 /// A cluster, and the contexts that the load client's sessions know.
 pub struct Bench {
     cluster: Cluster,
+    connector: Connector,
     sessions: Sessions,
     keys: u64,
     value_bytes: usize,
@@ -95,12 +97,25 @@ impl Bench {
     /// A bench for a cluster that is still empty.
     pub fn new(cluster: Cluster, keys: u64, value_bytes: usize) -> Bench {
         let answers = Answers::Quorum;
-        Bench { cluster, sessions: Sessions::new(1), keys, value_bytes, answers, runs: 0 }
+        Bench {
+            cluster,
+            connector: Connector::default(),
+            sessions: Sessions::new(1),
+            keys,
+            value_bytes,
+            answers,
+            runs: 0,
+        }
     }
 
     /// Sets who answers from now on. The cluster must have a leader for that.
     pub fn answered_by(&mut self, answers: Answers) {
         self.answers = answers;
+    }
+
+    /// Sets how the load reaches the nodes.
+    pub fn call_as(&mut self, connector: Connector) {
+        self.connector = connector;
     }
 
     /// The cluster under test.
@@ -154,7 +169,13 @@ impl Bench {
     async fn measure(&mut self, kind: Kind, plan: Plan, on_progress: Option<Watch>) -> Run {
         let endpoints: Vec<String> = self.cluster.nodes.iter().map(|node| node.client.to_string()).collect();
         let sessions = Some(self.sessions.clone());
-        let options = client::Options { run: self.runs, sessions, on_progress, ..client::Options::default() };
+        let options = client::Options {
+            connector: self.connector.clone(),
+            run: self.runs,
+            sessions,
+            on_progress,
+            ..client::Options::default()
+        };
         let pids = self.cluster.pids();
         let (nodes, client, synced) = (Usage::read_all(&pids), Usage::read(std::process::id()), self.synced().await);
         let outcome = client::run(&plan, &endpoints, options).await.expect("the load runs");

@@ -4,11 +4,13 @@
 //! (100000), and `BENCH_FULL_KEYS` the number of keys in the full cluster (1000000).
 //! `BENCH_MOVE_MIB` is the size of the partition that moves (1024). `ONLY=move` measures nothing else.
 //! `ONLY=reap` deletes `BENCH_KEYS` keys instead, and waits for some minutes until they are gone.
+//! `ONLY=closed` measures only what TLS and a token cost.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use driftkv_tests::bench::closed::costs;
 use driftkv_tests::bench::disk::syncs_per_second;
 use driftkv_tests::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
 use driftkv_tests::bench::moving::moved;
@@ -94,13 +96,15 @@ async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Resu
     println!("\n{}", idle_line(&idle_with_data, "after the loops"));
     drop(bench);
     let led = led_loops(keys, time).await;
+    let closed = costs(keys, VALUE_BYTES, time).await;
+    println!("\n{closed}\n");
     let after = calibrate(CALIBRATED_IN_FLIGHT, VALUE_BYTES, echo_time).await;
     let calibration = Machine::new([before, after], fdatasyncs, CALIBRATED_IN_FLIGHT, VALUE_BYTES);
     let full = full(cluster().await, full_keys, FULL_VALUE_BYTES).await;
     println!("{}\n\n{}", full_lines(&full), calibration.lines());
     let moved = moved(move_mib).await;
     println!("{moved}\n");
-    Ok(Report { moved, calibration, idle: at_first, runs, led, idle_with_data, full })
+    Ok(Report { moved, calibration, idle: at_first, runs, led, closed, idle_with_data, full })
 }
 
 fn save(report: &Report) -> Result<PathBuf, Failure> {
@@ -126,6 +130,10 @@ async fn main() -> Result<(), Failure> {
     let (seconds, keys) = (number("BENCH_SECONDS", 10)?, number("BENCH_KEYS", 100_000)?);
     if env::var("ONLY").is_ok_and(|part| part == "reap") {
         println!("{}", reaped(&cluster().await, keys, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
+    if env::var("ONLY").is_ok_and(|part| part == "closed") {
+        println!("{}", costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
         return Ok(());
     }
     let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?, move_mib).await?;

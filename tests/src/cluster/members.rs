@@ -1,9 +1,7 @@
 //! Changes the members of a test's cluster. The first node is the one that is asked.
 
-use driftkv_proto::client::admin;
-use driftkv_proto::v1::admin_client::AdminClient;
+use driftkv_proto::client::AdminAs;
 use driftkv_proto::v1::{Duty, EditLayoutRequest, GetLayoutRequest, Layout, Member, MemberEdit};
-use tonic::transport::Channel;
 
 use super::{Cluster, NodeProcess, eventually};
 
@@ -58,8 +56,8 @@ impl Cluster {
 
 impl NodeProcess {
     /// A client of its admin port.
-    pub fn operator(&self) -> AdminClient<Channel> {
-        admin(&self.admin.to_string()).expect("an address")
+    pub fn operator(&self) -> AdminAs {
+        self.connector.admin(&self.admin.to_string()).expect("an address")
     }
 
     /// Its entry for a layout. Waits until the node answers.

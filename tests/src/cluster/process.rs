@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use driftkv_proto::client::Connector;
+
 use super::{Shape, free_address, node_binary};
 
 /// How long a node may take to stop after SIGTERM.
@@ -30,6 +32,9 @@ pub struct NodeProcess {
     pub data: PathBuf,
     /// The program that it runs from its next start on. With `None` it is that of this build.
     pub program: Option<PathBuf>,
+    /// Its folder with keys from its next start on. With `None` it is open.
+    pub folder: Option<PathBuf>,
+    pub(super) connector: Connector,
     log: PathBuf,
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
@@ -55,6 +60,8 @@ impl NodeProcess {
         arguments.extend(shape.flags.iter().cloned());
         let log = home.join(format!("{name}.log"));
         NodeProcess {
+            folder: shape.folders.as_ref().map(|folders| folders.join(&name)),
+            connector: shape.connector.clone(),
             name,
             client,
             peer,
@@ -78,6 +85,7 @@ impl NodeProcess {
         let child = self
             .command()
             .args(&self.arguments)
+            .args(self.folder.iter().flat_map(|folder| [Path::new("--security-dir"), folder]))
             .env("NO_COLOR", "1")
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())

@@ -60,7 +60,7 @@ fn growth_bytes(node: &NodeProcess, before: u64) -> u64 {
 
 /// Raises the limit on open files of this process and of the nodes that it starts. Panics if that
 /// leaves no room for `count` connections and what else is open.
-fn allow_many_files(count: usize) {
+pub(crate) fn allow_many_files(count: usize) {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     setrlimit(Resource::Nofile, limit).unwrap();

@@ -7,6 +7,7 @@
 mod browser;
 mod chart;
 mod clients;
+mod closed;
 mod cluster;
 mod config;
 mod connections;

@@ -1,0 +1,147 @@
+//! Folders that are damaged, early or late.
+
+use std::fs;
+use std::sync::Arc;
+
+use driftkv_client::v1::ErrorCode;
+use driftkv_client::{Connector, Credentials, GetOptions};
+use driftkv_operator::spec::SecurityMode::Required;
+use driftkv_proto::security::folder::{ACCESS, CA, CERTIFICATE, EXTERNAL_CERTIFICATE, EXTERNAL_KEY, Files, KEY};
+use driftkv_proto::security::tls;
+use driftkv_tests::cluster::keyring::{Keyring, now, write};
+use driftkv_tests::cluster::{Cluster, SOON, eventually};
+use driftkv_tests::page::{self, Page};
+use rustls::ClientConfig;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::{DAY, one_node, reported, spec};
+
+async fn get(cluster: &Cluster, connector: Connector) -> Result<(), driftkv_client::KvError> {
+    connector
+        .session(&cluster.nodes[0].client.to_string(), 1)
+        .await?
+        .get("carts", "k", GetOptions::default())
+        .await
+        .map(drop)
+}
+
+#[tokio::test]
+async fn a_damaged_file_prevents_a_start_and_changes_nothing_later() {
+    let (keyring, foreign) = (Keyring::new(spec(Required)), Keyring::new(spec(Required)).keys.node_files());
+    let mut cluster = Cluster::start(keyring.close(one_node())).await;
+    let (good, folder) = (keyring.keys.node_files(), keyring.folder("n0"));
+    let half = |name: &str| good.get(name).map(|text| text[..text.len() / 2].to_owned()).unwrap();
+    let damages = [
+        (ACCESS, half(ACCESS), "access.yaml is damaged"),
+        (KEY, half(KEY), "tls.crt comes without a whole private key"),
+        (KEY, foreign.get(KEY).unwrap().to_owned(), "tls.crt cannot be used with its key"),
+        (CA, foreign.get(CA).unwrap().to_owned(), "tls.crt is not one that ca.crt has given to nodes"),
+        (CERTIFICATE, String::new(), "tls.crt has no certificate"),
+    ];
+    for (name, text, words) in &damages {
+        write(&folder, &Files::from([(*name, text.clone())]));
+        let status = reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await;
+        assert_eq!(status.folder_hash, keyring.keys.folder_hash());
+        get(&cluster, keyring.connector("shop")).await.unwrap();
+        keyring.hand_to("n0");
+    }
+    cluster.nodes[0].stop();
+    for (name, text, words) in damages {
+        write(&folder, &Files::from([(name, text)]));
+        cluster.nodes[0].start();
+        assert_eq!(cluster.nodes[0].ended(SOON).code(), Some(2));
+        assert!(cluster.nodes[0].log().lines().last().unwrap().contains(words), "{words}");
+        keyring.hand_to("n0");
+    }
+    let page_key = serde_json::from_str::<serde_json::Value>(good.get(ACCESS).unwrap()).unwrap()["pageKey"].take();
+    let key = good.get(KEY).unwrap().lines().nth(1).unwrap();
+    assert!(![page_key.as_str().unwrap(), key].iter().any(|secret| cluster.nodes[0].log().contains(secret)));
+
+    // A copy that went through Windows is the same folder.
+    good.0.iter().for_each(|(name, text)| {
+        fs::write(folder.join(name), format!("\u{FEFF}{}", text.replace('\n', "\r\n"))).unwrap()
+    });
+    cluster.nodes[0].start();
+    keyring.confirmed_by(&cluster.nodes[0]).await;
+}
+
+#[tokio::test]
+async fn a_certificate_from_the_future_waits_and_delays_no_revocation() {
+    let mut keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let (shop, ends_at) = (keyring.connector("shop"), keyring.keys.certificate_ends_at());
+    keyring.spec.users.clear();
+    keyring.step(&cluster).await;
+    keyring.keys = keyring.keys.clone().renewed(now() + 100 * DAY).unwrap();
+    keyring.hand_to("n0");
+    let status = reported(&cluster.nodes[0], "it complains", |status| status.problem.contains("not valid yet")).await;
+    assert!(status.certificate_ends_ms == ends_at * 1_000 && status.folder_hash != keyring.keys.folder_hash());
+    assert_eq!(get(&cluster, shop).await.unwrap_err().code, ErrorCode::Unauthenticated);
+    assert_eq!(Page::fetch(&cluster, 0).await.sum("driftkv_security_problem", &[]), 1.0);
+    keyring.settle(&cluster).await;
+    assert_eq!(reported(&cluster.nodes[0], "it answers", |_| true).await.problem, "");
+}
+
+#[tokio::test]
+async fn open_connections_outlast_the_certificate_and_a_node_starts_with_an_expired_one() {
+    let mut keyring = Keyring::made_at(spec(Required), now() - 365 * DAY + 8);
+    let mut cluster = Cluster::start(keyring.close(one_node())).await;
+    let session = keyring.connector("shop").session(&cluster.nodes[0].client.to_string(), 1).await.unwrap();
+    let refused =
+        eventually("new connections fail", async || get(&cluster, keyring.connector("shop")).await.err()).await;
+    assert!(refused.to_string().contains("expired"), "{refused}");
+    session.get("carts", "k", GetOptions::default()).await.unwrap();
+
+    cluster.nodes[0].stop();
+    cluster.nodes[0].start();
+    let is_ready = async || page::get(cluster.nodes[0].metrics, "/readyz").await.filter(|(code, _)| *code == 200);
+    eventually("it is ready", is_ready).await;
+    let end = Page::fetch(&cluster, 0).await.sum("driftkv_certificate_end_timestamp_seconds", &[]);
+    assert_eq!(end, keyring.keys.certificate_ends_at() as f64);
+    keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
+    keyring.hand_to("n0");
+    keyring.confirmed_by(&cluster.nodes[0]).await;
+    get(&cluster, keyring.connector("shop")).await.unwrap();
+}
+
+#[tokio::test]
+async fn wrong_credentials_are_explained() {
+    let (keyring, foreign) = (Keyring::new(spec(Required)), Keyring::new(spec(Required)));
+    let (closed, open) = (Cluster::start(keyring.close(one_node())).await, Cluster::start(one_node()).await);
+    let wrong_ca = get(&closed, foreign.connector("shop")).await.unwrap_err().to_string();
+    assert!(wrong_ca.contains("ca.crt is of this cluster"), "{wrong_ca}");
+    eventually("the node reports it", async || closed.nodes[0].log().contains("UnknownCA").then_some(())).await;
+    let needless = get(&open, keyring.connector("shop")).await.unwrap_err().to_string();
+    assert!(needless.contains("its cluster is open"), "{needless}");
+    let of_a_node = Credentials::from_folder(keyring.folder("n0")).unwrap_err().to_string();
+    assert!(of_a_node.contains("n0/token") && of_a_node.contains("users/NAME"), "{of_a_node}");
+}
+
+#[tokio::test]
+async fn the_external_certificate_is_shown_on_the_client_port_for_names_that_the_own_one_lacks() {
+    let keyring = Keyring::new(spec(Required));
+    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let node = &cluster.nodes[0];
+    let accepts = async |address, ca: &str, name: &'static str| {
+        let config =
+            ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions().unwrap();
+        let config = config.with_root_certificates(tls::roots(ca).unwrap()).with_no_client_auth();
+        let stream = TcpStream::connect(address).await.unwrap();
+        TlsConnector::from(Arc::new(config)).connect(name.try_into().unwrap(), stream).await.is_ok()
+    };
+    // The second one is a renewal.
+    for _ in 0..2 {
+        let made = rcgen::generate_simple_self_signed(["kv.example.com".to_owned(), "localhost".to_owned()]).unwrap();
+        let (pem, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+        write(&keyring.folder("n0"), &Files::from([(EXTERNAL_CERTIFICATE, pem.clone()), (EXTERNAL_KEY, key)]));
+        eventually("it is shown", async || accepts(node.client, &pem, "kv.example.com").await.then_some(())).await;
+        assert!(
+            !accepts(node.admin, &pem, "kv.example.com").await && !accepts(node.peer, &pem, "kv.example.com").await
+        );
+        for name in ["localhost", "127.0.0.1", tls::NODE_NAME] {
+            assert!(accepts(node.client, &keyring.keys.ca_pem(), name).await, "{name}");
+        }
+    }
+    keyring.confirmed_by(node).await;
+}
