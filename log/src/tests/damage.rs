@@ -74,6 +74,35 @@ fn a_damaged_log_is_refused_unless_it_lacks_at_most_its_newest_commit() {
     trial().unwrap();
 }
 
+#[test]
+fn a_head_that_grew_for_a_torn_frame_loses_no_later_commit_to_a_cut() {
+    let mut rng = seeded(0);
+    let (disk, mut log, mut writer, _) = worked(0, &mut rng).unwrap();
+    let mut put = |log: &mut Log, writer: &mut Writer, bytes| {
+        log.set(0, key(rng.random_range(0..1_000)), Some(value(&mut rng, bytes)));
+        log.commit();
+        writer.sync().unwrap()
+    };
+    put(&mut log, &mut writer, 100);
+    let mut torn = disk.state().clone();
+    put(&mut log, &mut writer, 2 * SEGMENT as usize);
+    let (file, grown) = (head(&torn), disk.state().files[&head(&torn)].content.len());
+    assert!(grown > 2 * SEGMENT as usize);
+    Arc::make_mut(&mut torn.files.get_mut(&file).unwrap().content).resize(grown, 0);
+
+    let disk = Simulated::with(torn);
+    let (mut log, mut writer) = open(&disk).unwrap();
+    let newest = (0..24).map(|_| put(&mut log, &mut writer, 500)).max().unwrap();
+    for end in (SEGMENT as usize..grown).step_by(512) {
+        let mut cut = disk.state().clone();
+        Arc::make_mut(&mut cut.files.get_mut(&file).unwrap().content).truncate(end);
+        match open(&Simulated::with(cut)) {
+            Ok((log, _)) => assert!(log.last_commit() + 1 >= newest, "a cut at {end}"),
+            Err(error) => assert!(matches!(error, Error::Damaged { .. }), "{error}"),
+        }
+    }
+}
+
 /// Flips each hundredth byte of a value in a log that is open.
 pub(super) fn running_trial() -> Finding {
     for at in (0..1_000).step_by(100) {
