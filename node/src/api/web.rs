@@ -118,7 +118,7 @@ async fn allow_only_reading(request: Request, next: Next) -> Response {
 }
 
 async fn metrics(State(web): State<Web>) -> Response {
-    let now = Snapshot::take(&web.handle, &web.faults, web.security.clone()).await;
+    let now = Snapshot::take(&web.handle, &web.faults, web.security.as_ref()).await;
     match web.handle.metrics().page(&now) {
         Ok(page) => ([(CONTENT_TYPE, OPEN_METRICS)], page).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use driftkv_core::effect::{AdminReply, AdminRequest, IndexStatus, Status};
 use driftkv_proto::faults::kinds;
+use driftkv_proto::v1::SecurityStatus;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
@@ -39,13 +40,14 @@ pub struct Snapshot {
     pub faults: Vec<(&'static str, u64)>,
     /// How many jobs wait for the engine.
     pub queued: usize,
-    /// `None`: the node is open.
-    pub security: Option<Security>,
+    /// What a closed node says of its folder, and how many callers it has refused for each reason.
+    pub security: Option<(SecurityStatus, Vec<(&'static str, u64)>)>,
 }
 
 impl Snapshot {
     /// Reads the current values, for which it asks the engine.
-    pub async fn take(handle: &Handle, faults: &Faults, security: Option<Security>) -> Snapshot {
+    pub async fn take(handle: &Handle, faults: &Faults, security: Option<&Security>) -> Snapshot {
+        let security = security.map(|security| (security.status(), security.refusals()));
         let is_ready = handle.is_ready();
         let asked = tokio::time::timeout(ANSWER_MAX, handle.admin(AdminRequest::Status)).await;
         let status = match asked {
@@ -69,8 +71,8 @@ impl Snapshot {
         if let Some((path, space)) = &self.disk {
             tell_disk(&mut registry, path, *space);
         }
-        if let Some(security) = &self.security {
-            tell_security(&mut registry, security);
+        if let Some((status, refusals)) = &self.security {
+            tell_security(&mut registry, status, refusals);
         }
         if let Some(status) = &self.status {
             tell(&mut registry, status);
@@ -91,13 +93,12 @@ fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
     registry.register_with_unit("disk", words, Unit::Bytes, family("state", sizes));
 }
 
-fn tell_security(registry: &mut Registry, security: &Security) {
+fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&str, u64)]) {
     let refusals = Family::<Labels, Counter>::default();
-    for (reason, count) in security.refusals() {
+    for &(reason, count) in refused {
         refusals.get_or_create(&[("reason", reason.to_owned())]).inc_by(count);
     }
     registry.register("refusals", "Callers that were refused for want of TLS, a token or a right", refusals);
-    let status = security.status();
     let end = gauge(status.certificate_ends_ms / 1_000);
     registry.register_with_unit("certificate_end_timestamp", "When the node's certificate ends", Unit::Seconds, end);
     let words = "1 while some of the security folder is not in use, or the certificate is not valid";

@@ -66,7 +66,7 @@ fn snapshot(status: Option<Status>) -> Snapshot {
         status: status.map(Box::new),
         faults: vec![("pause", 2)],
         queued: 5,
-        security: None,
+        security: Some((Default::default(), vec![("no_token", 1)])),
     }
 }
 

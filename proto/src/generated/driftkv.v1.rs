@@ -488,7 +488,8 @@ pub mod kv_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Served on the client port (7400). Any node coordinates any key.
+    /// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
+    /// metadata `authorization: Bearer TOKEN`.
     #[derive(Debug, Clone)]
     pub struct KvClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -725,7 +726,8 @@ pub mod kv_server {
             request: tonic::Request<super::ListRequest>,
         ) -> std::result::Result<tonic::Response<super::ListReply>, tonic::Status>;
     }
-    /// Served on the client port (7400). Any node coordinates any key.
+    /// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
+    /// metadata `authorization: Bearer TOKEN`.
     #[derive(Debug)]
     pub struct KvServer<T> {
         inner: Arc<T>,
@@ -2422,7 +2424,7 @@ pub struct SecurityStatus {
     /// false: the mode is Optional
     #[prost(bool, tag = "1")]
     pub is_required: bool,
-    /// Names the newest content of the folder that is in use everywhere, also on the links to other nodes.
+    /// Names the content that is in use. It is empty until the links to other nodes have followed a change.
     #[prost(string, tag = "2")]
     pub folder_hash: ::prost::alloc::string::String,
     /// since 1970
@@ -2833,7 +2835,7 @@ pub mod admin_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// A node that was started with --admin-token-file answers only calls whose metadata has
-    /// `authorization: Bearer TOKEN`.
+    /// `authorization: Bearer TOKEN`. In the mode Required, it answers only over TLS.
     ///
     /// Calls that change something (such as Bootstrap, EditLayout and ApplyFaults) may carry the metadata
     /// `driftkv-operator-term`, a decimal number. A node refuses a number below the highest one it has
@@ -3408,7 +3410,7 @@ pub mod admin_server {
         ) -> std::result::Result<tonic::Response<super::FaultStatus>, tonic::Status>;
     }
     /// A node that was started with --admin-token-file answers only calls whose metadata has
-    /// `authorization: Bearer TOKEN`.
+    /// `authorization: Bearer TOKEN`. In the mode Required, it answers only over TLS.
     ///
     /// Calls that change something (such as Bootstrap, EditLayout and ApplyFaults) may carry the metadata
     /// `driftkv-operator-term`, a decimal number. A node refuses a number below the highest one it has

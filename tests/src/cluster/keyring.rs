@@ -96,13 +96,15 @@ impl Keyring {
         has_changed
     }
 
-    /// Takes all steps to `spec`. A node gets each one only when the node before has confirmed it, so that nodes
-    /// with different folders work together for a while.
+    /// Takes all steps to `spec`. Half of the nodes get each one only when the others have confirmed it, so that
+    /// nodes with different folders work together for a while.
     pub async fn settle(&mut self, cluster: &Cluster) {
         while self.step(cluster).await {
-            for node in &cluster.nodes {
-                self.hand_to(&node.name);
-                self.confirmed_by(node).await;
+            for half in cluster.nodes.chunks(cluster.nodes.len().div_ceil(2)) {
+                half.iter().for_each(|node| self.hand_to(&node.name));
+                for node in half {
+                    self.confirmed_by(node).await;
+                }
             }
         }
     }
