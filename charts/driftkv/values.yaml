@@ -36,6 +36,10 @@ chaos:
     users: []
     groups: []
 
+# Have kubectl print a warning when a KVCluster is created without spec.security. It is a
+# ValidatingAdmissionPolicy, which is left out with the CRD if crds.enabled is off.
+warnOfOpenClusters: true
+
 # Let the operator move a KVCluster to another StorageClass when a person asks for it (docs/scaling.md).
 # It may then delete claims, and change every PersistentVolume of this Kubernetes.
 replaceVolumes: false

@@ -6,7 +6,8 @@
 //!    (`token`).
 //! 3. Carry an experiment on (`chaos`). It comes before the rest, because a paused node answers
 //!    nothing else and must not delay its own healing.
-//! 4. Observe: read all objects, pods and nodes once (`observe`).
+//! 4. Observe: read all objects, pods and nodes once (`observe`). Then take the keys of a closed cluster a
+//!    step further (`security`), even if an earlier step has failed.
 //! 5. Build every object that the spec and the present members need (`resources`).
 //! 6. Plan what to do, as a pure function of what was observed (`plan`). Dry runs tell which of its
 //!    objects the API server would refuse, and the plan then does without them (`review`).
@@ -53,6 +54,7 @@ pub mod reconcile;
 pub mod resources;
 pub mod review;
 pub mod run;
+pub mod security;
 pub mod selftest;
 pub mod snapshots;
 pub mod terms;

@@ -54,6 +54,8 @@ fn execute(args: Args) -> Result<(), Failure> {
 fn start_logs(args: &Args) -> Result<(), String> {
     let filter = tracing_subscriber::EnvFilter::try_new(&args.log_level)
         .map_err(|error| format!("--log-level is {:?}: {error}", args.log_level))?;
+    // Below this level, the client logs answers of the API server, which may quote a Secret.
+    let filter = filter.add_directive("kube_client::client=error".parse().map_err(|error| format!("{error}"))?);
     let logs = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let logs = logs.with_ansi(has_colours(&std::io::stderr()));
     match args.log_format.as_str() {

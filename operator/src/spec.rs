@@ -95,6 +95,10 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = Rule::new("!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)")
         .message("unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes")
         .field_path(".unsafeLeadership")),
+    x_kube(validation = security::no_leap("oldSelf", "self")
+        .message("security.mode cannot go to Required at once, because clients without a token would be cut off. Set it to Optional first.")),
+    x_kube(validation = security::no_leap("self", "oldSelf")
+        .message("security.mode is Required, and this change would open the cluster. Keep spec.security, or set its mode to Optional first.")),
     x_kube(validation = Rule::new("self.readQuorum <= self.replicationFactor")
         .message("readQuorum must be at most replicationFactor").field_path(".readQuorum")),
     x_kube(validation = Rule::new("self.writeQuorum <= self.replicationFactor")
@@ -291,6 +295,11 @@ impl KVClusterSpec {
     /// N, and how many nodes a read and a write need.
     pub fn quorums(&self) -> [u32; 3] {
         ClusterConfig::from(self).quorums()
+    }
+
+    /// Whether nodes should speak TLS and know users.
+    pub fn wants_keys(&self) -> bool {
+        self.security.as_ref().is_some_and(|security| security.mode != SecurityMode::Disabled)
     }
 
     /// The mode, as a bootstrap names it.

@@ -143,6 +143,27 @@ groups:
     annotations:
       summary: "{{ $labels.namespace }}/{{ $labels.pod }} has been under the hold of a backup for an hour"
       runbook_url: docs/troubleshooting.md#a-hold-lasts
+  - alert: DriftkvCertificateEnds
+    expr: min by (namespace, pod) (driftkv_certificate_end_timestamp_seconds > 0) - time() < 60 * 86400
+    for: 15m
+    labels: {severity: critical}
+    annotations:
+      summary: "The certificate of {{ $labels.namespace }}/{{ $labels.pod }} ends within 60 days"
+      runbook_url: docs/troubleshooting.md#the-certificate-ends
+  - alert: DriftkvSecurityProblem
+    expr: max by (namespace, pod) (driftkv_security_problem) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} does not use all of its certificates and rights"
+      runbook_url: docs/troubleshooting.md#a-folder-has-a-problem
+  - alert: DriftkvCallersRefused
+    expr: sum by (namespace, pod, reason) (rate(driftkv_refusals_total[5m])) > 1
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses more than one call a second ({{ $labels.reason }})"
+      runbook_url: docs/troubleshooting.md#callers-are-refused
   - alert: DriftkvFaultsActive
     expr: max by (namespace, pod, kind) (driftkv_faults_active) > 0
     for: 5m

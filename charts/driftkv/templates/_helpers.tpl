@@ -101,10 +101,10 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, create, patch{{ if .Values.replaceVolumes }}, delete{{ end }}]
-# The admin token of each cluster: made, rotated, never listed.
+# The tokens and keys of each cluster. The Secret of a removed user is deleted. Secrets are never listed.
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get, create, update]
+  verbs: [get, create, update, delete]
 {{- if .Values.chaos.enabled }}
 # Whether a namespace allows experiments, by its label.
 - apiGroups: [""]

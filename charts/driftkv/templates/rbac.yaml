@@ -4,12 +4,6 @@
 - apiGroups: [""]
   resources: [events]
   verbs: [list]
-{{- if .Values.openshift }}
-# OpenShift asks for this right when the Secret of a cluster gets another owner. Nothing is deleted with it.
-- apiGroups: [""]
-  resources: [secrets]
-  verbs: [delete]
-{{- end }}
 {{- end -}}
 {{- $name := include "driftkv.name" . }}
 {{- $subject := dict "kind" "ServiceAccount" "name" $name "namespace" .Release.Namespace }}

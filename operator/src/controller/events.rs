@@ -9,6 +9,7 @@ use twox_hash::XxHash3_64;
 use super::error::call;
 use super::plan::CHAOS_ACTIVE;
 use super::reason::Reason;
+use super::security::SECURED;
 
 /// The API server refuses longer notes.
 const NOTE_BYTES_MAX: usize = 1_000;
@@ -47,7 +48,7 @@ impl Happening {
 /// The changes of conditions that are worth an event.
 ///
 /// These are a new problem, a new reason or other advice in Degraded, Ready turning true, and each
-/// step of an experiment.
+/// step of an experiment or of security.
 pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Happening> {
     let find = |all: &[Condition], kind: &str| all.iter().find(|condition| condition.type_ == kind).cloned();
     let mut happenings = Vec::new();
@@ -66,7 +67,17 @@ pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Happening> 
         }
     }
     happenings.extend(find(after, CHAOS_ACTIVE).and_then(|now| experiment(find(before, CHAOS_ACTIVE), now)));
+    let secured = find(after, SECURED).and_then(|now| security(find(before, SECURED), now));
+    happenings.extend(secured.filter(|new| happenings.iter().all(|told| told.note != new.note)));
     happenings
+}
+
+/// The event for a new reason of `Secured`. A cluster that has always been open causes none.
+fn security(was: Option<Condition>, now: Condition) -> Option<Happening> {
+    let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.to_string() == now.reason);
+    let is_warning = is_one_of(&[Reason::FolderProblem, Reason::KeysGone, Reason::SecurityDropped]);
+    let is_new = was.map_or(!is_one_of(&[Reason::Open]), |was| was.reason != now.reason);
+    is_new.then_some(Happening { is_warning, reason: now.reason, note: now.message, object: None })
 }
 
 /// Whether the condition names another problem than before.

@@ -34,6 +34,10 @@ pub const LABEL_CHAOS: &str = "chaos.driftkv.io/allowed";
 pub const ANNOTATION_ROTATE: &str = "driftkv.io/rotate";
 /// The last value of [`ANNOTATION_ROTATE`] that was obeyed.
 pub const ANNOTATION_ROTATED: &str = "driftkv.io/rotated";
+/// The annotation on the admin Secret with the time of closing after which its token was rotated.
+pub const ANNOTATION_CLOSED_AT: &str = "driftkv.io/closed-at";
+/// The annotation on the Secret of the keys that names removed users until their Secrets are deleted.
+pub const ANNOTATION_FORMER_USERS: &str = "driftkv.io/former-users";
 /// The annotation that asks for a backup of this name, on a KVCluster, and the label of its snapshots.
 pub const BACKUP: &str = snapshot::LABEL_BACKUP;
 /// The label with the zone of a machine or pod, as Kubernetes defines it.
@@ -77,6 +81,33 @@ impl Names {
         format!("{}-admin", self.cluster)
     }
 
+    /// The Secret with the CA's key and all tokens of users. No pod mounts it.
+    pub fn keys_secret(&self) -> String {
+        format!("{}-keys", self.cluster)
+    }
+
+    /// The Secret with the folder of the nodes.
+    pub fn node_secret(&self) -> String {
+        format!("{}-node", self.cluster)
+    }
+
+    /// The Secret that the applications of one user mount.
+    pub fn user_secret(&self, user: &str) -> String {
+        format!("{}-user-{user}", self.cluster)
+    }
+
+    /// The host of the Service for clients.
+    pub fn client_host(&self) -> String {
+        format!("{}.{}.svc", self.cluster, self.namespace)
+    }
+
+    /// The hosts by which clients may dial the cluster or one of its nodes.
+    pub fn hosts(&self) -> Vec<String> {
+        let whole = [self.client_host(), format!("*.{}.{}.svc", self.nodes_service(), self.namespace)];
+        let whole = whole.into_iter().flat_map(|host| [format!("{host}.cluster.local"), host]);
+        [self.cluster.clone(), format!("{}.{}", self.cluster, self.namespace)].into_iter().chain(whole).collect()
+    }
+
     /// The name of a node, which is also the name of its pod.
     pub fn node(&self, ordinal: u32) -> String {
         format!("{}-{ordinal}", self.cluster)
@@ -113,7 +144,7 @@ impl Names {
     /// The addresses that the status shows to clients.
     pub fn endpoints(&self, replicas: u32) -> Endpoints {
         let all = |port| (0..replicas).map(|ordinal| self.address(&self.node(ordinal), port)).collect();
-        let client = format!("{}.{}.svc:{CLIENT_PORT}", self.cluster, self.namespace);
+        let client = format!("{}:{CLIENT_PORT}", self.client_host());
         Endpoints { client, nodes: all(CLIENT_PORT), admin: all(ADMIN_PORT) }
     }
 

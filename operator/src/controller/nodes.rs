@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use driftkv_admin::{AdminEndpoint, Error, ask_within};
-use driftkv_client::{AdminAs, Caller, Connector, TERM_METADATA};
+use driftkv_client::{AdminAs, Caller, Connector, Credentials, TERM_METADATA};
 use driftkv_proto::v1::{
     ApplyFaultsRequest, BootstrapReply, BootstrapRequest, ClearFaultsRequest, EditLayoutReply, EditLayoutRequest,
     FaultStatus, GetFaultsRequest, GetLayoutRequest, HoldRequest, Layout, LeadRequest, MeetRequest, RestoreRequest,
@@ -45,6 +45,15 @@ pub enum FaultsError {
     Fenced(String),
 }
 
+/// How nodes that speak TLS are reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trust {
+    /// The CAs of the cluster, as PEM.
+    pub ca: String,
+    /// Whether a node without TLS is asked in clear text.
+    pub may_fall_back: bool,
+}
+
 /// The tokens and the term with which nodes are asked. Clones share what they learn.
 #[derive(Clone, Debug, Default)]
 pub struct Speaker {
@@ -52,13 +61,25 @@ pub struct Speaker {
     pub tokens: Tokens,
     /// The term for this cluster.
     pub term: ClusterTerm,
+    /// `None`: nodes are asked in clear text.
+    pub trust: Option<Trust>,
     needed_older: Arc<AtomicBool>,
 }
 
 impl Speaker {
     /// Asks nodes with these tokens, in this term.
     pub fn new(tokens: Tokens, term: ClusterTerm) -> Speaker {
-        Speaker { tokens, term, needed_older: Arc::default() }
+        Speaker { tokens, term, trust: None, needed_older: Arc::default() }
+    }
+
+    /// The same speaker, for a cluster that may speak TLS.
+    pub fn trusting(self, trust: Option<Trust>) -> Speaker {
+        Speaker { trust, ..self }
+    }
+
+    /// Records which of the tokens a node has accepted. The newest one has the age 0.
+    pub fn note_accepted(&self, age: usize) {
+        self.needed_older.fetch_or(age > 0, Ordering::Relaxed);
     }
 
     /// Whether any node accepted only a token that is not the newest.
@@ -80,6 +101,8 @@ pub trait NodeAdmin: Send + Sync {
     fn spoken_to_by(&self, speaker: &Speaker) -> Arc<dyn NodeAdmin>;
     /// The status of the node at `address` (`host:port`).
     async fn status(&self, address: &str) -> Result<StatusReply, NodeError>;
+    /// Whether the node answers that it does not accept this admin token.
+    async fn refuses(&self, address: &str, token: &str) -> bool;
     /// The layout that the node holds, with version 0 if it has none.
     async fn layout(&self, address: &str) -> Result<Layout, NodeError>;
     /// Gives the node its first layout. Sending the same layout again is harmless.
@@ -117,6 +140,17 @@ impl Grpc {
         Grpc { connector, speaker: Speaker::default() }
     }
 
+    fn endpoint(&self, address: &str, caller: Caller) -> Result<AdminEndpoint, Failure> {
+        let mut connector = self.connector.clone().with_caller(caller);
+        if let Some(Trust { ca, may_fall_back }) = &self.speaker.trust {
+            let credentials =
+                Credentials::new(ca, None).map_err(|error| Failure::bad(format!("{address}: {error}")))?;
+            connector =
+                connector.with_credentials(if *may_fall_back { credentials.or_clear_text() } else { credentials });
+        }
+        Ok(AdminEndpoint::new(&connector, address, address))
+    }
+
     /// Asks with each known token, the newest first, until the node accepts one.
     async fn ask<T, F>(&self, address: &str, term: Option<u64>, ask: impl Fn(AdminAs) -> F) -> Result<T, Failure>
     where
@@ -124,7 +158,7 @@ impl Grpc {
     {
         let mut refused = None;
         for (age, caller) in self.speaker.callers().into_iter().enumerate() {
-            let node = AdminEndpoint::new(&self.connector.clone().with_caller(caller.in_term(term)), address, address);
+            let node = self.endpoint(address, caller.in_term(term))?;
             let answer = match ask_within(&node, ANSWER_MAX, &ask).await {
                 Ok(reply) => Ok(reply),
                 Err(Error::Call { status, .. }) if status.code() == Code::Unauthenticated => {
@@ -137,7 +171,7 @@ impl Grpc {
                 }
                 Err(error) => return Err(Failure::bad(error.to_string())),
             };
-            self.speaker.needed_older.fetch_or(age > 0, Ordering::Relaxed);
+            self.speaker.note_accepted(age);
             return answer;
         }
         Err(refused.map_or_else(
@@ -193,6 +227,13 @@ impl NodeAdmin for Grpc {
 
     async fn status(&self, address: &str) -> Result<StatusReply, NodeError> {
         Ok(self.ask(address, None, |mut admin| async move { admin.status(StatusRequest {}).await }).await?)
+    }
+
+    async fn refuses(&self, address: &str, token: &str) -> bool {
+        let Ok(Ok(node)) = Caller::with_token(token).map(|caller| self.endpoint(address, caller)) else { return false };
+        let ask = |mut admin: AdminAs| async move { admin.status(StatusRequest {}).await };
+        let answer = ask_within(&node, ANSWER_MAX, &ask).await;
+        matches!(answer, Err(Error::Call { status, .. }) if status.code() == Code::Unauthenticated)
     }
 
     async fn layout(&self, address: &str) -> Result<Layout, NodeError> {

@@ -178,6 +178,16 @@ pub async fn observe(
     Ok(observed)
 }
 
+/// Reads only the StatefulSet, its pods and their nodes, for a pass in which [`observe`] has failed or did not run.
+pub async fn glance(client: &Client, admin: &dyn NodeAdmin, names: &Names) -> Result<Observed, Error> {
+    let (kind, name) = (Kind::StatefulSet, &names.cluster);
+    let set = call_opt(&format!("get {kind} {name}"), api(client, names, kind).get(name)).await?;
+    let mut observed = Observed::default();
+    observed.objects.extend(set.and_then(|set| found(names, kind, set)));
+    observe_nodes(client, admin, names, &mut observed).await?;
+    Ok(observed)
+}
+
 /// Reads what replacing volumes needs to know, if a person has asked for that.
 async fn kept(
     client: &Client,

@@ -123,6 +123,28 @@ reasons! {
     Forbidden,
     /// The operator cannot read the KVCluster, or refuses one of its templates.
     InvalidSpec,
+    /// All nodes demand TLS and a token.
+    Closed,
+    /// The cluster has no TLS and no users.
+    Open,
+    /// Some pods speak no TLS yet.
+    Closing,
+    /// The spec has opened the cluster, but pods still speak TLS.
+    Opening,
+    /// All nodes speak TLS, but callers need no token.
+    TokensOptional,
+    /// Some nodes have not confirmed the newest certificates and rights.
+    AwaitingNodes,
+    /// A node does not use all of its certificates and rights. The message says why.
+    FolderProblem,
+    /// There is a new CA, and the old one is still trusted.
+    ReplacingCa,
+    /// The cluster is closed, but nodes still accept the admin token from before.
+    RotatingAdminToken,
+    /// The Secret with the keys is lost or damaged. Nothing was changed.
+    KeysGone,
+    /// The cluster is closed, but its spec has no `security`. It stays closed.
+    SecurityDropped,
     /// An object was created.
     Created,
     /// An object was updated, because it differed from what the spec asks for.

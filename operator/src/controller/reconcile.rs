@@ -32,10 +32,11 @@ use super::metrics::Metrics;
 use super::names::{MANAGER, Names};
 use super::newest::Newest;
 use super::nodes::{NodeAdmin, Speaker};
-use super::observe::{Known, Observed, look_for, observe};
+use super::observe::{Known, Observed, glance, look_for, observe};
 use super::plan::{self, Inputs, with_error};
 use super::resources::{Defaults, Shape, Wanted, draft};
-use super::review::review;
+use super::review::{Objection, review};
+use super::security::{Outcome, Security};
 use super::terms::Terms;
 use super::token;
 use super::traces::{Phases, Traces};
@@ -157,13 +158,27 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
 async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut Phases) -> Result<Action, Error> {
     let names = Names::new(&cluster);
     let mut done = Vec::new();
-    let prepared = prepare(context, &mut cluster, &mut done, phases).await;
+    let (mut ready, security, has_token) = prepare(context, &cluster, phases).await;
+    let admin = Arc::clone(&ready.admin);
+    let observed = async {
+        has_token?;
+        // Order: the experiment comes before everything else that nodes are asked, because a node that it
+        // paused would delay those answers.
+        ready.again = phases.time("chaos", chaos::pass(context, admin.as_ref(), &mut cluster, &mut done)).await?;
+        phases.time("observe", look(context, admin.as_ref(), &cluster)).await
+    };
+    let observed = observed.await;
     let cluster = &cluster;
+    let secured = secure(context, admin.as_ref(), cluster, security, observed.as_ref().ok(), &mut done);
+    let secured = phases.time("security", secured).await;
     let before = cluster.status.clone().unwrap_or_default();
-    let (mut status, outcome) = match prepared {
-        Ok(ready) => pass(context, cluster, &names, &before, &ready, &mut done, phases).await,
+    let (mut status, mut outcome) = match observed {
+        Ok(observed) => pass(context, cluster, observed, &secured, &ready, &mut done, phases).await,
         Err(error) => failed(cluster, &before, before.clone(), error),
     };
+    if let Some(error) = secured.tell(cluster, &mut status, Timestamp::now()).filter(|_| outcome.is_ok()) {
+        (status, outcome) = failed(cluster, &before, status, error);
+    }
     status.fit(&before);
     done.extend(transitions(&before.conditions, &status.conditions));
     let desired = if cluster.spec.asleep { 0 } else { cluster.spec.replicas };
@@ -187,23 +202,38 @@ struct Ready {
     again: Option<Duration>,
 }
 
-/// Gets the tokens for the nodes, and then carries the experiment on.
-///
-/// Order: the experiment comes before everything else that nodes are asked, because a node that it
-/// paused would delay those answers.
-async fn prepare(
-    context: &Context,
-    cluster: &mut KVCluster,
-    done: &mut Vec<Happening>,
-    phases: &mut Phases,
-) -> Result<Ready, Error> {
+/// Gets the tokens and the CA for the nodes. Without its tokens, a pass takes only the step of security.
+async fn prepare(context: &Context, cluster: &KVCluster, phases: &mut Phases) -> (Ready, Security, Result<(), Error>) {
     let is_paused = super::names::pause(cluster).is_some();
-    let tokens = phases.time("token", token::ensure(&context.client, cluster, !is_paused)).await?;
+    let (secret, has_token) = match phases.time("token", token::ensure(&context.client, cluster, !is_paused)).await {
+        Ok(secret) => (secret, Ok(())),
+        Err(error) => (None, Err(error)),
+    };
+    let tokens = secret.as_ref().map(token::tokens);
+    let security = Security::read(&context.client, cluster, secret).await;
+    let trust = security.trust(cluster);
+    // If the cluster has a CA that is not known now, its token must not travel in clear text instead.
+    let has_ca = cluster.status.as_ref().is_some_and(|status| status.ca_generation.is_some());
+    let tokens = tokens.filter(|_| trust.is_some() || !has_ca).unwrap_or_default();
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let speaker = Speaker::new(tokens, context.terms.of(uid, &context.term));
-    let admin = context.admin.spoken_to_by(&speaker);
-    let again = phases.time("chaos", chaos::pass(context, admin.as_ref(), cluster, done)).await?;
-    Ok(Ready { admin, speaker, again })
+    let speaker = Speaker::new(tokens, context.terms.of(uid, &context.term)).trusting(trust);
+    (Ready { admin: context.admin.spoken_to_by(&speaker), speaker, again: None }, security, has_token)
+}
+
+/// Takes the step of security, with as much as can be known of the nodes.
+async fn secure(
+    context: &Context,
+    admin: &dyn NodeAdmin,
+    cluster: &KVCluster,
+    security: Security,
+    observed: Option<&Observed>,
+    done: &mut Vec<Happening>,
+) -> Outcome {
+    let glanced = match observed.is_none() && security.needs_nodes(cluster) {
+        true => glance(&context.client, admin, &Names::new(cluster)).await.ok(),
+        false => None,
+    };
+    security.step(&context.client, cluster, admin, observed.or(glanced.as_ref()), done).await
 }
 
 fn failed(
@@ -219,17 +249,18 @@ fn failed(
 async fn pass(
     context: &Context,
     cluster: &KVCluster,
-    names: &Names,
-    before: &KVClusterStatus,
+    mut observed: Observed,
+    secured: &Outcome,
     ready: &Ready,
     done: &mut Vec<Happening>,
     phases: &mut Phases,
 ) -> (KVClusterStatus, Result<Action, Error>) {
+    let (names, before) = (&Names::new(cluster), &cluster.status.clone().unwrap_or_default());
     let failed = |status, error| failed(cluster, before, status, error);
     let (client, admin) = (&context.client, ready.admin.as_ref());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let (wanted, mut observed) = match phases.time("observe", look(context, admin, cluster, names)).await {
-        Ok(seen) => seen,
+    let wanted = match want(context, cluster, &mut observed, secured).await {
+        Ok(wanted) => wanted,
         Err(error) => return failed(before.clone(), error),
     };
     let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now: Timestamp::now() };
@@ -251,41 +282,54 @@ async fn pass(
         backup::claim_copies(client, &inputs, &plan).await?;
         apply::apply(client, admin, names, &mut plan, done).await?;
         context.metrics.tell_backups(names, backup::pass(client, admin, &inputs, &mut plan, done).await?);
-        let tokens = &ready.speaker.tokens;
-        let do_all_answer = observed.nodes.len() == inputs.replicas() as usize;
-        if tokens.are_several() && do_all_answer && !ready.speaker.needed_older() && !inputs.is_paused() {
-            token::retire(client, names, tokens).await?;
-        }
         Ok(())
     };
-    match phases.time("apply", acts).await {
+    let mut outcome = phases.time("apply", acts).await;
+    let tokens = &ready.speaker.tokens;
+    let do_all_answer = observed.nodes.len() == inputs.replicas() as usize;
+    if tokens.are_several() && do_all_answer && !ready.speaker.needed_older() && !inputs.is_paused() {
+        outcome = outcome.and(token::retire(client, cluster, tokens).await);
+    }
+    match outcome {
         Ok(()) => {
-            let requeue = ready.again.map_or(plan.requeue, |again| again.min(plan.requeue));
+            let requeue = ready.again.into_iter().chain(secured.again).fold(plan.requeue, Duration::min);
             (plan.status, Ok(Action::requeue(requeue)))
         }
         Err(error) => failed(plan.status, error),
     }
 }
 
-/// Returns the objects as they should be now, and what exists.
-async fn look(
-    context: &Context,
-    admin: &dyn NodeAdmin,
-    cluster: &KVCluster,
-    names: &Names,
-) -> Result<(Vec<Wanted>, Observed), Error> {
+/// Returns what exists.
+async fn look(context: &Context, admin: &dyn NodeAdmin, cluster: &KVCluster) -> Result<Observed, Error> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let known = Known { machines: context.homes.of(uid), ..Known::of(cluster) };
-    let (first, _) = draft(cluster, &context.defaults, Shape::new(cluster.spec.replicas))?;
-    let mut observed = observe(&context.client, admin, cluster, &first, known).await?;
-    let shape = plan::shape(cluster, names, &observed);
-    let shape = plan::rest(cluster, names, &observed, shape, Timestamp::now());
-    let (wanted, objections) = draft(cluster, &context.defaults, shape)?;
+    let (first, _) = draft(cluster, &context.defaults, Shape::of(&cluster.spec))?;
+    observe(&context.client, admin, cluster, &first, known).await
+}
+
+/// Returns the objects as they should be now, and adds to `observed` what concerns them.
+async fn want(
+    context: &Context,
+    cluster: &KVCluster,
+    observed: &mut Observed,
+    secured: &Outcome,
+) -> Result<Vec<Wanted>, Error> {
+    let names = &Names::new(cluster);
+    let shape = plan::shape(cluster, names, observed);
+    let shape = Shape { has_folder: secured.has_folder.unwrap_or(shape.has_folder), ..shape };
+    let shape = plan::rest(cluster, names, observed, shape, Timestamp::now());
+    let (wanted, mut objections) = draft(cluster, &context.defaults, shape)?;
+    // The first pods wait for their folder, because a Secret of its name may be somebody else's.
+    let is_new = cluster.status.as_ref().is_none_or(|status| status.layout_version == 0)
+        && observed.object(Kind::StatefulSet, &names.cluster).is_none();
+    let error = secured.error.as_ref().filter(|_| is_new && shape.has_folder && secured.has_folder.is_none());
+    let set = wanted.iter().find(|wanted| wanted.kind == Kind::StatefulSet);
+    objections.extend(set.zip(error).map(|(set, error)| Objection::new(set, error.reason(), error.to_string())));
     observed.objections = objections;
     if let Some(config) = wanted.iter().find(|wanted| wanted.kind == Kind::ConfigMap) {
-        look_for(&context.client, names, config, &mut observed).await?;
+        look_for(&context.client, names, config, observed).await?;
     }
-    Ok((wanted, observed))
+    Ok(wanted)
 }
 
 /// Writes `status` by server-side apply, so that fields which are no longer set disappear.

@@ -5,6 +5,7 @@
 //! Not here: whether an object must be written (`plan/drift.rs`).
 
 mod config;
+mod folder;
 mod network;
 mod statefulset;
 mod templates;
@@ -23,9 +24,10 @@ use super::names::{ANNOTATION_APPLIED, Names};
 use super::reason::Reason;
 use super::review::Objection;
 use crate::crd::KVCluster;
-use crate::spec::Optional;
+use crate::spec::{KVClusterSpec, Optional};
 
 pub use config::{config_name, config_text};
+pub use folder::{FOLDER, has_folder};
 
 /// An object as it should be.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,12 +70,20 @@ pub struct Shape {
     pub is_shedding: bool,
     /// Whether a replacement still lacks data. Its pod is ready, but it is no whole copy.
     pub is_healing: bool,
+    /// Whether pods mount the folder with certificates and rights. They keep it for a while after the spec has
+    /// opened the cluster.
+    pub has_folder: bool,
 }
 
 impl Shape {
-    /// The shape of a new cluster.
+    /// The shape of a new cluster with this spec.
+    pub fn of(spec: &KVClusterSpec) -> Shape {
+        Shape { has_folder: spec.wants_keys(), ..Shape::new(spec.replicas) }
+    }
+
+    /// The shape of a new, open cluster.
     pub fn new(pods: u32) -> Shape {
-        Shape { pods, founders: pods, is_shedding: false, is_healing: false }
+        Shape { pods, founders: pods, is_shedding: false, is_healing: false, has_folder: false }
     }
 }
 
@@ -81,7 +91,7 @@ impl Shape {
 ///
 /// Errors: a template changes what it must not.
 pub fn build(cluster: &KVCluster, defaults: &Defaults) -> Result<Vec<Wanted>, Error> {
-    build_in(cluster, defaults, Shape::new(cluster.spec.replicas))
+    build_in(cluster, defaults, Shape::of(&cluster.spec))
 }
 
 /// Like [`build`], for a cluster that has this shape.
@@ -128,12 +138,12 @@ fn kind_of(optional: Optional) -> Kind {
 /// The objects without the templates of the user.
 fn plain(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<[(Kind, Value); 8], serde_json::Error> {
     let names = Names::new(cluster);
-    let config = config::map(&cluster.spec, &names, shape.founders);
+    let config = config::map(&cluster.spec, &names, shape);
     Ok([
         (Kind::ServiceAccount, serde_json::to_value(network::service_account(&names))?),
         (Kind::ConfigMap, serde_json::to_value(config)?),
-        (Kind::Service, serde_json::to_value(network::nodes_service(&names))?),
-        (Kind::Service, serde_json::to_value(network::client_service(&names))?),
+        (Kind::Service, serde_json::to_value(network::nodes_service(&names, shape.has_folder))?),
+        (Kind::Service, serde_json::to_value(network::client_service(&names, shape.has_folder))?),
         (Kind::NetworkPolicy, serde_json::to_value(network::policy(&names, cluster.spec.allow_faults))?),
         (Kind::PodDisruptionBudget, serde_json::to_value(network::disruption_budget(&names))?),
         (Kind::ServiceMonitor, network::monitor(&names, &defaults.monitor_labels)),

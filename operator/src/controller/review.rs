@@ -25,7 +25,7 @@ pub struct Objection {
     pub kind: Kind,
     /// The name of the object.
     pub name: String,
-    /// `InvalidSpec`, `ApplyRejected` or `FieldDropped`.
+    /// `InvalidSpec`, `ApplyRejected` or `FieldDropped`, or why the first pods have no folder.
     pub reason: Reason,
     /// The message, which names the field.
     pub words: String,

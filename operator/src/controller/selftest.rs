@@ -1,5 +1,6 @@
-//! `driftkv-operator selftest`, which `helm test` runs. It creates a KVCluster of three nodes,
-//! waits until it is Ready, writes and reads through quorums, and deletes it with its data.
+//! `driftkv-operator selftest`, which `helm test` runs. It creates a closed KVCluster of three nodes,
+//! waits until it is Ready and Secured, writes and reads through quorums with the Secret of its user, and deletes
+//! it with its data.
 //! Invariants:
 //! - It touches only a KVCluster that a selftest made.
 //! - It deletes only volumes that belong to such a KVCluster. It refuses to start if volumes of
@@ -13,7 +14,8 @@
 
 use std::time::Duration;
 
-use driftkv_client::Connector;
+use driftkv_client::{Connector, Credentials};
+use driftkv_proto::security::folder::{CA, HOST, PORT, TOKEN};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::api::{Api, DeleteParams, ListParams, PostParams, Preconditions};
 use kube::{Client, ResourceExt};
@@ -23,6 +25,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::args::Selftest;
 use super::error::{Error, call, call_opt};
 use super::names::{LABEL_CLUSTER, Names};
+use super::security::SECURED;
+use super::security::secrets::{self, Secrets};
 use crate::crd::{KVCluster, KVClusterStatus};
 
 mod requests;
@@ -32,6 +36,8 @@ mod tests;
 /// Marks the KVCluster of a selftest, so that no other is taken for one.
 pub const LABEL_SELFTEST: &str = "driftkv.io/selftest";
 const NODES: u32 = 3;
+/// The user that a cluster has if its spec names none.
+const USER: &str = "app";
 /// How long to wait before looking again.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 /// How long deleting everything may take. Pods end within 20 s, and a busy Kubernetes needs some
@@ -73,6 +79,7 @@ pub enum Failure {
 /// The namespace and the name of the KVCluster, with access to its objects.
 struct Site<'a> {
     args: &'a Selftest,
+    client: Client,
     names: Names,
     clusters: Api<KVCluster>,
     pods: Api<Pod>,
@@ -85,6 +92,7 @@ struct Site<'a> {
 pub async fn run(client: Client, args: &Selftest, stop: impl Future<Output = ()>) -> Result<(), Failure> {
     let site = Site {
         args,
+        client: client.clone(),
         names: Names { cluster: args.name.clone(), namespace: args.namespace.clone() },
         clusters: Api::namespaced(client.clone(), &args.namespace),
         pods: Api::namespaced(client.clone(), &args.namespace),
@@ -111,23 +119,38 @@ impl Site<'_> {
     async fn steps(&self, deadline: Instant) -> Result<(), Failure> {
         let began = Instant::now();
         let what = format!("create KVCluster {}", self.args.name);
-        call(&what, self.clusters.create(&PostParams::default(), &wanted(self.args)?)).await?;
+        let cluster = call(&what, self.clusters.create(&PostParams::default(), &wanted(self.args)?)).await?;
         say(format!("created KVCluster {}/{} with {NODES} nodes", self.args.namespace, self.args.name));
         self.ready(deadline).await?;
         say(format!("Ready after {:.1} s", began.elapsed().as_secs_f64()));
-        let address = self.names.endpoints(NODES).client;
+        let (address, connector) = self.access(&cluster).await?;
         let left = deadline.saturating_duration_since(Instant::now());
-        requests::through_quorums(&Connector::default(), &address, left).await.map_err(Failure::Request)?;
+        requests::through_quorums(&connector, &address, left).await.map_err(Failure::Request)?;
         say(format!("{address} took writes with W=2 and answered reads with R=2"));
+        requests::as_stranger(&address, left).await.map_err(Failure::Request)?;
+        say("it refused a caller without TLS and token");
         Ok(())
     }
 
-    /// Waits until the cluster is Ready. Errors: at the deadline, what its status and its pods say.
+    /// The address and the credentials in the user's Secret.
+    async fn access(&self, cluster: &KVCluster) -> Result<(String, Connector), Failure> {
+        let name = self.names.user_secret(USER);
+        let secret = Secrets::of(&self.client, cluster).get(&name).await?;
+        let file = |key: &str| {
+            let text = secret.as_ref().and_then(|secret| secrets::text(secret, key));
+            text.ok_or_else(|| Failure::Request(format!("there is no Secret {name} with {key}")))
+        };
+        let credentials = Credentials::new(file(CA)?, Some(file(TOKEN)?));
+        let credentials = credentials.map_err(|error| Failure::Request(format!("Secret {name}: {error}")))?;
+        Ok((format!("{}:{}", file(HOST)?, file(PORT)?), Connector::default().with_credentials(credentials)))
+    }
+
+    /// Waits until the cluster is Ready and Secured. Errors: at the deadline, what its status and its pods say.
     async fn ready(&self, deadline: Instant) -> Result<(), Failure> {
         let mut told = String::new();
         loop {
             let cluster = call("read the KVCluster", self.clusters.get(&self.args.name)).await?;
-            if is_ready(&cluster) {
+            if is_ready(&cluster) && is_true(&cluster, SECURED) {
                 return Ok(());
             }
             let now = conditions(cluster.status.as_ref());
@@ -218,7 +241,7 @@ fn wanted(args: &Selftest) -> Result<KVCluster, Error> {
     let spec = json!({
         "replicas": NODES, "partitions": 64, "image": args.image,
         "storage": {"size": args.storage_size, "className": args.storage_class},
-        "pods": args.pods,
+        "pods": args.pods, "security": {"mode": "Required"},
         "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"memory": "512Mi"}},
     });
     let spec = serde_json::from_value(spec).map_err(|error| Error::Unreadable {
@@ -231,11 +254,12 @@ fn wanted(args: &Selftest) -> Result<KVCluster, Error> {
 }
 
 fn is_ready(cluster: &KVCluster) -> bool {
-    let status = cluster.status.as_ref();
-    let is_current = status.map(|status| status.observed_generation) == cluster.metadata.generation;
-    let is_true =
-        |status: &KVClusterStatus| status.conditions.iter().any(|of| of.type_ == "Ready" && of.status == "True");
-    is_current && status.is_some_and(is_true)
+    let is_current = cluster.status.as_ref().map(|status| status.observed_generation) == cluster.metadata.generation;
+    is_current && is_true(cluster, "Ready")
+}
+
+fn is_true(cluster: &KVCluster, kind: &str) -> bool {
+    cluster.status.iter().flat_map(|status| &status.conditions).any(|of| of.type_ == kind && of.status == "True")
 }
 
 /// The conditions that say why the cluster is not Ready.

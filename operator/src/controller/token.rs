@@ -5,23 +5,25 @@
 //! So nobody is locked out, and no node restarts.
 //! Invariants: a Secret that is as it should be is not written. A Secret that is not ours is not
 //! touched. No token appears in logs or messages.
-//! Not here: how nodes check tokens (`node/src/api/admin/gate.rs`).
+//! Not here: what a closed cluster adds (`token/closing.rs`), and how nodes check tokens (`node/src/api/admin/gate.rs`).
 
 use std::fmt;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{Api, PostParams};
 use kube::{Client, Resource, ResourceExt};
 
-use super::error::{Error, call, call_opt};
-use super::names::{ANNOTATION_ROTATE, ANNOTATION_ROTATED, LABEL_CLUSTER, MANAGER, Names};
+use super::error::Error;
+use super::names::{ANNOTATION_ROTATE, ANNOTATION_ROTATED, Names};
 use super::plan::hex;
+use super::security::secrets::{self, Secrets, Write};
 use crate::crd::KVCluster;
 
+mod closing;
 #[cfg(test)]
 mod tests;
+
+pub use closing::{Closing, dropped_after_closing, follow, is_rotated, trust};
 
 const TOKEN: &str = "token";
 /// The key that nodes see as a file.
@@ -65,56 +67,49 @@ impl Tokens {
 
 /// What to do with the Secret.
 enum Step {
-    Keep(Tokens),
+    Keep,
     Create,
     Replace(Box<Secret>),
     NotOurs,
 }
 
-/// Returns the tokens of `cluster`.
+/// Returns the Secret of `cluster`, if it has one.
 ///
 /// If `may_write`, it also creates the Secret if there is none, and starts a rotation that was
 /// asked for.
-pub async fn ensure(client: &Client, cluster: &KVCluster, may_write: bool) -> Result<Tokens, Error> {
+pub async fn ensure(client: &Client, cluster: &KVCluster, may_write: bool) -> Result<Option<Secret>, Error> {
     let names = Names::new(cluster);
-    let (api, name) = (secrets(client, &names), names.admin_secret());
-    let what = format!("get Secret {name}");
-    let found = call_opt(&what, api.get(&name)).await?;
-    let known = found.as_ref().map(tokens).unwrap_or_default();
-    let post = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    let replaced = match decide(cluster, found, fresh) {
-        Step::Keep(tokens) => return Ok(tokens),
+    let (secrets, name) = (Secrets::of(client, cluster), names.admin_secret());
+    let found = secrets.get(&name).await?;
+    let replaced = match decide(cluster, found.clone(), fresh) {
+        Step::Keep => return Ok(found),
         Step::NotOurs => return Err(Error::NameTaken { what: format!("Secret {name}") }),
-        _ if !may_write => return Ok(known),
+        _ if !may_write => return Ok(found),
         Step::Create => None,
         // `None`: the Secret belonged to an earlier KVCluster of this name, and Kubernetes has
         // deleted it since it was read.
-        Step::Replace(secret) => call_opt(&format!("write Secret {name}"), api.replace(&name, &post, &secret)).await?,
+        Step::Replace(secret) => secrets.replace(&secret).await?,
     };
     let written = match replaced {
-        Some(secret) => secret,
-        None => call(&format!("make Secret {name}"), api.create(&post, &first(cluster, fresh()))).await?,
+        None => secrets.write(&Write::Create(first(cluster, fresh()))).await?,
+        replaced => replaced,
     };
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, secret = %name, "a new admin token, or its Secret, was written");
-    Ok(tokens(&written))
+    Ok(written)
 }
 
 /// Removes all tokens but the newest, unless the Secret has changed.
-pub async fn retire(client: &Client, names: &Names, known: &Tokens) -> Result<(), Error> {
-    let (api, name) = (secrets(client, names), names.admin_secret());
-    let Some(mut secret) = call_opt(&format!("get Secret {name}"), api.get(&name)).await? else { return Ok(()) };
+pub async fn retire(client: &Client, cluster: &KVCluster, known: &Tokens) -> Result<(), Error> {
+    let names = Names::new(cluster);
+    let (secrets, name) = (Secrets::of(client, cluster), names.admin_secret());
+    let Some(mut secret) = secrets.get(&name).await? else { return Ok(()) };
     let Some(newest) = known.0.first().filter(|_| tokens(&secret) == *known) else { return Ok(()) };
     fill(&mut secret, &Tokens(vec![newest.clone()]));
-    let post = PostParams { field_manager: Some(MANAGER.to_owned()), ..PostParams::default() };
-    if call_opt(&format!("write Secret {name}"), api.replace(&name, &post, &secret)).await?.is_none() {
+    if secrets.replace(&secret).await?.is_none() {
         return Ok(());
     }
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, secret = %name, "every node takes the new admin token; older ones are dropped");
     Ok(())
-}
-
-fn secrets(client: &Client, names: &Names) -> Api<Secret> {
-    Api::namespaced(client.clone(), &names.namespace)
 }
 
 fn bytes(text: &str) -> ByteString {
@@ -122,12 +117,11 @@ fn bytes(text: &str) -> ByteString {
 }
 
 fn text<'a>(secret: &'a Secret, key: &str) -> &'a str {
-    let value = secret.data.as_ref().and_then(|data| data.get(key));
-    value.and_then(|value| std::str::from_utf8(&value.0).ok()).unwrap_or_default().trim()
+    secrets::text(secret, key).unwrap_or_default().trim()
 }
 
 /// The tokens in the Secret. A `token` that somebody wrote by hand counts as the newest.
-fn tokens(secret: &Secret) -> Tokens {
+pub fn tokens(secret: &Secret) -> Tokens {
     let (said, accepted) = (text(secret, TOKEN), text(secret, ACCEPTED));
     let by_hand = Some(said).filter(|said| !accepted.lines().any(|line| line.trim() == *said));
     let mut all: Vec<String> = Vec::new();
@@ -151,15 +145,7 @@ fn fresh() -> String {
 
 /// The first Secret of a cluster.
 fn first(cluster: &KVCluster, token: String) -> Secret {
-    let names = Names::new(cluster);
-    let metadata = ObjectMeta {
-        name: Some(names.admin_secret()),
-        namespace: Some(names.namespace.clone()),
-        labels: Some(names.labels()),
-        owner_references: Some(cluster.controller_owner_ref(&()).into_iter().collect()),
-        ..ObjectMeta::default()
-    };
-    let mut secret = Secret { metadata, type_: Some("Opaque".to_owned()), ..Secret::default() };
+    let mut secret = secrets::empty(cluster, &Names::new(cluster).admin_secret());
     fill(&mut secret, &Tokens(vec![token]));
     secret
 }
@@ -167,8 +153,7 @@ fn first(cluster: &KVCluster, token: String) -> Secret {
 fn decide(cluster: &KVCluster, found: Option<Secret>, fresh: impl FnOnce() -> String) -> Step {
     let names = Names::new(cluster);
     let Some(mut secret) = found else { return Step::Create };
-    let label = |key: &str| secret.labels().get(key).map(String::as_str);
-    if label("app.kubernetes.io/managed-by") != Some(MANAGER) || label(LABEL_CLUSTER) != Some(&names.cluster) {
+    if !secrets::is_ours(&names, &secret) {
         return Step::NotOurs;
     }
     let mut wanted = tokens(&secret);
@@ -185,7 +170,7 @@ fn decide(cluster: &KVCluster, found: Option<Secret>, fresh: impl FnOnce() -> St
     let is_known = wanted.0.iter().any(|token| token == text(&secret, TOKEN));
     let is_right = is_known && text(&secret, ACCEPTED).lines().eq(wanted.0.iter());
     if is_right && is_owned && !is_asked {
-        return Step::Keep(wanted);
+        return Step::Keep;
     }
     secret.metadata.owner_references = Some(owner.into_iter().collect());
     if let Some(asked) = asked {

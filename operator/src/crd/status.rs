@@ -40,6 +40,7 @@ pub struct KVClusterStatus {
     /// - Progressing: something is under way.
     /// - Degraded: something is wrong.
     /// - Ready: all of the spec is true now.
+    /// - Secured: all nodes demand TLS and a token. It has no effect on Ready.
     /// - AtRisk: the loss of one machine would cost a quorum. It has no effect on Ready.
     /// - ChaosActive: faults are being injected. It exists once an experiment was requested.
     /// - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
@@ -70,6 +71,10 @@ pub struct KVClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub volume_size: Option<String>,
+    /// The generation of the cluster's CA. A higher `spec.security.caGeneration` replaces it.
+    /// It is absent while the cluster is open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_generation: Option<u32>,
     /// The last experiment that the annotation `chaos.driftkv.io/experiment` started.
     /// Unlike the rest of the status, the operator cannot compute it again if it is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,11 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
 use super::words::{
-    is_class, is_domain, is_duration, is_endpoint, is_image, is_key, is_label, is_schedule, is_share, is_size, is_value,
+    is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern, is_schedule,
+    is_share, is_size, is_value,
 };
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
-use crate::spec::{BackupsSpec, Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, Toleration, TracingSpec};
+use crate::spec::{
+    BackupsSpec, Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, SecuritySpec, Toleration, TracingSpec,
+    UserSpec,
+};
 
 /// How a manifest says what `--ttl never` says.
 pub(super) const NO_TTL: &str = "leave the field out if values should never expire";
@@ -21,6 +25,10 @@ const NAME_MAX: usize = 253;
 /// The most entries of each list and map for the pods.
 const ENTRIES_MAX: usize = 16;
 const ZONES_MAX: usize = 1024;
+const USERS_MAX: usize = 64;
+/// The most names of a certificate, and the most buckets in each list of a user.
+const TEXTS_MAX: usize = 32;
+const TOKENS_MAX: usize = 4;
 
 /// One sentence for each broken rule, which starts with the field.
 pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String> {
@@ -39,6 +47,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     problems.text("spec.reapAfter", spec.reap_after.as_deref(), 24, is_duration, duration);
     problems.storage(spec);
     problems.backups(spec.backups.as_ref());
+    problems.security(spec.security.as_ref());
     problems.reserved(spec.limits.disk_bytes_reserved);
     problems.zones(&spec.zones);
     let image = "a reference such as registry.example/driftkv:1.2.3, without spaces, 1 to 1024 characters";
@@ -115,6 +124,38 @@ impl Problems {
         let allowed = "a time in the five fields of cron, such as '30 2 * * *', or a word such as @daily";
         self.text("spec.backups.schedule", Some(schedule), 200, is_schedule, allowed);
         self.check((1..=1_000).contains(keep), || format!("spec.backups.keep is {keep}; allowed is 1 to 1000"));
+    }
+
+    fn security(&mut self, security: Option<&SecuritySpec>) {
+        let Some(SecuritySpec { mode: _, users, names, ca_generation, external_secret }) = security else { return };
+        self.count("spec.security.users", users.len(), USERS_MAX);
+        let mut seen = BTreeSet::new();
+        for user in users {
+            self.check(seen.insert(&user.name), || format!("spec.security.users has {:?} twice", user.name));
+            self.user(user);
+        }
+        self.count("spec.security.names", names.len(), TEXTS_MAX);
+        let allowed = "a host name in small letters, such as kv.example.com or *.example.com, or an IP address";
+        names.iter().for_each(|name| self.text("spec.security.names", Some(name), NAME_MAX, is_host, allowed));
+        self.check(*ca_generation > 0, || "spec.security.caGeneration is 0; allowed is 1 or more".to_owned());
+        let allowed = "the name of a Secret (a-z and 0-9, with - and . only in between)";
+        self.text("spec.security.externalSecret", external_secret.as_deref(), NAME_MAX, is_domain, allowed);
+    }
+
+    fn user(&mut self, UserSpec { name, read, write, tokens }: &UserSpec) {
+        let allowed = "a name of a-z and 0-9, with - only in between, 1 to 63 characters";
+        self.text("spec.security.users.name", Some(name), 63, is_label, allowed);
+        let field = |field: &str| format!("spec.security.users[{}].{field}", name.escape_debug());
+        for (field, buckets) in [(field("read"), read), (field("write"), write)] {
+            self.count(&field, buckets.len(), TEXTS_MAX);
+            let allowed = "a bucket of 1 to 128 characters, with * only at its end, as in orders-*";
+            buckets.iter().for_each(|bucket| self.text(&field, Some(bucket), 128, is_pattern, allowed));
+        }
+        let numbers: BTreeSet<&u32> = tokens.iter().filter(|number| **number > 0).collect();
+        self.check((1..=TOKENS_MAX).contains(&tokens.len()) && numbers.len() == tokens.len(), || {
+            let field = field("tokens");
+            format!("{field} is {tokens:?}; allowed are 1 to {TOKENS_MAX} different numbers above 0, such as [1, 2]")
+        });
     }
 
     fn reserved(&mut self, bytes: Option<u64>) {

@@ -31,6 +31,19 @@ pub(super) fn is_domain(text: &str) -> bool {
     text.split('.').all(is_label)
 }
 
+/// A host or an IP address for a certificate. Kubernetes takes no IPv4 address in the form of IPv6.
+pub(super) fn is_host(text: &str) -> bool {
+    let name = text.strip_prefix("*.").unwrap_or(text);
+    let is_last_a_word = name.rsplit('.').next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_lowercase()));
+    let is_name = is_last_a_word && name.split('.').all(|label| label.len() <= 63 && is_label(label));
+    is_name || text.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.to_canonical() == ip)
+}
+
+/// A bucket, or the beginning of buckets followed by `*`.
+pub(super) fn is_pattern(text: &str) -> bool {
+    !text.strip_suffix('*').unwrap_or(text).contains('*')
+}
+
 /// The key of a label or a taint.
 pub(super) fn is_key(text: &str) -> bool {
     let (domain, name) = text.split_once('/').map_or((None, text), |(domain, name)| (Some(domain), name));

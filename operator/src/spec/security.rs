@@ -1,7 +1,11 @@
 //! `spec.security`: whether a cluster is closed, and who may use it.
+//! Its lists are atomic. Server-side apply would merge any other list with its default, and so keep a user or a
+//! token that the manifest does not name.
 
 #[cfg(feature = "crd")]
 use kube::KubeSchema;
+#[cfg(feature = "crd")]
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 /// TLS, and users with rights to buckets.
@@ -15,16 +19,35 @@ pub struct SecuritySpec {
     /// Who may use the cluster, at most 64. Each gets the Secret `CLUSTER-user-NAME`.
     /// The default is one user `app`, who may write every bucket.
     #[serde(default = "users")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 64)),
+        x_kube(validation = Rule::new("self.all(user, self.exists_one(other, other.name == user.name))")
+            .message("security.users has a name twice"))
+    )]
     pub users: Vec<UserSpec>,
-    /// More host names or IP addresses for the nodes' certificate.
+    /// More host names or IP addresses for the nodes' certificate, at most 32.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "hosts"))]
     pub names: Vec<String>,
     /// Raise it to replace the CA, which also revokes the nodes' key. The default is 1.
     #[serde(default = "first")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(range(min = 1, max = 4294967295u32)),
+        x_kube(validation = Rule::new("self >= oldSelf")
+            .message("security.caGeneration cannot fall, because a replaced CA is gone"))
+    )]
     pub ca_generation: u32,
     /// A Secret of the type kubernetes.io/tls, such as one of cert-manager.
     /// The client port shows its certificate to callers who ask for a name that the nodes' own one lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 253)),
+        x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')")
+            .message("security.externalSecret must be the name of a Secret (a-z and 0-9, with - and . only in between)"))
+    )]
     pub external_secret: Option<String>,
 }
 
@@ -49,16 +72,30 @@ pub enum SecurityMode {
 #[cfg_attr(feature = "crd", derive(KubeSchema))]
 pub struct UserSpec {
     /// The name, of a-z, 0-9 and -.
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 63)),
+        x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')")
+            .message("the name of a user must have only a-z and 0-9, with - only in between, because its Secret is named after it"))
+    )]
     pub name: String,
     /// The buckets that it may read. Listing all buckets needs `*`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "buckets"))]
     pub read: Vec<String>,
     /// The buckets that it may write and read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "buckets"))]
     pub write: Vec<String>,
-    /// The numbers of its valid tokens. The default is [1].
+    /// The numbers of its valid tokens, one to four. The default is [1].
     /// Its Secret gets the highest one when all nodes accept that. A token whose number is removed is revoked.
     #[serde(default = "tokens")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 4), inner(range(min = 1, max = 4294967295u32))),
+        x_kube(validation = Rule::new("self.all(number, self.exists_one(other, other == number))")
+            .message("the tokens of a user have a number twice"))
+    )]
     pub tokens: Vec<u32>,
 }
 
@@ -67,6 +104,37 @@ impl Default for SecuritySpec {
         let mode = SecurityMode::default();
         SecuritySpec { mode, users: users(), names: Vec::new(), ca_generation: first(), external_secret: None }
     }
+}
+
+/// The rule that one spec is not open while the other has the mode `Required`.
+#[cfg(feature = "crd")]
+pub(super) fn no_leap(open: &str, closed: &str) -> kube::core::Rule {
+    let is_not_open = format!("has({open}.security) && {open}.security.mode != 'Disabled'");
+    let rule = format!("({is_not_open}) || !has({closed}.security) || {closed}.security.mode != 'Required'");
+    kube::core::Rule::new(rule).field_path(".security")
+}
+
+#[cfg(feature = "crd")]
+fn buckets(_: &mut SchemaGenerator) -> Schema {
+    texts(128, "self.matches('^[^*]*[*]?$')", "a bucket may have * only at its end, as in orders-*")
+}
+
+#[cfg(feature = "crd")]
+fn hosts(_: &mut SchemaGenerator) -> Schema {
+    let rule = "isIP(self) || self.matches('^([*][.])?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?[.])*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$')";
+    texts(253, rule, "security.names must be host names in small letters, such as kv.example.com, or IP addresses")
+}
+
+/// The schema of at most 32 texts that each obey `rule`.
+#[cfg(feature = "crd")]
+fn texts(length_max: u32, rule: &str, message: &str) -> Schema {
+    json_schema!({
+        "type": "array", "maxItems": 32,
+        "items": {
+            "type": "string", "minLength": 1, "maxLength": length_max,
+            "x-kubernetes-validations": [{"rule": rule, "message": message}]
+        }
+    })
 }
 
 fn users() -> Vec<UserSpec> {

@@ -269,6 +269,10 @@ impl NodeAdmin for Admin {
         self.0.ask("status", address, || self.0.nodes.status(address)).await
     }
 
+    async fn refuses(&self, _: &str, _: &str) -> bool {
+        true
+    }
+
     async fn layout(&self, address: &str) -> Result<Layout, NodeError> {
         self.0.ask("layout", address, || self.0.nodes.layout(address)).await
     }

@@ -1,4 +1,4 @@
-{{- /* `helm test`: a KVCluster of three nodes is made, written to and read from through quorums, and deleted with its data. */ -}}
+{{- /* `helm test`: a closed KVCluster of three nodes is made, written to and read from through quorums, and deleted with its data. */ -}}
 {{- $namespace := include "driftkv.testNamespace" . }}
 {{- $cluster := include "driftkv.testCluster" . }}
 {{- $name := printf "%s-test" (include "driftkv.name" . | trunc 58 | trimSuffix "-") }}
@@ -29,6 +29,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [{{ $cluster }}-user-app]
+  verbs: [get]
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   resourceNames: [data-{{ $cluster }}-0, data-{{ $cluster }}-1, data-{{ $cluster }}-2]

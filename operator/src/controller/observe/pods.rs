@@ -9,6 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt};
 
 use super::super::names::{LABEL_ZONE, Names};
+use super::super::resources::FOLDER;
 use super::news::{News, about};
 
 /// The annotation that `kubectl rollout restart` puts into the template of the pods.
@@ -37,6 +38,10 @@ pub struct PodView {
     pub machine: Option<String>,
     /// The zone in the pod's own label.
     pub zone_label: Option<String>,
+    /// Whether the container of the node runs.
+    pub is_running: bool,
+    /// Whether the pod mounts the folder of a cluster with keys.
+    pub has_folder: bool,
     /// Whether the pod is ready.
     pub is_ready: bool,
     /// Whether the pod has been unready for longer than a start takes.
@@ -66,6 +71,7 @@ pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -
     let holds = |kind: &str| status.conditions.iter().flatten().any(|c| c.type_ == kind && c.status == "True");
     let unready = status.conditions.iter().flatten().find(|c| c.type_ == "Ready" && c.status != "True");
     let is_running = status.phase.as_deref() == Some("Running");
+    let node = status.container_statuses.iter().flatten().find(|container| container.name == NODE);
     let view = PodView {
         ordinal,
         uid: pod.uid().unwrap_or_default(),
@@ -74,6 +80,8 @@ pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -
         ip: status.pod_ip.clone().filter(|_| is_running),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         zone_label: pod.labels().get(LABEL_ZONE).cloned(),
+        is_running: node.map_or(is_running, |node| node.state.as_ref().is_some_and(|state| state.running.is_some())),
+        has_folder: pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).any(|volume| volume.name == FOLDER),
         is_ready: holds("Ready"),
         is_late: unready.is_some_and(|condition| is_old(condition, now)),
         is_deleting: pod.metadata.deletion_timestamp.is_some(),

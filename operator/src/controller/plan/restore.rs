@@ -45,6 +45,13 @@ pub fn copied(inputs: &Inputs<'_>, backup: &str, unclaimed: &[u32], copies: &Sna
         return Err(format!("this namespace has no VolumeSnapshot {}, nor any other of that backup", name(backup, 0)));
     };
     check_settings(inputs, first, copies)?;
+    let mode = first.spec.as_ref().and_then(|spec| spec.get("security")?.get("mode"));
+    if mode.is_some_and(|mode| mode == "Required") && !spec.wants_keys() {
+        return Err("its cluster was closed, and nodes refuse to serve such data without TLS. Delete this KVCluster, \
+                    which has no data, and create it with spec.security. To open the data, set spec.security.mode to \
+                    Optional instead, and to Disabled after the restore"
+            .to_owned());
+    }
     if let Some(size) = size_above(copies, &spec.storage.size) {
         return Err(format!("its volumes need {size}. Set spec.storage.size to {size} or more"));
     }

@@ -9,9 +9,9 @@ use driftkv_proto::v1::Layout;
 use serde_json::Value;
 
 use crate::controller::kind::Kind;
-use crate::controller::names::Names;
-use crate::controller::observe::Observed;
-use crate::controller::resources::{Shape, config_name};
+use crate::controller::names::{Names, pause};
+use crate::controller::observe::{Found, Observed};
+use crate::controller::resources::{Shape, config_name, has_folder};
 use crate::crd::KVCluster;
 use crate::spec::KVClusterSpec;
 
@@ -48,6 +48,17 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
         founders: was_formed.then(|| founders(spec, names, observed)).flatten().unwrap_or(spec.replicas),
         is_shedding: running > pods && sheds,
         is_healing: layout.map_or(was_healing, |layout| layout.moves.iter().any(|slot| slot.from == 0)),
+        has_folder: keeps_folder(cluster, set, observed),
+    }
+}
+
+/// Whether pods have the folder, unless the step of `security` says otherwise.
+fn keeps_folder(cluster: &KVCluster, set: Option<&Found>, observed: &Observed) -> bool {
+    let had_keys = cluster.status.as_ref().is_some_and(|last| last.ca_generation.is_some());
+    match set {
+        // A paused cluster is not changed, but its status says whether it differs from its spec.
+        Some(set) => has_folder(&set.body) || (pause(cluster).is_some() && cluster.spec.wants_keys()),
+        None => cluster.spec.wants_keys() || had_keys || observed.pods.values().any(|pod| pod.has_folder),
     }
 }
 
@@ -81,6 +92,10 @@ fn founders(spec: &KVClusterSpec, names: &Names, observed: &Observed) -> Option<
             count.filter(|count| *count >= spec.replication_factor)
         }
         // Somebody deleted the ConfigMap, but its name has a hash of the number.
-        None => used.and_then(|used| (1..=REPLICAS_MAX).find(|count| config_name(spec, names, *count) == used)),
+        None => {
+            let has_folder = set.is_some_and(|set| has_folder(&set.body));
+            let name = |count: &u32| config_name(spec, names, Shape { has_folder, ..Shape::new(*count) });
+            used.and_then(|used| (1..=REPLICAS_MAX).find(|count| name(count) == used))
+        }
     }
 }

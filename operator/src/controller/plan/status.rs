@@ -20,6 +20,7 @@ use crate::controller::error::Error;
 use crate::controller::kind::Kind;
 use crate::controller::names::pause;
 use crate::controller::reason::Reason;
+use crate::controller::security::SECURED;
 use crate::crd::{KVCluster, KVClusterStatus, NodeStatus, Phase};
 
 /// The type of the condition that reports experiments.
@@ -78,6 +79,7 @@ pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, claims: Vec<Claim>) ->
         cluster_id: layout.map(|layout| hex(&layout.cluster_id)).or(last.cluster_id),
         zones_from: from.or(last.zones_from),
         volume_size: volumes::smallest(inputs),
+        ca_generation: last.ca_generation,
         chaos: last.chaos,
         observed_generation: inputs.cluster.metadata.generation.unwrap_or_default(),
     }
@@ -338,7 +340,8 @@ pub fn with_error(
         |condition: &Condition| condition.type_ == "Available" && condition.observed_generation == generation;
     let available = status.conditions.iter().find(|condition| is_current(condition)).cloned();
     let available = available.unwrap_or_else(|| set("Available", "Unknown"));
-    let others = carried(&status.conditions, generation);
+    let mut others = carried(&status.conditions, generation);
+    others.extend(status.conditions.iter().find(|condition| condition.type_ == SECURED).cloned());
     status.conditions = vec![available, set("Progressing", "True"), set("Degraded", "True"), set("Ready", "False")];
     status.conditions.extend(others);
     if matches!(

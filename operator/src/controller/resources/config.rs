@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::names::Names;
-use super::hash;
+use super::{Shape, folder, hash};
 use crate::spec::{KVClusterSpec, LimitsSpec};
 
 /// The key in the ConfigMap, which is also the name of the file.
@@ -17,13 +17,13 @@ pub(super) const FILE: &str = "node.yaml";
 
 /// The settings that all nodes share. What differs between nodes is in their environment.
 pub fn config_text(spec: &KVClusterSpec) -> String {
-    text(spec, spec.replicas)
+    text(spec, Shape::of(spec))
 }
 
-fn text(spec: &KVClusterSpec, founders: u32) -> String {
+fn text(spec: &KVClusterSpec, shape: Shape) -> String {
     let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max, disk_bytes_reserved } = spec.limits;
     let settings = [
-        ("replicas", founders.to_string()),
+        ("replicas", shape.founders.to_string()),
         ("partitions", spec.partitions.to_string()),
         ("replication-factor", spec.replication_factor.to_string()),
         ("read-quorum", spec.read_quorum.to_string()),
@@ -52,18 +52,20 @@ fn text(spec: &KVClusterSpec, founders: u32) -> String {
         .chain(spec.default_ttl.clone().map(|ttl| ("default-ttl", ttl)))
         .chain(spec.reap_after.clone().map(|time| ("reap-after", time)))
         .chain(tracing)
+        // An older image refuses this key. It would ignore a variable, and run open.
+        .chain(shape.has_folder.then(|| ("security-dir", folder::DIRECTORY.to_owned())))
         .map(|(key, value)| format!("{key}: {value}\n"))
         .collect()
 }
 
-/// `NAME-config-HASH`, for a cluster that was bootstrapped with so many nodes.
-pub fn config_name(spec: &KVClusterSpec, names: &Names, founders: u32) -> String {
-    format!("{}-config-{:.8}", names.cluster, hash(text(spec, founders).as_bytes()))
+/// `NAME-config-HASH`, for a cluster of this shape.
+pub fn config_name(spec: &KVClusterSpec, names: &Names, shape: Shape) -> String {
+    format!("{}-config-{:.8}", names.cluster, hash(text(spec, shape).as_bytes()))
 }
 
 /// The ConfigMap with the settings.
-pub(super) fn map(spec: &KVClusterSpec, names: &Names, founders: u32) -> ConfigMap {
-    let (name, text) = (config_name(spec, names, founders), text(spec, founders));
+pub(super) fn map(spec: &KVClusterSpec, names: &Names, shape: Shape) -> ConfigMap {
+    let (name, text) = (config_name(spec, names, shape), text(spec, shape));
     ConfigMap {
         metadata: ObjectMeta { name: Some(name), ..ObjectMeta::default() },
         immutable: Some(true),

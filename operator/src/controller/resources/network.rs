@@ -28,13 +28,15 @@ fn meta(name: String) -> ObjectMeta {
     ObjectMeta { name: Some(name), ..ObjectMeta::default() }
 }
 
-fn service(name: String, names: &Names, ports: &[(&str, u16)], headless: bool) -> Service {
+fn service(name: String, names: &Names, ports: &[(&str, u16)], headless: bool, speaks_tls: bool) -> Service {
+    // Gateways and meshes would take TLS for broken HTTP/2 in clear text.
+    let grpc = (!speaks_tls).then_some("kubernetes.io/h2c");
     let port = |(name, port): &(&str, u16)| ServicePort {
         name: Some((*name).to_owned()),
         port: i32::from(*port),
         target_port: Some(IntOrString::String((*name).to_owned())),
         protocol: Some("TCP".to_owned()),
-        app_protocol: Some(if *name == "metrics" { "http" } else { "kubernetes.io/h2c" }.to_owned()),
+        app_protocol: if *name == "metrics" { Some("http") } else { grpc }.map(str::to_owned),
         ..ServicePort::default()
     };
     let spec = ServiceSpec {
@@ -48,15 +50,15 @@ fn service(name: String, names: &Names, ports: &[(&str, u16)], headless: bool) -
 }
 
 /// The headless Service, which gives each node a DNS name.
-pub(super) fn nodes_service(names: &Names) -> Service {
-    let mut service = service(names.nodes_service(), names, &PORTS, true);
+pub(super) fn nodes_service(names: &Names, speaks_tls: bool) -> Service {
+    let mut service = service(names.nodes_service(), names, &PORTS, true, speaks_tls);
     service.metadata.labels = Some([(LABEL_SERVICE.to_owned(), "nodes".to_owned())].into());
     service
 }
 
 /// The Service for clients.
-pub(super) fn client_service(names: &Names) -> Service {
-    service(names.cluster.clone(), names, &PORTS[..1], false)
+pub(super) fn client_service(names: &Names, speaks_tls: bool) -> Service {
+    service(names.cluster.clone(), names, &PORTS[..1], false, speaks_tls)
 }
 
 /// Restricts who may connect to each port.

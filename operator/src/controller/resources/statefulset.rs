@@ -22,7 +22,7 @@ use super::super::names::{CLAIM, LABEL_ZONE, Names};
 use super::super::token::ACCEPTED;
 use super::config::{FILE, config_name};
 use super::network::PORTS;
-use super::{Defaults, Shape};
+use super::{Defaults, Shape, folder};
 use crate::crd::KVCluster;
 use crate::spec::{PodsSpec, StorageSpec};
 
@@ -49,11 +49,12 @@ const READY: &str = "driftkv.v1.Kv";
 
 /// Builds the StatefulSet of `cluster`.
 pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaults, shape: Shape) -> StatefulSet {
-    let config = config_name(&cluster.spec, names, shape.founders);
+    let config = config_name(&cluster.spec, names, shape);
     let image = cluster.spec.image.as_ref().unwrap_or(&defaults.image);
     let user = defaults.fixed_user.then_some(USER);
     let selector = LabelSelector { match_labels: Some(names.selector()), ..LabelSelector::default() };
     let PodsSpec { image_pull_secrets, node_selector, tolerations, priority_class_name } = &cluster.spec.pods;
+    let folder = shape.has_folder.then(|| folder::volume(&cluster.spec, names, TOKEN_MODE));
     let pod = PodSpec {
         image_pull_secrets: some(image_pull_secrets.iter().map(Into::into).collect()),
         node_selector: Some(node_selector.clone()).filter(|labels| !labels.is_empty()),
@@ -75,8 +76,8 @@ pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaul
         topology_spread_constraints: Some(
             [LABEL_ZONE, "kubernetes.io/hostname"].map(|key| spread(key, &selector)).into(),
         ),
-        containers: vec![container(cluster, names, image)],
-        volumes: Some(vec![config_volume(&config), token_volume(names)]),
+        containers: vec![container(cluster, names, image, shape.has_folder)],
+        volumes: Some([config_volume(&config), token_volume(names)].into_iter().chain(folder).collect()),
         ..PodSpec::default()
     };
     let template = PodTemplateSpec {
@@ -164,7 +165,7 @@ fn claim(names: &Names, storage: &StorageSpec) -> PersistentVolumeClaim {
     }
 }
 
-fn container(cluster: &KVCluster, names: &Names, image: &str) -> Container {
+fn container(cluster: &KVCluster, names: &Names, image: &str, has_folder: bool) -> Container {
     let port = |(name, port): (&str, u16)| ContainerPort {
         name: Some(name.to_owned()),
         container_port: i32::from(port),
@@ -177,6 +178,11 @@ fn container(cluster: &KVCluster, names: &Names, image: &str) -> Container {
         read_only: read_only.then_some(true),
         ..VolumeMount::default()
     };
+    let mounts =
+        [mount("config", CONFIG_DIR, true), mount("admin-token", TOKEN_DIR, true), mount(CLAIM, VOLUME_DIR, false)];
+    let folder = has_folder.then(|| mount(folder::FOLDER, folder::DIRECTORY, true));
+    // Strangers can crowd the client port, where a probe is one of them. The NetworkPolicy guards the admin port.
+    let ready_port = if has_folder { ADMIN_PORT } else { CLIENT_PORT };
     Container {
         name: "node".to_owned(),
         image: Some(image.to_owned()),
@@ -185,16 +191,12 @@ fn container(cluster: &KVCluster, names: &Names, image: &str) -> Container {
         env: Some(environment(names).into_iter().chain(restore(cluster, names)).collect()),
         ports: Some(PORTS.map(port).into()),
         resources: cluster.spec.resources.as_ref().map(Into::into),
-        volume_mounts: Some(vec![
-            mount("config", CONFIG_DIR, true),
-            mount("admin-token", TOKEN_DIR, true),
-            mount(CLAIM, VOLUME_DIR, false),
-        ]),
+        volume_mounts: Some(mounts.into_iter().chain(folder).collect()),
         // Order: the liveness probe starts only after the startup probe has succeeded. Reading a
         // large journal may take minutes, and must not count as a failure.
         startup_probe: Some(probe(i32::from(ADMIN_PORT), ALIVE, 1, 5, 600)),
         liveness_probe: Some(probe(i32::from(ADMIN_PORT), ALIVE, 10, 5, 6)),
-        readiness_probe: Some(probe(i32::from(CLIENT_PORT), READY, 2, 2, 3)),
+        readiness_probe: Some(probe(i32::from(ready_port), READY, 2, 2, 3)),
         lifecycle: Some(Lifecycle {
             pre_stop: Some(LifecycleHandler {
                 sleep: Some(SleepAction { seconds: PRE_STOP_S }),

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use driftkv_client::{Client, Connector, GetOptions, PutOptions};
-use driftkv_proto::v1::GetReply;
+use driftkv_proto::v1::{ErrorCode, GetReply};
 
 const BUCKET: &str = "selftest";
 const KEYS: u32 = 20;
@@ -23,6 +23,16 @@ pub(super) async fn through_quorums(connector: &Connector, address: &str, within
         one(&client, &format!("key-{number}"), within).await?;
     }
     Ok(())
+}
+
+/// Errors: the cluster does not refuse a read in clear text.
+pub(super) async fn as_stranger(address: &str, within: Duration) -> Result<(), String> {
+    let client = Connector::default().client([address]).map_err(|error| format!("{address}: {error}"))?;
+    match client.get(BUCKET, "key-0", GetOptions { timeout: Some(within), ..GetOptions::default() }).await {
+        Err(error) if error.code == ErrorCode::Unauthenticated => Ok(()),
+        Err(error) => Err(format!("a get without a token failed, but was not refused: {error}")),
+        Ok(_) => Err("a get without TLS and token was answered, although the mode is Required".to_owned()),
+    }
 }
 
 async fn one(client: &Client, key: &str, within: Duration) -> Result<(), String> {

@@ -1,0 +1,355 @@
+//! Keeps the Secrets of a cluster with `spec.security`, and reports the condition `Secured`.
+//!
+//! Invariants:
+//! - The other Secrets follow from `CLUSTER-keys`. They are read before the keys are written, and written after.
+//!   Every write names the version that was read, so an operator with old keys changes nothing.
+//! - Every pass takes this step, even if it could observe nothing. A failure here stops no other step.
+//! - A Secret that is not ours is not touched, and one that is as it should be is not written.
+//!
+//! Reading order: `seen` (what pods and nodes show), `course` (which keys are next), `secrets` (how they are
+//! stored), `verdict` (what the status says).
+//! Not here: the keys themselves (`keys.rs`), and the admin token (`token`).
+
+mod course;
+pub(super) mod secrets;
+mod seen;
+#[cfg(test)]
+mod tests;
+mod verdict;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use driftkv_proto::security::folder::{CERTIFICATE, Files};
+use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::Timestamp;
+use kube::{Client, ResourceExt};
+
+use super::error::Error;
+use super::events::Happening;
+use super::names::{ANNOTATION_FORMER_USERS, Names, pause};
+use super::nodes::{NodeAdmin, Trust};
+use super::observe::{Observed, at};
+use super::plan::{MOVING, condition};
+use super::reason::Reason;
+use super::token::{self, Closing};
+use crate::crd::{KVCluster, KVClusterStatus, Phase};
+use crate::keys::{KEYS_FILE, Keys};
+use crate::spec::SecurityMode;
+use course::{Course, Stored};
+use secrets::{Secrets, Write};
+use seen::Seen;
+use verdict::Verdict;
+
+/// The type of the condition that says whether the cluster is closed.
+pub const SECURED: &str = "Secured";
+/// When to ask nodes again that have yet to confirm something.
+const AWAITING: Duration = Duration::from_secs(3);
+/// How many Secrets of users are read at a time.
+const READS_MAX: usize = 8;
+
+/// The Secrets that a pass needs before it can ask nodes.
+pub struct Security {
+    /// `CLUSTER-keys`, unless it could not be read.
+    keys: Result<Option<Secret>, Error>,
+    admin: Option<Secret>,
+}
+
+/// What came of the step.
+#[derive(Default)]
+pub struct Outcome {
+    /// Whether pods should have the folder. `None`: they stay as they are.
+    pub has_folder: Option<bool>,
+    /// The first thing that went wrong.
+    pub error: Option<Error>,
+    /// When the next step may be due.
+    pub again: Option<Duration>,
+    /// What the status remembers from now on.
+    ca_generation: Option<u32>,
+    /// `None`: the error says it.
+    verdict: Option<Verdict>,
+}
+
+/// One step over one cluster.
+struct Step<'a> {
+    cluster: &'a KVCluster,
+    names: Names,
+    secrets: Secrets<'a>,
+    nodes: &'a dyn NodeAdmin,
+    /// `None`: pods and nodes could not be observed.
+    seen: Option<Seen<'a>>,
+    done: &'a mut Vec<Happening>,
+    outcome: Outcome,
+}
+
+impl Security {
+    /// Reads the keys. `admin`: the Secret with the admin token, if it is known.
+    pub async fn read(client: &Client, cluster: &KVCluster, admin: Option<Secret>) -> Security {
+        Security { keys: Secrets::of(client, cluster).get(&Names::new(cluster).keys_secret()).await, admin }
+    }
+
+    /// How nodes are reached. `None`: in clear text.
+    pub fn trust(&self, cluster: &KVCluster) -> Option<Trust> {
+        course::trust(&self.stored(cluster), self.admin.as_ref().and_then(token::trust))
+    }
+
+    /// Whether the cluster has keys or asks for some, so that the step needs to know its nodes.
+    pub fn needs_nodes(&self, cluster: &KVCluster) -> bool {
+        cluster.spec.wants_keys() || matches!(self.stored(cluster), Stored::Keys(_))
+    }
+
+    fn stored(&self, cluster: &KVCluster) -> Stored {
+        Stored::of(cluster, self.keys.as_ref().ok().and_then(Option::as_ref))
+    }
+
+    /// Takes the keys one step towards the spec, and writes the Secrets that follow from them.
+    pub async fn step(
+        self,
+        client: &Client,
+        cluster: &KVCluster,
+        nodes: &dyn NodeAdmin,
+        observed: Option<&Observed>,
+        done: &mut Vec<Happening>,
+    ) -> Outcome {
+        let seen = observed.map(|observed| Seen::of(cluster, observed));
+        let outcome = Outcome { ca_generation: course::remembered(cluster), ..Outcome::default() };
+        let (names, secrets) = (Names::new(cluster), Secrets::of(client, cluster));
+        let mut step = Step { cluster, names, secrets, nodes, seen, done, outcome };
+        if let Err(error) = step.take(self).await {
+            step.fail(error);
+        }
+        step.outcome
+    }
+}
+
+impl Step<'_> {
+    async fn take(&mut self, security: Security) -> Result<(), Error> {
+        let stored = security.stored(self.cluster);
+        let (found, admin) = (security.keys?, security.admin);
+        let now = Timestamp::now().as_second().unsigned_abs();
+        match course::next(self.cluster, &stored, self.seen.as_ref(), now)? {
+            Course::Open => {
+                self.report(None, verdict::open());
+                self.share(admin, None).await.map(drop)
+            }
+            Course::Wait => {
+                self.outcome.verdict = Some(verdict::waiting(self.cluster));
+                Ok(())
+            }
+            Course::Gone { ca_generation, why } => {
+                self.outcome.ca_generation = Some(ca_generation);
+                Err(Error::Declined { reason: Reason::KeysGone, why })
+            }
+            Course::Renew(keys) => self.renew(found, &keys, admin.as_ref(), now).await,
+            Course::Follow(keys) => self.follow(found, &stored, &keys, admin, now).await,
+            Course::Forget(keys) => self.forget(found, &keys, admin).await,
+        }
+    }
+
+    /// Stores keys that differ only in their certificate, and gives that to the nodes.
+    async fn renew(
+        &mut self,
+        found: Option<Secret>,
+        keys: &Keys,
+        admin: Option<&Secret>,
+        now: u64,
+    ) -> Result<(), Error> {
+        let (name, files) = (self.names.node_secret(), keys.node_files());
+        let node = self.secrets.get(&name).await?;
+        let has_it = node.as_ref().is_some_and(|node| secrets::text(node, CERTIFICATE) == files.get(CERTIFICATE));
+        let write = self.secrets.change(&self.names.keys_secret(), found.as_ref(), &stored_files(keys))?;
+        let is_due = found.as_ref().and_then(|found| secrets::text(found, KEYS_FILE)) != Some(&keys.to_text());
+        if is_due || !has_it {
+            self.commit(write, found).await?;
+            self.write(self.secrets.change(&name, node.as_ref(), &files)?).await?;
+        }
+        self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin, now));
+        course::refuse_dropped(self.cluster, keys)
+    }
+
+    async fn follow(
+        &mut self,
+        found: Option<Secret>,
+        stored: &Stored,
+        keys: &Keys,
+        admin: Option<Secret>,
+        now: u64,
+    ) -> Result<(), Error> {
+        let name = self.names.node_secret();
+        let node = self.secrets.get(&name).await?;
+        let (node, is_node_right) = match self.secrets.change(&name, node.as_ref(), &keys.node_files()) {
+            Ok(write) => (write, true),
+            Err(error) => (self.fail(error), false),
+        };
+        let (users, former) = self.users(keys, known_users(found.as_ref(), stored)).await;
+        let closing = self.closing(keys, admin.as_ref()).await;
+        let is_admin_due = admin.as_ref().zip(closing.as_ref()).is_some_and(|(admin, closing)| closing.changes(admin));
+        let write = self.secrets.change_keys(found.as_ref(), &stored_files(keys), &former)?;
+        if write.is_some() || node.is_some() || !users.is_empty() || is_admin_due {
+            self.commit(write, found).await?;
+        }
+        self.remember(Some(keys));
+        let is_node_right = self.attempt(node).await && is_node_right;
+        self.outcome.has_folder = is_node_right.then_some(keys.mode() != SecurityMode::Disabled);
+        for write in users {
+            self.attempt(Some(write)).await;
+        }
+        let admin = if closing.is_some() { self.share(admin, closing).await? } else { admin };
+        self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
+        Ok(())
+    }
+
+    /// Deletes the Secrets of a cluster that is open again.
+    ///
+    /// Order: the keys go last, because only they name the others.
+    async fn forget(&mut self, found: Option<Secret>, keys: &Keys, admin: Option<Secret>) -> Result<(), Error> {
+        let users = known_users(found.as_ref(), &Stored::Keys(Box::new(keys.clone())));
+        let mut doomed = Vec::new();
+        for name in users.iter().map(|user| self.names.user_secret(user)).chain([self.names.node_secret()]) {
+            doomed.extend(self.secrets.removal(self.secrets.get(&name).await?));
+        }
+        let found = self.commit(None, found).await?;
+        self.report(None, verdict::open());
+        self.outcome.has_folder = Some(false);
+        self.share(admin, None).await?;
+        for write in doomed.into_iter().chain(self.secrets.removal(found)) {
+            self.write(Some(write)).await?;
+        }
+        Ok(())
+    }
+
+    /// The writes that the Secrets of users need, and the former users whose Secrets may still exist.
+    ///
+    /// A Secret that cannot be read or is not ours holds up no other one.
+    async fn users(&mut self, keys: &Keys, known: BTreeSet<String>) -> (Vec<Write>, BTreeSet<String>) {
+        let files = keys.user_files(&self.names.client_host(), CLIENT_PORT);
+        let present: BTreeSet<String> = course::users(keys).into_iter().map(|user| user.name).collect();
+        let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
+        let (secrets, names) = (&self.secrets, &self.names);
+        let read = |user: String| async move { (secrets.get(&names.user_secret(&user)).await, user) };
+        let found: Vec<_> = stream::iter(all).map(read).buffered(READS_MAX).collect().await;
+        let (mut writes, mut former) = (Vec::new(), BTreeSet::new());
+        for (found, user) in found {
+            let write = found.and_then(|found| match files.get(&user) {
+                Some(files) => self.secrets.change(&self.names.user_secret(&user), found.as_ref(), files),
+                None => Ok(self.secrets.removal(found)),
+            });
+            if !present.contains(&user) && !matches!(write, Ok(None)) {
+                former.insert(user);
+            }
+            writes.extend(write.unwrap_or_else(|error| self.fail(error)));
+        }
+        (writes, former)
+    }
+
+    /// What the admin Secret needs to know. `None`: that depends on pods which could not be observed.
+    async fn closing(&self, keys: &Keys, admin: Option<&Secret>) -> Option<Closing> {
+        let seen = self.seen.as_ref()?;
+        let mut closing = course::closing(self.cluster, keys, seen);
+        if let Some(exposed) = admin.and_then(token::dropped_after_closing).filter(|_| closing.is_confirmed) {
+            let ips = seen.running().filter_map(|pod| pod.ip.as_ref());
+            let addresses: Vec<String> = ips.map(|ip| at(ip, ADMIN_PORT)).collect();
+            let answers = join_all(addresses.iter().map(|address| self.nodes.refuses(address, exposed))).await;
+            closing.is_old_token_refused = answers.into_iter().all(|refuses| refuses);
+        }
+        Some(closing)
+    }
+
+    /// Gives the admin Secret the CA, or takes it away. Returns the Secret as it is then.
+    async fn share(&mut self, admin: Option<Secret>, closing: Option<Closing>) -> Result<Option<Secret>, Error> {
+        let Some(admin) = admin.filter(|_| pause(self.cluster).is_none()) else { return Ok(None) };
+        let wanted = token::follow(admin.clone(), closing.as_ref());
+        if wanted == admin { Ok(Some(admin)) } else { self.write(Some(Write::Replace(wanted))).await }
+    }
+
+    /// Writes the keys. If they have not changed, the API server only confirms that they are the newest.
+    async fn commit(&mut self, write: Option<Write>, found: Option<Secret>) -> Result<Option<Secret>, Error> {
+        match (write, found) {
+            (None, Some(found)) => self.secrets.write(&Write::Replace(found)).await,
+            (write, _) => self.write(write).await,
+        }
+    }
+
+    async fn write(&mut self, write: Option<Write>) -> Result<Option<Secret>, Error> {
+        let Some(write) = write else { return Ok(None) };
+        let written = self.secrets.write(&write).await?;
+        let happening = write.happening();
+        tracing::info!(cluster = %self.names.cluster, namespace = %self.names.namespace, words = %happening.note, "security");
+        self.done.push(happening);
+        self.outcome.again = Some(MOVING);
+        Ok(written)
+    }
+
+    /// Returns whether the write succeeded. The step goes on either way.
+    async fn attempt(&mut self, write: Option<Write>) -> bool {
+        self.write(write).await.map_err(|error| self.fail(error)).is_ok()
+    }
+
+    /// Keeps the first error. There is nothing to write after it.
+    fn fail(&mut self, error: Error) -> Option<Write> {
+        self.outcome.error.get_or_insert(error);
+        None
+    }
+
+    fn remember(&mut self, keys: Option<&Keys>) {
+        let keys = keys.filter(|keys| keys.mode() != SecurityMode::Disabled);
+        self.outcome.ca_generation = keys.map(Keys::ca_generation);
+    }
+
+    fn report(&mut self, keys: Option<&Keys>, verdict: Verdict) {
+        self.remember(keys);
+        self.outcome.again = self.outcome.again.or(verdict.is_waiting.then_some(AWAITING));
+        self.outcome.verdict = Some(verdict);
+    }
+}
+
+impl Outcome {
+    /// Writes the outcome into `status`. Returns the error if it should fail the pass, because trying again helps.
+    ///
+    /// Any other error needs a person. It makes the cluster Degraded, but must not slow down its passes.
+    pub fn tell(self, cluster: &KVCluster, status: &mut KVClusterStatus, now: Timestamp) -> Option<Error> {
+        let last = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+        let set = |status: &mut KVClusterStatus, kind: &str, value: &str, reason: Reason, words: &str| {
+            let new = condition(last, cluster.metadata.generation, kind, value, reason, words.to_owned(), now);
+            match status.conditions.iter_mut().find(|known| known.type_ == kind) {
+                Some(known) => *known = new,
+                None => status.conditions.push(new),
+            }
+        };
+        // A CRD without `security` has no place for it.
+        let has_place = cluster.spec.security.is_some() || course::remembered(cluster).is_some();
+        status.ca_generation = self.ca_generation.filter(|_| has_place);
+        let is_open = !cluster.spec.wants_keys() && self.ca_generation.is_none();
+        let verdict = match &self.error {
+            Some(error) if !is_open => verdict::failure(error),
+            _ => self.verdict.unwrap_or_else(verdict::open),
+        };
+        set(status, SECURED, verdict.value, verdict.reason, &verdict.words);
+        let error = self.error?;
+        let is_degraded = status.conditions.iter().any(|it| it.type_ == "Degraded" && it.status == "True");
+        match error.reason() {
+            Reason::ApiUnavailable => return Some(error),
+            reason if !is_degraded && reason != Reason::WaitingForDeletion => {
+                set(status, "Degraded", "True", reason, &error.to_string());
+                set(status, "Ready", "False", reason, &error.to_string());
+                status.phase = Phase::Degraded;
+            }
+            _ => {}
+        }
+        None
+    }
+}
+
+fn stored_files(keys: &Keys) -> Files {
+    Files::from([(KEYS_FILE, keys.to_text())])
+}
+
+/// Every user that may have a Secret. The operator has no right to list Secrets.
+fn known_users(found: Option<&Secret>, stored: &Stored) -> BTreeSet<String> {
+    let former = found.and_then(|found| found.annotations().get(ANNOTATION_FORMER_USERS));
+    let former = former.into_iter().flat_map(|names| names.split_whitespace()).map(str::to_owned);
+    former.chain(stored.keys().into_iter().flat_map(course::users).map(|user| user.name)).collect()
+}

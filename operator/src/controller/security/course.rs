@@ -1,0 +1,193 @@
+//! Decides which keys a cluster has next, as a pure function.
+//! Invariants:
+//! - Keys that are lost are replaced only if a person raises `caGeneration`.
+//! - A spec that says nothing about security does not open a closed cluster.
+//! - While the KVCluster is paused, only the certificate changes.
+
+use driftkv_proto::security::folder::ACCESS;
+use driftkv_proto::security::{Access, User};
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
+
+use super::secrets::{is_ours, text};
+use super::seen::{Seen, blind};
+use crate::controller::error::Error;
+use crate::controller::names::{Names, pause};
+use crate::controller::nodes::Trust;
+use crate::controller::reason::Reason;
+use crate::controller::token::Closing;
+use crate::crd::KVCluster;
+use crate::keys::{KEYS_FILE, Keys, KeysError};
+use crate::spec::{SecurityMode, SecuritySpec};
+
+/// What the Secret `CLUSTER-keys` holds.
+#[derive(Debug)]
+pub(super) enum Stored {
+    Absent,
+    Keys(Box<Keys>),
+    Damaged(KeysError),
+    /// It was not made by the operator.
+    Foreign,
+    /// It belongs to an earlier KVCluster of this name, so Kubernetes is about to delete it.
+    Earlier,
+}
+
+/// What a pass does.
+#[derive(Debug)]
+pub(super) enum Course {
+    /// The cluster has no keys, and needs none.
+    Open,
+    /// It gets its first keys in a later pass.
+    Wait,
+    /// Its keys are lost. They were of this generation.
+    Gone { ca_generation: u32, why: String },
+    /// It keeps its keys, perhaps with a new certificate.
+    Renew(Box<Keys>),
+    /// It has these keys next.
+    Follow(Box<Keys>),
+    /// It is open again, and nothing uses these keys.
+    Forget(Box<Keys>),
+}
+
+impl Stored {
+    pub(super) fn of(cluster: &KVCluster, found: Option<&Secret>) -> Stored {
+        let Some(found) = found else { return Stored::Absent };
+        if !is_ours(&Names::new(cluster), found) {
+            return Stored::Foreign;
+        }
+        let mut owners = found.owner_references().iter().filter(|owner| owner.controller == Some(true));
+        if owners.any(|owner| Some(&owner.uid) != cluster.metadata.uid.as_ref()) {
+            return Stored::Earlier;
+        }
+        match Keys::from_text(text(found, KEYS_FILE).unwrap_or_default()) {
+            Ok(keys) => Stored::Keys(Box::new(keys)),
+            Err(error) => Stored::Damaged(error),
+        }
+    }
+
+    pub(super) fn keys(&self) -> Option<&Keys> {
+        match self {
+            Stored::Keys(keys) => Some(keys),
+            _ => None,
+        }
+    }
+}
+
+/// `seen`: `None` if the pass could not observe the pods. `now`: seconds since 1970.
+pub(super) fn next(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
+    let Some(keys) = stored.keys() else { return without_keys(cluster, stored, seen, now) };
+    if pause(cluster).is_some() || is_dropped(cluster, keys) {
+        return Ok(Course::Renew(Box::new(keys.clone().renewed(now).map_err(unusable)?)));
+    }
+    if keys.mode() == SecurityMode::Disabled && !cluster.spec.wants_keys() && seen.is_some_and(|seen| !seen.is_mounted)
+    {
+        return Ok(Course::Forget(Box::new(keys.clone())));
+    }
+    follow(cluster, Some(keys), seen, now)
+}
+
+fn follow(cluster: &KVCluster, last: Option<&Keys>, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
+    let blind = blind();
+    let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
+    let keys = Keys::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
+    Ok(Course::Follow(Box::new(keys.map_err(unusable)?)))
+}
+
+fn without_keys(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
+    let (wants_keys, name) = (cluster.spec.wants_keys(), Names::new(cluster).keys_secret());
+    let is_used = seen.is_some_and(|seen| seen.running().any(|pod| pod.has_folder));
+    let may_be_needed = wants_keys || seen.is_none_or(|seen| seen.is_mounted);
+    let is_damaged = matches!(stored, Stored::Damaged(_)) && wants_keys;
+    let is_lost = is_used || is_damaged || (remembered(cluster).is_some() && may_be_needed);
+    let asked = wanted(cluster).ca_generation;
+    let had = remembered(cluster).unwrap_or(asked);
+    match stored {
+        _ if !wants_keys && !is_lost => Ok(Course::Open),
+        Stored::Foreign => Err(Error::NameTaken { what: format!("Secret {name}") }),
+        Stored::Earlier => Err(Error::Declined {
+            reason: Reason::WaitingForDeletion,
+            why: format!(
+                "Secret {name} still exists from an earlier KVCluster of this name. The operator makes new keys once \
+                 it is deleted."
+            ),
+        }),
+        _ if is_lost && asked <= had => Ok(Course::Gone { ca_generation: had, why: gone(&name, stored, had) }),
+        _ if pause(cluster).is_some() || seen.is_none() => Ok(Course::Wait),
+        _ => follow(cluster, None, seen, now),
+    }
+}
+
+fn gone(name: &str, stored: &Stored, had: u32) -> String {
+    let what = match stored {
+        Stored::Damaged(error) => format!("Secret {name} cannot be used, because {error}"),
+        _ => format!("Secret {name} is gone"),
+    };
+    format!(
+        "{what}. Nothing was changed, and nothing can be renewed or revoked. Restore it, or set \
+         spec.security.caGeneration to {}. That makes a new CA and new tokens, so requests fail until nodes and \
+         applications have them.",
+        had.saturating_add(1)
+    )
+}
+
+fn unusable(error: KeysError) -> Error {
+    Error::Declined { reason: Reason::InvalidSpec, why: format!("spec.security cannot be followed: {error}.") }
+}
+
+/// `spec.security`, with the mode `Disabled` if there is none.
+pub(super) fn wanted(cluster: &KVCluster) -> SecuritySpec {
+    let silent = || SecuritySpec { mode: SecurityMode::Disabled, users: Vec::new(), ..SecuritySpec::default() };
+    cluster.spec.security.clone().unwrap_or_else(silent)
+}
+
+/// The generation of the CA that the cluster had when the last pass ended.
+pub(super) fn remembered(cluster: &KVCluster) -> Option<u32> {
+    cluster.status.as_ref()?.ca_generation
+}
+
+/// The rules of the CRD forbid this. But an older CRD drops the field, and a new KVCluster may find kept keys.
+fn is_dropped(cluster: &KVCluster, keys: &Keys) -> bool {
+    keys.mode() == SecurityMode::Required && cluster.spec.security.is_none()
+}
+
+/// Errors: the cluster is closed, and its spec says nothing about security.
+pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &Keys) -> Result<(), Error> {
+    let why = "The cluster is closed, but its spec has no security. It stays closed, and only its certificate is \
+               renewed. If the CRD is older than the operator, upgrade it. To open the cluster, set \
+               spec.security.mode to Disabled.";
+    match is_dropped(cluster, keys) {
+        true => Err(Error::Declined { reason: Reason::SecurityDropped, why: why.to_owned() }),
+        false => Ok(()),
+    }
+}
+
+/// How the operator reaches the nodes. `shared`: what the admin Secret tells all other tools.
+pub(super) fn trust(stored: &Stored, shared: Option<Trust>) -> Option<Trust> {
+    let Some(keys) = stored.keys() else { return shared };
+    let may_fall_back = match keys.mode() {
+        SecurityMode::Disabled => true,
+        SecurityMode::Optional => shared.is_none_or(|shared| shared.may_fall_back),
+        SecurityMode::Required => shared.is_some_and(|shared| shared.may_fall_back),
+    };
+    Some(Trust { ca: keys.ca_pem(), may_fall_back })
+}
+
+/// What the admin Secret follows.
+pub(super) fn closing(cluster: &KVCluster, keys: &Keys, seen: &Seen<'_>) -> Closing {
+    let is_required = keys.mode() == SecurityMode::Required;
+    let is_opening = keys.mode() == SecurityMode::Disabled || (!is_required && !cluster.spec.wants_keys());
+    let may_fall_back = is_opening || !seen.lacking().is_empty();
+    Closing {
+        trust: Trust { ca: keys.ca_pem(), may_fall_back },
+        closed_at: (is_required && !may_fall_back).then(|| keys.closed_at().unwrap_or_default()),
+        is_confirmed: keys.awaited(&seen.reports).is_empty(),
+        has_pods: !seen.pods.is_empty(),
+        is_old_token_refused: false,
+    }
+}
+
+/// The users as the nodes are told of them.
+pub(super) fn users(keys: &Keys) -> Vec<User> {
+    let access = keys.node_files().get(ACCESS).and_then(|text| serde_json::from_str::<Access>(text).ok());
+    access.map(|access| access.users).unwrap_or_default()
+}

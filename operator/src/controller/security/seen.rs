@@ -1,0 +1,73 @@
+//! What pods and nodes show of the folder, as the reports that `Keys::next` needs.
+//! Invariants: a node that runs but does not answer may use any folder. The pods of an earlier KVCluster of this
+//! name do not count, because they are about to end.
+
+use driftkv_proto::v1::SecurityStatus;
+
+use crate::controller::kind::Kind;
+use crate::controller::names::Names;
+use crate::controller::observe::{Observed, PodView};
+use crate::controller::resources::has_folder;
+use crate::crd::KVCluster;
+use crate::keys::{Report, Uses};
+
+/// The pods and nodes of one cluster.
+#[derive(Debug, Default)]
+pub(super) struct Seen<'a> {
+    pub(super) pods: Vec<&'a PodView>,
+    /// One for each pod that exists or is about to, and one for a StatefulSet whose next pod would lack the folder.
+    pub(super) reports: Vec<Report>,
+    /// What the nodes with a folder say of it, each with its name.
+    pub(super) said: Vec<(&'a str, &'a SecurityStatus)>,
+    /// Whether the StatefulSet or any pod needs the Secret of the nodes.
+    pub(super) is_mounted: bool,
+}
+
+impl<'a> Seen<'a> {
+    pub(super) fn of(cluster: &KVCluster, observed: &'a Observed) -> Seen<'a> {
+        let names = Names::new(cluster);
+        let set = observed.object(Kind::StatefulSet, &names.cluster);
+        if set.is_some_and(|set| !set.is_labelled || (set.owner.is_some() && set.owner != cluster.metadata.uid)) {
+            return Seen::default();
+        }
+        let pods: Vec<&PodView> = observed.pods.values().collect();
+        let in_template = set.map(|set| has_folder(&set.body));
+        let count = set.and_then(|set| set.body.pointer("/spec/replicas")?.as_u64()?.try_into().ok());
+        let count = count.unwrap_or(if pods.is_empty() { 0 } else { cluster.spec.replicas });
+        let stopped = |name, has_folder| Report { name, has_folder, uses: Uses::Stopped };
+        let absent = (0..count).filter(|ordinal| !observed.pods.contains_key(ordinal));
+        let absent = absent.map(|ordinal| stopped(names.node(ordinal), in_template.unwrap_or(true)));
+        let template = (in_template == Some(false)).then(|| stopped(format!("StatefulSet {}", names.cluster), false));
+        let said = observed.nodes.values().filter_map(|node| Some((node.name.as_str(), node.security.as_ref()?)));
+        Seen {
+            reports: pods.iter().map(|pod| report(observed, pod)).chain(absent).chain(template).collect(),
+            said: said.collect(),
+            is_mounted: in_template == Some(true) || pods.iter().any(|pod| pod.has_folder),
+            pods,
+        }
+    }
+
+    /// The pods in which a node runs.
+    pub(super) fn running(&self) -> impl Iterator<Item = &'a PodView> {
+        self.pods.iter().copied().filter(|pod| pod.is_running)
+    }
+
+    /// The names of those that speak no TLS.
+    pub(super) fn lacking(&self) -> Vec<&str> {
+        self.reports.iter().filter(|report| !report.has_folder).map(|report| report.name.as_str()).collect()
+    }
+}
+
+fn report(observed: &Observed, pod: &PodView) -> Report {
+    let (has_folder, uses) = match observed.nodes.get(&pod.ordinal).map(|node| node.security.as_ref()) {
+        Some(said) => (said.is_some(), Uses::Folder(said.map(|said| said.folder_hash.clone()).unwrap_or_default())),
+        None if pod.is_running => (pod.has_folder, Uses::Unknown),
+        None => (pod.has_folder, Uses::Stopped),
+    };
+    Report { name: pod.name.clone(), has_folder, uses }
+}
+
+/// Reports for a pass that saw nothing. They confirm nothing, and allow neither closing nor opening.
+pub(super) fn blind() -> [Report; 2] {
+    [true, false].map(|has_folder| Report { name: String::new(), has_folder, uses: Uses::Unknown })
+}

@@ -1,0 +1,1 @@
+//! The decisions about security, without an API server.

@@ -1,0 +1,175 @@
+//! What the condition `Secured` says.
+//! Invariants: it is true only on the word of nodes, so neither an old image nor an old CRD can look closed.
+//! A message changes only with the facts, because each change writes the status.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::core::v1::Secret;
+
+use super::course::{users, wanted};
+use super::seen::Seen;
+use crate::controller::error::Error;
+use crate::controller::names::{Names, pause};
+use crate::controller::reason::Reason;
+use crate::controller::token;
+use crate::crd::KVCluster;
+use crate::keys::Keys;
+use crate::spec::{SecurityMode, SecuritySpec};
+
+/// For how long a caller without a token is named after its last call.
+const ANONYMOUS_SECONDS: u64 = 600;
+/// How many names a message lists.
+const NAMES_MAX: usize = 8;
+
+#[derive(Debug)]
+pub(super) struct Verdict {
+    /// `True`, `False` or `Unknown`.
+    pub(super) value: &'static str,
+    pub(super) reason: Reason,
+    pub(super) words: String,
+    /// Whether nodes are about to change it, which causes no event in Kubernetes.
+    pub(super) is_waiting: bool,
+}
+
+fn no(reason: Reason, words: impl Into<String>) -> Verdict {
+    Verdict { value: "False", reason, words: words.into(), is_waiting: false }
+}
+
+fn not_yet(reason: Reason, words: impl Into<String>) -> Verdict {
+    Verdict { is_waiting: true, ..no(reason, words) }
+}
+
+fn unknown(reason: Reason, words: impl Into<String>) -> Verdict {
+    Verdict { value: "Unknown", ..no(reason, words) }
+}
+
+pub(super) fn open() -> Verdict {
+    no(
+        Reason::Open,
+        "The cluster is open. Anyone who reaches it can read and write everything, in clear text. To close it, set \
+         spec.security.mode to Optional, and then to Required. If the manifest says so already, upgrade the CRD.",
+    )
+}
+
+/// The cluster should have keys, but has none yet.
+pub(super) fn waiting(cluster: &KVCluster) -> Verdict {
+    match pause(cluster) {
+        Some(_) => no(Reason::Paused, "The cluster gets no keys while it has the annotation driftkv.io/paused."),
+        None => no(Reason::Closing, "The cluster gets its keys once the operator can list its pods."),
+    }
+}
+
+pub(super) fn failure(error: &Error) -> Verdict {
+    match error.reason() {
+        reason @ Reason::ApiUnavailable => unknown(reason, error.to_string()),
+        reason => no(reason, error.to_string()),
+    }
+}
+
+/// The verdict on a cluster whose Secrets follow from `keys`. `admin`: the Secret with the admin token.
+pub(super) fn judge(
+    cluster: &KVCluster,
+    keys: &Keys,
+    seen: Option<&Seen<'_>>,
+    admin: Option<&Secret>,
+    now: u64,
+) -> Verdict {
+    let Some(seen) = seen else {
+        return unknown(Reason::AwaitingNodes, "The Secrets are written, but the operator could not ask the nodes.");
+    };
+    let spec = wanted(cluster);
+    let is_behind = || {
+        let next = Keys::next(Some(keys), &spec, &Names::new(cluster).hosts(), now, &seen.reports);
+        next.ok().as_ref() != Some(keys)
+    };
+    let mut verdict = if pause(cluster).is_some() && is_behind() {
+        no(Reason::Paused, "Changes of security wait while the cluster has the annotation driftkv.io/paused.")
+    } else if spec.mode == SecurityMode::Disabled {
+        opening(keys, seen)
+    } else {
+        stage(cluster, &spec, keys, seen, admin)
+    };
+    let is_optional = keys.mode() == SecurityMode::Optional && spec.mode != SecurityMode::Disabled;
+    let remarks = [revocations(&spec, keys, seen), is_optional.then(|| anonymous(seen, now)).flatten()];
+    verdict.words.extend(remarks.into_iter().flatten().map(|remark| format!(" {remark}")));
+    verdict
+}
+
+fn opening(keys: &Keys, seen: &Seen<'_>) -> Verdict {
+    if keys.mode() == SecurityMode::Disabled {
+        return not_yet(Reason::Opening, "The cluster is being opened. Its pods are replaced by ones without TLS.");
+    }
+    let hash = keys.folder_hash();
+    let has_confirmed = |name: &&str| seen.said.iter().any(|(node, said)| node == name && said.folder_hash == hash);
+    let holders = seen.reports.iter().filter(|report| report.has_folder).map(|report| report.name.as_str());
+    let awaited: Vec<&str> = holders.filter(|name| !has_confirmed(name)).collect();
+    let words = "The cluster is being opened. Its pods keep TLS until each node has run in the mode Optional.";
+    match awaited.is_empty() {
+        true => no(Reason::Opening, words),
+        false => not_yet(Reason::Opening, format!("{words} Waiting for {}.", list(awaited))),
+    }
+}
+
+fn stage(cluster: &KVCluster, spec: &SecuritySpec, keys: &Keys, seen: &Seen<'_>, admin: Option<&Secret>) -> Verdict {
+    let (lacking, awaited) = (seen.lacking(), keys.awaited(&seen.reports));
+    let waiting = match awaited.is_empty() {
+        true => String::new(),
+        false => format!(" Waiting for {}. Kubernetes needs a minute or two to update a pod's Secret.", list(&awaited)),
+    };
+    if !lacking.is_empty() {
+        return not_yet(Reason::Closing, format!("These speak no TLS yet, and are updated: {}.", list(lacking)));
+    }
+    if let Some((name, said)) = seen.said.iter().find(|(_, said)| !said.problem.is_empty()) {
+        let problem = said.problem.trim_end_matches('.');
+        return not_yet(Reason::FolderProblem, format!("{name} does not use all of its folder: {problem:.500}."));
+    }
+    if keys.is_replacing_ca() || keys.ca_generation() < spec.ca_generation {
+        return not_yet(
+            Reason::ReplacingCa,
+            format!("The CA is being replaced, and the old one is still trusted.{waiting}"),
+        );
+    }
+    if !awaited.is_empty() || keys.mode() != spec.mode {
+        return not_yet(Reason::AwaitingNodes, format!("Not all nodes have confirmed the newest folder.{waiting}"));
+    }
+    if keys.mode() == SecurityMode::Optional {
+        let words = "The mode is Optional, so callers without a token may do everything on the client port. Set \
+                     spec.security.mode to Required once all applications use their Secrets.";
+        return no(Reason::TokensOptional, words);
+    }
+    match (seen.said.iter().any(|(_, said)| said.is_required), cluster.spec.asleep) {
+        (false, true) => unknown(Reason::Asleep, "No node runs. The nodes get the mode Required when they start."),
+        (false, false) => not_yet(Reason::AwaitingNodes, "No node runs, so none has confirmed its folder."),
+        _ if !admin.is_some_and(|admin| token::is_rotated(admin, keys.closed_at().unwrap_or_default())) => not_yet(
+            Reason::RotatingAdminToken,
+            "The admin token may have travelled in clear text. It is replaced, and nodes still accept the old one.",
+        ),
+        _ => Verdict { value: "True", ..no(Reason::Closed, "All nodes demand TLS and a token.") },
+    }
+}
+
+/// Names the tokens that the spec has revoked, and that the keys or a node still have.
+fn revocations(spec: &SecuritySpec, keys: &Keys, seen: &Seen<'_>) -> Option<String> {
+    let users = users(keys);
+    let stored = users.iter().flat_map(|user| user.tokens.iter().map(|token| (&user.name, token.number)));
+    let reported = seen.said.iter().flat_map(|(_, said)| &said.tokens).map(|token| (&token.user, token.number));
+    let valid: BTreeMap<&String, &Vec<u32>> = spec.users.iter().map(|user| (&user.name, &user.tokens)).collect();
+    let is_revoked = |(user, number): &(&String, u32)| valid.get(user).is_none_or(|all| !all.contains(number));
+    let revoked: BTreeSet<_> = stored.chain(reported).filter(is_revoked).collect();
+    let words = revoked.iter().map(|(user, number)| format!("token {number} of {user}"));
+    (spec.mode != SecurityMode::Disabled && !revoked.is_empty())
+        .then(|| format!("A revocation waits, so nodes still accept {}.", list(words)))
+}
+
+fn anonymous(seen: &Seen<'_>, now: u64) -> Option<String> {
+    let callers = seen.said.iter().flat_map(|(_, said)| &said.anonymous);
+    let recent = callers.filter(|caller| now.saturating_sub(caller.last_seen_ms / 1_000) < ANONYMOUS_SECONDS);
+    let addresses: BTreeSet<&String> = recent.map(|caller| &caller.address).collect();
+    (!addresses.is_empty()).then(|| format!("In the last ten minutes, {} called without a token.", list(addresses)))
+}
+
+fn list(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
+    let more = names.split_off(NAMES_MAX.min(names.len())).len();
+    if more > 0 { format!("{} and {more} more", names.join(", ")) } else { names.join(", ") }
+}

@@ -1,0 +1,95 @@
+//! What the Secret `CLUSTER-admin` has for a cluster with keys: `ca.crt`, and `clear-text` while some node may
+//! speak no TLS.
+//! Invariant: each time a cluster is closed, its admin token is rotated once. The new token and the mark that says
+//! so are one write, so a crash neither loses nor repeats the rotation.
+
+use driftkv_proto::security::folder::CA;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt;
+
+use super::{TOKEN, bytes, fill, fresh, text, tokens};
+use crate::controller::names::ANNOTATION_CLOSED_AT;
+use crate::controller::nodes::Trust;
+use crate::controller::security::secrets::{self, annotate};
+
+/// The key that lets our tools fall back to clear text.
+const CLEAR_TEXT: &str = "clear-text";
+/// The key with the token from before closing, until all nodes refuse it.
+const EXPOSED: &str = "exposed";
+
+/// How far a cluster with keys is closed.
+#[derive(Clone, Debug)]
+pub struct Closing {
+    /// How tools reach the nodes.
+    pub trust: Trust,
+    /// When it was closed, or 0 if it began so. `None`: its token may still travel in clear text.
+    pub closed_at: Option<u64>,
+    /// Whether all running nodes use the newest folder.
+    pub is_confirmed: bool,
+    /// Whether any pod may know the present token.
+    pub has_pods: bool,
+    /// Whether all running nodes refuse the token of [`dropped_after_closing`].
+    pub is_old_token_refused: bool,
+}
+
+impl Closing {
+    /// Whether [`follow`] changes `secret`.
+    pub fn changes(&self, secret: &Secret) -> bool {
+        follow(secret.clone(), Some(self)) != *secret
+    }
+}
+
+/// `secret` as it should be next. `closing`: `None` for an open cluster.
+pub fn follow(mut secret: Secret, closing: Option<&Closing>) -> Secret {
+    put(&mut secret, CA, closing.map(|closing| closing.trust.ca.as_str()));
+    put(&mut secret, CLEAR_TEXT, closing.filter(|closing| closing.trust.may_fall_back).map(|_| "true"));
+    match closing.and_then(|closing| Some((closing, closing.closed_at?))) {
+        None => {
+            annotate(&mut secret, ANNOTATION_CLOSED_AT, None);
+            put(&mut secret, EXPOSED, None);
+        }
+        Some((closing, at)) if !is_marked(&secret, at) && closing.is_confirmed => {
+            rotate(&mut secret, at, closing.has_pods)
+        }
+        Some((closing, _)) if closing.is_old_token_refused => put(&mut secret, EXPOSED, None),
+        Some(_) => {}
+    }
+    secret
+}
+
+fn rotate(secret: &mut Secret, closed_at: u64, has_pods: bool) {
+    let (mut wanted, old) = (tokens(secret), text(secret, TOKEN).to_owned());
+    wanted.0.retain(|_| has_pods);
+    wanted.0.insert(0, fresh());
+    wanted.drop_oldest_but(&old);
+    fill(secret, &wanted);
+    put(secret, EXPOSED, has_pods.then_some(&old));
+    annotate(secret, ANNOTATION_CLOSED_AT, Some(closed_at.to_string()));
+}
+
+/// How `secret` tells tools to reach the nodes. `None`: in clear text.
+pub fn trust(secret: &Secret) -> Option<Trust> {
+    let may_fall_back = secrets::text(secret, CLEAR_TEXT).is_some();
+    Some(Trust { ca: secrets::text(secret, CA)?.to_owned(), may_fall_back })
+}
+
+/// The token from before closing, once it has left the Secret's list. Nodes accept it until their pods have that list.
+pub fn dropped_after_closing(secret: &Secret) -> Option<&str> {
+    secrets::text(secret, EXPOSED).filter(|exposed| !tokens(secret).0.iter().any(|token| token == exposed))
+}
+
+/// Whether no node accepts a token from before `closed_at`.
+pub fn is_rotated(secret: &Secret, closed_at: u64) -> bool {
+    is_marked(secret, closed_at) && secrets::text(secret, EXPOSED).is_none()
+}
+
+fn is_marked(secret: &Secret, closed_at: u64) -> bool {
+    secret.annotations().get(ANNOTATION_CLOSED_AT) == Some(&closed_at.to_string())
+}
+
+fn put(secret: &mut Secret, key: &str, value: Option<&str>) {
+    match value {
+        Some(value) => secret.data.get_or_insert_default().insert(key.to_owned(), bytes(value)),
+        None => secret.data.as_mut().and_then(|data| data.remove(key)),
+    };
+}
