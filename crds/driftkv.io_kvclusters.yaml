@@ -454,6 +454,130 @@ spec:
                 x-kubernetes-validations:
                 - message: restoreFrom must be the name of a backup (a-z and 0-9, with - only in between)
                   rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+              security:
+                description: |-
+                  TLS, and users with rights to buckets.
+                  Without it, the cluster is open to anyone who reaches it.
+                nullable: true
+                properties:
+                  caGeneration:
+                    default: 1
+                    description: Raise it to replace the CA, which also revokes the nodes' key. The default is 1.
+                    maximum: 4294967295
+                    minimum: 1
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: security.caGeneration cannot fall, because a replaced CA is gone
+                      rule: self >= oldSelf
+                  externalSecret:
+                    description: |-
+                      A Secret of the type kubernetes.io/tls, such as one of cert-manager.
+                      The client port shows its certificate to callers who ask for a name that the nodes' own one lacks.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        security.externalSecret must be the name of a Secret (a-z and 0-9, with - and .
+                        only in between)
+                      rule: >-
+                        self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
+                  mode:
+                    default: Required
+                    description: What callers need. The default is `Required`.
+                    enum:
+                    - Required
+                    - Optional
+                    - Disabled
+                    type: string
+                  names:
+                    description: More host names or IP addresses for the nodes' certificate, at most 32.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          security.names must be host names in small letters, such as kv.example.com, or
+                          IP addresses
+                        rule: >-
+                          isIP(self) ||
+                          self.matches('^([*][.])?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?[.])*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$')
+                    maxItems: 32
+                    type: array
+                  users:
+                    default:
+                    - name: app
+                      tokens:
+                      - 1
+                      write:
+                      - "*"
+                    description: |-
+                      Who may use the cluster, at most 64. Each gets the Secret `CLUSTER-user-NAME`.
+                      The default is one user `app`, who may write every bucket.
+                    items:
+                      description: >-
+                        One user. A bucket is given by its name, or by the beginning of names followed
+                        by `*`.
+                      properties:
+                        name:
+                          description: The name, of a-z, 0-9 and -.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              the name of a user must have only a-z and 0-9, with - only in between, because
+                              its Secret is named after it
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        read:
+                          description: The buckets that it may read. Listing all buckets needs `*`.
+                          items:
+                            maxLength: 128
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: a bucket may have * only at its end, as in orders-*
+                              rule: self.matches('^[^*]*[*]?$')
+                          maxItems: 32
+                          type: array
+                        tokens:
+                          default:
+                          - 1
+                          description: |-
+                            The numbers of its valid tokens, one to four. The default is [1].
+                            Its Secret gets the highest one when all nodes accept that. A token whose number is removed is revoked.
+                          items:
+                            maximum: 4294967295
+                            minimum: 1
+                            type: integer
+                          maxItems: 4
+                          minItems: 1
+                          type: array
+                          x-kubernetes-validations:
+                          - message: the tokens of a user have a number twice
+                            rule: self.all(number, self.exists_one(other, other == number))
+                        write:
+                          description: The buckets that it may write and read.
+                          items:
+                            maxLength: 128
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: a bucket may have * only at its end, as in orders-*
+                              rule: self.matches('^[^*]*[*]?$')
+                          maxItems: 32
+                          type: array
+                      required:
+                      - name
+                      type: object
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-validations:
+                    - message: security.users has a name twice
+                      rule: self.all(user, self.exists_one(other, other.name == user.name))
+                type: object
               sloppy:
                 default: true
                 description: |-
@@ -646,6 +770,20 @@ spec:
             - fieldPath: .unsafeLeadership
               message: "unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
               rule: "!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)"
+            - fieldPath: .security
+              message: >-
+                security.mode cannot go to Required at once, because clients without a token
+                would be cut off. Set it to Optional first.
+              rule: >-
+                (has(oldSelf.security) && oldSelf.security.mode != 'Disabled') ||
+                !has(self.security) || self.security.mode != 'Required'
+            - fieldPath: .security
+              message: >-
+                security.mode is Required, and this change would open the cluster. Keep
+                spec.security, or set its mode to Optional first.
+              rule: >-
+                (has(self.security) && self.security.mode != 'Disabled') ||
+                !has(oldSelf.security) || oldSelf.security.mode != 'Required'
             - fieldPath: .readQuorum
               message: readQuorum must be at most replicationFactor
               rule: self.readQuorum <= self.replicationFactor
@@ -657,6 +795,13 @@ spec:
             description: What the operator last saw of the cluster.
             nullable: true
             properties:
+              caGeneration:
+                description: |-
+                  The generation of the cluster's CA. A higher `spec.security.caGeneration` replaces it.
+                  It is absent while the cluster is open.
+                minimum: 0
+                nullable: true
+                type: integer
               chaos:
                 description: |-
                   The last experiment that the annotation `chaos.driftkv.io/experiment` started.
@@ -837,6 +982,7 @@ spec:
                   - Progressing: something is under way.
                   - Degraded: something is wrong.
                   - Ready: all of the spec is true now.
+                  - Secured: all nodes demand TLS and a token. It has no effect on Ready.
                   - AtRisk: the loss of one machine would cost a quorum. It has no effect on Ready.
                   - ChaosActive: faults are being injected. It exists once an experiment was requested.
                   - BackedUp: the backup that the annotation `driftkv.io/backup` asked for last is ready to use.
