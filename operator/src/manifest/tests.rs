@@ -332,3 +332,19 @@ fn every_property_of_the_crd_has_a_description() {
     assert!(schema["properties"]["spec"]["properties"]["resources"].is_object(), "it is the schema");
     check(schema, "");
 }
+
+#[test]
+fn each_broken_rule_of_security_names_its_user_and_what_is_allowed() {
+    let error = refused_spec(
+        "  security:\n    names: ['::ffff:1.2.3.4', 'fd00::1', '*.example.com']\n    \
+         users: [{name: shop, read: ['*a'], tokens: [1, 1]}, {name: shop}]\n",
+    );
+    let starts = [
+        "spec.security.users[shop].read is \"*a\"; allowed is a bucket",
+        "spec.security.users[shop].tokens is [1, 1]; allowed are 1 to 4 different numbers",
+        "spec.security.users has \"shop\" twice",
+        "spec.security.names is \"::ffff:1.2.3.4\"; allowed is a host name",
+    ];
+    assert_eq!(error.lines().count(), starts.len(), "{error}");
+    assert!(error.lines().zip(starts).all(|(line, start)| line.contains(start)), "{error}");
+}

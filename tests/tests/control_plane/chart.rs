@@ -23,7 +23,7 @@ const SERVED_MAX: Duration = Duration::from_secs(30);
 
 /// The installations to try: a name, the flags, and some kinds that each must contain.
 const INSTALLATIONS: &[(&str, &[&str], &[&str])] = &[
-    ("default", &[], &["ClusterRole", "PodDisruptionBudget", "CustomResourceDefinition"]),
+    ("default", &[], &["ClusterRole", "PodDisruptionBudget", "CustomResourceDefinition", "ValidatingAdmissionPolicy"]),
     (
         "production",
         &["-f", "charts/driftkv/values-production.yaml"],

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use driftkv_operator::controller::resources::FOLDER;
+use driftkv_proto::security::folder::Files;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
     Binding, ConfigMap, Node, ObjectReference, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount,
@@ -21,6 +23,7 @@ use kube::{Client, Resource, ResourceExt};
 use serde_json::json;
 
 use crate::nodes::Nodes;
+use crate::nodes::security::Mount;
 
 /// How long the controllers of Kubernetes may take.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
@@ -186,12 +189,33 @@ impl Machines {
         for pod in pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             moved |= self.advance(pod).await;
         }
+        // Secrets reach running pods one by one.
+        for pod in pods.iter().filter(|pod| self.nodes.runs(&pod.name_any(), &pod.uid().unwrap_or_default())) {
+            if self.deliver(pod).await == Some(true) {
+                return true;
+            }
+        }
         moved
+    }
+
+    /// Gives `pod` its Secrets as they are now. Returns whether they are new to it, or `None` if one is missing.
+    async fn deliver(&self, pod: &Pod) -> Option<bool> {
+        if !self.nodes.is_guarded() {
+            return Some(false);
+        }
+        let read = async |name| self.api::<Secret>().get_opt(name).await.expect("a Secret").as_ref().map(files);
+        let has_folder = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()).any(|it| it.name == FOLDER);
+        let folder = if has_folder { Some(read("demo-node").await?) } else { None };
+        let accepted = read("demo-admin").await?.get("accepted")?.lines().map(str::to_owned).collect();
+        Some(self.nodes.mount(&pod.name_any(), Mount { folder, accepted }))
     }
 
     async fn advance(&self, pod: &Pod) -> bool {
         let (name, uid) = (pod.name_any(), pod.uid().expect("a UID"));
         if !self.nodes.runs(&name, &uid) {
+            if self.deliver(pod).await.is_none() {
+                return false;
+            }
             self.bind(&name).await;
             let ip = self.next_ip.fetch_add(1, Ordering::Relaxed);
             let ip = format!("10.{}.{}.{}", ip >> 16, (ip >> 8) & 255, ip & 255);
@@ -272,6 +296,12 @@ impl Machines {
             }
         }
     }
+}
+
+/// The files that a pod sees of `secret`.
+pub fn files(secret: &Secret) -> Files {
+    let data = secret.data.iter().flatten();
+    Files(data.map(|(name, bytes)| (name.clone(), String::from_utf8_lossy(&bytes.0).into_owned())).collect())
 }
 
 fn ready(is_ready: bool) -> serde_json::Value {

@@ -12,6 +12,7 @@
 //! - `backups` and `restores` do that for KVBackups, schedules and `restoreFrom`, also through the plugin.
 //! - `fields` has fields refused or dropped, `advice` follows messages, and `helm` waits with Helm.
 //! - `sleep` and `classes` put a cluster to sleep, and move it to another StorageClass.
+//! - `security` closes clusters, changes their keys and opens them again.
 //! - `succession` runs operators as processes that take turns, with `link` and `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
 //! - `site` is the place of a trial, and `wire` makes the fault happen.
@@ -44,6 +45,7 @@ mod plane;
 mod refusals;
 mod refused;
 mod restores;
+mod security;
 mod selftest;
 mod site;
 mod sleep;
@@ -74,6 +76,9 @@ const PARTS: &[(&str, Part)] = &[
     ("members", |runtime, plane| runtime.block_on(members::all(plane))),
     ("backups", |runtime, plane| runtime.block_on(backups::all(plane))),
     ("restores", |runtime, plane| runtime.block_on(restores::all(plane))),
+    ("security rules", |_, plane| security::admission::all(plane)),
+    ("security events", |runtime, plane| runtime.block_on(security::events::all(plane))),
+    ("trials of security", |runtime, plane| runtime.block_on(security::fail_each_call(plane))),
     ("trials of backups", |runtime, plane| runtime.block_on(backups::fail_each_call(plane))),
     ("trials of restores", |runtime, plane| runtime.block_on(restores::fail_each_call(plane))),
     ("succession", |runtime, plane| runtime.block_on(succession::all(plane))),

@@ -5,6 +5,7 @@
 //! Not here: pods and their states on the API server (`machines`).
 
 mod members;
+pub mod security;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +53,7 @@ struct State {
     image: String,
     breaches: Vec<String>,
     may_sleep: bool,
+    guards: security::Guards,
     /// The incarnation on each PersistentVolume that is kept, by the name of its pod.
     kept: BTreeMap<String, u64>,
 }
@@ -202,6 +204,7 @@ impl Nodes {
             state: volume.state().to_owned(),
             moves: Some(MoveStatus::default()),
             hold: volume.hold,
+            security: state.guards.status(pod),
             peers: state.peers(pod, machine),
             hints: state.hints(pod),
             started_with: Some(StartedWith { peer_address, ..StartedWith::default() }),

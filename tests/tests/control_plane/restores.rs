@@ -63,7 +63,12 @@ const ALL: &str = "monday-0 monday-1 monday-2";
 pub async fn all(plane: &Plane) -> String {
     let client = plane.client().await;
     let copies = monday(plane, &client, "original").await;
-    tokio::join!(unfit(&client, &copies), with_less_facts(&client, &copies), by_plugin(plane, &client, &copies));
+    tokio::join!(
+        unfit(&client, &copies),
+        with_less_facts(&client, &copies),
+        by_plugin(plane, &client, &copies),
+        closed(&client)
+    );
     "restores named what did not fit, took imported snapshots, and lost a copy only with consent".to_owned()
 }
 
@@ -88,6 +93,38 @@ async fn unfit(client: &Client, copies: &[DynamicObject]) {
     site.change(json!({"spec": {"restoreFrom": null}})).await;
     settle(&site).await;
     assert_eq!(sources(&site).await, ALL);
+}
+
+/// The backup of a closed cluster is not opened by a manifest that forgets to say so.
+async fn closed(client: &Client) {
+    let mut original = Site::new(client, "closed-original").await;
+    original.nodes.guard();
+    original.create_with(IMAGES[0], json!({"security": {}})).await;
+    settle(&original).await;
+    original.has_driver = true;
+    ask(&original, "monday", "demo", false).await;
+    settle(&original).await;
+    let copies = snapshots(&original).list(&ListParams::default()).await.expect("the snapshots").items;
+    for (namespace, stays_closed) in [("closed-copy", true), ("opened-copy", false)] {
+        let mut site = imported(client, namespace, &copies, |_| true).await;
+        site.nodes.guard();
+        site.create_with(IMAGES[0], json!({"restoreFrom": "monday"})).await;
+        refused(&site, "its cluster was closed").await;
+        assert_eq!(sources(&site).await, "");
+        if stays_closed {
+            site.delete().await;
+            site.machines.forget_all_but(None).await;
+            site.create_with(IMAGES[0], json!({"restoreFrom": "monday", "security": {}})).await;
+        } else {
+            site.change(json!({"spec": {"security": {"mode": "Optional"}}})).await;
+            settle(&site).await;
+            site.change(json!({"spec": {"security": {"mode": "Disabled"}}})).await;
+        }
+        settle(&site).await;
+        assert_eq!(sources(&site).await, ALL);
+        let mounts = site.nodes.mounts();
+        assert!(mounts.values().all(|it| it.is_required() == stays_closed && it.folder.is_some() == stays_closed));
+    }
 }
 
 /// Snapshots of release 0.2.0, and those that somebody imported without any of our words.

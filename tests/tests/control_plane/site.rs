@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::machines::Machines;
 use crate::nodes::Nodes;
-use crate::wire::{Admin, Answers, Call, Fault, Wire};
+use crate::wire::{Admin, Answers, Call, Fault, Tried, Wire};
 
 /// How many passes an operation with a fault may take.
 const PASSES_MAX: usize = 60;
@@ -122,9 +122,22 @@ impl Site {
 
     /// Starts a new operator process. `armed`: at which call which fault happens.
     pub fn operator(&self, armed: Option<(usize, Fault)>) -> Operator {
-        let wire = Wire::new(self.client.clone(), Arc::clone(&self.nodes), Arc::clone(&self.answers), armed);
+        Self::run(self.wire(armed))
+    }
+
+    /// Starts a new operator process, in which `fault` happens at the first call that is not among those `tried`.
+    pub fn stumbling_operator(&self, fault: Fault, tried: &Tried) -> Operator {
+        Self::run(self.wire(None).stumbling(fault, tried))
+    }
+
+    fn wire(&self, armed: Option<(usize, Fault)>) -> Wire {
+        Wire::new(self.client.clone(), Arc::clone(&self.nodes), Arc::clone(&self.answers), armed)
+    }
+
+    fn run(wire: Wire) -> Operator {
+        let wire = Arc::new(wire);
         let defaults = Defaults::new(IMAGES[0]);
-        let context = Arc::new(Context::new(wire.client(), Arc::new(Admin(Arc::clone(&wire))), defaults));
+        let context = Arc::new(Context::new(wire.client(), Arc::new(Admin::new(&wire)), defaults));
         Operator { wire, context }
     }
 
@@ -142,7 +155,7 @@ impl Site {
     }
 
     /// Makes one pass. Returns the operator that runs afterwards, which is a new one after a crash.
-    async fn look(&self, operator: Operator, cluster: &KVCluster, journey: &mut Journey) -> Operator {
+    pub async fn look(&self, operator: Operator, cluster: &KVCluster, journey: &mut Journey) -> Operator {
         journey.was_good = false;
         let had_fired = operator.wire.fired().is_some();
         let ended = operator.pass(cluster).await;

@@ -94,6 +94,9 @@ impl fmt::Display for Call {
 /// The oldest answer of each URL.
 pub type Answers = Arc<Mutex<BTreeMap<String, Bytes>>>;
 
+/// The calls that have failed, each with how often its process had made it before.
+pub type Tried = Arc<Mutex<Vec<(Call, usize)>>>;
+
 #[derive(Default)]
 struct State {
     calls: Vec<Call>,
@@ -108,14 +111,21 @@ pub struct Wire {
     answers: Answers,
     /// The number of the call at which the fault happens, counted from 1.
     armed: Option<(usize, Fault)>,
+    /// The fault that happens instead at the first call that has not been tried.
+    stumbling: Option<(Fault, Tried)>,
     state: Mutex<State>,
     crash: Notify,
 }
 
 impl Wire {
     /// A wire that connects an operator with `client` and `nodes`.
-    pub fn new(client: Client, nodes: Arc<Nodes>, answers: Answers, armed: Option<(usize, Fault)>) -> Arc<Wire> {
-        Arc::new(Wire { client, nodes, answers, armed, state: Mutex::default(), crash: Notify::new() })
+    pub fn new(client: Client, nodes: Arc<Nodes>, answers: Answers, armed: Option<(usize, Fault)>) -> Wire {
+        Wire { client, nodes, answers, armed, stumbling: None, state: Mutex::default(), crash: Notify::new() }
+    }
+
+    /// The same wire, but `fault` happens at the first call that is not among those `tried`, and joins them.
+    pub fn stumbling(self, fault: Fault, tried: &Tried) -> Wire {
+        Wire { stumbling: Some((fault, Arc::clone(tried))), ..self }
     }
 
     /// The client for the operator.
@@ -140,7 +150,7 @@ impl Wire {
 
     /// The fault that is to happen.
     pub fn fault(&self) -> Option<Fault> {
-        self.armed.map(|(_, fault)| fault)
+        self.armed.map(|(_, fault)| fault).or(self.stumbling.as_ref().map(|(fault, _)| *fault))
     }
 
     /// Returns when the operator has crashed.
@@ -169,7 +179,13 @@ impl Wire {
         let call = Call { verb: verb.to_owned(), path: path.to_owned() };
         state.calls.push(call.clone());
         let number = state.calls.len();
-        let fault = self.armed.and_then(|(at, fault)| (at == number).then_some(fault));
+        let mut fault = self.armed.and_then(|(at, fault)| (at == number).then_some(fault));
+        if let Some((next, tried)) = self.stumbling.as_ref().filter(|_| state.fired.is_none()) {
+            let this = (call.clone(), state.calls.iter().filter(|made| **made == call).count() - 1);
+            let mut tried = tried.lock().unwrap();
+            fault = (!tried.contains(&this)).then_some(*next);
+            tried.extend(fault.map(|_| this));
+        }
         if fault.is_some() {
             state.fired = Some(call);
         }
@@ -255,34 +271,55 @@ fn refusal(code: u16) -> Response<Body> {
     response.body(Body::from(status.to_string().into_bytes())).unwrap()
 }
 
-/// Gives the operator access to nodes through the wire. Tests with real nodes cover the tokens.
-#[derive(Clone)]
-pub struct Admin(pub Arc<Wire>);
+/// Gives the operator access to nodes through the wire.
+pub struct Admin(Arc<Wire>, Speaker);
+
+impl Admin {
+    pub fn new(wire: &Arc<Wire>) -> Admin {
+        Admin(Arc::clone(wire), Speaker::default())
+    }
+
+    /// Asks a node, if it lets the speaker in.
+    async fn ask<T>(
+        &self,
+        question: &str,
+        address: &str,
+        answer: impl Fn() -> Result<T, NodeError>,
+    ) -> Result<T, NodeError> {
+        let Admin(wire, speaker) = self;
+        let answer = || {
+            let age = wire.nodes.admit(address, speaker, speaker.tokens.all())?;
+            speaker.note_accepted(age.ok_or_else(|| NodeError(format!("{address}: the token is refused")))?);
+            answer()
+        };
+        wire.ask(question, address, answer).await
+    }
+}
 
 #[tonic::async_trait]
 impl NodeAdmin for Admin {
-    fn spoken_to_by(&self, _: &Speaker) -> Arc<dyn NodeAdmin> {
-        Arc::new(self.clone())
+    fn spoken_to_by(&self, speaker: &Speaker) -> Arc<dyn NodeAdmin> {
+        Arc::new(Admin(Arc::clone(&self.0), speaker.clone()))
     }
 
     async fn status(&self, address: &str) -> Result<StatusReply, NodeError> {
-        self.0.ask("status", address, || self.0.nodes.status(address)).await
+        self.ask("status", address, || self.0.nodes.status(address)).await
     }
 
-    async fn refuses(&self, _: &str, _: &str) -> bool {
-        true
+    async fn refuses(&self, address: &str, token: &str) -> bool {
+        self.0.ask("refuses", address, || self.0.nodes.admit(address, &self.1, &[token.to_owned()])).await == Ok(None)
     }
 
     async fn layout(&self, address: &str) -> Result<Layout, NodeError> {
-        self.0.ask("layout", address, || self.0.nodes.layout(address)).await
+        self.ask("layout", address, || self.0.nodes.layout(address)).await
     }
 
     async fn bootstrap(&self, address: &str, request: BootstrapRequest) -> Result<BootstrapReply, NodeError> {
-        self.0.ask("bootstrap", address, || self.0.nodes.bootstrap(address, &request)).await
+        self.ask("bootstrap", address, || self.0.nodes.bootstrap(address, &request)).await
     }
 
     async fn edit_layout(&self, address: &str, request: EditLayoutRequest) -> Result<EditLayoutReply, NodeError> {
-        self.0.ask("edit_layout", address, || self.0.nodes.edit_layout(address, &request)).await
+        self.ask("edit_layout", address, || self.0.nodes.edit_layout(address, &request)).await
     }
 
     async fn lead(&self, address: &str, _: LeadRequest) -> Result<EditLayoutReply, NodeError> {
@@ -294,15 +331,15 @@ impl NodeAdmin for Admin {
     }
 
     async fn start_anew(&self, address: &str, incarnation: u64) -> Result<(), NodeError> {
-        self.0.ask("start_anew", address, || self.0.nodes.start_anew(address, incarnation)).await
+        self.ask("start_anew", address, || self.0.nodes.start_anew(address, incarnation)).await
     }
 
     async fn hold(&self, address: &str, request: HoldRequest) -> Result<(), NodeError> {
-        self.0.ask("hold", address, || self.0.nodes.hold(address, request)).await
+        self.ask("hold", address, || self.0.nodes.hold(address, request)).await
     }
 
     async fn restore(&self, address: &str, request: RestoreRequest) -> Result<(), NodeError> {
-        self.0.ask("restore", address, || self.0.nodes.restore(address, &request)).await
+        self.ask("restore", address, || self.0.nodes.restore(address, &request)).await
     }
 
     // No KVCluster here has an experiment, so every call about faults is a mistake.

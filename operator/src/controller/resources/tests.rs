@@ -252,3 +252,25 @@ fn a_port_is_merged_by_its_name_or_by_its_number() {
         assert_eq!([&port["name"], &port["port"], &port["nodePort"]], [&json!("client"), &json!(7400), &json!(30400)]);
     }
 }
+
+#[test]
+fn only_the_folder_and_the_external_secret_change_the_objects() {
+    let with = |security: Value| objects(json!({"replicas": 3, "security": security}));
+    assert_eq!(with(json!({"mode": "Disabled", "externalSecret": "public"})), with(Value::Null));
+    let more = json!({"mode": "Optional", "users": [{"name": "a", "tokens": [2]}], "names": ["kv"], "caGeneration": 2});
+    assert_eq!(with(more), with(json!({})));
+
+    let closed = with(json!({"externalSecret": "public"}));
+    let pod = &body(&closed, Kind::StatefulSet)["spec"]["template"]["spec"];
+    let items = json!([{"key": "tls.crt", "path": "external.crt"}, {"key": "tls.key", "path": "external.key"}]);
+    let sources = json!([
+        {"secret": {"name": "demo-node", "optional": false}},
+        {"secret": {"name": "public", "optional": true, "items": items}},
+    ]);
+    assert_eq!(pod["volumes"][2]["projected"]["sources"], sources);
+    let node = &pod["containers"][0];
+    let line = format!("security-dir: {}\n", node["volumeMounts"][3]["mountPath"].as_str().unwrap());
+    assert!(body(&closed, Kind::ConfigMap)["data"]["node.yaml"].as_str().unwrap().ends_with(&line));
+    assert_eq!(node["readinessProbe"]["grpc"]["port"], 7402);
+    assert!(closed.iter().all(|wanted| !wanted.body.to_string().contains("h2c")));
+}

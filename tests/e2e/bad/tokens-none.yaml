@@ -1,0 +1,9 @@
+# refused: spec.security.users[0].tokens
+# refused: at least 1
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata:
+  name: bad
+spec:
+  replicas: 3
+  security: {users: [{name: shop, tokens: []}]}
