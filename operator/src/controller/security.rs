@@ -143,7 +143,7 @@ impl Step<'_> {
                 self.outcome.ca_generation = Some(ca_generation);
                 Err(Error::Declined { reason: Reason::KeysGone, why })
             }
-            Course::Renew(keys) => self.renew(found, &keys, admin.as_ref(), now).await,
+            Course::Renew(keys) => self.renew(found, &keys, admin, now).await,
             Course::Follow(keys) => self.follow(found, &stored, &keys, admin, now).await,
             Course::Forget(keys) => self.forget(found, &keys, admin).await,
         }
@@ -154,7 +154,7 @@ impl Step<'_> {
         &mut self,
         found: Option<Secret>,
         keys: &Keys,
-        admin: Option<&Secret>,
+        admin: Option<Secret>,
         now: u64,
     ) -> Result<(), Error> {
         let (name, files) = (self.names.node_secret(), keys.node_files());
@@ -162,11 +162,15 @@ impl Step<'_> {
         let has_it = node.as_ref().is_some_and(|node| secrets::text(node, CERTIFICATE) == files.get(CERTIFICATE));
         let write = self.secrets.change(&self.names.keys_secret(), found.as_ref(), &stored_files(keys))?;
         let is_due = found.as_ref().and_then(|found| secrets::text(found, KEYS_FILE)) != Some(&keys.to_text());
-        if is_due || !has_it {
+        let is_paused = pause(self.cluster).is_some();
+        let closing = if is_paused { None } else { self.closing(keys, admin.as_ref()).await };
+        if is_due || !has_it || is_changed(admin.as_ref(), closing.as_ref()) || (write.is_some() && !is_paused) {
             self.commit(write, found).await?;
             self.write(self.secrets.change(&name, node.as_ref(), &files)?).await?;
         }
-        self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin, now));
+        self.outcome.has_folder = (!is_paused).then_some(true);
+        let admin = if closing.is_some() { self.share(admin, closing).await? } else { admin };
+        self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
         course::refuse_dropped(self.cluster, keys)
     }
 
@@ -186,18 +190,22 @@ impl Step<'_> {
         };
         let (users, former) = self.users(keys, known_users(found.as_ref(), stored)).await;
         let closing = self.closing(keys, admin.as_ref()).await;
-        let is_admin_due = admin.as_ref().zip(closing.as_ref()).is_some_and(|(admin, closing)| closing.changes(admin));
         let write = self.secrets.change_keys(found.as_ref(), &stored_files(keys), &former)?;
-        if write.is_some() || node.is_some() || !users.is_empty() || is_admin_due {
+        if write.is_some() || node.is_some() || !users.is_empty() || is_changed(admin.as_ref(), closing.as_ref()) {
             self.commit(write, found).await?;
         }
         self.remember(Some(keys));
         let is_node_right = self.attempt(node).await && is_node_right;
-        self.outcome.has_folder = is_node_right.then_some(keys.mode() != SecurityMode::Disabled);
+        let is_opening = keys.mode() == SecurityMode::Disabled;
+        self.outcome.has_folder = (is_node_right && !is_opening).then_some(true);
         for write in users {
             self.attempt(Some(write)).await;
         }
         let admin = if closing.is_some() { self.share(admin, closing).await? } else { admin };
+        // Order: tools learn that they may fall back before the first pod loses its TLS.
+        if is_opening {
+            self.outcome.has_folder = Some(false);
+        }
         self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
         Ok(())
     }
@@ -248,7 +256,7 @@ impl Step<'_> {
     /// What the admin Secret needs to know. `None`: that depends on pods which could not be observed.
     async fn closing(&self, keys: &Keys, admin: Option<&Secret>) -> Option<Closing> {
         let seen = self.seen.as_ref()?;
-        let mut closing = course::closing(self.cluster, keys, seen);
+        let mut closing = course::closing(keys, seen);
         if let Some(exposed) = admin.and_then(token::dropped_after_closing).filter(|_| closing.is_confirmed) {
             let ips = seen.running().filter_map(|pod| pod.ip.as_ref());
             let addresses: Vec<String> = ips.map(|ip| at(ip, ADMIN_PORT)).collect();
@@ -341,6 +349,10 @@ impl Outcome {
         }
         None
     }
+}
+
+fn is_changed(admin: Option<&Secret>, closing: Option<&Closing>) -> bool {
+    admin.zip(closing).is_some_and(|(admin, closing)| token::follow(admin.clone(), Some(closing)) != *admin)
 }
 
 fn stored_files(keys: &Keys) -> Files {

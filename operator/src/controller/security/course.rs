@@ -173,10 +173,9 @@ pub(super) fn trust(stored: &Stored, shared: Option<Trust>) -> Option<Trust> {
 }
 
 /// What the admin Secret follows.
-pub(super) fn closing(cluster: &KVCluster, keys: &Keys, seen: &Seen<'_>) -> Closing {
+pub(super) fn closing(keys: &Keys, seen: &Seen<'_>) -> Closing {
     let is_required = keys.mode() == SecurityMode::Required;
-    let is_opening = keys.mode() == SecurityMode::Disabled || (!is_required && !cluster.spec.wants_keys());
-    let may_fall_back = is_opening || !seen.lacking().is_empty();
+    let may_fall_back = keys.mode() == SecurityMode::Disabled || !seen.lacking().is_empty();
     Closing {
         trust: Trust { ca: keys.ca_pem(), may_fall_back },
         closed_at: (is_required && !may_fall_back).then(|| keys.closed_at().unwrap_or_default()),

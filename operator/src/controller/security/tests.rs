@@ -47,7 +47,7 @@ impl World {
         let Ok(Course::Follow(keys)) = course::next(&cluster, &Stored::Absent, Some(&Seen::default()), NOW) else {
             panic!()
         };
-        let closing = course::closing(&cluster, &keys, &Seen::default());
+        let closing = course::closing(&keys, &Seen::default());
         let admin =
             filled(&cluster, "demo-admin", None, &[("token", "one".to_owned()), ("accepted", "one".to_owned())].into());
         let admin = token::follow(admin.unwrap(), Some(&closing));
@@ -203,9 +203,7 @@ fn the_admin_token_is_rotated_once_after_closing_is_confirmed() {
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({}));
     world.keys = world.next(Some(&world.seen()), NOW);
-    let follow = |world: &World| {
-        token::follow(world.admin.clone(), Some(&course::closing(&world.cluster, &world.keys, &world.seen())))
-    };
+    let follow = |world: &World| token::follow(world.admin.clone(), Some(&course::closing(&world.keys, &world.seen())));
     assert_eq!(follow(&world), world.admin, "nodes still accept clear text");
     for ordinal in 0..3 {
         let folder_hash = world.keys.folder_hash();

@@ -32,13 +32,6 @@ pub struct Closing {
     pub is_old_token_refused: bool,
 }
 
-impl Closing {
-    /// Whether [`follow`] changes `secret`.
-    pub fn changes(&self, secret: &Secret) -> bool {
-        follow(secret.clone(), Some(self)) != *secret
-    }
-}
-
 /// `secret` as it should be next. `closing`: `None` for an open cluster.
 pub fn follow(mut secret: Secret, closing: Option<&Closing>) -> Secret {
     put(&mut secret, CA, closing.map(|closing| closing.trust.ca.as_str()));
