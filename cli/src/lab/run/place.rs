@@ -72,6 +72,9 @@ fn has(actual: Option<&Value>, wanted: &Value) -> bool {
         (Some(Value::Object(actual)), Value::Object(wanted)) => {
             wanted.iter().all(|(name, value)| has(actual.get(name), value))
         }
+        (Some(Value::Array(actual)), Value::Array(wanted)) => {
+            actual.len() == wanted.len() && actual.iter().zip(wanted).all(|(actual, wanted)| has(Some(actual), wanted))
+        }
         (actual, wanted) => actual == Some(wanted),
     }
 }
@@ -107,5 +110,9 @@ mod tests {
         assert!(wanted(json!({"storage": {"size": "2Gi"}})).is_some());
         assert_eq!(wanted(json!({"readQuorum": 1})).unwrap(), "readQuorum is to be 1, and the KVCluster has 2");
         assert_eq!(wanted(json!({"sloppy": true})).unwrap(), "sloppy is to be true, and the KVCluster has nothing");
+        let closed = json!({"security": {"users": [{"name": "shop", "tokens": [1]}]}});
+        let users = |users| differs(json!({"security": {"users": users}}).as_object().unwrap(), &closed);
+        assert_eq!(users(json!([{"name": "shop"}])), None);
+        assert!(users(json!([{"name": "app"}])).is_some() && users(json!([])).is_some());
     }
 }
