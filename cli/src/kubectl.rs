@@ -1,23 +1,25 @@
 //! `kubectl driftkv`: shows a cluster on Kubernetes by its status, its pods and, through
 //! port-forwards, its nodes. The answers of nodes are shown by the code of `driftkv status`,
 //! `ring`, `get` and `put`.
-//! Invariants: every call has a deadline, except those that follow a log. The only Secret that is
-//! read is the one with the cluster's admin token, and it is never shown. Only `chaos`, `backup` and
-//! `restore` write through the API server, and they delete nothing.
+//! Invariants: every call has a deadline, except those that follow a log. The only Secrets that are
+//! read are those of the administrator and of the user that a flag names, and they are never shown.
+//! Only `chaos`, `backup` and `restore` write through the API server, and they delete nothing.
 //!
 //! Reading order:
 //! - `args`: the command line
 //! - `site`: the API server, with `kubeconfig`, `bearer`, `login` and `proxy` on the way to it
 //! - `cluster`: the KVCluster and its pods
-//! - `forward`: the nodes
+//! - `forward`: the nodes, with `credentials` for them
 //! - `operator`: whether an operator acts
 //! - a file for each command
 
 use driftkv_client::Connector;
 use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 
 use crate::error::Failure;
 use crate::program;
+use crate::style::one_line;
 use crate::{kv, layout, manual, ring, transfer};
 
 mod args;
@@ -26,6 +28,7 @@ mod bearer;
 pub mod chaos;
 pub mod cluster;
 mod complete;
+pub mod credentials;
 #[cfg(test)]
 pub mod fake;
 mod forward;
@@ -38,11 +41,11 @@ mod report;
 mod restore;
 pub mod site;
 mod status;
-pub mod token;
 
 pub use args::{Args, Which};
-use args::{Command, Shell};
+use args::{Command, Shell, Via};
 use cluster::Cluster;
+use credentials::Port;
 use forward::Forwards;
 use site::Site;
 
@@ -56,11 +59,11 @@ pub async fn run(args: Args) -> Result<(), Failure> {
     match command {
         Command::Status(args) => status::run(&named(which, args.name.as_ref())?, &args).await,
         Command::Ring(args) => {
-            let nodes = reach(&which, true).await?;
+            let nodes = reach(&which, Port::Admin).await?;
             nodes.explain(ring::run(&args, &nodes.endpoints()).await)
         }
         Command::Layout(command) => {
-            let nodes = reach_also(&which, true, cluster::is_running).await?;
+            let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
             nodes.explain(layout::run(&command, &nodes.endpoints()).await)
         }
         Command::Chaos(command) => chaos::run(&which, &command).await,
@@ -68,28 +71,28 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Restore(args) => restore::run(&which, &args).await,
         Command::Logs(args) => logs::run(&which, &args).await,
         Command::Report(args) => report::run(&which, &args).await,
-        Command::Get(args) => {
-            let nodes = reach(&which, false).await?;
+        Command::Get { args, via } => {
+            let nodes = reach_via(&which, &via).await?;
             nodes.explain(kv::get(&args, &nodes.endpoints()).await)
         }
-        Command::Put(args) => {
-            let nodes = reach(&which, false).await?;
+        Command::Put { args, via } => {
+            let nodes = reach_via(&which, &via).await?;
             nodes.explain(kv::put(&args, &nodes.endpoints()).await)
         }
-        Command::Delete(args) => {
-            let nodes = reach(&which, false).await?;
+        Command::Delete { args, via } => {
+            let nodes = reach_via(&which, &via).await?;
             nodes.explain(kv::delete(&args, &nodes.endpoints()).await)
         }
         Command::Keys(args) => {
-            let nodes = reach_also(&which, false, |pod| args.list.node == pod.metadata.name).await?;
+            let nodes = reach_also(&which, Port::Client, |pod| args.list.node == pod.metadata.name).await?;
             nodes.explain(transfer::keys::run(&args, &nodes.endpoints()).await)
         }
         Command::Export(args) => {
-            let nodes = reach_also(&which, false, |pod| args.list.node == pod.metadata.name).await?;
+            let nodes = reach_also(&which, Port::Client, |pod| args.list.node == pod.metadata.name).await?;
             nodes.explain(transfer::export::run(&args, &nodes.endpoints()).await)
         }
         Command::Import(args) => {
-            let nodes = reach(&which, false).await?;
+            let nodes = reach(&which, Port::Client).await?;
             nodes.explain(transfer::import::run(&args, &nodes.endpoints()).await)
         }
         Command::Completion { shell } => completion(shell),
@@ -109,23 +112,40 @@ fn named(which: Which, name: Option<&String>) -> Result<Which, Failure> {
     }
 }
 
-/// Opens port-forwards to the ready nodes of a cluster. Reads its admin token if the command
-/// `needs_token`.
-async fn reach(which: &Which, needs_token: bool) -> Result<Forwards, Failure> {
-    reach_also(which, needs_token, |_| false).await
+/// Opens port-forwards to the ready nodes of a cluster, for a command that needs `port`.
+async fn reach(which: &Which, port: Port) -> Result<Forwards, Failure> {
+    reach_also(which, port, |_| false).await
 }
 
 /// Like `reach`, and also to the pods that `is_needed` chooses. A node that is empty or alone is not ready.
-async fn reach_also(which: &Which, needs_token: bool, is_needed: impl Fn(&Pod) -> bool) -> Result<Forwards, Failure> {
-    let site = Site::open(which).await?;
-    let cluster = Cluster::find(&site, which.cluster.as_deref()).await?;
-    let pods = cluster.pods(&site).await?;
-    let connector = if needs_token { token::connector(&site, &cluster.name).await? } else { Connector::default() };
+async fn reach_also(which: &Which, port: Port, is_needed: impl Fn(&Pod) -> bool) -> Result<Forwards, Failure> {
+    let (site, cluster, pods, connector) = find(which, port).await?;
     let pods = match pods.iter().any(&is_needed) {
         true => pods.into_iter().filter(|pod| cluster::is_ready(pod) || is_needed(pod)).collect(),
         false => cluster::ready(&cluster.name, &pods)?,
     };
     Forwards::open(&site, &pods, connector).await
+}
+
+/// Like `reach` for the client port, but only to the pod that `via` names, if it names one.
+async fn reach_via(which: &Which, via: &Via) -> Result<Forwards, Failure> {
+    let Some(name) = &via.via else { return reach(which, Port::Client).await };
+    let (site, cluster, pods, connector) = find(which, Port::Client).await?;
+    let Some(pod) = pods.iter().find(|pod| pod.name_any() == *name) else {
+        let names: Vec<String> = pods.iter().map(ResourceExt::name_any).collect();
+        let hint =
+            if names.is_empty() { "It has no pods.".to_owned() } else { format!("There are: {}.", names.join(", ")) };
+        return Err(Failure::usage(format!("{} has no pod {}", cluster.name, one_line(name))).hint(hint));
+    };
+    Forwards::open(&site, std::slice::from_ref(pod), connector).await
+}
+
+async fn find(which: &Which, port: Port) -> Result<(Site, Cluster, Vec<Pod>, Connector), Failure> {
+    let site = Site::open(which).await?;
+    let cluster = Cluster::find(&site, which.cluster.as_deref()).await?;
+    let pods = cluster.pods(&site).await?;
+    let connector = credentials::connector(&site, &cluster, port, which.as_user.as_deref()).await?;
+    Ok((site, cluster, pods, connector))
 }
 
 fn completion(shell: Shell) -> Result<(), Failure> {

@@ -55,6 +55,11 @@ pub struct Which {
     /// The kubeconfig [default: KUBECONFIG, else ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE", help_heading = "Which cluster")]
     pub kubeconfig: Option<PathBuf>,
+    /// On a closed cluster, call the nodes as this user, with the Secret CLUSTER-user-NAME [default: as the
+    /// administrator, with CLUSTER-admin]
+    #[arg(long, global = true, value_name = "NAME", help_heading = "Which cluster",
+          value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub as_user: Option<String>,
     /// How to reach the API server, where the kubeconfig says otherwise.
     #[command(flatten)]
     pub access: Access,
@@ -113,7 +118,8 @@ impl Which {
             ("--user", access.user.as_ref()),
             ("--as", access.impersonate.as_ref()),
         ];
-        let last = [("-n", self.namespace.as_ref()), ("-c", self.cluster.as_ref())];
+        let last =
+            [("-n", self.namespace.as_ref()), ("-c", self.cluster.as_ref()), ("--as-user", self.as_user.as_ref())];
         let flags = flags.into_iter().chain(groups).chain(last);
         let given = flags.filter_map(|(flag, value)| Some(format!(" {flag} {}", shell(value?))));
         given.fold("kubectl driftkv".to_owned(), |words, flag| words + &flag)
@@ -159,12 +165,17 @@ pub enum Command {
     /// Write a support bundle: objects, events, logs, metrics and answers of the nodes, in one
     /// archive
     ///
-    /// The bundle never contains Secrets, the admin token, or keys and values of the store. Values
+    /// The bundle never contains Secrets, tokens, private keys, or keys and values of the store. Values
     /// whose names say that they are secret are left out. Its README.txt lists what is in it and
     /// what could not be read.
     Report(ReportArgs),
     /// Read a key
-    Get(GetArgs),
+    Get {
+        #[command(flatten)]
+        args: GetArgs,
+        #[command(flatten)]
+        via: Via,
+    },
     /// Write a key
     ///
     /// A put replaces only what its --causal-context has seen. Without a context it replaces
@@ -172,14 +183,24 @@ pub enum Command {
     /// changes this.
     #[command(mut_arg(CONTEXT_ID, |arg| arg.long(CONTEXT_ID)))]
     #[command(mut_arg(CONTEXT_FILE_ID, |arg| arg.long(CONTEXT_FILE_ID)))]
-    Put(PutArgs),
+    Put {
+        #[command(flatten)]
+        args: PutArgs,
+        #[command(flatten)]
+        via: Via,
+    },
     /// Delete a key, the keys with a prefix, or all keys of a bucket
     ///
     /// With --causal-context, the command deletes what that context has seen. Without one, it
     /// deletes everything that a read finds.
     #[command(mut_arg(CONTEXT_ID, |arg| arg.long(CONTEXT_ID)))]
     #[command(mut_arg(CONTEXT_FILE_ID, |arg| arg.long(CONTEXT_FILE_ID)))]
-    Delete(DeleteArgs),
+    Delete {
+        #[command(flatten)]
+        args: DeleteArgs,
+        #[command(flatten)]
+        via: Via,
+    },
     /// List the keys of a bucket, in the order of the ring
     Keys(KeysArgs),
     /// Write all keys with their values as JSON lines
@@ -217,6 +238,13 @@ pub enum Shell {
     Fish,
     /// The program that kubectl runs to complete `kubectl driftkv`
     Kubectl,
+}
+
+#[derive(Debug, ClapArgs)]
+pub struct Via {
+    /// Send the request only to this node, such as one on a certain side of a cut [default: any that is ready]
+    #[arg(long, value_name = "POD", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub via: Option<String>,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -357,7 +385,7 @@ mod tests {
         let words = "put k v --causal-context AQID --context prod".split(' ');
         let args = Args::try_parse_from(["kubectl-driftkv"].into_iter().chain(words)).unwrap();
         assert_eq!(args.which.words(), "kubectl driftkv --context prod");
-        let super::Command::Put(put) = args.command else { panic!("a put") };
+        let super::Command::Put { args: put, .. } = args.command else { panic!("a put") };
         assert_eq!(put.write.context.as_deref(), Some("AQID"));
     }
 

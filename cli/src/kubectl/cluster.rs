@@ -4,7 +4,7 @@
 //! Not here: what the nodes report (`forward`, `status`).
 
 use driftkv_operator::crd::{KVCluster, NodeStatus};
-use driftkv_operator::spec::{API_VERSION, KIND};
+use driftkv_operator::spec::{API_VERSION, KIND, SecurityMode, SecuritySpec};
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
@@ -94,6 +94,15 @@ impl Cluster {
     /// The names of the nodes that its spec asks for.
     pub fn members(&self) -> Vec<String> {
         (0..self.number("/spec/replicas").unwrap_or(0)).map(|ordinal| format!("{}-{ordinal}", self.name)).collect()
+    }
+
+    /// What its spec says about security. `None`: it asks for an open cluster.
+    pub fn security(&self) -> Option<SecuritySpec> {
+        let mut security = self.object.pointer("/spec/security")?.as_object()?.clone();
+        // The fields of a later release must not make a closed cluster look open.
+        security.retain(|field, _| ["mode", "users"].contains(&field.as_str()));
+        let security: SecuritySpec = serde_json::from_value(security.into()).unwrap_or_default();
+        (security.mode != SecurityMode::Disabled).then_some(security)
     }
 
     /// What its status reports about its nodes.

@@ -1,6 +1,6 @@
 //! `kubectl driftkv report`: collects everything that a helper would ask for in one archive.
-//! Invariants: the archive contains no Secret, no admin token, and no key or value of the store.
-//! README.txt lists what could not be read, and the report goes on without it. Only two things are
+//! Invariants: the archive contains no Secret, no token, no private key, and no key or value of the
+//! store. README.txt lists what could not be read, and the report goes on without it. Only two things are
 //! failures: a KVCluster that cannot be read, and an archive that cannot be written.
 //! Not here: removing secrets (`redact`), the archive (`bundle`), objects (`objects`), what pods
 //! and nodes report (`nodes`).
@@ -11,9 +11,9 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::args::{ReportArgs, Which};
+use super::credentials::{self, Port};
 use super::site::{Site, call};
 use super::status::Look;
-use super::token;
 use crate::args::Output;
 use crate::error::Failure;
 use crate::signals::Signals;
@@ -42,7 +42,8 @@ nodes/                the layout, the injected faults, and the metrics of each n
 operator/             the operator's Deployments and pods, and the newest 10,000 lines of their logs
 versions.txt          the versions of this plugin and of Kubernetes
 
-Left out: Secrets; the admin token; values of fields, variables and flags whose names say that they are secret (token,
+Left out: Secrets; the admin token; private keys, and whatever has the form of a user's token;
+values of fields, variables and flags whose names say that they are secret (token,
 password, secret, credential, key and the like); logins in addresses; `managedFields` and the last applied configuration;
 keys and values of the store.
 The archive does contain names of machines, zones, namespaces and images, and addresses. It may also contain secrets under
@@ -58,7 +59,7 @@ pub async fn run(which: &Which, args: &ReportArgs) -> Result<(), Failure> {
     let mut bundle = Bundle::begin(&target, &root)?;
     let mut signals = Signals::new()?;
     tokio::select! {
-        filled = fill(&mut bundle, &site, &look, args) => filled?,
+        filled = fill(&mut bundle, &site, which, &look, args) => filled?,
         () = signals.next() => return Err(Failure::failed("stopped; no archive was written")),
     }
     let (gaps, parts) = (bundle.gaps().to_vec(), bundle.parts().len() as u64);
@@ -82,9 +83,9 @@ fn root(namespace: &str, cluster: &str, now: Timestamp) -> String {
     format!("driftkv-{namespace}-{cluster}-{}", now.strftime("%Y%m%d-%H%M%S"))
 }
 
-async fn fill(bundle: &mut Bundle, site: &Site, look: &Look, args: &ReportArgs) -> Result<(), Failure> {
+async fn fill(bundle: &mut Bundle, site: &Site, which: &Which, look: &Look, args: &ReportArgs) -> Result<(), Failure> {
     // Order: read the token before anything is added, so that it can be removed from every part.
-    match token::lines(site, &look.cluster.name).await {
+    match credentials::admin_tokens(site, &look.cluster.name).await {
         Ok(lines) => bundle.hide(lines),
         Err(failure) => bundle.gap(format!("the admin token, which would be removed from the report: {failure}")),
     }
@@ -100,8 +101,8 @@ async fn fill(bundle: &mut Bundle, site: &Site, look: &Look, args: &ReportArgs) 
     nodes::logs(bundle, site, &look.pods).await?;
     tell("what the nodes say");
     // If the token cannot be read, the status has reported that as a gap already.
-    let connector = token::connector(site, &look.cluster.name).await.unwrap_or_default();
-    nodes::answers(bundle, site, &look.pods, connector).await?;
+    let connector = credentials::connector(site, &look.cluster, Port::Admin, which.as_user.as_deref()).await;
+    nodes::answers(bundle, site, &look.pods, connector.unwrap_or_default()).await?;
     tell("the operator");
     let pods = objects::of_operator(bundle, site, args.operator_namespace.as_deref()).await?;
     nodes::operator_logs(bundle, site, &pods).await?;

@@ -16,7 +16,7 @@ use super::backup::follow;
 use super::cluster::{self, Cluster};
 use super::site::{Site, call, call_opt, check_name};
 use crate::error::{Exit, Failure};
-use crate::style::{one_line, print};
+use crate::style::{note, one_line, print};
 
 /// Part of the operator's message while it waits for old claims to go.
 const STILL_DELETED: &str = "is still being deleted";
@@ -73,6 +73,9 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
             }
             call(&format!("create {what}"), api.create(&PostParams::default(), &object)).await?;
             print(format!("Created {what}, from backup {backup}.\n"))?;
+            if object.data.pointer("/spec/security/mode") != Some(&json!("Required")) {
+                note(&format!("{name} is not closed, because its original was not when the backup was taken."));
+            }
         }
     }
     follow(&args.waiting, async || progress(&Cluster::find(&site, Some(name)).await?)).await

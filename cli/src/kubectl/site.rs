@@ -81,7 +81,8 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Failure> {
     Err(Failure::usage(format!("{what} cannot be `{name}`: names have lower case letters, digits, `-` and `.`")))
 }
 
-fn call_max() -> Duration {
+/// How long one call may take.
+pub fn call_max() -> Duration {
     REQUEST_TIMEOUT.get().copied().unwrap_or(CALL_MAX)
 }
 

@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use super::args::{StatusArgs, Which};
 use super::cluster::{self, Cluster};
+use super::credentials::{self, Port};
 use super::forward::Forwards;
 use super::operator::Operator;
 use super::site::Site;
-use super::token;
 use crate::args::Output;
 use crate::error::Failure;
 use crate::status::{Seen, Silent, watch};
@@ -78,7 +78,7 @@ impl Look {
             Vec::new()
         });
         let (seen, operator) =
-            tokio::join!(ask(site, &cluster, &pods, &mut gaps), Operator::look(site, Timestamp::now()));
+            tokio::join!(ask(site, which, &cluster, &pods, &mut gaps), Operator::look(site, Timestamp::now()));
         let (namespace, now) = (site.namespace.clone(), Timestamp::now());
         Ok(Look { namespace, now, cluster, pods, operator, seen, gaps })
     }
@@ -100,16 +100,23 @@ impl Look {
 }
 
 /// Asks the nodes whose pods run.
-async fn ask(site: &Site, cluster: &Cluster, pods: &[Pod], gaps: &mut Vec<String>) -> Seen {
+async fn ask(site: &Site, which: &Which, cluster: &Cluster, pods: &[Pod], gaps: &mut Vec<String>) -> Seen {
     let running: Vec<Pod> = pods.iter().filter(|pod| cluster::is_running(pod)).cloned().collect();
     let nothing = Seen { answers: Vec::new(), silent: Silent::new(), layout: None, divergence: None };
     if running.is_empty() {
         return nothing;
     }
-    let connector = token::connector(site, &cluster.name).await.unwrap_or_else(|failure| {
-        gaps.push(failure.message);
-        Connector::default()
-    });
+    let connector = match credentials::connector(site, cluster, Port::Admin, which.as_user.as_deref()).await {
+        Ok(connector) => connector,
+        Err(failure) => {
+            gaps.push(failure.message);
+            // Closed nodes would only refuse, and that would hide what the operator saw of them.
+            if cluster.security().is_some() {
+                return nothing;
+            }
+            Connector::default()
+        }
+    };
     let forwards = match Forwards::open(site, &running, connector).await {
         Ok(forwards) => forwards,
         Err(failure) => {

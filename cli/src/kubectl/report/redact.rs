@@ -1,4 +1,6 @@
 //! Removes secrets from a report: first by the names of fields, then by the secrets that are known.
+//! The tokens and keys of a closed cluster are recognised by their form. So a report needs no right to their
+//! Secrets, and the key of the CA never reaches this machine.
 //! Invariant: the structure stays, so that a reader sees that something was removed. Pure.
 
 use serde_json::{Map, Value};
@@ -22,9 +24,13 @@ const SECRET_WORDS: [&str; 13] = [
     "otlpheaders",
 ];
 /// Ends of names that only say where a secret is.
-const PLACES: [&str; 5] = ["file", "path", "dir", "name", "ref"];
+const PLACES: [&str; 6] = ["file", "path", "dir", "name", "ref", "externalsecret"];
 /// Shorter secrets would match everywhere.
 const NEEDLE_BYTES_MIN: usize = 8;
+/// The hexadecimal digits of a token or a page key that the operator has made.
+const TOKEN_DIGITS: usize = 64;
+/// What stands before the digests of images and the ids of containers, which have as many digits.
+const BEFORE_DIGESTS: [&str; 4] = ["sha256:", "containerd://", "cri-o://", "docker://"];
 /// Annotations that only repeat the object, or that others derived from it.
 const NOISE: [&str; 2] = ["kubectl.kubernetes.io/last-applied-configuration", "deployment.kubernetes.io/revision"];
 
@@ -109,11 +115,41 @@ fn without_logins(text: &str) -> String {
     })
 }
 
-/// Removes known secrets from a text, logins in addresses, and what follows the word `Bearer`.
+/// Removes every word that has the form of a token.
+fn without_tokens(text: &str) -> String {
+    let (mut out, mut rest) = (String::new(), text);
+    while let Some(start) = rest.find(|c: char| c.is_ascii_hexdigit()) {
+        let (before, from) = rest.split_at(start);
+        let (digits, after) = from.split_at(from.find(|c: char| !c.is_ascii_hexdigit()).unwrap_or(from.len()));
+        out += before;
+        let is_token = digits.len() >= TOKEN_DIGITS && !BEFORE_DIGESTS.iter().any(|word| out.ends_with(word));
+        out += if is_token { LEFT_OUT } else { digits };
+        rest = after;
+    }
+    out + rest
+}
+
+/// Removes private keys in the format PEM, however their lines are quoted. Of one that has no end, everything up
+/// to the next PEM text is removed.
+fn without_private_keys(text: &str) -> String {
+    const BEGIN: &str = "-----BEGIN";
+    let mut parts = text.split(BEGIN);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |out, part| match part.split_once("-----") {
+        // YAML may have folded the line between the two words.
+        Some((label, rest)) if label.contains("PRIVATE") => {
+            let after = rest.split_once("-----END").and_then(|(_, end)| end.split_once("-----"));
+            out + LEFT_OUT + after.map_or("", |(_, after)| after)
+        }
+        _ => out + BEGIN + part,
+    })
+}
+
+/// Removes known secrets from a text, tokens, private keys, logins in addresses, and what follows the word `Bearer`.
 pub fn text(text: &str, needles: &[String]) -> String {
     let known = needles.iter().filter(|needle| needle.len() >= NEEDLE_BYTES_MIN);
     let text = known.fold(text.to_owned(), |text, needle| text.replace(needle.as_str(), LEFT_OUT));
-    let text = without_logins(&text);
+    let text = without_logins(&without_tokens(&without_private_keys(&text)));
     let mut parts = text.split("Bearer ");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |out, part| {
@@ -124,6 +160,8 @@ pub fn text(text: &str, needles: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use driftkv_operator::keys::Keys;
+    use driftkv_operator::spec::SecuritySpec;
     use serde_json::json;
 
     use super::{object, text};
@@ -177,6 +215,21 @@ mod tests {
         let expected =
             "to https://[left out]@host:1/x?y=a@b and http://host/a@b, grpc://[left out]@h \"s3://[left out]@b\"";
         assert_eq!(text(log, &[]), expected);
+    }
+
+    #[test]
+    #[allow(clippy::unwrap_used)]
+    fn no_secret_of_a_closed_cluster_is_left_although_none_is_known() {
+        let keys = Keys::next(None, &SecuritySpec::default(), &[], 1 << 30, &[]).unwrap();
+        let stored: serde_json::Value = serde_json::from_str(&text(&keys.to_text(), &[])).unwrap();
+        for place in ["/pageKey", "/users/0/tokens/1", "/ca/key", "/node/key"] {
+            assert_eq!(stored.pointer(place).unwrap().as_str().unwrap().trim(), "[left out]", "{place}");
+        }
+        let files = keys.node_files();
+        let key = files.get("tls.key").unwrap();
+        assert_eq!(text(&format!("a {key}b {}", key.split_at(60).0), &[]), "a [left out]\nb [left out]");
+        let public = format!("{}image@sha256:{1} containerd://{1}", keys.ca_pem(), "0f".repeat(32));
+        assert_eq!(text(&public, &[]), public);
     }
 
     #[test]

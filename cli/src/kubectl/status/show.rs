@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
 use super::{Look, Operator, chaos, cluster};
+use crate::kubectl::credentials::user_secret;
 use crate::leader;
 use crate::style::{self, Paint, count, one_line, shorten};
 
@@ -123,7 +124,7 @@ impl Look {
         let mut out = lines.next().map(|heading| format!("{heading}\n")).unwrap_or_default();
         for (line, condition) in lines.zip(&conditions) {
             let is_well = (condition.status == "True")
-                == matches!(condition.type_.as_str(), "Ready" | "Available" | "BackedUp" | "Reaping");
+                == matches!(condition.type_.as_str(), "Ready" | "Available" | "BackedUp" | "Reaping" | "Secured");
             out += &format!("{}\n", if is_well { line.to_owned() } else { paint.yellow(line) });
             if !condition.message.is_empty() && (!is_well || condition.type_ == "Ready") {
                 out += &style::wrap(&format!("  {}", one_line(&condition.message)), width, 2);
@@ -193,7 +194,10 @@ impl Look {
                 few => few.join(", "),
             }
         };
-        let lines = [("clients", client), ("each node", list("nodes")), ("admin", list("admin"))];
+        let mut lines = vec![("clients", client), ("each node", list("nodes")), ("admin", list("admin"))];
+        let users = cluster.security().map(|security| security.users).unwrap_or_default();
+        let secrets: Vec<String> = users.iter().map(|user| one_line(&user_secret(&cluster.name, &user.name))).collect();
+        lines.extend((!secrets.is_empty()).then(|| ("Secrets", secrets.join(", "))));
         let line = |(what, addresses): (&str, String)| style::wrap(&format!("{what:<10} {addresses}"), width, 11);
         "\n".to_owned() + &lines.into_iter().map(line).collect::<String>()
     }

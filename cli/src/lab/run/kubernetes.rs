@@ -166,6 +166,7 @@ impl Running {
             spec: &folder.spec()?,
             longest_s: longest(&cell.spec).as_secs(),
             like,
+            has_tls: cluster.security().is_some(),
         };
         *self.under_way() = Some((run.name.to_owned(), number));
         let started = Started::new(&self.site, &run).await?;

@@ -8,7 +8,7 @@ use driftkv_operator::crd::{LAB, LABEL_LAB_CLUSTER};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use crate::kubectl::token;
+use crate::kubectl::credentials::admin_secret;
 
 /// The only container of the pod.
 pub const CONTAINER: &str = "lab";
@@ -18,6 +18,8 @@ pub const PROGRAM: &str = "/usr/local/bin/driftkv";
 pub const OUT: &str = "/run/lab/out";
 /// Where the experiment is in the pod.
 const SPEC_DIR: &str = "/etc/driftkv-lab";
+/// Where the admin Secret is in the pod.
+const CREDENTIALS_DIR: &str = "/etc/driftkv-credentials";
 const SPEC: &str = "spec.yaml";
 /// How long a finished Job stays, so that a person can look at it.
 pub const KEPT_S: u32 = 600;
@@ -44,6 +46,8 @@ pub struct Run<'a> {
     pub longest_s: u64,
     /// A pod of the cluster. The pod of the run is placed like it.
     pub like: &'a Pod,
+    /// Whether the cluster's spec asks for TLS.
+    pub has_tls: bool,
 }
 
 impl Run<'_> {
@@ -86,7 +90,22 @@ impl Run<'_> {
             "--out",
             OUT,
         ];
-        let token = json!({"secretKeyRef": {"name": token::secret(self.cluster), "key": "token", "optional": true}});
+        let mut mounts = vec![
+            json!({"name": "spec", "mountPath": SPEC_DIR, "readOnly": true}),
+            json!({"name": "out", "mountPath": "/run/lab"}),
+        ];
+        let mut volumes =
+            vec![json!({"name": "spec", "configMap": {"name": self.name}}), json!({"name": "out", "emptyDir": {}})];
+        let secret = admin_secret(self.cluster);
+        // A mounted Secret follows a new token or CA. The images of earlier releases know only the variable.
+        let variable = if self.has_tls {
+            mounts.push(json!({"name": "credentials", "mountPath": CREDENTIALS_DIR, "readOnly": true}));
+            volumes.push(json!({"name": "credentials", "secret": {"secretName": secret}}));
+            json!({"name": "DRIFTKV_CREDENTIALS", "value": CREDENTIALS_DIR})
+        } else {
+            let token = json!({"secretKeyRef": {"name": secret, "key": "token", "optional": true}});
+            json!({"name": "DRIFTKV_ADMIN_TOKEN", "valueFrom": token})
+        };
         json!({
             "restartPolicy": "Never", "terminationGracePeriodSeconds": GRACE_S, "serviceAccountName": self.name,
             "imagePullSecrets": like.image_pull_secrets, "nodeSelector": like.node_selector, "tolerations": like.tolerations,
@@ -96,16 +115,14 @@ impl Run<'_> {
             },
             "containers": [{
                 "name": CONTAINER, "image": self.image, "imagePullPolicy": "IfNotPresent", "command": [PROGRAM], "args": words,
-                "env": [{"name": "DRIFTKV_ADMIN_TOKEN", "valueFrom": token}],
+                "env": [variable],
                 "resources": {"requests": {"cpu": "200m", "memory": "256Mi"}},
                 "securityContext": {
                     "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}, "readOnlyRootFilesystem": true,
                 },
-                "volumeMounts": [
-                    {"name": "spec", "mountPath": SPEC_DIR, "readOnly": true}, {"name": "out", "mountPath": "/run/lab"},
-                ],
+                "volumeMounts": mounts,
             }],
-            "volumes": [{"name": "spec", "configMap": {"name": self.name}}, {"name": "out", "emptyDir": {}}],
+            "volumes": volumes,
         })
     }
 
@@ -147,6 +164,7 @@ mod tests {
             spec: "name: x",
             longest_s: 90,
             like,
+            has_tls: true,
         };
         (run.job(), run.belongings("uid"))
     }
