@@ -1,7 +1,7 @@
 # A cluster of three nodes on Kubernetes. Install the operator first (docs/install.md). Then run:
 #   kubectl apply -f examples/kvcluster.yaml
 #   kubectl wait --for=condition=Ready kvcluster/demo --timeout=2m
-# Clients connect to demo.NAMESPACE.svc:7400.
+# An application mounts the Secret demo-user-app, as in examples/kubernetes/application.yaml.
 # Only `replicas` is required. examples/local.yaml explains more fields.
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
@@ -12,6 +12,11 @@ spec:
   replicationFactor: 3      # copies of each key; with three zones, each zone has one
   readQuorum: 2
   writeQuorum: 2
+  security:                 # TLS, and users with rights to buckets (docs/security.md)
+    mode: Required
+    users:
+    - name: app             # gets the Secret demo-user-app, with address, CA and token
+      write: ["*"]          # names of buckets, or beginnings such as "orders-*"
   storage:
     size: 1Gi               # of each node's volume, which stays when the KVCluster is deleted
   resources:

@@ -5,6 +5,7 @@ metadata:
   name: demo
 spec:
   replicas: 3
+  security: {mode: Required}
   omit: [ServiceMonitor]
   templates:
     metadata:

@@ -32,6 +32,8 @@ spec:
             env: &nodes
             - name: DRIFTKV_ENDPOINTS   # ! the nodes of the cluster
               value: demo-0.demo-nodes,demo-1.demo-nodes,demo-2.demo-nodes
+            - name: DRIFTKV_CREDENTIALS
+              value: /etc/driftkv-user
             command: [/usr/local/bin/driftkv, export, --file=/work/export.jsonl.gz]
             resources: &resources
               requests: {cpu: 100m, memory: 256Mi}
@@ -39,7 +41,8 @@ spec:
               allowPrivilegeEscalation: false
               readOnlyRootFilesystem: true
               capabilities: {drop: [ALL]}
-            volumeMounts: &work
+            volumeMounts: &mounts
+            - {name: user, mountPath: /etc/driftkv-user, readOnly: true}
             - {name: work, mountPath: /work}
           - name: check                 # fails unless the file is whole and has keys
             image: *image
@@ -47,7 +50,7 @@ spec:
             command: [/usr/local/bin/driftkv, import, --dry-run, --no-expiry, --file=/work/export.jsonl.gz]
             resources: *resources
             securityContext: *restricted
-            volumeMounts: *work
+            volumeMounts: *mounts
           containers:
           - name: upload
             image: rclone/rclone:1.73.3
@@ -67,7 +70,11 @@ spec:
             - --verbose
             resources: *resources
             securityContext: *restricted
-            volumeMounts: *work
+            volumeMounts:
+            - {name: work, mountPath: /work}
           volumes:
+          - name: user
+            secret:
+              secretName: demo-user-app # ! a user who may read "*"
           - name: work                  # ! it must have room for the compressed export
             emptyDir: {}

@@ -41,7 +41,7 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-        volumeMounts: &work
+        volumeMounts:
         - {name: work, mountPath: /work}
       containers:
       - name: import                    # checks the whole file before it writes
@@ -49,10 +49,17 @@ spec:
         env:
         - name: DRIFTKV_ENDPOINTS       # ! the nodes of the cluster
           value: demo-0.demo-nodes,demo-1.demo-nodes,demo-2.demo-nodes
+        - name: DRIFTKV_CREDENTIALS
+          value: /etc/driftkv-user
         command: [/usr/local/bin/driftkv, import, --file=/work/export.jsonl.gz]
         resources: *resources
         securityContext: *restricted
-        volumeMounts: *work
+        volumeMounts:
+        - {name: user, mountPath: /etc/driftkv-user, readOnly: true}
+        - {name: work, mountPath: /work}
       volumes:
+      - name: user
+        secret:
+          secretName: demo-user-app     # ! a user who may write every bucket of the export
       - name: work                      # ! it must have room for the compressed export
         emptyDir: {}

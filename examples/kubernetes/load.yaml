@@ -26,6 +26,8 @@ spec:
         env: &nodes
         - name: DRIFTKV_ENDPOINTS       # ! every node of the cluster `demo`
           value: demo-0.demo-nodes,demo-1.demo-nodes,demo-2.demo-nodes
+        - name: DRIFTKV_CREDENTIALS
+          value: /etc/driftkv-user
         command: [/usr/local/bin/driftkv, lab, load]
         args:                           # ! `driftkv lab load --help` explains all flags
         - --rate=200                    # operations a second
@@ -41,7 +43,8 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-        volumeMounts: &out
+        volumeMounts: &mounts
+        - {name: user, mountPath: /etc/driftkv-user, readOnly: true}
         - {name: out, mountPath: /out}
       containers:
       - name: check
@@ -51,7 +54,10 @@ spec:
         args: [/out/run]
         resources: *resources
         securityContext: *restricted
-        volumeMounts: *out
+        volumeMounts: *mounts
       volumes:
+      - name: user
+        secret:
+          secretName: demo-user-app     # ! a user who may write the bucket of the load
       - name: out
         emptyDir: {}
