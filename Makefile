@@ -45,7 +45,7 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten minutes, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, new keys under load, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
 	tests/run rolling
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
@@ -57,6 +57,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, a storm of ten min
 	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged
 	tests/e2e/run --released
 	tests/e2e/run --csi
+	tests/e2e/run --closed
 	CALLS=all cargo test --locked --workspace --features driftkv-tests/e2e --test control_plane
 
 .PHONY: book

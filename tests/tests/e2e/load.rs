@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::kube::{apply, eventually, kubectl};
 use crate::pod::command_pod;
 use crate::report::say;
+use crate::secrets;
 use crate::site::{PATIENCE, Site};
 
 /// The length of a load that its scenario never ends, because it has failed.
@@ -18,6 +19,7 @@ const SECONDS_MAX: u64 = 1_800;
 /// Requests a second. A load that accompanies a scenario shares the processors with other scenarios.
 const RATE_ACCOMPANYING: u64 = 50;
 const RATE_TIMED: u64 = 150;
+const RETRIES: &str = "--timeout 500ms --retry 2s";
 
 /// A load that is running.
 pub struct Load<'a> {
@@ -87,6 +89,15 @@ impl<'a> Load<'a> {
 
     /// Like [`Load::start`], with additional flags.
     pub fn start_with(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
+        Load::accompany(site, name, &format!("{RETRIES} {flags}"))
+    }
+
+    /// Like [`Load::start`], but each operation has only one attempt.
+    pub fn start_without_retries(site: &'a Site, name: &str) -> Load<'a> {
+        Load::accompany(site, name, "")
+    }
+
+    fn accompany(site: &'a Site, name: &str, flags: &str) -> Load<'a> {
         let load = Load::begin(site, name, &format!("--rate {RATE_ACCOMPANYING} --duration {SECONDS_MAX}s {flags}"));
         eventually("the load runs", PATIENCE, || {
             let state = load.state(name);
@@ -105,7 +116,7 @@ impl<'a> Load<'a> {
 
     /// Loads the cluster for `seconds`. Fails the scenario if an acknowledged write is lost.
     pub fn run_for(site: &'a Site, name: &str, seconds: u64, flags: &str) -> Outcome {
-        Load::begin(site, name, &format!("--rate {RATE_TIMED} --duration {seconds}s {flags}")).checked()
+        Load::begin(site, name, &format!("--rate {RATE_TIMED} --duration {seconds}s {RETRIES} {flags}")).checked()
     }
 
     /// Ends the load, which must have lasted until now. Fails the scenario if an acknowledged write
@@ -126,6 +137,7 @@ impl<'a> Load<'a> {
 
     /// Checks that the cluster `copy` has what the finished load `name` wrote at `site`.
     pub fn check_in(site: &'a Site, name: &str, copy: &Site) {
+        kubectl(&["delete", "pod", &format!("{name}-again"), "-n", &site.namespace, "--ignore-not-found"]);
         Load { site, name: name.to_owned() }.check("again", copy);
     }
 
@@ -133,7 +145,7 @@ impl<'a> Load<'a> {
         let load = Load { site, name: name.to_owned() };
         let words = format!(
             "lab load --keys 3000 --own-keys --value-bytes 256 --mix get=4,put=5,rmw=1 \
-             --timeout 500ms --retry 2s --in-flight 2000 --out /run/load -o json {flags}"
+             --in-flight 2000 --out /run/load -o json {flags}"
         );
         apply(&site.namespace, &format!("{}\n{}", load.claim(), load.pod(name, &words, site)));
         load
@@ -146,11 +158,21 @@ impl<'a> Load<'a> {
         })
     }
 
-    /// A pod that runs `driftkv` with these words against `target`, and has the volume of the load.
+    /// A pod that runs `driftkv` with these words against `target`, and has the volume of the load. If the
+    /// cluster has users, it calls as `app`.
     fn pod(&self, name: &str, words: &str, target: &Site) -> Value {
         let mut pod = command_pod(name, words, &target.endpoints());
         pod["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "run", "mountPath": "/run"}]);
         pod["spec"]["volumes"] = json!([{"name": "run", "persistentVolumeClaim": {"claimName": self.name}}]);
+        if let Some(secret) = secrets::of_app(self.site, target) {
+            pod["spec"]["volumes"]
+                .as_array_mut()
+                .unwrap()
+                .push(json!({"name": "user", "secret": {"secretName": secret}}));
+            let container = &mut pod["spec"]["containers"][0];
+            container["volumeMounts"].as_array_mut().unwrap().push(json!({"name": "user", "mountPath": "/user"}));
+            container["env"] = json!([{"name": "DRIFTKV_CREDENTIALS", "value": "/user"}]);
+        }
         pod
     }
 

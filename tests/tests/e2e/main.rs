@@ -7,7 +7,7 @@
 //! Reading order:
 //! - `scenarios` lists all scenarios, and says which of them may run side by side.
 //! - `operator` is the installed operator, and `site` a namespace with a cluster.
-//! - `load` plays the clients.
+//! - `load` plays the clients, and `secrets` reads what they need on a closed cluster.
 //! - `kube` runs kubectl and helm, and waits.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
+mod anonymous;
 mod kube;
 mod load;
 mod operator;
@@ -24,6 +25,7 @@ mod pod;
 mod probe;
 mod report;
 mod scenarios;
+mod secrets;
 mod site;
 
 use operator::Operator;
@@ -39,7 +41,8 @@ fn main() -> ExitCode {
     let is_chosen = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(word.as_str()));
     let released = if scenarios::released::folder().is_some() { scenarios::RELEASED } else { &[] };
     let csi = if std::env::var_os("E2E_CSI").is_some() { scenarios::CSI } else { &[] };
-    let [alone, beside] = [[scenarios::ALONE, released, csi].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
+    let closed = if std::env::var_os("E2E_CLOSED").is_some() { scenarios::CLOSED } else { &[] };
+    let [alone, beside] = [[scenarios::ALONE, released, csi, closed].concat(), scenarios::SIDE_BY_SIDE.to_vec()]
         .map(|all| all.into_iter().filter(|(name, _)| is_chosen(name)).collect::<Vec<_>>());
     if alone.is_empty() && beside.is_empty() {
         eprintln!("No scenario has one of the words {words:?} in its name. tests/tests/e2e/scenarios.rs lists them.");

@@ -45,6 +45,11 @@ impl<'a> Terminal<'a> {
         Terminal::open(site, "stranger", json!({}))
     }
 
+    /// A pod that runs already, such as `deployment/shop`.
+    pub fn of_running(site: &'a Site, name: &'a str) -> Terminal<'a> {
+        Terminal { site, name }
+    }
+
     fn open(site: &'a Site, name: &'a str, labels: Value) -> Terminal<'a> {
         let hosts: Vec<String> = site.endpoints().iter().map(|address| address.replace(":7400", "")).collect();
         let mut pod = command_pod(name, "status --watch=60s", &[]);

@@ -6,9 +6,11 @@ mod backup;
 mod changes;
 mod chaos;
 mod chart;
+mod closed;
 mod consents;
 mod csi;
 mod failures;
+mod keys;
 mod lab;
 mod life;
 mod members;
@@ -52,11 +54,15 @@ pub const CSI: &[(&str, Scenario)] = &[
     ("csi: two clusters on a schedule, and drills in other namespaces", scheduled::two_clusters),
 ];
 
+/// The scenarios of `tests/e2e/run --closed`, which wait for many Secrets to reach their pods. They run alone, too.
+pub const CLOSED: &[(&str, Scenario)] = &[("keys: closed, all changed under load, and opened again", keys::changed)];
+
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
 /// about the same time.
 pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
+    ("a closed cluster: users, plugin, laboratory, backup", closed::used),
     ("members: scaling up and down under load", members::scaling),
     ("an export under load to S3, imported in another namespace", s3::exported_and_imported),
     ("rolling update and new settings under load", changes::rolling_update),

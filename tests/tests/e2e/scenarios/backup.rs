@@ -3,6 +3,7 @@
 //! for as long as it takes to copy its directory.
 
 use std::path::Path;
+use std::sync::Once;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -21,9 +22,7 @@ const RESTORE: Duration = Duration::from_secs(30);
 pub fn restored(_: &Operator) {
     let site = Site::with_cluster("backup");
     let Some(directories) = directories(&site) else { return site.end() };
-    if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
-        apply("default", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
-    }
+    know_snapshots();
     Load::run_for(&site, "before", 5, "--bucket before");
     let load = Load::start(&site, "load");
     kubectl(&["annotate", "kvcluster", &site.cluster, "-n", &site.namespace, "driftkv.io/backup=monday"]);
@@ -91,8 +90,18 @@ pub fn copied_to_another_namespace(_: &Operator) {
     copy.end();
 }
 
+/// Makes Kubernetes know VolumeSnapshots, unless it does.
+pub fn know_snapshots() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
+            apply("default", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
+        }
+    });
+}
+
 /// The directories of the volumes. If they are not on this machine, the scenario is skipped.
-fn directories(site: &Site) -> Option<[String; 3]> {
+pub fn directories(site: &Site) -> Option<[String; 3]> {
     let directory = |ordinal| site.volume(ordinal)["spec"]["hostPath"]["path"].as_str().unwrap_or_default().to_owned();
     let directories = [0, 1, 2].map(directory);
     if !Path::new(&directories[0]).exists() {
@@ -113,7 +122,7 @@ fn made(site: &Site, kind: &str, name: &str) -> Value {
 }
 
 /// Takes the snapshot that the operator asks for. Returns the directory of the copy.
-fn take(site: &Site, ordinal: u32, directory: &str) -> String {
+pub fn take(site: &Site, ordinal: u32, directory: &str) -> String {
     let (name, copy) = (format!("monday-{ordinal}"), format!("{directory}-copy"));
     let source = made(site, "volumesnapshot", &name)["spec"]["source"].clone();
     assert_eq!(source["persistentVolumeClaimName"], format!("data-demo-{ordinal}"));
@@ -128,7 +137,7 @@ fn take(site: &Site, ordinal: u32, directory: &str) -> String {
 }
 
 /// Gives a claim of the restored cluster the copy that it asks for.
-fn provide(site: &Site, ordinal: u32, directory: &str) {
+pub fn provide(site: &Site, ordinal: u32, directory: &str) {
     let claim = made(site, "pvc", &format!("data-{}-{ordinal}", site.cluster));
     assert_eq!(claim["spec"]["dataSource"]["name"], format!("monday-{ordinal}"));
     bind(site, ordinal, directory);

@@ -14,6 +14,7 @@ use crate::load::Load;
 use crate::operator::{self, HOME, OTHER, Operator, RELEASE};
 use crate::pod::Terminal;
 use crate::report;
+use crate::secrets;
 use crate::site::{PATIENCE, Site, image, name};
 use crate::wanted;
 
@@ -73,6 +74,7 @@ pub fn examples(_: &Operator) {
     let small = Site::new("example");
     kubectl(&["apply", "-n", &small.namespace, "-f", &format!("{directory}/kvcluster.yaml")]);
     small.ready(PATIENCE);
+    secrets::secured(&small);
     small.end();
     let site = Site::new("example-local");
     kubectl(&["apply", "-n", &site.namespace, "-f", &format!("{directory}/local.yaml")]);

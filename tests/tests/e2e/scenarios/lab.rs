@@ -97,9 +97,20 @@ pub fn experiments(_: &Operator) {
     site.end();
 }
 
-/// The fields of a cluster that the run makes.
+/// Runs an experiment on the existing cluster `demo`, whose `spec.security` is `security`.
+pub fn on_a_closed_cluster(site: &Site, security: &str) {
+    let home = TempDir::new().unwrap();
+    let file = experiment(home.path(), "demo", &format!("{{security: {security}}}"), "3s");
+    let (code, said) = run(site, &file, &home.path().join("closed"), &["--cluster", "demo"]);
+    assert_eq!(code, 0, "{said:?}");
+}
+
+/// The fields of a cluster that the run makes. It is closed, and the one that exists is open.
 fn fields() -> String {
-    format!("{{replicas: 3, partitions: 64, image: '{}', storage: {{size: 1Gi}}}}", image())
+    format!(
+        "{{replicas: 3, partitions: 64, image: '{}', storage: {{size: 1Gi}}, security: {{mode: Required}}}}",
+        image()
+    )
 }
 
 fn made(site: &Site, home: &Path) {

@@ -37,7 +37,7 @@ fn command(site: &Site, words: &[&str]) -> Command {
 }
 
 /// Runs the plugin with `input`, whether or not it succeeds. Returns its exit code.
-fn plugin_with(site: &Site, words: &[&str], input: &str) -> (i32, Said) {
+pub fn plugin_with(site: &Site, words: &[&str], input: &str) -> (i32, Said) {
     let (code, said) = kube::run_command(&mut command(site, words), input);
     assert!(!said.out.contains('\x1b') && !said.error.contains('\x1b'), "colours without a terminal: {said:?}");
     (code, said)
@@ -271,7 +271,7 @@ fn first_lines(command: &mut Command, mut is_enough: impl FnMut(&[String]) -> bo
 }
 
 /// Writes a report and unpacks it. Returns the path and the content of each part.
-fn report_of(site: &Site, flags: &[&str]) -> Vec<(String, String)> {
+pub fn report_of(site: &Site, flags: &[&str]) -> Vec<(String, String)> {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("report.tar.gz").display().to_string();
     let told = plugin(site, &[&["report", "--file", &file], flags].concat());
@@ -297,7 +297,7 @@ fn collect(root: &Path, directory: &Path, parts: &mut Vec<(String, String)>) {
     }
 }
 
-fn part<'a>(parts: &'a [(String, String)], name: &str) -> &'a str {
+pub fn part<'a>(parts: &'a [(String, String)], name: &str) -> &'a str {
     let found = parts.iter().find(|(path, _)| path == name);
     found.map_or_else(
         || panic!("{name} is not in {:?}", parts.iter().map(|part| &part.0).collect::<Vec<_>>()),

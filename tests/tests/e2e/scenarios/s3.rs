@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use super::plugin::plugin;
 use crate::kube::{apply, condition, eventually, items, kubectl, look, run_command, try_kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
@@ -23,7 +24,7 @@ pub fn exported_and_imported(_: &Operator) {
     store.rclone(&["mkdir", ":s3:backups"]);
     let [site, copy] = ["s3-original", "s3-copy"].map(Site::new);
     for site in [&site, &copy] {
-        site.apply(&image(), "");
+        site.apply(&image(), "security: {mode: Required}");
         store.give_secret(site);
     }
     apply(&site.namespace, &with_our_images(EXPORT));
@@ -87,7 +88,7 @@ fn a_cut_file_is_refused(copy: &Site, store: &Store, export: &str) {
     assert_eq!(content(copy), "", "nothing of a cut file is imported");
 }
 
-fn with_our_images(example: &str) -> String {
+pub fn with_our_images(example: &str) -> String {
     let ours = |word: &str| match word.split_once(':') {
         Some(("driftkv", _)) => image(),
         Some(("rclone/rclone", _)) => "rclone:e2e\n".to_owned(),
@@ -111,8 +112,7 @@ fn import(site: &Site, export: &str) -> String {
 
 /// All keys and values of a cluster.
 fn content(site: &Site) -> String {
-    let command = ["/usr/local/bin/driftkv", "export", "--endpoint", "127.0.0.1"];
-    kubectl(&[&["exec", "demo-0", "-c", "node", "-n", &site.namespace, "--"], &command[..]].concat())
+    plugin(site, &["export"])
 }
 
 fn pods(site: &Site, job: &str) -> Vec<Value> {
@@ -120,7 +120,7 @@ fn pods(site: &Site, job: &str) -> Vec<Value> {
 }
 
 /// Waits until a Job has succeeded at its first attempt. Returns the name of its pod.
-fn completed(site: &Site, job: &str) -> String {
+pub fn completed(site: &Site, job: &str) -> String {
     eventually(&format!("the Job {job} is complete"), PATIENCE, || {
         let seen = look(&format!("/apis/batch/v1/namespaces/{}/jobs/{job}", site.namespace)).unwrap_or_default();
         if seen["status"]["failed"].is_number() {
