@@ -32,11 +32,13 @@ pub const EXIT_CODES: &str = "Exit codes:
   3  not found: the key has no live value
   4  unavailable: no node answers, or too few for the quorum or the deadline
   5  conflict: the key already exists, has too many siblings, or has several and `get` writes to a pipe
+  6  refused: the credentials are missing or wrong, or give no right to this
 `lab run`, `lab check`: 0 holds, 1 violated, 2 unknown or inconclusive, 64 bad input or wrong usage
 
 Environment:
-  DRIFTKV_ENDPOINTS  client addresses of nodes, separated by commas; the default for --endpoint
-  NO_COLOR           no colour, as with TERM=dumb and when the output is not a terminal";
+  DRIFTKV_ENDPOINTS    client addresses of nodes, separated by commas; the default for --endpoint
+  DRIFTKV_CREDENTIALS  a folder with ca.crt and token; the default for --credentials
+  NO_COLOR             no colour, as with TERM=dumb and when the output is not a terminal";
 
 /// A Dynamo-style key-value store. Run a cluster on this machine, read and write data, look inside,
 /// inject faults
@@ -188,7 +190,7 @@ pub enum Command {
 #[derive(Clone, Debug, Default, ClapArgs)]
 pub struct Connection {
     /// Client addresses of nodes, separated by commas; repeatable [default: DRIFTKV_ENDPOINTS, else
-    /// the nodes of --data]
+    /// the host and port in --credentials, else the nodes of --data]
     #[arg(long, value_name = "HOST[:PORT]", help_heading = "Which cluster")]
     pub endpoint: Vec<String>,
     /// Admin addresses of nodes, separated by commas; repeatable [default: the client port + 2]
@@ -201,6 +203,10 @@ pub struct Connection {
     /// DRIFTKV_ADMIN_TOKEN, if any]
     #[arg(long, value_name = "FILE", help_heading = "Which cluster")]
     pub admin_token_file: Option<PathBuf>,
+    /// Folder with ca.crt and token, for a closed cluster [default: DRIFTKV_CREDENTIALS, else the
+    /// administrator's folder in --data]
+    #[arg(long, value_name = "DIR", help_heading = "Which cluster")]
+    pub credentials: Option<PathBuf>,
 }
 
 /// The format of results on stdout.

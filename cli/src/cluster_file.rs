@@ -36,6 +36,9 @@ pub struct ClusterFile {
     pub read_quorum: u32,
     /// W unless a request says otherwise.
     pub write_quorum: u32,
+    /// The administrator's folder, from the data directory on. `None`: the nodes speak no TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<String>,
     /// The nodes, in the manifest's order.
     pub nodes: Vec<NodeEntry>,
 }

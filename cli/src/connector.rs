@@ -1,20 +1,44 @@
 //! Makes the `Connector` of a command from its flags and its environment.
-//! Not here: the token of a cluster on Kubernetes, which the plugin reads (`kubectl::token`).
+//! Not here: the token of a cluster on Kubernetes, which the plugin reads (`kubectl::token`), and the
+//! credentials in a data directory of `up` (`endpoints`).
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use driftkv_client::{Caller, Connector};
+use driftkv_client::{Caller, Connector, Credentials};
 
+use crate::args::Connection;
 use crate::error::Failure;
-use crate::input;
+use crate::{input, program};
 
 /// The variable that holds the token if no file is named.
 const TOKEN_VARIABLE: &str = "DRIFTKV_ADMIN_TOKEN";
+/// The variable that names the folder of credentials if no flag does.
+const CREDENTIALS_VARIABLE: &str = "DRIFTKV_CREDENTIALS";
+/// A folder of credentials has this file while some node of its cluster may speak no TLS.
+const CLEAR_TEXT: &str = "clear-text";
 const TOKEN_FILE_BYTES_MAX: usize = 64 << 10;
+
+/// A connector with the admin token and the credentials that the flags name, else the environment.
+pub fn connector(connection: &Connection) -> Result<Connector, Failure> {
+    let connector = with_admin_token(connection.admin_token_file.as_deref())?;
+    let variable = || std::env::var_os(CREDENTIALS_VARIABLE).filter(|folder| !folder.is_empty()).map(PathBuf::from);
+    let named = connection.credentials.clone().map(|folder| (folder, "--credentials"));
+    let Some((folder, source)) = named.or_else(|| Some((variable()?, CREDENTIALS_VARIABLE))) else {
+        return Ok(connector);
+    };
+    let found = credentials(&folder).map_err(|failure| Failure::usage(format!("{source}: {failure}")))?;
+    program::use_credentials(&folder);
+    Ok(connector.with_credentials(if folder.join(CLEAR_TEXT).exists() { found.or_clear_text() } else { found }))
+}
+
+/// The credentials in `folder`. They never travel in clear text.
+pub fn credentials(folder: &Path) -> Result<Credentials, Failure> {
+    Credentials::from_folder(folder).map_err(|error| Failure::usage(error.message))
+}
 
 /// A connector with the admin token from the first line of `file`, else from the environment, else
 /// with none.
-pub fn connector(file: Option<&Path>) -> Result<Connector, Failure> {
+fn with_admin_token(file: Option<&Path>) -> Result<Connector, Failure> {
     let (token, source) = match file {
         Some(path) => {
             let text = input::text(path, TOKEN_FILE_BYTES_MAX)?;

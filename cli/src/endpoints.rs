@@ -1,5 +1,6 @@
-//! Finds the nodes: by flags, else the environment, else the `cluster.json` that `driftkv up`
-//! wrote.
+//! Finds the nodes: by flags, else the environment, else the address in the credentials, else the
+//! `cluster.json` that `driftkv up` wrote.
+//! Invariant: the credentials in a data directory are used only for the nodes of its `cluster.json`.
 //! A node is named by its client address. Its admin port is the client port + 2 unless --admin says
 //! otherwise.
 //! Not here: talking to the nodes (`kv`, `driftkv_admin`).
@@ -9,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_admin::view::View;
-use driftkv_client::{Client, Connector};
+use driftkv_client::{Client, Connector, Credentials};
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 
 use crate::args::Connection;
 use crate::cluster_file::ClusterFile;
-use crate::connector::connector;
+use crate::connector::{connector, credentials};
 use crate::error::Failure;
 use crate::program;
 use crate::up::lock;
@@ -43,7 +44,7 @@ impl Endpoints {
     /// Errors: among others, nothing runs on that directory. Its ports may then be those of another cluster.
     pub fn find(connection: &Connection) -> Result<Self, Failure> {
         program::reach(connection);
-        let connector = connector(connection.admin_token_file.as_deref())?;
+        let connector = connector(connection)?;
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
         let found = Self::choose(connection, &environment, connector)?;
         if let Some((data, file)) = found.data.as_ref().zip(found.file.as_ref()) {
@@ -54,13 +55,15 @@ impl Endpoints {
 
     fn choose(connection: &Connection, environment: &str, connector: Connector) -> Result<Self, Failure> {
         let is_named = !connection.endpoint.is_empty() || !connection.admin.is_empty();
+        let address = connector.credentials().and_then(Credentials::address);
         let listed: Vec<&str> = match is_named {
             true => connection.endpoint.iter().flat_map(|word| several(word)).collect(),
             false if connection.data.is_some() => Vec::new(),
+            false if environment.trim().is_empty() => address.as_deref().into_iter().collect(),
             false => several(environment).into_iter().filter(|text| !text.is_empty()).collect(),
         };
         if !is_named && listed.is_empty() {
-            return Self::from_data(&data_dir(connection.data.as_deref()), connector);
+            return Self::from_data(connection, connector);
         }
         let client = listed.into_iter().map(|text| parse(text, CLIENT_PORT)).collect::<Result<Vec<_>, _>>()?;
         let admin = match connection.admin.is_empty() {
@@ -75,7 +78,8 @@ impl Endpoints {
         Ok(Self { connector, client, admin, file: None, data: None })
     }
 
-    fn from_data(data: &Path, connector: Connector) -> Result<Self, Failure> {
+    fn from_data(connection: &Connection, mut connector: Connector) -> Result<Self, Failure> {
+        let data = &data_dir(connection.data.as_deref());
         let Some(file) = ClusterFile::read(data)? else {
             let path = data.join(crate::cluster_file::NAME);
             return Err(Failure::usage(format!("no cluster: there is no {}", path.display())).hint(
@@ -83,6 +87,16 @@ impl Endpoints {
                  --data DIR of `driftkv up`, --endpoint HOST:PORT, or DRIFTKV_ENDPOINTS=HOST:PORT,HOST:PORT",
             ));
         };
+        if let Some(folder) = file.credentials.as_ref().filter(|_| connector.credentials().is_none()) {
+            let folder = data.join(folder);
+            let hint = "This cluster is closed. Only the account that runs `driftkv up` can read that folder.\n\
+                        Others give --credentials a copy of users/NAME.";
+            let found = credentials(&folder).map_err(|failure| failure.hint(hint))?;
+            program::use_credentials(&folder);
+            // A token in the environment is that of another cluster, because `up` has made this one's.
+            let chosen = if connection.admin_token_file.is_some() { connector } else { Connector::default() };
+            connector = chosen.with_credentials(found);
+        }
         let client = file.nodes.iter().map(|node| node.client.clone()).collect();
         let admin = file.nodes.iter().map(|node| AdminEndpoint::new(&connector, &node.name, &node.admin)).collect();
         Ok(Self { connector, client, admin, file: Some(file), data: Some(data.to_owned()) })
@@ -126,9 +140,10 @@ impl Endpoints {
     /// Like [`Self::find`], but returns `None` if no nodes were named and `up` left no cluster in
     /// the default directory. The nodes need not run, so they may only be counted.
     pub fn find_any(connection: &Connection) -> Result<Option<Self>, Failure> {
-        let connector = connector(connection.admin_token_file.as_deref())?;
+        let connector = connector(connection)?;
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
-        match Self::are_named(connection) || ClusterFile::read(&data_dir(None))?.is_some() {
+        let has_address = connector.credentials().and_then(Credentials::address).is_some();
+        match Self::are_named(connection) || has_address || ClusterFile::read(&data_dir(None))?.is_some() {
             true => Self::choose(connection, &environment, connector).map(Some),
             false => Ok(None),
         }
@@ -137,12 +152,14 @@ impl Endpoints {
     /// Whether flags or the environment name nodes.
     pub fn are_named(connection: &Connection) -> bool {
         let is_flag = !connection.endpoint.is_empty() || !connection.admin.is_empty() || connection.data.is_some();
-        is_flag || std::env::var("DRIFTKV_ENDPOINTS").is_ok_and(|words| !words.trim().is_empty())
+        is_flag
+            || connection.credentials.is_some()
+            || std::env::var("DRIFTKV_ENDPOINTS").is_ok_and(|words| !words.trim().is_empty())
     }
 
     /// Nodes at these client addresses, with their admin ports at client port + 2.
-    pub fn of_clients(client: Vec<String>) -> Result<Self, Failure> {
-        let connection = Connection { endpoint: client, admin: Vec::new(), data: None, admin_token_file: None };
+    pub fn of_clients(client: Vec<String>, credentials: Option<PathBuf>) -> Result<Self, Failure> {
+        let connection = Connection { endpoint: client, credentials, ..Connection::default() };
         Self::find(&connection)
     }
 }
@@ -168,7 +185,7 @@ pub fn parse(text: &str, port: u16) -> Result<String, Failure> {
     };
     let rest = match text.trim().split_once("://") {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest,
-        Some(_) => return wrong("only http is supported"),
+        Some(_) => return wrong("only http is supported; for TLS, leave out the scheme and give --credentials"),
         None => text.trim(),
     };
     let rest = rest.strip_suffix('/').unwrap_or(rest);

@@ -4,6 +4,7 @@
 //! Not here: the words of a node's refusal (`driftkv_proto::error`).
 
 mod admin;
+mod refusal;
 
 use std::io::ErrorKind;
 use std::process::ExitCode;
@@ -14,6 +15,7 @@ use tonic::Code;
 
 use crate::program;
 use crate::style::lines;
+pub use refusal::Refusal;
 
 /// The exit code of a failed command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +31,8 @@ pub enum Exit {
     Unavailable,
     /// The data does not allow it.
     Conflict,
+    /// The credentials are missing or wrong, or give no right to this.
+    Refused,
     /// A judge came to no verdict.
     Inconclusive,
     /// The input of a judge is wrong.
@@ -122,6 +126,7 @@ impl From<Exit> for ExitCode {
             Exit::NotFound => 3,
             Exit::Unavailable => 4,
             Exit::Conflict => 5,
+            Exit::Refused => 6,
             Exit::BadInput => 64,
         })
     }
@@ -129,10 +134,12 @@ impl From<Exit> for ExitCode {
 
 fn exit_of(error: &KvError) -> Exit {
     match error.code {
+        ErrorCode::Unspecified if Refusal::of(error).is_some() => Exit::Refused,
+        ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => Exit::Refused,
         ErrorCode::InvalidArgument | ErrorCode::TooLarge | ErrorCode::BadContext | ErrorCode::RequestIdReused => {
             Exit::Usage
         }
-        ErrorCode::ReplyTooLarge | ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => Exit::Failed,
+        ErrorCode::ReplyTooLarge => Exit::Failed,
         ErrorCode::AlreadyExists | ErrorCode::TooManySiblings | ErrorCode::Conflict => Exit::Conflict,
         ErrorCode::Unspecified => match error.grpc {
             Code::InvalidArgument => Exit::Usage,
@@ -151,6 +158,9 @@ fn exit_of(error: &KvError) -> Exit {
 }
 
 fn hint_of(error: &KvError) -> String {
+    if let Some(refusal) = Refusal::of(error) {
+        return refusal.hint();
+    }
     let status = || program::command("status");
     let hint = match error.code {
         ErrorCode::BadContext => "Pass it exactly as a get or put of this key in this cluster printed it.",
@@ -208,6 +218,8 @@ mod tests {
         assert_eq!(exit(ErrorCode::NotReady), Exit::Unavailable);
         assert_eq!(exit(ErrorCode::AlreadyExists), Exit::Conflict);
         assert_eq!(exit(ErrorCode::TooManySiblings), Exit::Conflict);
+        assert_eq!(exit(ErrorCode::Unauthenticated), Exit::Refused);
+        assert_eq!(exit(ErrorCode::PermissionDenied), Exit::Refused);
     }
 
     #[test]

@@ -109,7 +109,7 @@ fn usage() -> Exit {
     let is_run = matches!(&words[..], [lab, run, ..] if lab == "lab" && ["run", "explain", "report", "compare"].contains(&run.as_str()));
     let is_check = matches!(&words[..], [lab, check, ..] if lab == "lab" && check == "check");
     let is = |flag: &str| words.iter().any(|word| word.split('=').next() == Some(flag));
-    let has_nodes = ["--endpoint", "--admin", "--data"].into_iter().any(is)
+    let has_nodes = ["--endpoint", "--admin", "--data", "--credentials"].into_iter().any(is)
         || std::env::var("DRIFTKV_ENDPOINTS").is_ok_and(|words| !words.trim().is_empty());
     if is_run || is_check && (is("--format") || !has_nodes) { Exit::BadInput } else { Exit::Usage }
 }

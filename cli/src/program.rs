@@ -3,6 +3,7 @@
 //! Invariant: a command that we suggest can be run as it is printed, and reaches the same cluster.
 
 use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::args::Connection;
@@ -11,6 +12,8 @@ use crate::style::shell;
 static PLUGIN: OnceLock<String> = OnceLock::new();
 /// The flags that name the nodes, each after a space.
 static NODES: OnceLock<String> = OnceLock::new();
+/// The folder of the credentials that this process shows.
+static CREDENTIALS: OnceLock<PathBuf> = OnceLock::new();
 
 /// Makes this process the plugin. The commands that it suggests then begin with `words`.
 #[cfg(feature = "kubectl")]
@@ -28,15 +31,31 @@ pub fn reach(connection: &Connection) {
     let _ = NODES.set(flags(connection));
 }
 
+/// Notes where the credentials of this process are from, so that advice can name them.
+pub fn use_credentials(folder: &Path) {
+    let _ = CREDENTIALS.set(folder.to_owned());
+}
+
+/// What [`use_credentials`] has noted.
+pub fn credentials() -> Option<&'static Path> {
+    CREDENTIALS.get().map(PathBuf::as_path)
+}
+
+/// The flag that gives another command the same credentials, after a space. It is empty if there are none.
+#[cfg(feature = "lab")]
+pub fn credentials_flag() -> String {
+    flags(&Connection { credentials: credentials().map(Path::to_owned), ..Connection::default() })
+}
+
 fn flags(connection: &Connection) -> String {
-    let Connection { endpoint, admin, data, admin_token_file } = connection;
+    let Connection { endpoint, admin, data, admin_token_file, credentials } = connection;
     let mut flags = String::new();
     let mut add = |flag: &str, value: &[u8]| {
         let _ = write!(flags, " --{flag} {}", shell(value));
     };
     endpoint.iter().for_each(|address| add("endpoint", address.as_bytes()));
     admin.iter().for_each(|address| add("admin", address.as_bytes()));
-    let files = [("data", data), ("admin-token-file", admin_token_file)];
+    let files = [("data", data), ("admin-token-file", admin_token_file), ("credentials", credentials)];
     for (flag, file) in files {
         file.iter().for_each(|file| add(flag, file.as_os_str().as_encoded_bytes()));
     }

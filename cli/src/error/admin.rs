@@ -6,7 +6,7 @@ use driftkv_proto::error::from_status;
 use driftkv_proto::v1::ErrorCode;
 use tonic::{Code, Status};
 
-use super::{Exit, Failure, exit_of, hint_of};
+use super::{Exit, Failure, Refusal, exit_of, hint_of};
 use crate::program;
 use crate::up::process::log_tail;
 
@@ -26,7 +26,7 @@ fn exit(error: &Error) -> Exit {
     match error {
         Error::Address(error) => exit_of(error),
         Error::Call { status, .. } => exit_of_call(status),
-        Error::Nobody(errors) => errors.first().map_or(Exit::Unavailable, exit),
+        Error::Nobody(errors) => telling(errors).map_or(Exit::Unavailable, exit),
         Error::DifferentClusters { .. } | Error::NoAdminPort { .. } => Exit::Usage,
         Error::Silent { .. }
         | Error::Late { .. }
@@ -62,6 +62,9 @@ fn hint(error: &Error) -> String {
     let hint = match error {
         Error::Address(error) => return hint_of(error),
         Error::Call { status, .. } if status.code() == Code::Unimplemented => "Upgrade it, and repeat this.",
+        Error::Call { status, .. } => {
+            return Refusal::of(&from_status(status, false)).map(Refusal::hint).unwrap_or_default();
+        }
         Error::NoAdminPort { .. } => {
             "--endpoint takes a client port, and --admin an admin port, which is usually the client port + 2."
         }
@@ -87,8 +90,7 @@ fn hint(error: &Error) -> String {
              If it has not moved, name it as the cluster knows it."
         }
         Error::DifferentLayouts => "Are all nodes of the same version?",
-        Error::Call { .. }
-        | Error::Silent { .. }
+        Error::Silent { .. }
         | Error::Late { .. }
         | Error::BrokenOff { .. }
         | Error::NoLayout { .. }
@@ -97,12 +99,17 @@ fn hint(error: &Error) -> String {
     hint.to_owned()
 }
 
+/// The error that speaks for all. While our credentials are refused, it does not matter that another node is down.
+fn telling(errors: &[Error]) -> Option<&Error> {
+    errors.iter().find(|error| exit(error) == Exit::Refused).or(errors.first())
+}
+
 fn hint_for_all(errors: &[Error]) -> String {
     if errors.iter().any(|error| matches!(error, Error::NoLayout { .. })) {
         return "`driftkv bootstrap` joins empty nodes into a cluster.".to_owned();
     }
     // A node that refuses has said what to do. Only silence needs a guess.
-    errors.first().filter(|error| exit(error) != Exit::Unavailable).map_or_else(program::is_it_up, hint)
+    telling(errors).filter(|error| exit(error) != Exit::Unavailable).map_or_else(program::is_it_up, hint)
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ async fn outcome(args: &RunArgs) -> Result<Verdict, Failure> {
     let stop = Arc::new(AtomicBool::new(false));
     let mut signals = Signals::new()?;
     let progress = Progress::new(&experiment);
-    let mut clusters = Clusters::default();
+    let mut clusters = Clusters::new(args.credentials.clone());
     let outcome = tokio::select! {
         outcome = all(&experiment, &folder, &mut clusters, &progress, &stop) => outcome,
         () = twice(&mut signals, &stop, &progress) => Err(Failure::failed("stopped at once")),

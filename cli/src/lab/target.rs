@@ -19,6 +19,7 @@ use tonic::{Code, Response, Status};
 use crate::chaos;
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
+use crate::program;
 use crate::style::{self, one_line};
 use crate::up::plan::Plan;
 
@@ -93,7 +94,7 @@ impl KnownCluster {
     /// The command line for these nodes. One experiment file may name several clusters.
     pub fn command(&self, words: &str) -> String {
         let addresses: Vec<&str> = self.nodes.iter().map(|node| node.admin.as_str()).collect();
-        format!("driftkv {words} --admin {}", style::shell(addresses.join(",")))
+        format!("driftkv {words} --admin {}{}", style::shell(addresses.join(",")), program::credentials_flag())
     }
 
     fn open(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {

@@ -229,6 +229,7 @@ impl Plan {
             replication_factor: self.spec.replication_factor,
             read_quorum,
             write_quorum,
+            credentials: None,
             nodes: self.nodes.iter().map(entry).collect(),
         }
     }

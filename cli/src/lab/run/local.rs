@@ -42,6 +42,8 @@ const QUORUMS: [&str; 3] = ["replicationFactor", "readQuorum", "writeQuorum"];
 #[derive(Default)]
 pub struct Clusters {
     program: Option<PathBuf>,
+    /// What --credentials names, for nodes that already run.
+    credentials: Option<PathBuf>,
     /// The exits of its nodes.
     pub ends: Ends,
     now: Option<(Map<String, Value>, Running)>,
@@ -182,6 +184,11 @@ pub fn nodes(cluster: &KnownCluster) -> Vec<(String, String)> {
 }
 
 impl Clusters {
+    /// No cluster yet. Nodes that already run will be reached with `credentials`.
+    pub fn new(credentials: Option<PathBuf>) -> Self {
+        Self { credentials, ..Self::default() }
+    }
+
     /// The cluster of `spec`: the running one if it is the same, otherwise a new one in its place.
     pub async fn reach(&mut self, spec: &Spec) -> Result<Reached<'_>, Failure> {
         let is_same = self.now.as_ref().is_some_and(|(fields, _)| *fields == spec.cluster);
@@ -229,7 +236,7 @@ impl Clusters {
     async fn start(&mut self, fields: &Map<String, Value>) -> Result<Running, Failure> {
         let wrong = |why: String| Failure::new(Exit::BadInput, format!("cluster: {why}"));
         match wanted(fields).map_err(|refused| wrong(refused.why))? {
-            Wanted::Endpoints => connect(fields).await,
+            Wanted::Endpoints => connect(fields, self.credentials.clone()).await,
             #[cfg(feature = "kubectl")]
             Wanted::Kubernetes(place, manifest) => {
                 kubernetes::Running::start(&place, fields, &manifest).await.map(Running::Kubernetes)
@@ -249,10 +256,10 @@ impl Clusters {
 }
 
 /// Connects to nodes that already run.
-async fn connect(fields: &Map<String, Value>) -> Result<Running, Failure> {
+async fn connect(fields: &Map<String, Value>, credentials: Option<PathBuf>) -> Result<Running, Failure> {
     let list = fields.get(ENDPOINTS).and_then(Value::as_array).cloned().unwrap_or_default();
     let words = list.iter().filter_map(Value::as_str).map(str::to_owned).collect();
-    let endpoints = Endpoints::of_clients(words)?;
+    let endpoints = Endpoints::of_clients(words, credentials)?;
     let cluster = KnownCluster::find(&endpoints, true).await;
     cluster.warn_of_active().await;
     Ok(Running::Known(cluster))

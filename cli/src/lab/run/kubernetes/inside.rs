@@ -79,7 +79,7 @@ async fn over(signals: &mut Signals) {
 }
 
 async fn run(args: &JobArgs, stop: &Arc<AtomicBool>) -> Result<(), Failure> {
-    let connector = connector(None)?;
+    let connector = connector(&Default::default())?;
     let experiment = read(&args.spec)?;
     let cell = experiment.grid.cells.iter().find(|cell| cell.name == args.cell);
     let cell = cell.ok_or_else(|| Failure::usage(format!("the experiment has no cell {}", args.cell)))?;
