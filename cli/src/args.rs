@@ -15,6 +15,7 @@ mod delete;
 pub mod lab;
 pub mod layout;
 pub mod mistakes;
+mod secure;
 pub mod transfer;
 mod up;
 
@@ -22,6 +23,7 @@ pub use delete::{DeleteArgs, DeleteIntent};
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
 pub use layout::LayoutCommand;
+pub use secure::SecureArgs;
 pub use up::UpArgs;
 
 /// The end of `--help`. It lists the code of each `Exit` in `error.rs`.
@@ -56,7 +58,8 @@ pub enum Command {
     /// Node i listens on four ports of 127.0.0.1, from BASE+10*i on: client, peer, admin and
     /// metrics. A node that dies is restarted on its data. If you start again with the same data
     /// directory, the cluster resumes. With another number of replicas, it grows or shrinks while it
-    /// serves.
+    /// serves. If the manifest has `security`, the keys are kept in the data directory, and follow
+    /// changes of the file without a restart.
     Up(UpArgs),
     /// Join running, empty nodes into one cluster
     ///
@@ -65,6 +68,11 @@ pub enum Command {
     /// bootstrap was interrupted, run the command again to finish it. If nodes of a cluster have
     /// moved, it tells the others where they are.
     Bootstrap(BootstrapArgs),
+    /// Make, renew and replace the keys of a closed cluster without Kubernetes
+    ///
+    /// Each run asks the nodes, takes one step towards `security` in the manifest, and says what to
+    /// copy and what to do next. Repeat it until it says `done`, and then monthly.
+    Secure(SecureArgs),
     /// Read a key
     ///
     /// Into a pipe, a single value is written as it is, without a newline. `-o json` prints all

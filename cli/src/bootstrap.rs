@@ -15,7 +15,7 @@ use driftkv_proto::v1::{Member, StartedWith, StatusReply};
 use serde_json::json;
 
 use crate::args::{BootstrapArgs, Output};
-use crate::endpoints::Endpoints;
+use crate::endpoints::{Endpoints, unless_refused};
 use crate::error::{Exit, Failure};
 use crate::layout::{reach, settings};
 use crate::leader;
@@ -35,8 +35,8 @@ pub struct Remote {
 /// Runs the command.
 pub async fn run(args: &BootstrapArgs) -> Result<(), Failure> {
     let endpoints = Endpoints::find(&args.connection)?.admin;
-    let unknown = endpoints.into_iter().map(Remote::unknown).collect::<Vec<_>>();
-    let answers = settle::gather(&unknown, args.timeout, |_| true).await;
+    let unknown = endpoints.iter().cloned().map(Remote::unknown).collect::<Vec<_>>();
+    let answers = unless_refused(&endpoints, settle::gather(&unknown, args.timeout, |_| true)).await?;
     let absent = unknown.iter().zip(&answers).find(|(_, answer)| answer.is_none()).map(|(node, _)| node);
     let there =
         unknown.iter().zip(&answers).filter_map(|(node, answer)| Some(Remote::of(&node.endpoint, answer.as_ref()?)));

@@ -258,7 +258,8 @@ pub fn verdict<T>(answers: Vec<Answer<T>>) -> Result<(), Failure> {
     let failure = Failure::new(exit, format!("{how_many}; {}", one_line(first)));
     let is_forbidden = failures.iter().any(|failure| failure.message.contains("--allow-faults"));
     let hint = "Nodes inject faults only with allowFaults: true in the manifest (flag --allow-faults of driftkv-node).";
-    Err(if is_forbidden { failure.hint(hint) } else { failure })
+    let refusal = failures.iter().find(|failure| failure.exit == Exit::Refused).map_or("", |failure| &failure.hint);
+    Err(failure.hint(if is_forbidden { hint } else { refusal }))
 }
 
 /// The advice for nodes that do not answer.

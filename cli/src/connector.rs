@@ -15,7 +15,7 @@ const TOKEN_VARIABLE: &str = "DRIFTKV_ADMIN_TOKEN";
 /// The variable that names the folder of credentials if no flag does.
 const CREDENTIALS_VARIABLE: &str = "DRIFTKV_CREDENTIALS";
 /// A folder of credentials has this file while some node of its cluster may speak no TLS.
-const CLEAR_TEXT: &str = "clear-text";
+pub const CLEAR_TEXT: &str = "clear-text";
 const TOKEN_FILE_BYTES_MAX: usize = 64 << 10;
 
 /// A connector with the admin token and the credentials that the flags name, else the environment.
@@ -40,16 +40,22 @@ pub fn credentials(folder: &Path) -> Result<Credentials, Failure> {
 /// with none.
 fn with_admin_token(file: Option<&Path>) -> Result<Connector, Failure> {
     let (token, source) = match file {
-        Some(path) => {
-            let text = input::text(path, TOKEN_FILE_BYTES_MAX)?;
-            let first = text.lines().map(str::trim).find(|line| !line.is_empty());
-            (first.unwrap_or_default().to_owned(), format!("--admin-token-file {}", path.display()))
-        }
+        Some(path) => (admin_token(path)?, "--admin-token-file"),
         None => match std::env::var(TOKEN_VARIABLE) {
-            Ok(token) if !token.trim().is_empty() => (token.trim().to_owned(), TOKEN_VARIABLE.to_owned()),
+            Ok(token) if !token.trim().is_empty() => (token.trim().to_owned(), TOKEN_VARIABLE),
             _ => return Ok(Connector::default()),
         },
     };
-    let caller = Caller::with_token(&token).map_err(|error| Failure::usage(format!("{source}: {}", error.message)))?;
-    Ok(Connector::default().with_caller(caller))
+    Ok(Connector::default().with_caller(caller(&token, source)?))
+}
+
+/// The token in the first line of the file that --admin-token-file names.
+pub fn admin_token(path: &Path) -> Result<String, Failure> {
+    let text = input::text(path, TOKEN_FILE_BYTES_MAX)?;
+    let token = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
+    caller(token, &format!("--admin-token-file {}", path.display())).map(|_| token.to_owned())
+}
+
+fn caller(token: &str, source: &str) -> Result<Caller, Failure> {
+    Caller::with_token(token).map_err(|error| Failure::usage(format!("{source}: {}", error.message)))
 }

@@ -7,6 +7,7 @@
 
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_admin::view::View;
@@ -16,7 +17,7 @@ use driftkv_proto::{ADMIN_PORT, CLIENT_PORT};
 use crate::args::Connection;
 use crate::cluster_file::ClusterFile;
 use crate::connector::{connector, credentials};
-use crate::error::Failure;
+use crate::error::{Failure, Refusal};
 use crate::program;
 use crate::up::lock;
 
@@ -51,6 +52,16 @@ impl Endpoints {
             lock::check_runs(data, file)?;
         }
         Ok(found)
+    }
+
+    /// The admin ports that the flags or `DRIFTKV_ENDPOINTS` name. There may be none, and they have no credentials.
+    pub fn named_admins(endpoint: &[String], admin: &[String]) -> Result<Vec<AdminEndpoint>, Failure> {
+        let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
+        if endpoint.is_empty() && admin.is_empty() && several(&environment) == [""] {
+            return Ok(Vec::new());
+        }
+        let connection = Connection { endpoint: endpoint.to_vec(), admin: admin.to_vec(), ..Connection::default() };
+        Ok(Self::choose(&connection, &environment, Connector::default())?.admin)
     }
 
     fn choose(connection: &Connection, environment: &str, connector: Connector) -> Result<Self, Failure> {
@@ -161,6 +172,25 @@ impl Endpoints {
     pub fn of_clients(client: Vec<String>, credentials: Option<PathBuf>) -> Result<Self, Failure> {
         let connection = Connection { endpoint: client, credentials, ..Connection::default() };
         Self::find(&connection)
+    }
+}
+
+/// Waits for `work`, which waits until `nodes` answer. Fails as soon as one refuses our credentials, because
+/// waiting would not change that.
+pub async fn unless_refused<T>(nodes: &[AdminEndpoint], work: impl Future<Output = T>) -> Result<T, Failure> {
+    let refusal = async {
+        loop {
+            let answers = driftkv_admin::statuses_soon(nodes, driftkv_admin::GRACE).await;
+            let mut errors = answers.into_iter().filter_map(|(_, answer)| answer.err());
+            if let Some(error) = errors.find(|error| Refusal::of_admin(error).is_some()) {
+                return Failure::from(error);
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        done = work => Ok(done),
+        failure = refusal => Err(failure),
     }
 }
 

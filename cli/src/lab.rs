@@ -43,7 +43,7 @@ use tokio::sync::oneshot;
 
 use crate::args::{LabCommand, LoadArgs, Output};
 use crate::endpoints::Endpoints;
-use crate::error::{Exit, Failure};
+use crate::error::{Exit, Failure, Refusal};
 use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, Paint};
@@ -171,6 +171,9 @@ fn verdict(results: &Results, injection: Injection) -> Result<(), Failure> {
         return Err(out_failure(damage));
     }
     match results.ok {
+        0 if results.errors.contains_key("permission_denied") => {
+            Err(Failure::new(Exit::Refused, "no operation was permitted").hint(Refusal::NoRight.hint()))
+        }
         0 => Err(Failure::unavailable("no operation succeeded")
             .hint(format!("`{}` shows which nodes answer.", program::command("status")))),
         _ => injection.failure.map_or(Ok(()), Err),
@@ -216,6 +219,7 @@ fn load_failure(error: &LoadError, args: &LoadArgs) -> Failure {
     match error {
         LoadError::Plan(error) => plan::failure(error, args),
         LoadError::Options(why) => Failure::usage(why),
+        LoadError::Unreachable { last, .. } if Refusal::of(last).is_some() => Failure::kv(last),
         LoadError::Unreachable { .. } => Failure::unavailable(error.to_string())
             .hint(format!("Is the cluster up? `{}` shows its nodes. Nothing was sent.", program::command("status"))),
         LoadError::Out(error) => out_failure(error),

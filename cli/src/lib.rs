@@ -8,6 +8,7 @@
 //! - `endpoints`: where the nodes are
 //! - a file for each command
 //! - `up/`: runs a manifest as local processes
+//! - `secure/`: keeps the keys of a closed cluster in a directory
 //! - `kubectl/`: finds a cluster through the API server, and reaches its nodes by port-forwards
 
 mod args;
@@ -33,6 +34,7 @@ mod leader;
 mod manual;
 mod program;
 mod ring;
+mod secure;
 mod show;
 mod signals;
 mod status;
@@ -118,6 +120,7 @@ async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Up(args) => up::run(&args).await,
         Command::Bootstrap(args) => bootstrap::run(&args).await,
+        Command::Secure(args) => secure::run(&args).await,
         Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
         Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
         Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,

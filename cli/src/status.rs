@@ -4,6 +4,7 @@
 //! answers.
 
 use std::collections::BTreeMap;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_proto::Opening;
@@ -20,9 +21,11 @@ use crate::style::{self, Paint, bytes, count, hex, one_line};
 mod divergence;
 mod members;
 mod reaping;
+mod security;
 pub mod watch;
 
 use divergence::Divergence;
+use security::Summary;
 
 const HEADINGS: [&str; 11] =
     ["NODE", "ZONE", "STATE", "BOOT", "KEYS", "PARTITIONS", "PEERS", "HINTS", "BEHIND", "MOVES", "FAULTS"];
@@ -106,7 +109,8 @@ impl Seen {
 
     fn text(&self, paint: Paint) -> String {
         let table = table(paint, &self.answers, &self.silent, self.layout.as_ref());
-        heading(paint, &known(&self.answers)) + &table + &self.remarks(paint, "", usize::MAX)
+        let known = known(&self.answers);
+        heading(paint, &known) + &table + Summary::of(&known).open_line() + &self.remarks(paint, "", usize::MAX)
     }
 
     /// The lines below the table: which nodes did not answer, which hints wait, whether the
@@ -117,7 +121,9 @@ impl Seen {
         for line in self.layout.iter().flat_map(|layout| members::remarks(layout, &known(&self.answers))) {
             out += &format!("{}\n", wrapped(&line, width));
         }
-        for line in reaping::remarks(&known(&self.answers)) {
+        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+        let security = Summary::of(&known(&self.answers)).remarks(now_ms);
+        for line in reaping::remarks(&known(&self.answers)).into_iter().chain(security) {
             out += &format!("{}\n", wrapped(&line, width));
         }
         out += &self.divergence.as_ref().map(|divergence| divergence.line(paint)).unwrap_or_default();
@@ -148,7 +154,10 @@ impl Seen {
         let differing =
             self.layout.iter().flat_map(|layout| members::different_settings(layout, &known(&self.answers)));
         let differing: Vec<&str> = differing.map(|(flag, _)| flag).collect();
-        json!({ "nodes": nodes, "divergence": divergence, "moves": moves, "differentSettings": differing })
+        json!({
+            "nodes": nodes, "divergence": divergence, "moves": moves, "differentSettings": differing,
+            "security": Summary::of(&known(&self.answers)).json(),
+        })
     }
 }
 
@@ -377,6 +386,7 @@ fn node_json(status: &StatusReply) -> Value {
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
+        "security": status.security.as_ref().map(security::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,
     })

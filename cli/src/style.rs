@@ -217,6 +217,13 @@ pub fn duration(ms: u64) -> String {
     }
 }
 
+/// The day in UTC that is `seconds` after 1970, such as `2027-01-31`.
+pub fn date(seconds: u64) -> String {
+    // A node may name any time, and the format ends with the year 9999.
+    let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds.min(253_402_300_799));
+    humantime::format_rfc3339_seconds(time).to_string().chars().take_while(|c| *c != 'T').collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{Output, Paint, bytes, duration, for_programs, table};

@@ -2,9 +2,10 @@
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
 //! and the watch over the nodes.
-//! Not here: what each step does (`plan`, `data_dir`, `group`, `restoring`, `resume`, `resize`).
+//! Not here: what each step does (`plan`, `data_dir`, `closed`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod anew;
+pub mod closed;
 pub mod data_dir;
 pub mod group;
 pub mod lock;
@@ -29,6 +30,7 @@ use crate::error::Failure;
 use crate::input;
 use crate::signals::Signals;
 use crate::style::{self, Paint, count, duration};
+use closed::Security;
 use data_dir::DataDir;
 use group::{Event, Group};
 use plan::Plan;
@@ -47,9 +49,11 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     let path = endpoints::data_dir(args.data.as_deref());
     if args.dry_run {
         data_dir::check_ours(&path)?;
-        let words = match make_plan(args, &manifest, &path)? {
-            (plan, Some(before)) => resize::preview(&plan, &before).await,
-            (plan, None) => {
+        let (plan, before) = make_plan(args, &manifest, &path)?;
+        Security::prepare(&plan)?;
+        let words = match before {
+            Some(before) => resize::preview(&plan, &before).await,
+            None => {
                 format!("{} would be a new cluster of {}\n", plan.name, count(plan.spec.replicas.into(), "node"))
             }
         };
@@ -72,11 +76,13 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     if let Some(before) = before.as_ref().filter(|_| !args.restore) {
         original::check_absent(&plan, before).await?;
     }
+    let mut security = Security::prepare(&plan)?;
     let program = process::find_program()?;
     let mut signals = Signals::new()?;
     let has_data = !data_dir::nodes_in(data.path()).is_empty();
     let restore = Restoring::find(data.path(), &plan, args.restore)?;
     plan.make_dirs()?;
+    security.apply(&mut plan)?;
     if let Some(Restoring { name, .. }) = &restore {
         plan.nodes.iter_mut().for_each(|node| node.arguments.extend(["--restore".into(), name.into()]));
     }
@@ -87,7 +93,7 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     }
     let claim = data.claim()?;
     style::print_text(&plan.headline(before.is_some()))?;
-    let outcome = run_nodes(&plan, &program, &mut signals, restore.as_ref(), args.accept_loss).await;
+    let outcome = run_nodes(args, &plan, &mut security, &program, &mut signals, restore.as_ref()).await;
     let (Err(failure), None) = (&outcome, restore) else { return outcome };
     let Some(before) = before else { return Err(give_up_first(data.path(), has_data, failure.clone())) };
     // After a start that has failed, the next one must still see what the manifest and the flags change.
@@ -119,15 +125,16 @@ fn give_up_first(data: &Path, had_data: bool, failure: Failure) -> Failure {
 
 /// Starts the nodes, and stops them when a signal comes or they cannot become a cluster.
 async fn run_nodes(
+    args: &UpArgs,
     plan: &Plan,
+    security: &mut Security,
     program: &Path,
     signals: &mut Signals,
     restore: Option<&Restoring>,
-    accepts_loss: bool,
 ) -> Result<(), Failure> {
     let mut group = Group::start(plan, program);
     let outcome = tokio::select! {
-        resumed = resume::resume(plan, &mut group, restore.map(|_| accepts_loss)) => {
+        resumed = resume::resume(plan, &mut group, restore.map(|_| args.accept_loss)) => {
             resumed.and_then(|resumed| restore.map_or(Ok(()), Restoring::end).map(|()| Some(resumed)))
         }
         () = signals.next() => Ok(None),
@@ -135,7 +142,12 @@ async fn run_nodes(
     let mut has_changed_no_node = false;
     let outcome = match (outcome, restore) {
         (Ok(Some(resumed)), _) => {
-            watch(plan, &mut group, signals, resumed).await;
+            let resumed =
+                Resumed { words: format!("{}\n{}", resumed.words, security.words(plan).trim_end()), ..resumed };
+            tokio::select! {
+                () = watch(plan, &mut group, signals, resumed) => {}
+                () = security.follow(plan, args.file.as_deref()) => {}
+            }
             Ok(())
         }
         (Ok(None), None) => Ok(()),
@@ -173,6 +185,10 @@ fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, O
         plan.check_resumes(before)?;
         plan.keep_surplus(before)?;
         plan.note_zones(before);
+        // Until the new keys are written, only nodes of the last start are asked. A copy may lack their keys.
+        if let Some(Ok(connector)) = before.credentials.as_ref().map(|_| closed::admin_of(data)) {
+            plan.reach_with(&connector);
+        }
     } else {
         data_dir::check_names(data, &plan)?;
     }

@@ -9,7 +9,7 @@ use driftkv_proto::v1::{Layout, Member, RestoreRequest, RestoredMember, StatusRe
 
 use crate::args::backup::RestoreArgs;
 use crate::bootstrap::Remote;
-use crate::endpoints::Endpoints;
+use crate::endpoints::{Endpoints, unless_refused};
 use crate::error::{Exit, Failure};
 use crate::layout::{join, named};
 use crate::style::{self, count, hex};
@@ -22,7 +22,7 @@ const VERSION_LEAP: u64 = 1_000;
 pub async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let endpoints = Endpoints::find(&args.connection)?.admin;
     let unknown: Vec<Remote> = endpoints.iter().cloned().map(Remote::unknown).collect();
-    let statuses = settle::wait_for(&unknown, args.timeout, "answers", |_| true).await?;
+    let statuses = unless_refused(&endpoints, settle::wait_for(&unknown, args.timeout, "answers", |_| true)).await??;
     let nodes = endpoints.iter().zip(&statuses).map(|(at, status)| Remote::of(at, status));
     let nodes: Vec<Remote> = nodes.collect::<Result<_, _>>()?;
     let is_untouched = statuses.iter().all(|status| matches!(status.state(), NodeState::Restoring | NodeState::Empty));

@@ -62,8 +62,8 @@ fn hint(error: &Error) -> String {
     let hint = match error {
         Error::Address(error) => return hint_of(error),
         Error::Call { status, .. } if status.code() == Code::Unimplemented => "Upgrade it, and repeat this.",
-        Error::Call { status, .. } => {
-            return Refusal::of(&from_status(status, false)).map(Refusal::hint).unwrap_or_default();
+        Error::Call { .. } => {
+            return Refusal::of_admin(error).map(Refusal::hint).unwrap_or_default();
         }
         Error::NoAdminPort { .. } => {
             "--endpoint takes a client port, and --admin an admin port, which is usually the client port + 2."

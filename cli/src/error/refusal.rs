@@ -1,7 +1,8 @@
 //! Recognises the failures that only other credentials can mend, and says which ones are needed.
 //! A handshake that fails has no code of its own, so it is known by the words of `driftkv_proto::security::tls`.
 
-use driftkv_proto::error::KvError;
+use driftkv_admin::Error;
+use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::ErrorCode;
 use tonic::Code;
 
@@ -33,6 +34,12 @@ impl Refusal {
             ErrorCode::Unspecified if error.message.contains("speaks no TLS") => Some(Refusal::NoTls),
             _ => None,
         }
+    }
+
+    /// The same for a call to an admin port.
+    pub fn of_admin(error: &Error) -> Option<Refusal> {
+        let Error::Call { status, .. } = error else { return None };
+        Refusal::of(&from_status(status, false))
     }
 
     /// What to do about it.

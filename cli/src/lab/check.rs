@@ -7,7 +7,7 @@ use driftkv_lab::check::{self, CheckError, Place, Reading, WriteAudit};
 
 use crate::args::{CheckArgs, Output};
 use crate::endpoints::Endpoints;
-use crate::error::{Exit, Failure};
+use crate::error::{Exit, Failure, Refusal};
 use crate::program;
 use crate::style::{self, count};
 
@@ -58,6 +58,7 @@ fn unjudged(verdict: &WriteAudit) -> Failure {
 
 fn failure(error: &CheckError) -> Failure {
     match error {
+        CheckError::Unreadable { error, .. } if Refusal::of(error).is_some() => Failure::kv(error),
         CheckError::Unreadable { .. } => Failure::unavailable(error.to_string()).hint(format!(
             "Writes that cannot be read cannot be judged. `{}` shows which nodes are reachable.",
             program::command("status")

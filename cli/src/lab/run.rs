@@ -27,12 +27,14 @@ use driftkv_lab::experiment::record::RunRecord;
 use driftkv_lab::experiment::{Cell, Experiment, Host, explain, tell};
 use driftkv_lab::report;
 use driftkv_lab::report::model::Expectation;
+use driftkv_load::client::LoadError;
 use serde_json::{Map, Value};
 
 use super::target::KnownCluster;
 use crate::args::lab::{ExplainArgs, PlaceArgs, ReportArgs, RunArgs};
-use crate::error::{Exit, Failure};
+use crate::error::{Exit, Failure, Refusal};
 use crate::input;
+use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, Paint, one_line};
 use ends::Ends;
@@ -243,7 +245,11 @@ async fn here(
 }
 
 fn failure(error: &PerformError, cell: &Cell) -> Failure {
-    Failure::failed(format!("cell {}: {error}", cell.name))
+    let refusal = match error {
+        PerformError::Load(LoadError::Unreachable { last, .. }) => Refusal::of(last),
+        _ => None,
+    };
+    Failure::failed(format!("cell {}: {error}", cell.name)).hint(refusal.map(Refusal::hint).unwrap_or_default())
 }
 
 /// Asks the run to stop at the first signal, and returns at the second.
@@ -256,7 +262,11 @@ async fn twice(signals: &mut Signals, stop: &AtomicBool, progress: &Progress) {
 
 /// The command that continues a folder.
 fn resume(path: &Path) -> String {
-    format!("driftkv lab run --resume {}", style::shell(path.as_os_str().as_encoded_bytes()))
+    format!(
+        "driftkv lab run --resume {}{}",
+        style::shell(path.as_os_str().as_encoded_bytes()),
+        program::credentials_flag()
+    )
 }
 
 /// Writes the report, and prints a summary.

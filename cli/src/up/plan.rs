@@ -21,6 +21,7 @@ use crate::cluster_file::{ClusterFile, NodeEntry};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
+use crate::secure::store;
 use crate::style::{self, Paint, count, shell};
 
 const HOST: &str = "127.0.0.1";
@@ -91,7 +92,7 @@ impl Plan {
     pub fn new(manifest: &Manifest, data: &Path, base_port: u16) -> Result<Self, Failure> {
         let name = manifest.metadata.name.clone();
         let spec = manifest.spec.clone();
-        // The nodes get no token file, so nobody needs a token.
+        // The nodes are open, unless `closed` gives them keys.
         let connector = Connector::default();
         let nodes = (0..spec.replicas).map(|index| NodePlan::new(&name, &spec, index, data, base_port, &connector));
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
@@ -147,6 +148,22 @@ impl Plan {
             self.nodes.push(NodePlan::new(&self.name, &spec, index, &self.data, self.base_port, &self.connector)?);
         }
         Ok(())
+    }
+
+    /// The data directory.
+    pub fn data(&self) -> &Path {
+        &self.data
+    }
+
+    /// The client port of the first node.
+    pub fn base_port(&self) -> u16 {
+        self.base_port
+    }
+
+    /// Has all nodes reached by `connector`.
+    pub fn reach_with(&mut self, connector: &Connector) {
+        self.connector = connector.clone();
+        self.nodes.iter_mut().for_each(|node| node.connector = connector.clone());
     }
 
     /// The nodes of the manifest.
@@ -229,7 +246,7 @@ impl Plan {
             replication_factor: self.spec.replication_factor,
             read_quorum,
             write_quorum,
-            credentials: None,
+            credentials: self.connector.credentials().map(|_| store::ADMIN.to_owned()),
             nodes: self.nodes.iter().map(entry).collect(),
         }
     }

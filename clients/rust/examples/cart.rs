@@ -2,22 +2,39 @@
 //!
 //! Start a cluster with `driftkv up`, then run
 //! `cargo run -p driftkv-client --example cart -- 127.0.0.1:7400`.
+//! For a closed cluster, name a user's folder instead of an address, as in
+//! `DRIFTKV_CREDENTIALS=.driftkv/users/shop cargo run -p driftkv-client --example cart`.
 
 use std::collections::BTreeSet;
 use std::error::Error;
+use std::path::PathBuf;
 
-use driftkv_client::{Bytes, Client, Connector, GetOptions, PutOptions, UpdateOptions, update};
+use driftkv_client::{Bytes, Client, Connector, Credentials, GetOptions, PutOptions, UpdateOptions, update};
 
 const BUCKET: &str = "carts";
 const KEY: &str = "ada";
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let client = Connector::default().client(std::env::args().skip(1))?;
+    let folder = std::env::var_os("DRIFTKV_CREDENTIALS").map(PathBuf::from);
+    let client = connect(std::env::args().skip(1).collect(), folder)?;
     for line in shop(&client).await? {
         println!("{line}");
     }
     Ok(())
+}
+
+/// A client of `endpoints`. A closed cluster needs the `folder` of a user, which has an address too.
+pub fn connect(mut endpoints: Vec<String>, folder: Option<PathBuf>) -> Result<Client, Box<dyn Error>> {
+    let mut connector = Connector::default();
+    if let Some(folder) = folder {
+        let credentials = Credentials::from_folder(folder)?;
+        if endpoints.is_empty() {
+            endpoints.extend(credentials.address());
+        }
+        connector = connector.with_credentials(credentials);
+    }
+    Ok(connector.client(endpoints)?)
 }
 
 /// Fills the cart. Returns what it held before and after the merge.

@@ -1,6 +1,6 @@
-//! Runs the services of `compose.yaml` as processes, without containers. Each node has a loopback
-//! address in place of its name. Ports, variables and arguments come from the file. This does not
-//! test the image or the container runtime.
+//! Runs the services of `compose.yaml` and `compose.closed.yaml` as processes, without containers. Each node has a
+//! loopback address in place of its name, and each volume is a directory. Ports, variables and arguments come from
+//! the file. This does not test the image or the container runtime.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -9,9 +9,10 @@ use driftkv_tests::binaries;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::{Outcome, free_base_port};
+use crate::harness::{Outcome, free_base_port, wait_for};
 
 const COMPOSE: &str = include_str!("../../../compose.yaml");
+const CLOSED: &str = include_str!("../../../compose.closed.yaml");
 
 struct Service {
     program: PathBuf,
@@ -42,7 +43,11 @@ fn texts(list: &Value) -> Vec<String> {
 
 impl Compose {
     fn read() -> Compose {
-        let file: Value = serde_saphyr::from_str(COMPOSE).unwrap();
+        Compose::of(COMPOSE)
+    }
+
+    fn of(text: &str) -> Compose {
+        let file: Value = serde_saphyr::from_str(text).unwrap();
         // The file fixes the ports. No other test has this base port, so none has this network either.
         let [high, low] = free_base_port().to_be_bytes();
         let network = format!("127.{high}.{low}");
@@ -56,21 +61,41 @@ impl Compose {
         format!("{}.{}", self.network, index + 1)
     }
 
+    /// Where `word` is on this machine, if it is a path in a volume of `service`.
+    fn outside(&self, service: &Value, word: &str) -> String {
+        let mount = |volume: &Value| {
+            let short: Vec<&str> = volume.as_str().unwrap_or_default().split(':').collect();
+            let [source, target] =
+                [("source", 0), ("target", 1)].map(|(field, at)| volume[field].as_str().unwrap_or_else(|| short[at]));
+            let root = if source.starts_with("./") {
+                concat!(env!("CARGO_MANIFEST_DIR"), "/..").as_ref()
+            } else {
+                self.directory.path()
+            };
+            let subpath = volume["volume"]["subpath"].as_str().map(|path| format!("/{path}")).unwrap_or_default();
+            Some(format!("{}{subpath}{}", root.join(source).display(), word.strip_prefix(target)?))
+        };
+        service["volumes"].as_array().into_iter().flatten().find_map(mount).unwrap_or_else(|| word.to_owned())
+    }
+
     fn service(&self, name: &str) -> Service {
         let service = &self.services[name];
         // The image's own entry point is the node.
         let entrypoint = texts(&service["entrypoint"]).pop().unwrap_or_else(|| "driftkv-node".to_owned());
         let program = entrypoint.rsplit('/').next().unwrap();
-        let variables = service["environment"].as_object().unwrap().iter();
+        let variables = service["environment"].as_object().into_iter().flatten();
         Service {
             program: binaries::program(program),
-            words: texts(&service["command"]),
-            variables: variables.map(|(name, value)| (name.clone(), value.as_str().unwrap().to_owned())).collect(),
+            words: texts(&service["command"]).iter().map(|word| self.outside(service, word)).collect(),
+            variables: variables
+                .map(|(name, value)| (name.clone(), self.outside(service, value.as_str().unwrap())))
+                .collect(),
         }
     }
 
     fn start_nodes(&mut self) {
-        for name in ["n0", "n1", "n2", "n3", "n4"] {
+        let names: Vec<String> = self.services.as_object().unwrap().keys().cloned().collect();
+        for name in names.iter().filter(|name| name.starts_with('n')) {
             let service = self.service(name);
             let log = std::fs::File::create(self.directory.path().join(format!("{name}.log"))).unwrap();
             let mut command = Command::new(&service.program);
@@ -90,7 +115,7 @@ impl Compose {
         if !words.is_empty() {
             service.words = words.iter().map(|word| (*word).to_owned()).collect();
         }
-        for (_, value) in &mut service.variables {
+        for (_, value) in service.variables.iter_mut().filter(|(name, _)| name == "DRIFTKV_ENDPOINTS") {
             *value = value.split(',').map(|name| self.address(name)).collect::<Vec<_>>().join(",");
         }
         let output = Command::new(&service.program)
@@ -133,6 +158,29 @@ fn the_example_cut_applies_when_it_is_translated_as_the_compose_file_says() {
     std::fs::write(&file, include_str!("../../../examples/cut.yaml").replace("demo-", "n")).unwrap();
     let applied = compose.run("cli", &["chaos", "apply", "-f", file.to_str().unwrap()]).ended(0);
     applied.shows(&["partition n0, n1 | n2, n3, n4"]);
+}
+
+#[test]
+fn the_closed_file_makes_keys_first_and_then_a_cluster_that_demands_them() {
+    let mut compose = Compose::of(CLOSED);
+    for node in ["n0", "n1", "n2"] {
+        assert_eq!(compose.services[node]["depends_on"]["secure"]["condition"], "service_completed_successfully");
+    }
+    compose.run("secure", &[]).ended(0);
+    compose.start_nodes();
+    compose.run("bootstrap", &[]).ended(0).shows(&["3 nodes", "new cluster"]);
+    // Compose runs the first service again before each command.
+    compose.run("secure", &[]).ended(0);
+    compose.run("cli", &["put", "greeting", "hello"]).ended(0);
+    compose.run("cli", &["status"]).ended(0).shows(&["security: Required", "token 1 of shop"]);
+    crate::harness::driftkv(&["get", "greeting", "--endpoint", &compose.address("n0")]).ended(6);
+
+    assert!(CLOSED.contains("run --rm -e DRIFTKV_ENDPOINTS=n0,n1,n2 secure"));
+    compose.services["secure"]["environment"] = serde_json::json!({ "DRIFTKV_ENDPOINTS": "n0,n1,n2" });
+    wait_for("all nodes to confirm", || {
+        let outcome = compose.run("secure", &[]).ended(0);
+        if outcome.text().contains("done: ") { Ok(()) } else { Err(outcome.text().to_owned()) }
+    });
 }
 
 /// Otherwise a first command would start the nodes and find no cluster.

@@ -121,7 +121,7 @@ pub fn interrupted(words: &[&str], directory: &Path, is_time: impl Fn() -> bool)
 /// The command with its arguments, ready to be started.
 pub fn command(words: &[&str], directory: &Path) -> Command {
     let mut command = Command::new(binaries::program("driftkv"));
-    command.args(words).current_dir(directory).env_remove("DRIFTKV_ENDPOINTS");
+    command.args(words).current_dir(directory).env_remove("DRIFTKV_ENDPOINTS").env_remove("DRIFTKV_CREDENTIALS");
     command
 }
 

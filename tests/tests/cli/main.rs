@@ -8,6 +8,7 @@
 mod advice;
 mod backup;
 mod check;
+mod closed;
 mod compose;
 mod data;
 mod experiments;

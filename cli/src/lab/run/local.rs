@@ -28,6 +28,7 @@ use crate::guard::{self, Guard};
 use crate::input;
 use crate::signals::Signals;
 use crate::style;
+use crate::up::closed::Security;
 use crate::up::group::{Event, Group};
 use crate::up::plan::Plan;
 use crate::up::process::find_program;
@@ -268,8 +269,9 @@ async fn connect(fields: &Map<String, Value>, credentials: Option<PathBuf>) -> R
 async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Running, Failure> {
     let directory = TempDir::with_prefix(guard::LAB_PREFIX);
     let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
-    let plan = Plan::at_free_ports(manifest, directory.path())?;
+    let mut plan = Plan::at_free_ports(manifest, directory.path())?;
     plan.make_dirs()?;
+    Security::prepare(&plan)?.apply(&mut plan)?;
     plan.cluster_file().write(directory.path())?;
     let guard = Guard::start(["lab", "guard"], directory.path())?;
     let mut group = Group::start(&plan, program);

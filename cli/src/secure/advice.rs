@@ -1,0 +1,162 @@
+//! What `driftkv secure` says after its step: what has changed, what is awaited, and what to do next.
+//! Invariant: it says that the cluster is closed only if all nodes have confirmed that.
+
+use std::path::Path;
+
+use driftkv_operator::spec::{SecurityMode, SecuritySpec};
+
+use super::nodes::{Found, Node};
+use super::state::{Rotation, State};
+use super::store::{ACCEPTED, ADMIN, NODE, USERS};
+use crate::style::{date, one_line, shell};
+
+/// One run.
+pub struct Run<'a> {
+    /// The directory of the keys.
+    pub out: &'a Path,
+    /// What the manifest asks for.
+    pub spec: &'a SecuritySpec,
+    /// The state after the step.
+    pub state: &'a State,
+    /// What the nodes said before it. It is empty for a cluster that does not run yet.
+    pub nodes: &'a [Node],
+    /// The folders that the step has changed.
+    pub changed: &'a [String],
+}
+
+impl Run<'_> {
+    /// All of it, in lines.
+    pub fn text(&self) -> String {
+        let keys = &self.state.keys;
+        let mut text = format!("keys of {} in {}: mode {:?}", self.state.cluster, self.out.display(), keys.mode());
+        text += &format!(", certificate until {}\n", date(keys.certificate_ends_at()));
+        if !self.changed.is_empty() {
+            text += &format!("changed: {}\n", self.changed.join(", "));
+        }
+        let awaited: Vec<String> = self.nodes.iter().filter_map(|node| self.awaited(node)).collect();
+        text.extend(awaited.iter().map(|line| format!("awaited: {}\n", one_line(line))));
+        let steps = match keys.mode() {
+            _ if self.nodes.is_empty() => self.to_start(),
+            SecurityMode::Disabled if awaited.is_empty() => {
+                return text + "done: the cluster is open, and needs no keys\n";
+            }
+            SecurityMode::Disabled => vec!["Restart the nodes one by one without --security-dir.".to_owned()],
+            _ => self.to_go_on(!awaited.is_empty()),
+        };
+        text += if steps.is_empty() { "" } else { "next:\n" };
+        text.extend(steps.iter().map(|step| format!("  - {}\n", step.replace('\n', "\n    "))));
+        if awaited.is_empty() && !self.nodes.is_empty() && !self.needs_another_run() {
+            let what = if keys.mode() == SecurityMode::Required {
+                "the cluster is closed"
+            } else {
+                "the cluster is not closed yet"
+            };
+            text += &format!(
+                "done: all nodes use these keys, and {what}. Run this monthly, which renews the certificate.\n"
+            );
+        }
+        text
+    }
+
+    fn awaited(&self, node: &Node) -> Option<String> {
+        let is_opening = self.state.keys.mode() == SecurityMode::Disabled;
+        let why = match &node.found {
+            Found::Open if is_opening => return None,
+            Found::Keys { .. } if is_opening => "it still runs with --security-dir",
+            _ if self.state.is_used_by(node) => return None,
+            Found::Keys { problem, .. } if !problem.is_empty() => problem,
+            Found::Keys { .. } | Found::Stopped => "it does not use the newest files yet",
+            Found::Open => "it speaks no TLS",
+            Found::OtherKeys => "its certificate is of other keys, or has ended",
+            Found::Unknown(why) => why.strip_prefix(&format!("{}: ", node.name)).unwrap_or(why),
+        };
+        Some(format!("{}: {why}", node.name))
+    }
+
+    fn to_start(&self) -> Vec<String> {
+        let bootstrap = format!("driftkv bootstrap --endpoint NODES --credentials {}", self.path(ADMIN));
+        let mut steps = vec![
+            format!("Copy {} to each machine, and start its node with\n{}", self.path(NODE), flags()),
+            format!("Make new nodes a cluster:\n{bootstrap}"),
+        ];
+        steps.extend(self.to_hand_out());
+        steps.push("Run this monthly with --endpoint NODES, which renews the certificate.".to_owned());
+        if self.spec.mode == SecurityMode::Required {
+            steps.push(
+                "If the nodes serve without TLS already, these files would cut off their clients.\n\
+                 Then set `mode: Optional` first, and run this again with --endpoint NODES."
+                    .to_owned(),
+            );
+        }
+        steps
+    }
+
+    fn to_go_on(&self, is_waiting: bool) -> Vec<String> {
+        let (state, mut steps) = (self.state, self.to_hand_out());
+        let has_open = self.nodes.iter().any(|node| matches!(node.found, Found::Open));
+        if is_waiting {
+            steps.push(format!(
+                "Copy the files in {} to each machine. Running nodes read them within seconds.",
+                self.path(NODE)
+            ));
+        }
+        if has_open && state.keys.mode() == SecurityMode::Required {
+            steps.push(
+                "A node without TLS cannot talk to closed ones. If clients still use it, set `mode: Optional` first."
+                    .to_owned(),
+            );
+        }
+        if has_open {
+            steps.push(format!("Restart the nodes without TLS one by one, with\n{}", flags()));
+        }
+        if is_waiting || self.needs_another_run() {
+            steps.push(format!("Run this again with --endpoint.{}", self.what_follows()));
+        } else if state.keys.mode() == SecurityMode::Optional {
+            steps.push(
+                "When `driftkv status` shows no caller without a token, set `mode: Required` and run this again."
+                    .to_owned(),
+            );
+        }
+        for user in self.spec.users.iter().filter(|user| user.tokens.len() > 1 && !is_waiting) {
+            let name = &user.name;
+            steps.push(format!("When `driftkv status` shows no use of an old token of {name}, remove it from `tokens` and run this again."));
+        }
+        steps
+    }
+
+    fn needs_another_run(&self) -> bool {
+        self.state.keys.mode() != self.spec.mode || self.state.rotation.is_some()
+    }
+
+    /// What waits for the nodes, after a space.
+    fn what_follows(&self) -> &'static str {
+        let keys = &self.state.keys;
+        match &self.state.rotation {
+            _ if keys.mode() != self.spec.mode => " Then the mode can change.",
+            Some(Rotation::Offered(_)) => {
+                " Then the admin token is replaced, because it may have travelled in clear text."
+            }
+            Some(Rotation::Switched(_)) => " Then the old admin token is withdrawn.",
+            _ if keys.is_replacing_ca() => " Then the old CA is dropped.",
+            _ if keys.user_files("", 0).len() < self.spec.users.len() => " Then new users get their folders.",
+            _ => "",
+        }
+    }
+
+    fn to_hand_out(&self) -> Vec<String> {
+        let step = |folder: &String| match folder.strip_prefix(USERS) {
+            Some(_) => Some(format!("Give {} to the applications of that user.", self.path(folder))),
+            None => (folder == ADMIN)
+                .then(|| format!("Give {} to whoever runs commands, for --credentials.", self.path(ADMIN))),
+        };
+        self.changed.iter().filter_map(step).collect()
+    }
+
+    fn path(&self, folder: &str) -> String {
+        shell(self.out.join(folder).as_os_str().as_encoded_bytes())
+    }
+}
+
+fn flags() -> String {
+    format!("--security-dir COPY --admin-token-file COPY/{ACCEPTED}")
+}

@@ -1,0 +1,212 @@
+//! The keys of a cluster of `up`: they are made or renewed before the nodes start, and follow the manifest file
+//! while the nodes run. All nodes read the one folder `node` in the data directory.
+//!
+//! Invariant: a closed directory is opened only by way of `Optional`, so an old manifest cannot open it.
+//! Not here: the steps and the files, which `driftkv secure` has too (`secure/`).
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use driftkv_client::Connector;
+use driftkv_operator::manifest::{TEXT_BYTES_MAX, parse_manifest};
+use driftkv_operator::spec::{KVClusterSpec, SecurityMode, SecuritySpec};
+use tokio::time::sleep;
+
+use super::plan::Plan;
+use super::{lock, say};
+use crate::connector::credentials;
+use crate::error::Failure;
+use crate::secure::nodes::{self, Found, Node};
+use crate::secure::state::{Rotation, State, now};
+use crate::secure::store::{self, ACCEPTED, ADMIN, NODE, USERS};
+use crate::{input, style};
+
+/// The file that a node has in its data directory while it runs under `Required`.
+const CLOSED: &str = "closed";
+const TICK: Duration = Duration::from_secs(1);
+/// How long running commands get to read a new admin token, before the old one is withdrawn.
+const SWITCH: Duration = Duration::from_secs(3);
+
+/// The keys of one start.
+pub struct Security {
+    spec: SecuritySpec,
+    /// `None`: the directory has no keys, and needs none.
+    state: Option<State>,
+    /// Whether the keys were made in this start.
+    is_new: bool,
+}
+
+impl Security {
+    /// Takes the keys in the directory of `plan` to its manifest. It writes nothing.
+    ///
+    /// Errors: the manifest would open a closed cluster, or the keys are lost.
+    pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
+        let spec = wanted(&plan.spec);
+        let stored = store::load(plan.data(), &plan.name, &spec);
+        if spec.mode == SecurityMode::Disabled {
+            // An open cluster needs no keys, so it does not miss them.
+            let state = stored.ok().flatten();
+            let is_required = state.as_ref().is_some_and(|state| state.keys.mode() == SecurityMode::Required);
+            if is_required || plan.nodes.iter().any(|node| node.data.join(CLOSED).exists()) {
+                let message =
+                    format!("{} holds a closed cluster, and this manifest would open it", plan.data().display());
+                return Err(Failure::usage(message).hint(
+                    "Give -f the manifest that has `security`. To open the cluster, first run it once with\n\
+                     `mode: Optional` under `security`. Nothing was started.",
+                ));
+            }
+            // Keys that stay behind in the mode `Optional` serve again when the cluster is closed.
+            return Ok(Security { spec, state: None, is_new: false });
+        }
+        let stored = stored?;
+        let is_new = stored.is_none();
+        let mut state = stored.map_or_else(|| State::first(&plan.name, &spec, &[]), Ok)?;
+        state.port = plan.base_port();
+        // Users get their files before the mode is `Required`, which can take a step of its own.
+        state = state.next(&spec, &[], now())?;
+        if state.keys.mode() != spec.mode {
+            state = state.next(&spec, &[], now())?;
+        }
+        Ok(Security { spec, state: Some(state), is_new })
+    }
+
+    /// Writes the keys, and has the nodes of `plan` use them.
+    pub fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
+        let Some(state) = &self.state else {
+            plan.reach_with(&Connector::default());
+            return Ok(());
+        };
+        store::save(plan.data(), state, &self.spec)?;
+        crate::secure::note_external(&self.spec);
+        plan.reach_with(&admin_of(plan.data())?);
+        let folder = plan.data().join(NODE);
+        let flags =
+            ["--security-dir".into(), folder.clone().into(), "--admin-token-file".into(), folder.join(ACCEPTED).into()];
+        plan.nodes.iter_mut().for_each(|node| node.arguments.extend(flags.clone()));
+        Ok(())
+    }
+
+    /// Says whether the cluster is open or closed, and where the credentials are.
+    pub fn words(&self, plan: &Plan) -> String {
+        let Some(state) = &self.state else {
+            return "the cluster is open: every account on this machine can read and write\n".to_owned();
+        };
+        let what = match state.keys.mode() {
+            SecurityMode::Required => "the cluster is closed: callers need TLS and a token",
+            _ => "the cluster is not closed yet (Optional): callers without a token can read and write",
+        };
+        let users: Vec<String> =
+            state.keys.user_files("", 0).into_keys().map(|name| format!("{USERS}/{name}")).collect();
+        let users =
+            if users.is_empty() { String::new() } else { format!("; applications need {}", users.join(" or ")) };
+        let new = if self.is_new { "new " } else { "" };
+        style::lines(&format!("{what}\n{new}credentials in {}: commands use {ADMIN}{users}\n", plan.data().display()))
+    }
+
+    /// Follows `security` in the manifest `file`, and renews the certificate. It never returns.
+    pub async fn follow(&mut self, plan: &Plan, file: Option<&Path>) {
+        let mut file = file.filter(|file| *file != Path::new(input::STDIN) && file.is_file()).map(Watched::new);
+        let (mut is_awaited, mut said) = (false, String::new());
+        loop {
+            let is_switching =
+                self.state.as_ref().is_some_and(|state| matches!(state.rotation, Some(Rotation::Switched(_))));
+            sleep(if is_switching { SWITCH } else { TICK }).await;
+            match file.as_mut().and_then(|file| file.change(plan, self.state.is_some())) {
+                Some(Ok(spec)) => self.spec = spec,
+                Some(Err(why)) => say(&style::lines(&format!("the keys stay as they are: {why}\n"))),
+                None => {}
+            }
+            let words = match self.step(plan, &mut is_awaited).await {
+                Ok(words) => words,
+                Err(failure) => format!("the keys cannot be changed yet: {failure}\n"),
+            };
+            if words != said {
+                say(&style::lines(&words));
+                said = words;
+            }
+        }
+    }
+
+    /// Takes the next step, if there is one. Returns what is worth saying.
+    async fn step(&mut self, plan: &Plan, is_awaited: &mut bool) -> Result<String, Failure> {
+        let Some(last) = &self.state else { return Ok(String::new()) };
+        // The nodes are left alone while their answers could change nothing.
+        if !*is_awaited && last.next(&self.spec, &[], now())? == *last {
+            return Ok(String::new());
+        }
+        let nodes = ask(last, plan).await?;
+        let next = last.next(&self.spec, &nodes, now())?;
+        let awaited: Vec<&str> =
+            nodes.iter().filter(|node| !next.is_used_by(node)).map(|node| node.name.as_str()).collect();
+        let is_same = next == *last;
+        // Order: a step counts once it may be on disk, and its files are written until that succeeds.
+        *is_awaited = true;
+        let changed = store::save(plan.data(), self.state.insert(next), &self.spec)?;
+        *is_awaited = !is_same || !awaited.is_empty();
+        Ok(match *is_awaited {
+            true if !changed.is_empty() => format!("keys have changed in {}\n", changed.join(", ")),
+            true if awaited.is_empty() => String::new(),
+            true => format!("waiting until the new keys are in use at {}\n", awaited.join(", ")),
+            false => {
+                self.is_new = false;
+                self.words(plan) + "all nodes use the newest keys\n"
+            }
+        })
+    }
+}
+
+/// A connector with the administrator's credentials in the data directory `data`.
+pub fn admin_of(data: &Path) -> Result<Connector, Failure> {
+    Ok(Connector::default().with_credentials(credentials(&data.join(ADMIN))?))
+}
+
+fn wanted(spec: &KVClusterSpec) -> SecuritySpec {
+    spec.security.clone().unwrap_or(SecuritySpec { mode: SecurityMode::Disabled, ..SecuritySpec::default() })
+}
+
+async fn ask(state: &State, plan: &Plan) -> Result<Vec<Node>, Failure> {
+    let mut nodes = nodes::ask(state, &plan.admin_endpoints(), 0).await?;
+    for node in nodes.iter_mut().filter(|node| matches!(node.found, Found::Unknown(_))) {
+        if plan.nodes.iter().any(|ours| ours.name == node.name && !lock::is_in_use(&ours.data)) {
+            node.found = Found::Stopped;
+        }
+    }
+    Ok(nodes)
+}
+
+/// The manifest file. A content counts once it was read twice, because an editor may be writing it.
+struct Watched {
+    path: PathBuf,
+    read: Option<Result<String, Failure>>,
+    is_told: bool,
+}
+
+impl Watched {
+    fn new(path: &Path) -> Watched {
+        Watched { path: path.to_owned(), read: None, is_told: false }
+    }
+
+    /// What a new content asks for, or why it cannot be followed. `has_keys`: the nodes run with a folder.
+    fn change(&mut self, plan: &Plan, has_keys: bool) -> Option<Result<SecuritySpec, String>> {
+        let read = input::text(&self.path, TEXT_BYTES_MAX);
+        if self.read.as_ref() != Some(&read) {
+            (self.read, self.is_told) = (Some(read), false);
+            return None;
+        }
+        if std::mem::replace(&mut self.is_told, true) {
+            return None;
+        }
+        let file = self.path.display().to_string();
+        let manifest = read
+            .map_err(|failure| failure.message)
+            .and_then(|text| parse_manifest(&text, &file).map_err(|error| error.to_string()));
+        Some(manifest.and_then(|manifest| match wanted(&manifest.spec) {
+            _ if manifest.metadata.name != plan.name => Err(format!("{file} is now of another cluster")),
+            spec if (spec.mode != SecurityMode::Disabled) == has_keys => Ok(spec),
+            _ if has_keys => {
+                Err(format!("{file} would open the cluster, which needs `mode: Optional` and then a restart"))
+            }
+            _ => Err(format!("{file} turns TLS on, which needs a restart of `driftkv up`")),
+        }))
+    }
+}
