@@ -1,5 +1,5 @@
 //! Makes the `Connector` of a command from its flags and its environment.
-//! Not here: the token of a cluster on Kubernetes, which the plugin reads (`kubectl::token`), and the
+//! Not here: the token of a cluster on Kubernetes, which the plugin reads (`kubectl::credentials`), and the
 //! credentials in a data directory of `up` (`endpoints`).
 
 use std::path::{Path, PathBuf};

@@ -105,6 +105,11 @@ impl Cluster {
         (security.mode != SecurityMode::Disabled).then_some(security)
     }
 
+    /// Whether its nodes may speak TLS. They do so for a while after the spec has ceased to ask for it.
+    pub fn has_keys(&self) -> bool {
+        self.security().is_some() || self.number("/status/caGeneration").is_some()
+    }
+
     /// What its status reports about its nodes.
     pub fn nodes(&self) -> Vec<NodeStatus> {
         self.items("/status/nodes")

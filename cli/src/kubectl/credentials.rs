@@ -12,11 +12,9 @@ use kube::Api;
 
 use super::cluster::Cluster;
 use super::site::{NOT_ALLOWED, Site, call_max, call_opt, check_name};
+use crate::connector::CLEAR_TEXT;
 use crate::error::{Exit, Failure};
 use crate::program;
-
-/// The key that the admin Secret has while some nodes may speak no TLS.
-const CLEAR_TEXT: &str = "clear-text";
 
 /// The port that a command needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,16 +36,15 @@ pub async fn connector(site: &Site, cluster: &Cluster, port: Port, user: Option<
         return of_user(site, cluster, user).await;
     }
     let name = admin_secret(&cluster.name);
-    let security = match (port, cluster.security()) {
-        (Port::Admin, _) => return of_secret(&name, &read_admin(site, &name).await?),
-        (Port::Client, None) => return Ok(Connector::default()),
-        (Port::Client, Some(security)) => security,
-    };
-    match read_admin(site, &name).await {
-        Ok(content) => of_secret(&name, &content),
-        Err(failure) if !failure.message.contains(NOT_ALLOWED) => Err(failure),
-        Err(_) if security.mode == SecurityMode::Optional => Ok(Connector::default()),
-        Err(failure) => Err(failure.hint(format!(
+    if port == Port::Client && !cluster.has_keys() {
+        return Ok(Connector::default());
+    }
+    let required = cluster.security().filter(|security| security.mode == SecurityMode::Required);
+    match (read_admin(site, &name).await, required) {
+        (Ok(content), _) => of_secret(&name, &content),
+        (Err(failure), _) if port == Port::Admin || !failure.message.contains(NOT_ALLOWED) => Err(failure),
+        (Err(_), None) => Ok(Connector::default()),
+        (Err(failure), Some(security)) => Err(failure.hint(format!(
             "{0} is closed, so you need a token. If you may read the Secret {0}-user-NAME, add --as-user NAME.\n\
              Otherwise ask for the right to get one of these Secrets. {1}",
             cluster.name,

@@ -111,7 +111,7 @@ async fn ask(site: &Site, which: &Which, cluster: &Cluster, pods: &[Pod], gaps: 
         Err(failure) => {
             gaps.push(failure.message);
             // Closed nodes would only refuse, and that would hide what the operator saw of them.
-            if cluster.security().is_some() {
+            if cluster.has_keys() {
                 return nothing;
             }
             Connector::default()

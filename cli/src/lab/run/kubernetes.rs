@@ -166,7 +166,7 @@ impl Running {
             spec: &folder.spec()?,
             longest_s: longest(&cell.spec).as_secs(),
             like,
-            has_tls: cluster.security().is_some(),
+            has_keys: cluster.has_keys(),
         };
         *self.under_way() = Some((run.name.to_owned(), number));
         let started = Started::new(&self.site, &run).await?;

@@ -188,7 +188,7 @@ fn external(site: &Site, runtime: &Runtime) {
 /// The second change does not wait for the first. The operator must keep the order.
 fn open(site: &Site) {
     change(site, json!({"mode": "Optional"}));
-    change(site, Value::Null);
+    change(site, json!({"mode": "Disabled"}));
     let (_, took) = hastened(site, "the cluster is open", || {
         let left = [secrets::read(site, "admin").remove("ca.crt"), secrets::read(site, "user-app").remove("token")];
         if left == [None, None] { Ok(()) } else { Err(site.seen()["status"].to_string()) }

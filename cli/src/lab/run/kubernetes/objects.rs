@@ -46,8 +46,8 @@ pub struct Run<'a> {
     pub longest_s: u64,
     /// A pod of the cluster. The pod of the run is placed like it.
     pub like: &'a Pod,
-    /// Whether the cluster's spec asks for TLS.
-    pub has_tls: bool,
+    /// Whether the nodes may speak TLS.
+    pub has_keys: bool,
 }
 
 impl Run<'_> {
@@ -98,7 +98,7 @@ impl Run<'_> {
             vec![json!({"name": "spec", "configMap": {"name": self.name}}), json!({"name": "out", "emptyDir": {}})];
         let secret = admin_secret(self.cluster);
         // A mounted Secret follows a new token or CA. The images of earlier releases know only the variable.
-        let variable = if self.has_tls {
+        let variable = if self.has_keys {
             mounts.push(json!({"name": "credentials", "mountPath": CREDENTIALS_DIR, "readOnly": true}));
             volumes.push(json!({"name": "credentials", "secret": {"secretName": secret}}));
             json!({"name": "DRIFTKV_CREDENTIALS", "value": CREDENTIALS_DIR})
@@ -164,7 +164,7 @@ mod tests {
             spec: "name: x",
             longest_s: 90,
             like,
-            has_tls: true,
+            has_keys: true,
         };
         (run.job(), run.belongings("uid"))
     }
