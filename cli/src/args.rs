@@ -15,6 +15,7 @@ mod delete;
 pub mod lab;
 pub mod layout;
 pub mod mistakes;
+mod secure;
 pub mod transfer;
 mod up;
 
@@ -22,6 +23,7 @@ pub use delete::{DeleteArgs, DeleteIntent};
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
 pub use layout::LayoutCommand;
+pub use secure::SecureArgs;
 pub use up::UpArgs;
 
 /// The end of `--help`. It lists the code of each `Exit` in `error.rs`.
@@ -32,11 +34,13 @@ pub const EXIT_CODES: &str = "Exit codes:
   3  not found: the key has no live value
   4  unavailable: no node answers, or too few for the quorum or the deadline
   5  conflict: the key already exists, has too many siblings, or has several and `get` writes to a pipe
+  6  refused: the credentials are missing or wrong, or give no right to this
 `lab run`, `lab check`: 0 holds, 1 violated, 2 unknown or inconclusive, 64 bad input or wrong usage
 
 Environment:
-  DRIFTKV_ENDPOINTS  client addresses of nodes, separated by commas; the default for --endpoint
-  NO_COLOR           no colour, as with TERM=dumb and when the output is not a terminal";
+  DRIFTKV_ENDPOINTS    client addresses of nodes, separated by commas; the default for --endpoint
+  DRIFTKV_CREDENTIALS  a folder with ca.crt and token; the default for --credentials
+  NO_COLOR             no colour, as with TERM=dumb and when the output is not a terminal";
 
 /// A Dynamo-style key-value store. Run a cluster on this machine, read and write data, look inside,
 /// inject faults
@@ -54,7 +58,8 @@ pub enum Command {
     /// Node i listens on four ports of 127.0.0.1, from BASE+10*i on: client, peer, admin and
     /// metrics. A node that dies is restarted on its data. If you start again with the same data
     /// directory, the cluster resumes. With another number of replicas, it grows or shrinks while it
-    /// serves.
+    /// serves. If the manifest has `security`, the keys are kept in the data directory, and follow
+    /// changes of the file without a restart.
     Up(UpArgs),
     /// Join running, empty nodes into one cluster
     ///
@@ -63,6 +68,11 @@ pub enum Command {
     /// bootstrap was interrupted, run the command again to finish it. If nodes of a cluster have
     /// moved, it tells the others where they are.
     Bootstrap(BootstrapArgs),
+    /// Make, renew and replace the keys of a closed cluster without Kubernetes
+    ///
+    /// Each run asks the nodes, takes one step towards `security` in the manifest, and says what to
+    /// copy and what to do next. Repeat it until it says `done`, and then monthly.
+    Secure(SecureArgs),
     /// Read a key
     ///
     /// Into a pipe, a single value is written as it is, without a newline. `-o json` prints all
@@ -188,7 +198,7 @@ pub enum Command {
 #[derive(Clone, Debug, Default, ClapArgs)]
 pub struct Connection {
     /// Client addresses of nodes, separated by commas; repeatable [default: DRIFTKV_ENDPOINTS, else
-    /// the nodes of --data]
+    /// the host and port in --credentials, else the nodes of --data]
     #[arg(long, value_name = "HOST[:PORT]", help_heading = "Which cluster")]
     pub endpoint: Vec<String>,
     /// Admin addresses of nodes, separated by commas; repeatable [default: the client port + 2]
@@ -201,6 +211,10 @@ pub struct Connection {
     /// DRIFTKV_ADMIN_TOKEN, if any]
     #[arg(long, value_name = "FILE", help_heading = "Which cluster")]
     pub admin_token_file: Option<PathBuf>,
+    /// Folder with ca.crt and token, for a closed cluster [default: DRIFTKV_CREDENTIALS, else the
+    /// administrator's folder in --data]
+    #[arg(long, value_name = "DIR", help_heading = "Which cluster")]
+    pub credentials: Option<PathBuf>,
 }
 
 /// The format of results on stdout.
