@@ -13,6 +13,8 @@ use crate::error::Failure;
 
 /// The file's name in the data directory.
 pub const NAME: &str = "cluster.json";
+/// The folder with the credentials of the administrator.
+pub const ADMIN: &str = "admin";
 const VERSION: u32 = 1;
 
 /// A cluster of local processes.

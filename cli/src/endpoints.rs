@@ -55,6 +55,7 @@ impl Endpoints {
     }
 
     /// The admin ports that the flags or `DRIFTKV_ENDPOINTS` name. There may be none, and they have no credentials.
+    #[cfg(feature = "secure")]
     pub fn named_admins(endpoint: &[String], admin: &[String]) -> Result<Vec<AdminEndpoint>, Failure> {
         let environment = std::env::var("DRIFTKV_ENDPOINTS").unwrap_or_default();
         if endpoint.is_empty() && admin.is_empty() && several(&environment) == [""] {

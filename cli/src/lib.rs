@@ -34,6 +34,7 @@ mod leader;
 mod manual;
 mod program;
 mod ring;
+#[cfg(feature = "secure")]
 mod secure;
 mod show;
 mod signals;
@@ -120,7 +121,10 @@ async fn run(command: Command) -> Result<(), Failure> {
     match command {
         Command::Up(args) => up::run(&args).await,
         Command::Bootstrap(args) => bootstrap::run(&args).await,
+        #[cfg(feature = "secure")]
         Command::Secure(args) => secure::run(&args).await,
+        #[cfg(not(feature = "secure"))]
+        Command::Secure(_) => Err(up::closed::unable()),
         Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
         Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
         Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::args::{Output, StatusArgs};
 use crate::endpoints::Endpoints;
-use crate::error::Failure;
+use crate::error::{Failure, Refusal};
 use crate::layout::{named, progress};
 use crate::leader;
 use crate::style::{self, Paint, bytes, count, hex, one_line};
@@ -297,6 +297,7 @@ pub fn unanswered<T>(answer: &Result<T, admin::Error>) -> &'static str {
     match answer.as_ref().err().and_then(admin::Error::opening) {
         Some(Opening::UnderWay(_)) => "opening",
         Some(Opening::CannotConvert(_)) => "stuck",
+        None if answer.as_ref().err().and_then(Refusal::of_admin).is_some() => "refused",
         None => "no answer",
     }
 }

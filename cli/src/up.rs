@@ -5,6 +5,7 @@
 //! Not here: what each step does (`plan`, `data_dir`, `closed`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod anew;
+#[cfg_attr(not(feature = "secure"), path = "up/open.rs")]
 pub mod closed;
 pub mod data_dir;
 pub mod group;
@@ -21,10 +22,12 @@ use std::fs;
 use std::path::Path;
 use std::pin::pin;
 
+use driftkv_client::Connector;
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX};
 
 use crate::args::UpArgs;
 use crate::cluster_file::{self, ClusterFile};
+use crate::connector::credentials;
 use crate::endpoints;
 use crate::error::Failure;
 use crate::input;
@@ -39,6 +42,7 @@ use restoring::Restoring;
 use resume::Resumed;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
+const OPEN: &str = "the cluster is open: every account on this machine can read and write\n";
 
 /// Runs the command until a signal comes.
 pub async fn run(args: &UpArgs) -> Result<(), Failure> {
@@ -186,8 +190,8 @@ fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, O
         plan.keep_surplus(before)?;
         plan.note_zones(before);
         // Until the new keys are written, only nodes of the last start are asked. A copy may lack their keys.
-        if let Some(Ok(connector)) = before.credentials.as_ref().map(|_| closed::admin_of(data)) {
-            plan.reach_with(&connector);
+        if let Some(Ok(found)) = before.credentials.as_ref().map(|folder| credentials(&data.join(folder))) {
+            plan.reach_with(&Connector::default().with_credentials(found));
         }
     } else {
         data_dir::check_names(data, &plan)?;

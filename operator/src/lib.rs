@@ -4,8 +4,8 @@
 //! Reading order:
 //! - `spec`: the fields that describe a cluster.
 //! - `manifest`: reads a manifest strictly.
-//! - `keys`: the certificates and tokens of a closed cluster. `driftkv up` needs only these three modules, so it
-//!   does not depend on Kubernetes.
+//! - `keys` (feature `keys`): the certificates and tokens of a closed cluster. `driftkv up` needs only these three
+//!   modules, so it does not depend on Kubernetes.
 //! - `crd` (feature `crd`): the CustomResourceDefinition and the status. `make fix`
 //!   writes it to `crds/driftkv.io_kvclusters.yaml`.
 //! - `controller` (feature `controller`): the operator.
@@ -15,6 +15,7 @@ mod amount;
 pub mod controller;
 #[cfg(feature = "crd")]
 pub mod crd;
+#[cfg(feature = "keys")]
 pub mod keys;
 pub mod manifest;
 pub mod spec;

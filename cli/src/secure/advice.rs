@@ -94,6 +94,10 @@ impl Run<'_> {
     fn to_go_on(&self, is_waiting: bool) -> Vec<String> {
         let (state, mut steps) = (self.state, self.to_hand_out());
         let has_open = self.nodes.iter().any(|node| matches!(node.found, Found::Open));
+        if self.nodes.iter().any(|node| matches!(node.found, Found::OtherKeys)) {
+            let check = "Check that --out is the directory of this cluster. Other keys would cut off its applications.";
+            steps.insert(0, check.to_owned());
+        }
         if is_waiting {
             steps.push(format!(
                 "Copy the files in {} to each machine. Running nodes read them within seconds.",

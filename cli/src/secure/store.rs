@@ -15,13 +15,12 @@ use driftkv_proto::security::folder::{ACCESS, CA, Files, HOST, PORT, TOKEN};
 use driftkv_typed::file::Target;
 
 use super::state::State;
+pub use crate::cluster_file::ADMIN;
 use crate::connector::CLEAR_TEXT;
 use crate::error::Failure;
 
 /// The folder for `--security-dir`.
 pub const NODE: &str = "node";
-/// The credentials of the administrator.
-pub const ADMIN: &str = "admin";
 /// The folder with the credentials of each user.
 pub const USERS: &str = "users";
 /// The file for `--admin-token-file`. It is in the nodes' folder too, so that only one folder must be copied.

@@ -21,8 +21,6 @@ use crate::secure::state::{Rotation, State, now};
 use crate::secure::store::{self, ACCEPTED, ADMIN, NODE, USERS};
 use crate::{input, style};
 
-/// The file that a node has in its data directory while it runs under `Required`.
-const CLOSED: &str = "closed";
 const TICK: Duration = Duration::from_secs(1);
 /// How long running commands get to read a new admin token, before the old one is withdrawn.
 const SWITCH: Duration = Duration::from_secs(3);
@@ -47,7 +45,7 @@ impl Security {
             // An open cluster needs no keys, so it does not miss them.
             let state = stored.ok().flatten();
             let is_required = state.as_ref().is_some_and(|state| state.keys.mode() == SecurityMode::Required);
-            if is_required || plan.nodes.iter().any(|node| node.data.join(CLOSED).exists()) {
+            if is_required || plan.has_closed_node() {
                 let message =
                     format!("{} holds a closed cluster, and this manifest would open it", plan.data().display());
                 return Err(Failure::usage(message).hint(
@@ -78,7 +76,7 @@ impl Security {
         };
         store::save(plan.data(), state, &self.spec)?;
         crate::secure::note_external(&self.spec);
-        plan.reach_with(&admin_of(plan.data())?);
+        plan.reach_with(&Connector::default().with_credentials(credentials(&plan.data().join(ADMIN))?));
         let folder = plan.data().join(NODE);
         let flags =
             ["--security-dir".into(), folder.clone().into(), "--admin-token-file".into(), folder.join(ACCEPTED).into()];
@@ -89,7 +87,7 @@ impl Security {
     /// Says whether the cluster is open or closed, and where the credentials are.
     pub fn words(&self, plan: &Plan) -> String {
         let Some(state) = &self.state else {
-            return "the cluster is open: every account on this machine can read and write\n".to_owned();
+            return super::OPEN.to_owned();
         };
         let what = match state.keys.mode() {
             SecurityMode::Required => "the cluster is closed: callers need TLS and a token",
@@ -153,11 +151,6 @@ impl Security {
             }
         })
     }
-}
-
-/// A connector with the administrator's credentials in the data directory `data`.
-pub fn admin_of(data: &Path) -> Result<Connector, Failure> {
-    Ok(Connector::default().with_credentials(credentials(&data.join(ADMIN))?))
 }
 
 fn wanted(spec: &KVClusterSpec) -> SecuritySpec {

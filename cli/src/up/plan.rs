@@ -1,7 +1,7 @@
 //! What `up` will run: a name, a zone, four ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
-//! the checks, `make_dirs` and `note_settled` is pure.
+//! the checks, `has_closed_node`, `make_dirs` and `note_settled` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 use std::ffi::OsString;
@@ -17,11 +17,10 @@ use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
 use super::{data_dir, lock};
-use crate::cluster_file::{ClusterFile, NodeEntry};
+use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
-use crate::secure::store;
 use crate::style::{self, Paint, count, shell};
 
 const HOST: &str = "127.0.0.1";
@@ -151,13 +150,20 @@ impl Plan {
     }
 
     /// The data directory.
+    #[cfg(feature = "secure")]
     pub fn data(&self) -> &Path {
         &self.data
     }
 
     /// The client port of the first node.
+    #[cfg(feature = "secure")]
     pub fn base_port(&self) -> u16 {
         self.base_port
+    }
+
+    /// Whether some node ran under `Required` last. It notes that in its directory.
+    pub fn has_closed_node(&self) -> bool {
+        self.nodes.iter().any(|node| node.data.join("closed").exists())
     }
 
     /// Has all nodes reached by `connector`.
@@ -246,7 +252,7 @@ impl Plan {
             replication_factor: self.spec.replication_factor,
             read_quorum,
             write_quorum,
-            credentials: self.connector.credentials().map(|_| store::ADMIN.to_owned()),
+            credentials: self.connector.credentials().map(|_| ADMIN.to_owned()),
             nodes: self.nodes.iter().map(entry).collect(),
         }
     }

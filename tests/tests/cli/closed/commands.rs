@@ -69,7 +69,7 @@ fn each_refusal_says_which_credentials_are_needed() {
     refused(&format!("put k v -b catalog {AS_SHOP}")).told(&["shop", "catalog", "`security.users`"]);
     refused(&format!("lab load --duration 1s {AS_SHOP}")).told(&["--bucket"]);
     up.driftkv(&words(&format!("lab load --duration 1s --bucket carts {AS_SHOP}"))).ended(0);
-    refused(&format!("status {AS_SHOP}")).told(&["folder admin"]);
+    refused(&format!("status {AS_SHOP}")).shows(&["refused"]).told(&["folder admin"]);
     // A user's folder has the address too, so it works in any directory.
     let mut elsewhere = command(&words("put ada bread -b carts"), "/".as_ref());
     let shop = up.directory.path().join(".driftkv/users/shop");

@@ -170,6 +170,8 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
         .ended(2)
         .told(&["has keys already", "Give --out"]);
     assert!(!machines.here().join("kesy").exists());
+    machines.driftkv("secure -f cluster.yaml --out kesy").ended(0);
+    machines.driftkv(&format!("secure -f cluster.yaml --out kesy {all}")).ended(0).shows(&["Check that --out"]);
     machines.check_secrets();
 }
 
@@ -185,6 +187,13 @@ fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     machines.secure(SHOP, &all).ended(2).told(&["would cut off its clients", "`mode: Optional`"]);
     assert!(!machines.here().join("keys").exists());
     let optional = format!("mode: Optional, {SHOP}");
+    // Without --endpoint the command cannot know that the nodes serve, but its advice leads back.
+    machines.secure(SHOP, "").ended(0).shows(&["If the nodes serve without TLS already", "set `mode: Optional`"]);
+    machines.secure(SHOP, &all).ended(0).shows(&["it speaks no TLS", "set `mode: Optional`"]);
+    machines.secure(&optional, &all).ended(0).shows(&["mode Optional", "one by one"]);
+    assert!(machines.here().join("keys/admin/clear-text").exists());
+    fs::remove_dir_all(machines.here().join("keys")).unwrap();
+
     let flags = format!("{all} {old_admin} --address {}", machines.address(0, 0));
     machines.secure(&optional, &flags).ended(0).shows(&["it speaks no TLS", "one by one", KEYED]);
     (0..3).for_each(|index| machines.hand_to(index));

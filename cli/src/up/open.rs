@@ -1,0 +1,43 @@
+//! Takes the place of `closed` in a build without the feature `secure`, such as the demo's, which cannot make keys.
+//! Invariant: such a build never runs a cluster open that should be closed.
+
+use std::path::Path;
+
+use driftkv_client::Connector;
+use driftkv_operator::spec::SecurityMode;
+
+use super::plan::Plan;
+use crate::error::Failure;
+
+/// The absence of keys.
+pub struct Security;
+
+impl Security {
+    /// Refuses a manifest or a directory that needs keys.
+    pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
+        let wants_keys = plan.spec.security.as_ref().is_some_and(|spec| spec.mode != SecurityMode::Disabled);
+        if wants_keys || plan.has_closed_node() { Err(unable()) } else { Ok(Security) }
+    }
+
+    /// Has the nodes of `plan` reached without TLS.
+    pub fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
+        plan.reach_with(&Connector::default());
+        Ok(())
+    }
+
+    /// Says that the cluster is open.
+    pub fn words(&self, _: &Plan) -> String {
+        super::OPEN.to_owned()
+    }
+
+    /// Never returns.
+    pub async fn follow(&mut self, _: &Plan, _: Option<&Path>) {
+        std::future::pending().await
+    }
+}
+
+/// Why this build does not do what needs keys.
+pub fn unable() -> Failure {
+    Failure::usage("this driftkv was built without the keys of closed clusters")
+        .hint("`make up` builds all of it, and so does `cargo build -p driftkv`. Nothing was started.")
+}
