@@ -13,6 +13,8 @@ use crate::error::Failure;
 
 /// The file's name in the data directory.
 pub const NAME: &str = "cluster.json";
+/// The folder with the credentials of the administrator.
+pub const ADMIN: &str = "admin";
 const VERSION: u32 = 1;
 
 /// A cluster of local processes.
@@ -36,6 +38,9 @@ pub struct ClusterFile {
     pub read_quorum: u32,
     /// W unless a request says otherwise.
     pub write_quorum: u32,
+    /// The administrator's folder, from the data directory on. `None`: the nodes speak no TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<String>,
     /// The nodes, in the manifest's order.
     pub nodes: Vec<NodeEntry>,
 }

@@ -1,7 +1,7 @@
 //! What `up` will run: a name, a zone, four ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
-//! the checks, `make_dirs` and `note_settled` is pure.
+//! the checks, `has_closed_node`, `make_dirs` and `note_settled` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 use std::ffi::OsString;
@@ -17,7 +17,7 @@ use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
 use super::{data_dir, lock};
-use crate::cluster_file::{ClusterFile, NodeEntry};
+use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
@@ -91,7 +91,7 @@ impl Plan {
     pub fn new(manifest: &Manifest, data: &Path, base_port: u16) -> Result<Self, Failure> {
         let name = manifest.metadata.name.clone();
         let spec = manifest.spec.clone();
-        // The nodes get no token file, so nobody needs a token.
+        // The nodes are open, unless `closed` gives them keys.
         let connector = Connector::default();
         let nodes = (0..spec.replicas).map(|index| NodePlan::new(&name, &spec, index, data, base_port, &connector));
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
@@ -147,6 +147,29 @@ impl Plan {
             self.nodes.push(NodePlan::new(&self.name, &spec, index, &self.data, self.base_port, &self.connector)?);
         }
         Ok(())
+    }
+
+    /// The data directory.
+    #[cfg(feature = "secure")]
+    pub fn data(&self) -> &Path {
+        &self.data
+    }
+
+    /// The client port of the first node.
+    #[cfg(feature = "secure")]
+    pub fn base_port(&self) -> u16 {
+        self.base_port
+    }
+
+    /// Whether some node ran under `Required` last. It notes that in its directory.
+    pub fn has_closed_node(&self) -> bool {
+        self.nodes.iter().any(|node| node.data.join("closed").exists())
+    }
+
+    /// Has all nodes reached by `connector`.
+    pub fn reach_with(&mut self, connector: &Connector) {
+        self.connector = connector.clone();
+        self.nodes.iter_mut().for_each(|node| node.connector = connector.clone());
     }
 
     /// The nodes of the manifest.
@@ -229,6 +252,7 @@ impl Plan {
             replication_factor: self.spec.replication_factor,
             read_quorum,
             write_quorum,
+            credentials: self.connector.credentials().map(|_| ADMIN.to_owned()),
             nodes: self.nodes.iter().map(entry).collect(),
         }
     }

@@ -28,6 +28,7 @@ use crate::guard::{self, Guard};
 use crate::input;
 use crate::signals::Signals;
 use crate::style;
+use crate::up::closed::Security;
 use crate::up::group::{Event, Group};
 use crate::up::plan::Plan;
 use crate::up::process::find_program;
@@ -42,6 +43,8 @@ const QUORUMS: [&str; 3] = ["replicationFactor", "readQuorum", "writeQuorum"];
 #[derive(Default)]
 pub struct Clusters {
     program: Option<PathBuf>,
+    /// What --credentials names, for nodes that already run.
+    credentials: Option<PathBuf>,
     /// The exits of its nodes.
     pub ends: Ends,
     now: Option<(Map<String, Value>, Running)>,
@@ -182,6 +185,11 @@ pub fn nodes(cluster: &KnownCluster) -> Vec<(String, String)> {
 }
 
 impl Clusters {
+    /// No cluster yet. Nodes that already run will be reached with `credentials`.
+    pub fn new(credentials: Option<PathBuf>) -> Self {
+        Self { credentials, ..Self::default() }
+    }
+
     /// The cluster of `spec`: the running one if it is the same, otherwise a new one in its place.
     pub async fn reach(&mut self, spec: &Spec) -> Result<Reached<'_>, Failure> {
         let is_same = self.now.as_ref().is_some_and(|(fields, _)| *fields == spec.cluster);
@@ -229,7 +237,7 @@ impl Clusters {
     async fn start(&mut self, fields: &Map<String, Value>) -> Result<Running, Failure> {
         let wrong = |why: String| Failure::new(Exit::BadInput, format!("cluster: {why}"));
         match wanted(fields).map_err(|refused| wrong(refused.why))? {
-            Wanted::Endpoints => connect(fields).await,
+            Wanted::Endpoints => connect(fields, self.credentials.clone()).await,
             #[cfg(feature = "kubectl")]
             Wanted::Kubernetes(place, manifest) => {
                 kubernetes::Running::start(&place, fields, &manifest).await.map(Running::Kubernetes)
@@ -249,10 +257,10 @@ impl Clusters {
 }
 
 /// Connects to nodes that already run.
-async fn connect(fields: &Map<String, Value>) -> Result<Running, Failure> {
+async fn connect(fields: &Map<String, Value>, credentials: Option<PathBuf>) -> Result<Running, Failure> {
     let list = fields.get(ENDPOINTS).and_then(Value::as_array).cloned().unwrap_or_default();
     let words = list.iter().filter_map(Value::as_str).map(str::to_owned).collect();
-    let endpoints = Endpoints::of_clients(words)?;
+    let endpoints = Endpoints::of_clients(words, credentials)?;
     let cluster = KnownCluster::find(&endpoints, true).await;
     cluster.warn_of_active().await;
     Ok(Running::Known(cluster))
@@ -261,8 +269,9 @@ async fn connect(fields: &Map<String, Value>) -> Result<Running, Failure> {
 async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Running, Failure> {
     let directory = TempDir::with_prefix(guard::LAB_PREFIX);
     let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
-    let plan = Plan::at_free_ports(manifest, directory.path())?;
+    let mut plan = Plan::at_free_ports(manifest, directory.path())?;
     plan.make_dirs()?;
+    Security::prepare(&plan)?.apply(&mut plan)?;
     plan.cluster_file().write(directory.path())?;
     let guard = Guard::start(["lab", "guard"], directory.path())?;
     let mut group = Group::start(&plan, program);
