@@ -18,6 +18,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::names::Names;
 use super::plan::CHAOS_ACTIVE;
+use super::security::SECURED;
 use crate::crd::KVClusterStatus;
 
 /// Ten times the longest pause between two passes over a settled cluster.
@@ -180,6 +181,7 @@ impl Metrics {
                     "BackedUp",
                     "Scheduled",
                     CHAOS_ACTIVE,
+                    SECURED,
                 ] {
                     self.conditions.remove(&with("type", kind));
                 }
