@@ -120,7 +120,7 @@ pub type Guarded = DeserializeGuard<KVCluster>;
 pub async fn reconcile(object: Arc<Guarded>, context: Arc<Context>) -> Result<Action, Error> {
     let (began, began_at, mut phases) = (Instant::now(), SystemTime::now(), Phases::default());
     let outcome = match phases.time("read", read(&object, &context)).await {
-        Ok(Some(Guarded { 0: Ok(cluster) })) => reconcile_valid(cluster, &context, &mut phases).await,
+        Ok(Some(Guarded { 0: Ok(cluster) })) => Box::pin(reconcile_valid(cluster, &context, &mut phases)).await,
         Ok(Some(Guarded { 0: Err(invalid) })) => invalid::tell(&context, &invalid.metadata, &invalid.error).await,
         Ok(None) => Ok(Action::await_change()),
         Err(error) => Err(error),
@@ -158,7 +158,7 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
 async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut Phases) -> Result<Action, Error> {
     let names = Names::new(&cluster);
     let mut done = Vec::new();
-    let (mut ready, security, has_token) = prepare(context, &cluster, phases).await;
+    let (mut ready, security, has_token) = Box::pin(prepare(context, &cluster, phases)).await;
     let admin = Arc::clone(&ready.admin);
     let observed = async {
         has_token?;
@@ -167,13 +167,14 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
         ready.again = phases.time("chaos", chaos::pass(context, admin.as_ref(), &mut cluster, &mut done)).await?;
         phases.time("observe", look(context, admin.as_ref(), &cluster)).await
     };
-    let observed = observed.await;
+    // The steps live on the heap, because together they outgrow the stack of a debug build.
+    let observed = Box::pin(observed).await;
     let cluster = &cluster;
     let secured = secure(context, admin.as_ref(), cluster, security, observed.as_ref().ok(), &mut done);
-    let secured = phases.time("security", secured).await;
+    let secured = phases.time("security", Box::pin(secured)).await;
     let before = cluster.status.clone().unwrap_or_default();
     let (mut status, mut outcome) = match observed {
-        Ok(observed) => pass(context, cluster, observed, &secured, &ready, &mut done, phases).await,
+        Ok(observed) => Box::pin(pass(context, cluster, observed, &secured, &ready, &mut done, phases)).await,
         Err(error) => failed(cluster, &before, before.clone(), error),
     };
     if let Some(error) = secured.tell(cluster, &mut status, Timestamp::now()).filter(|_| outcome.is_ok()) {
@@ -233,7 +234,7 @@ async fn secure(
         true => glance(&context.client, admin, &Names::new(cluster)).await.ok(),
         false => None,
     };
-    security.step(&context.client, cluster, admin, observed.or(glanced.as_ref()), done).await
+    Box::pin(security.step(&context.client, cluster, admin, observed.or(glanced.as_ref()), done)).await
 }
 
 fn failed(

@@ -118,7 +118,7 @@ impl Security {
         let outcome = Outcome { ca_generation: course::remembered(cluster), ..Outcome::default() };
         let (names, secrets) = (Names::new(cluster), Secrets::of(client, cluster));
         let mut step = Step { cluster, names, secrets, nodes, seen, done, outcome };
-        if let Err(error) = step.take(self).await {
+        if let Err(error) = Box::pin(step.take(self)).await {
             step.fail(error);
         }
         step.outcome
