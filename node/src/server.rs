@@ -86,6 +86,9 @@ pub enum ServeError {
     /// The data of an earlier release cannot be converted, and is as it was. The text says why.
     #[error("{0}")]
     CannotConvert(String),
+    /// The copy that `--restore` names is damaged. Nothing was served, and the text says what to do.
+    #[error("{0}")]
+    DamagedCopy(String),
     /// The flags contradict the layout in the data directory. Nothing was served. The operator
     /// should set the flag back.
     #[error(

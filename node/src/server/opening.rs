@@ -19,7 +19,7 @@ use crate::store::convert::layout_of_old_data;
 use crate::store::dir::{DataDir, DirError};
 use crate::store::disk::{self, DiskStore, Limits, OpenError, Syncer};
 use crate::store::progress::Progress;
-use crate::store::restore::Lineage;
+use crate::store::restore::{Lineage, failure_of_a_copy};
 
 /// How often the progress is read.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,7 +45,13 @@ pub(super) fn under_way(progress: &Progress) -> Opening {
 pub(super) async fn run(config: &Config, clock: Clock, told: &watch::Sender<Opening>) -> Result<Opened, ServeError> {
     let (progress, (done, mut outcome)) = (Progress::default(), oneshot::channel());
     let (config, shared) = (config.clone(), progress.clone());
-    let life = move || drop(done.send(open_or_start_anew(&config, &clock, &shared)));
+    let life = move || {
+        let opened = open_or_start_anew(&config, &clock, &shared).map_err(|error| {
+            let words = failure_of_a_copy(&config.data, config.restore.as_deref(), &error.to_string());
+            words.map_or(error, ServeError::DamagedCopy)
+        });
+        drop(done.send(opened));
+    };
     std::thread::Builder::new().name("driftkv-open".to_owned()).spawn(life).map_err(ServeError::Thread)?;
     let mut logged_at = Instant::now();
     let opened = loop {

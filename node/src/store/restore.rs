@@ -14,6 +14,7 @@ use driftkv_core::id::Incarnation;
 use driftkv_core::layout::Layout;
 
 use super::dir::{DataDir, INCARNATION, fresh, parse, write_whole};
+use super::{COPY_LOST, LOST};
 
 /// A file with the incarnations that the data had before its restores, and the name of the last restore.
 pub(super) const DONE: &str = "restored";
@@ -102,6 +103,13 @@ impl Lineage {
             removed => removed.and_then(|()| File::open(&self.path)?.sync_all()),
         }
     }
+}
+
+/// `failure` with the advice for a copy, if it reports lost data in `path` and the restore `asked` is still to be done.
+pub fn failure_of_a_copy(path: &Path, asked: Option<&str>, failure: &str) -> Option<String> {
+    let name = asked.map(str::trim).filter(|name| !name.is_empty())?;
+    let is_done = read(path, DONE).is_ok_and(|(_, last)| last == name);
+    (!is_done && failure.contains(LOST)).then(|| failure.replace(LOST, COPY_LOST))
 }
 
 /// The incarnations and the name in one of the two files. Both are empty if it is absent.

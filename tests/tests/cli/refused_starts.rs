@@ -88,3 +88,46 @@ fn a_node_leaves_a_directory_alone_whose_db_is_none_of_its_own() {
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     assert_eq!(fs::read_to_string(directory.path().join("db/schema.sql")).unwrap(), "mine");
 }
+
+#[test]
+fn a_damaged_copy_gets_other_advice_than_a_damaged_member() {
+    let directory = tempfile::tempdir().unwrap();
+    let (names, ports) = (["n0", "n1", "n2"], [(); 3].map(|()| free_base_port()));
+    let start = |at: usize, flags: &[&str]| Node::start(directory.path(), names[at], ports[at], flags);
+    let all = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
+    let succeeds = |words: &[&str]| {
+        wait_for("the command to succeed", || {
+            let ran = driftkv(&[words, &["--endpoint", &all]].concat());
+            if ran.code == 0 { Ok(ran.stdout) } else { Err(ran.stderr) }
+        })
+    };
+    let failure_without_a_log = |at: usize| {
+        let data = directory.path().join(names[at]);
+        fs::remove_dir_all(data.join("log")).unwrap();
+        let mut command = Command::new(program("driftkv-node"));
+        command.args(["--name", names[at], "--partitions", "16", "--restore", "monday", "--data"]).arg(data);
+        for (offset, name) in (0..).zip(["client", "peer", "admin", "metrics"]) {
+            command.args([format!("--listen-{name}"), format!("127.0.0.1:{}", ports[at] + offset)]);
+        }
+        let output = command.output().unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let nodes = [0, 1, 2].map(|at| start(at, &[]));
+    for words in [&["bootstrap"][..], &["put", "k", "kept"], &["backup", "hold"]] {
+        succeeds(words);
+    }
+    drop(nodes);
+    let said = failure_without_a_log(2);
+    assert!(said.contains("empty directory and run `driftkv restore --accept-loss`"), "{said}");
+    assert!(!said.contains("--start-anew") && !said.contains("layout replace"), "{said}");
+
+    fs::remove_dir_all(directory.path().join("n2")).unwrap();
+    let nodes = [0, 1, 2].map(|at| start(at, &["--restore", "monday"]));
+    succeeds(&["restore", "--accept-loss"]);
+    assert_eq!(succeeds(&["get", "k"]), b"kept");
+    let done = directory.path().join("n0/restored");
+    wait_for("the restore to be final", || if done.exists() { Ok(()) } else { Err("it is on trial".to_owned()) });
+    drop(nodes);
+    assert!(failure_without_a_log(0).contains("Start it with --start-anew"), "the flag may stay after a restore");
+}
