@@ -42,6 +42,7 @@ pub mod homes;
 mod invalid;
 pub mod keeping;
 pub mod kind;
+pub mod logs;
 pub mod metrics;
 pub mod names;
 pub mod newest;

@@ -10,6 +10,7 @@ use driftkv_client::Connector;
 use driftkv_operator::controller::args::{Args, Command, Selftest};
 use driftkv_operator::controller::election::{Election, Term, Times};
 use driftkv_operator::controller::fence;
+use driftkv_operator::controller::logs::is_wanted;
 use driftkv_operator::controller::metrics::Metrics;
 use driftkv_operator::controller::nodes::Grpc;
 use driftkv_operator::controller::reconcile::Context;
@@ -23,6 +24,9 @@ use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -57,8 +61,8 @@ fn start_logs(args: &Args) -> Result<(), String> {
     let logs = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let logs = logs.with_ansi(has_colours(&std::io::stderr()));
     match args.log_format.as_str() {
-        "json" => logs.json().init(),
-        _ => logs.init(),
+        "json" => logs.json().finish().with(filter_fn(is_wanted)).init(),
+        _ => logs.finish().with(filter_fn(is_wanted)).init(),
     }
     Ok(())
 }
