@@ -21,29 +21,42 @@ const RESTORE: Duration = Duration::from_secs(30);
 pub fn restored(_: &Operator) {
     let site = Site::with_cluster("backup");
     let Some(directories) = directories(&site) else { return site.end() };
+    let copy = restore(&site, &back_up(&site, &directories));
+    kubectl(&["delete", "kvcluster", &site.cluster, "-n", &site.namespace]);
+    Load::check_again(&copy, "before");
+    site.end();
+}
+
+/// Runs the load `before`, and then makes the backup `monday` under another load. Returns the directories of its copies.
+pub fn back_up(site: &Site, directories: &[String; 3]) -> [String; 3] {
     if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
         apply("default", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
     }
-    Load::run_for(&site, "before", 5, "--bucket before");
-    let load = Load::start(&site, "load");
+    Load::run_for(site, "before", 5, "--bucket before");
+    let load = Load::start_with(site, "meanwhile", "--bucket meanwhile");
     kubectl(&["annotate", "kvcluster", &site.cluster, "-n", &site.namespace, "driftkv.io/backup=monday"]);
-    let copies = [0, 1, 2].map(|ordinal| take(&site, ordinal, &directories[ordinal as usize]));
+    let copies = [0, 1, 2].map(|ordinal| take(site, ordinal, &directories[ordinal as usize]));
     assert_eq!(site.says("BackedUp", "True", PATIENCE), "BackupDone");
     load.finish();
+    copies
+}
 
+/// Restores that backup beside its original, as the cluster `copy`.
+pub fn restore(site: &Site, copies: &[String; 3]) -> Site {
+    let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "played"},
+        "provisioner": "e2e.driftkv.io/played"});
+    apply(&site.namespace, &class.to_string());
     let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
     let storage = json!({"size": "1Gi", "className": "played"});
     let spec = json!({"replicas": 3, "partitions": 64, "image": image(), "restoreFrom": "monday", "storage": storage});
     let object =
         json!({"apiVersion": "driftkv.io/v1alpha1", "kind": "KVCluster", "metadata": {"name": "copy"}, "spec": spec});
     apply(&copy.namespace, &object.to_string());
-    (0..).zip(&copies).for_each(|(ordinal, directory)| provide(&copy, ordinal, directory));
+    (0..).zip(copies).for_each(|(ordinal, directory)| provide(&copy, ordinal, directory));
     wanted("restored from snapshots", copy.ready(PATIENCE), RESTORE);
     let (old, new) = (site.ring(), copy.ring());
     assert!(old.0 == new.0 && new.1.iter().all(|node| !old.1.contains(node)), "{old:?} became {new:?}");
-    kubectl(&["delete", "kvcluster", &site.cluster, "-n", &site.namespace]);
-    Load::check_again(&copy, "before");
-    site.end();
+    copy
 }
 
 pub fn copied_to_another_namespace(_: &Operator) {
@@ -92,7 +105,7 @@ pub fn copied_to_another_namespace(_: &Operator) {
 }
 
 /// The directories of the volumes. If they are not on this machine, the scenario is skipped.
-fn directories(site: &Site) -> Option<[String; 3]> {
+pub fn directories(site: &Site) -> Option<[String; 3]> {
     let directory = |ordinal| site.volume(ordinal)["spec"]["hostPath"]["path"].as_str().unwrap_or_default().to_owned();
     let directories = [0, 1, 2].map(directory);
     if !Path::new(&directories[0]).exists() {
