@@ -48,6 +48,10 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [get]
+# Whether the class of a restore or of new volumes exists.
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

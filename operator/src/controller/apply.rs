@@ -63,7 +63,7 @@ pub async fn apply(
                 done.push(Happening::normal(reason, words));
             }
             Err(error) => {
-                let told = plan.status.conditions.iter_mut().filter(|condition| condition.message == words);
+                let told = plan.status.conditions.iter_mut().filter(|condition| condition.message.starts_with(&words));
                 told.for_each(|condition| condition.message += &format!(" The nodes have not agreed yet: {error}"));
             }
         }

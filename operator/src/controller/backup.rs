@@ -18,7 +18,7 @@ use super::events::Happening;
 use super::metrics::BackupFigures;
 use super::nodes::{NodeAdmin, NodeError};
 use super::observe::at;
-use super::plan::backup::{Asked, BACKED_UP, BackupPlan, next, refusal, title};
+use super::plan::backup::{Asked, BACKED_UP, BackupPlan, abandoned, next, refusal, title};
 use super::plan::schedule::last_good;
 use super::plan::{Inputs, MOVING, Plan, condition};
 use super::reason::Reason;
@@ -50,6 +50,13 @@ pub async fn pass(
     let is_idle = inputs.is_paused() || inputs.is_asleep();
     if is_idle {
         obstacle = Some("its cluster, which is paused or asleep".to_owned());
+    }
+    if listed.is_some() && !inputs.is_paused() {
+        for (ordinal, id) in abandoned(inputs, &all) {
+            // If the node does not answer, it still shows the hold to the next pass.
+            let _ = hold(admin, inputs, &[ordinal], HoldRequest { id, for_ms: 0 }).await;
+            plan.requeue = MOVING;
+        }
     }
     for backup in &all {
         if release(admin, inputs, backup).await.is_err() || !backup.is_over() {

@@ -5,7 +5,6 @@
 //! Not here: when to keep and to release (`plan/renewal.rs`).
 
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
-use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
@@ -41,31 +40,21 @@ pub struct Kept {
 pub struct Keeping {
     /// The volumes that are kept for this cluster.
     pub kept: Vec<Kept>,
-    /// Whether the StorageClass of the spec exists.
-    pub has_class: bool,
     /// How the API server said that the operator lacks a right, if it does.
     pub denial: Option<String>,
 }
 
 /// Reads the kept volumes of the cluster `id`, and tries the right to delete `claim`.
-pub async fn look(
-    client: &Client,
-    names: &Names,
-    id: &str,
-    class: &str,
-    claim: Option<&str>,
-) -> Result<Keeping, Error> {
+pub async fn look(client: &Client, names: &Names, id: &str, claim: Option<&str>) -> Result<Keeping, Error> {
     let reads = async {
         let ours = ListParams::default().labels(&format!("{LABEL_KEPT}={id}"));
         let volumes = call("list PersistentVolumes", volumes(client).list(&ours)).await?;
-        let classes: Api<StorageClass> = Api::all(client.clone());
-        let has_class = !class.is_empty() && call_opt("get the StorageClass", classes.get(class)).await?.is_some();
         if let Some(claim) = claim {
             let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
             let params = DeleteParams::default().dry_run();
             call_opt(&format!("try to delete PersistentVolumeClaim {claim}"), claims.delete(claim, &params)).await?;
         }
-        Ok(Keeping { kept: volumes.iter().filter_map(|volume| view(names, volume)).collect(), has_class, denial: None })
+        Ok(Keeping { kept: volumes.iter().filter_map(|volume| view(names, volume)).collect(), denial: None })
     };
     match reads.await {
         Err(error @ (Error::Forbidden { .. } | Error::Rejected { .. })) => {

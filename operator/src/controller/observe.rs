@@ -95,6 +95,9 @@ pub struct Observed {
     pub objections: Vec<Objection>,
     /// What replacing volumes needs to know. `None`: nobody has asked for that, or volumes were not read.
     pub keeping: Option<Keeping>,
+    /// Whether the StorageClass of the spec exists. It is read only before a restore, and while a claim has another
+    /// class. `None`: it was not read, or the operator may not read it.
+    pub has_class: Option<bool>,
 }
 
 impl Observed {
@@ -171,6 +174,7 @@ pub async fn observe(
         let template = set.and_then(|set| set.body.pointer("/spec/volumeClaimTemplates/0"));
         observed.volumes = volumes::volumes(client, names, &observed.pods, &cluster.spec.storage, template).await?;
         observed.keeping = kept(client, cluster, names, &observed).await?;
+        observed.has_class = volumes::has_class(client, cluster, &observed).await?;
     }
     if has_newcomers || !known.zones || !observed.pods.values().all(|pod| known.is_at_home(pod)) {
         observed.zones = zones(client, observed.pods.values()).await?;
@@ -186,13 +190,15 @@ async fn kept(
     observed: &Observed,
 ) -> Result<Option<Keeping>, Error> {
     let is_asked = cluster.annotations().contains_key(ANNOTATION_REPLACE);
-    let Some((layout, volumes)) = observed.layout.as_ref().zip(observed.volumes.as_ref()).filter(|_| is_asked) else {
+    // A volume is still kept while no node reports its layout.
+    let recorded = || cluster.status.as_ref()?.cluster_id.clone();
+    let id = observed.layout.as_ref().map(|layout| hex(&layout.cluster_id)).or_else(recorded);
+    let Some((id, volumes)) = id.zip(observed.volumes.as_ref()).filter(|_| is_asked) else {
         return Ok(None);
     };
     let storage = &cluster.spec.storage;
     let next = volumes.values().find(|volume| volume.is_of_another_class(storage)).map(|volume| volume.claim.as_str());
-    let class = storage.class_name.as_deref().unwrap_or_default();
-    keeping::look(client, names, &hex(&layout.cluster_id), class, next).await.map(Some)
+    keeping::look(client, names, &id, next).await.map(Some)
 }
 
 /// Adds the object that has the name of `wanted`, if the lists missed it. It may belong to somebody else,

@@ -13,14 +13,14 @@ use serde_json::json;
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
 use crate::site::{IMAGES, Journey, Site};
-use crate::storage::{of, settle, uids};
+use crate::storage::{of, run_until, settle, uids};
 use crate::wire::{Call, Fault};
 
 /// Tries all of it. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
     driver::install(plane);
     let client = plane.client().await;
-    tokio::join!(objects(plane, &client), used_names(&client), schedule(&client));
+    tokio::join!(objects(plane, &client), deleted(&client), used_names(&client), schedule(&client));
     "backups took turns, left used names alone, and followed their schedule".to_owned()
 }
 
@@ -94,6 +94,18 @@ async fn objects(plane: &Plane, client: &Client) {
     assert!(look_alone(&site, "typo").await.message.contains("has no KVCluster dmeo"));
     snapshots(&site).delete("b-1", &DeleteParams::default()).await.expect("no snapshot");
     assert_eq!(look_alone(&site, "b").await.phase, BackupPhase::Failed);
+}
+
+/// The holds of these nodes never end by themselves.
+async fn deleted(client: &Client) {
+    let site = site(client, "deleted-backup").await;
+    ask(&site, "a", "demo", false).await;
+    run_until(&site, "the nodes are under a hold", |_| site.nodes.census() == (3, 3)).await;
+    of::<KVBackup>(&site).delete("a", &DeleteParams::default()).await.expect("no KVBackup");
+    run_until(&site, "the hold has ended", |_| site.nodes.census() == (3, 0)).await;
+    ask(&site, "b", "demo", false).await;
+    settle(&site).await;
+    assert_eq!(status(&site, "b").await.phase, BackupPhase::Completed);
 }
 
 async fn used_names(client: &Client) {

@@ -77,7 +77,10 @@ async fn unfit(client: &Client, copies: &[DynamicObject]) {
     site.machines.forget_all_but(site.get().await.unwrap().uid().as_deref()).await;
     refused(&site, "Set spec.storage.size to 10Gi or more").await;
     assert_eq!(sources(&site).await, "");
-    site.change(json!({"spec": {"storage": {"size": "10Gi"}}})).await;
+    site.change(json!({"spec": {"storage": {"size": "10Gi", "className": "mistyped"}}})).await;
+    refused(&site, "StorageClass mistyped does not exist").await;
+    assert_eq!(sources(&site).await, "");
+    site.change(json!({"spec": {"storage": {"className": driver::CLASS}}})).await;
     settle(&site).await;
     assert_eq!(sources(&site).await, ALL);
 

@@ -5,17 +5,21 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams, PostParams};
 use kube::{Client, ResourceExt};
 use serde_json::Value;
 
 use super::super::apply::enlarge;
-use super::super::error::{Error, call, refusal_of_successor};
+use super::super::error::{Error, call, call_opt, refusal_of_successor};
+use super::super::kind::Kind;
 use super::super::names::{LABEL_CLUSTER, Names};
 use super::super::plan::is_less;
+use super::Observed;
 use super::news::about;
 use super::pods::PodView;
+use crate::crd::KVCluster;
 use crate::spec::StorageSpec;
 
 /// How many seconds a claim may report an error or wait for its machine while it grows. A kubelet
@@ -142,6 +146,23 @@ pub(super) async fn volumes(
         volume.successor_refusal = try_successor(&api, &volume.claim, template).await?;
     }
     Ok(Some(volumes))
+}
+
+/// Whether the StorageClass of the spec exists, if a restore or a move to it depends on that.
+pub(super) async fn has_class(
+    client: &Client,
+    cluster: &KVCluster,
+    observed: &Observed,
+) -> Result<Option<bool>, Error> {
+    let spec = &cluster.spec;
+    let is_restore = spec.restore_from.is_some() && observed.object(Kind::StatefulSet, &cluster.name_any()).is_none();
+    let is_move = observed.volumes.iter().flatten().any(|(_, volume)| volume.is_of_another_class(&spec.storage));
+    let Some(class) = spec.storage.class_name.as_ref().filter(|_| is_restore || is_move) else { return Ok(None) };
+    let classes: Api<StorageClass> = Api::all(client.clone());
+    match call_opt(&format!("get StorageClass {class}"), classes.get(class)).await {
+        Err(Error::Forbidden { .. }) => Ok(None),
+        found => Ok(Some(found?.is_some())),
+    }
 }
 
 async fn try_successor(

@@ -8,6 +8,7 @@
 //! Not here: the calls (`controller/backup.rs`).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use twox_hash::XxHash3_64;
 
@@ -21,6 +22,10 @@ use crate::manifest::words::is_label;
 
 /// The type of the condition that reports the backup of the annotation.
 pub const BACKED_UP: &str = "BackedUp";
+
+/// The upper half of the id of every KVBackup's hold. It tells these holds from those that a person takes, also
+/// when the KVBackup is gone.
+const OF_AN_OBJECT: u64 = 0x6b76_626b;
 
 /// A backup that a KVBackup or the annotation asks for.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +61,8 @@ impl<'a> Asked<'a> {
     pub fn by(object: &'a KVBackup) -> Asked<'a> {
         let [name, uid] = [&object.metadata.name, &object.metadata.uid].map(|text| text.as_deref().unwrap_or_default());
         let stage = object.status.as_ref().and_then(|status| reason_of(status.conditions.first()?));
-        Asked { name, hold: hold_id(uid, name), stage, object: Some(object) }
+        let hold = (OF_AN_OBJECT << 32) | (hold_id(uid, name) >> 32);
+        Asked { name, hold, stage, object: Some(object) }
     }
 
     /// Whether its snapshots are still to be taken, so that it needs its hold.
@@ -74,6 +80,13 @@ impl<'a> Asked<'a> {
         let held = inputs.observed.nodes.iter().filter(|(_, node)| inputs.hold_of(node) == Some(self.hold));
         held.map(|(ordinal, _)| *ordinal).collect()
     }
+}
+
+/// The nodes that are under the hold of a KVBackup that was deleted, each with the id of that hold.
+/// `backups` must have all KVBackups of the cluster, and be read after the nodes were asked.
+pub fn abandoned(inputs: &Inputs<'_>, backups: &[Asked<'_>]) -> Vec<(u32, u64)> {
+    let held = inputs.observed.nodes.iter().filter_map(|(ordinal, node)| Some((*ordinal, inputs.hold_of(node)?)));
+    held.filter(|(_, id)| id >> 32 == OF_AN_OBJECT && backups.iter().all(|backup| backup.hold != *id)).collect()
 }
 
 /// One step of a backup.
@@ -154,7 +167,7 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
         return running("waits until all members serve and no partition moves.");
     }
     if let Some(other) = serving(inputs).find_map(|(_, node)| inputs.hold_of(node).filter(|id| *id != backup.hold)) {
-        return running(&format!("waits until the hold {other:016x} of another backup has ended."));
+        return running(&awaits_hold(inputs, other));
     }
     if !unheld.is_empty() {
         return BackupPlan { hold: unheld, ..running("puts the nodes under a hold.") };
@@ -164,6 +177,18 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
         return BackupPlan::say(Reason::BackupTaken, "is taken, but not ready to use yet.");
     }
     BackupPlan { take, ..running(&format!("waits for its VolumeSnapshots{trouble}.")) }
+}
+
+/// Says when the hold of another backup ends, and how to end it sooner.
+fn awaits_hold(inputs: &Inputs<'_>, id: u64) -> String {
+    let holds = inputs.observed.nodes.values().filter_map(|node| node.hold).filter(|hold| hold.id == id);
+    let end_s = holds.map(|hold| hold.until_ms.div_ceil(1_000)).max().and_then(|end| i64::try_from(end).ok());
+    let end = end_s.and_then(|end| Timestamp::from_second(end).ok());
+    let end = end.map(|end| format!(", at {end} at the latest")).unwrap_or_default();
+    format!(
+        "waits until the hold {id:016x} of another backup has ended{end}. To end it now, which spoils that backup \
+         unless its snapshots are taken: driftkv backup release {id:016x}"
+    )
 }
 
 fn is_older_than_cluster(inputs: &Inputs<'_>, snapshot: &Snapshot) -> bool {

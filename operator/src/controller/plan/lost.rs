@@ -2,7 +2,7 @@
 //! It is certain if the pod of the member has an empty directory on another claim than before. An empty
 //! directory on the same claim may be a disk that is not mounted, and its data may come back.
 //! Invariants:
-//! - The operator suggests giving up a volume only while all other members serve.
+//! - The operator suggests giving up a volume only while all other members serve, or in a restore have their copies.
 //! - It names every harmless way first, and says what is lost.
 
 use driftkv_admin::NodeState;
@@ -10,6 +10,8 @@ use driftkv_proto::v1::{Layout, Member, StatusReply};
 
 use super::Inputs;
 use super::members::serving;
+use super::restore::ACCEPT;
+use super::status::was_formed;
 use crate::controller::observe::PodView;
 
 /// The members in whose pods another incarnation answers, each with its ordinal and that answer.
@@ -118,9 +120,13 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
         true => format!(" Give up the volume only if {case}. {}{flag}", give_up(inputs, pod.ordinal)),
         false => String::new(),
     };
+    // The message about any other container begins with its name.
+    let has_failed = |why: &str| why.starts_with("CrashLoopBackOff") && matches!(pod.last_exit_code, Some(1 | 3));
+    let is_restore =
+        inputs.cluster.spec.restore_from.is_some() && inputs.observed.layout.is_none() && !was_formed(inputs);
     match &pod.stuck {
-        // The message about any other container begins with its name.
-        Some(why) if why.starts_with("CrashLoopBackOff") && matches!(pod.last_exit_code, Some(1 | 3)) => format!(
+        Some(why) if has_failed(why) && is_restore => advice_for_a_copy(inputs, pod),
+        Some(why) if has_failed(why) => format!(
             " Its log says why (kubectl -n {namespace} logs {name} -c node --previous). Correct a wrong setting, or put \
              the right volume back.{}",
             last("the log says that its data is damaged or was set back", "")
@@ -141,6 +147,20 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
         }
         _ => String::new(),
     }
+}
+
+/// What helps if a node fails on the copy of a backup. No cluster exists yet that could replace it.
+fn advice_for_a_copy(inputs: &Inputs<'_>, pod: &PodView) -> String {
+    let (namespace, name, spec) = (&inputs.names.namespace, &pod.name, &inputs.cluster.spec);
+    let harmless = format!(
+        " Its log says why (kubectl -n {namespace} logs {name} -c node --previous). Correct a wrong setting. If its \
+         copy is damaged, restore this backup or another one into a KVCluster with another name."
+    );
+    let copies = inputs.observed.nodes.values().filter(|node| node.state() == NodeState::Restoring).count();
+    if copies + 1 != spec.replicas as usize || spec.replication_factor < 2 || spec.unsafe_leadership {
+        return harmless;
+    }
+    format!("{harmless} {ACCEPT}, and give up the copy. {}", give_up(inputs, pod.ordinal))
 }
 
 /// Whether the scheduler blames the place of a volume. Its words differ between versions of Kubernetes.

@@ -74,6 +74,13 @@ pub(super) fn is_asked(inputs: &Inputs<'_>) -> bool {
 /// Why the operator does not replace the volumes of this cluster, even if it is asked to.
 pub(super) fn refusal(inputs: &Inputs<'_>) -> Option<String> {
     let spec = &inputs.cluster.spec;
+    if spec.unsafe_leadership {
+        return Some("a cluster with unsafeLeadership cannot replace a node".to_owned());
+    }
+    let class = spec.storage.class_name.as_deref().unwrap_or_default();
+    if inputs.observed.has_class == Some(false) {
+        return Some(format!("StorageClass {class} does not exist"));
+    }
     let [copies, _, write_quorum] = spec.quorums();
     if copies < COPIES_MIN || write_quorum < 2 {
         return Some("it needs at least three copies of each key and a writeQuorum of at least 2".to_owned());
@@ -81,12 +88,17 @@ pub(super) fn refusal(inputs: &Inputs<'_>) -> Option<String> {
     if let Some(why) = volumes::used(inputs).find_map(|volume| volume.successor_refusal.as_ref()) {
         return Some(format!("Kubernetes would refuse the new claim: {why:.250}"));
     }
-    let keeping = inputs.observed.keeping.as_ref()?;
-    if let Some(why) = &keeping.denial {
-        return Some(format!("it needs the rights that the chart grants with replaceVolumes=true ({why:.300})"));
-    }
-    let class = spec.storage.class_name.as_deref().unwrap_or_default();
-    (!keeping.has_class).then(|| format!("StorageClass {class} does not exist"))
+    let unread = || inputs.observed.has_class.is_none().then(|| format!("it may not get StorageClass {class}"));
+    let why = inputs.observed.keeping.as_ref()?.denial.clone().or_else(unread)?;
+    Some(format!("it needs the rights that the chart grants with replaceVolumes=true ({why:.300})"))
+}
+
+/// Whether a volume is kept, or is still to be replaced.
+pub(super) fn is_under_way(inputs: &Inputs<'_>) -> bool {
+    let storage = &inputs.cluster.spec.storage;
+    let is_left = volumes::used(inputs).any(|claim| claim.is_of_another_class(storage));
+    let is_kept = inputs.observed.keeping.as_ref().is_some_and(|keeping| !keeping.kept.is_empty());
+    is_kept || (is_left && is_asked(inputs) && refusal(inputs).is_none())
 }
 
 /// The next step. `None`: there is nothing to replace or to release, or the operator refuses.

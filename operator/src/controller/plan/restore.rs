@@ -45,6 +45,12 @@ pub fn copied(inputs: &Inputs<'_>, backup: &str, unclaimed: &[u32], copies: &Sna
         return Err(format!("this namespace has no VolumeSnapshot {}, nor any other of that backup", name(backup, 0)));
     };
     check_settings(inputs, first, copies)?;
+    if let Some(class) = spec.storage.class_name.as_ref().filter(|_| inputs.observed.has_class == Some(false)) {
+        return Err(format!(
+            "StorageClass {class} does not exist. Create it, or set spec.storage.className to a class of the storage \
+             driver that took the snapshots"
+        ));
+    }
     if let Some(size) = size_above(copies, &spec.storage.size) {
         return Err(format!("its volumes need {size}. Set spec.storage.size to {size} or more"));
     }

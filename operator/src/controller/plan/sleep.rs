@@ -2,14 +2,14 @@
 //! Waking needs no step of its own. The pods come back on their claims, as after any restart.
 //! Invariants:
 //! - No claim is deleted with its pod, whatever `storage.deleteWhenScaled` says.
-//! - Members that are changing, a backup and an experiment finish first.
+//! - Members that are changing, a move to another StorageClass, a backup and an experiment finish first.
 
 use k8s_openapi::jiff::Timestamp;
 
 use super::degraded::objection;
 use super::drift::Drift;
 use super::status::{assemble, claim};
-use super::{Inputs, MOVING, Plan, SETTLED, Step};
+use super::{Inputs, MOVING, Plan, SETTLED, Step, renewal};
 use crate::controller::kind::Kind;
 use crate::controller::names::Names;
 use crate::controller::observe::Observed;
@@ -31,6 +31,9 @@ pub fn rest(cluster: &KVCluster, names: &Names, observed: &Observed, shape: Shap
 
 /// What must be over before the pods may stop.
 fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
+    if renewal::is_under_way(inputs) {
+        return Some("the move to another StorageClass".to_owned());
+    }
     if inputs.observed.layout.as_ref().is_some_and(|layout| layout.slots_left > 0) {
         return Some("the moves of partitions".to_owned());
     }

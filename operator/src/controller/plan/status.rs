@@ -15,7 +15,7 @@ use super::degraded::{degraded, not_ready, objection};
 use super::drift::Drift;
 use super::formation::hex;
 use super::rollout::revision;
-use super::{Formation, Inputs, Rollout, Step, lost, opening, reaping, volumes};
+use super::{Formation, Inputs, Rollout, Step, lost, opening, reaping, sleep, volumes};
 use crate::controller::error::Error;
 use crate::controller::kind::Kind;
 use crate::controller::names::pause;
@@ -135,10 +135,14 @@ fn claims(
 ) -> Vec<Claim> {
     let available = available(inputs);
     let is_rolling = matches!(rollout, Rollout::Replace(_) | Rollout::HandOver(_));
-    let progressing = match step.filter(|_| !is_rolling && !inputs.is_paused() && drift.obstacle.is_none()) {
+    let mut progressing = match step.filter(|_| !is_rolling && !inputs.is_paused() && drift.obstacle.is_none()) {
         Some(step) => claim("Progressing", true, step.reason, &step.words),
         None => progressing(inputs, drift, formation, rollout),
     };
+    let is_busy = progressing.holds == Some(true) && progressing.reason != Reason::Asleep;
+    if let Some(delay) = sleep::delay(inputs).filter(|_| is_busy) {
+        progressing.message += &format!(" {}", delay.words);
+    }
     let degraded = degraded(inputs, drift, formation);
     let ready = if let Some((reason, words)) = objection(inputs) {
         claim("Ready", false, reason, words)

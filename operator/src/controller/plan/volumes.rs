@@ -169,7 +169,8 @@ fn offer_class(inputs: &Inputs<'_>, volume: &VolumeView) -> String {
     match renewal::refusal(inputs) {
         Some(why) => {
             let is_denied = inputs.observed.keeping.as_ref().is_some_and(|keeping| keeping.denial.is_some());
-            let last = replaceable(inputs, volume).filter(|_| is_denied).map(|next| {
+            let may_help = is_denied && inputs.observed.has_class != Some(false);
+            let last = replaceable(inputs, volume).filter(|_| may_help).map(|next| {
                 // Nobody should give up a volume for a class that was mistyped.
                 let check = format!("If `kubectl get storageclass {class}` finds the class");
                 format!(" {check}, you can also replace one node after the other. {}", lost::give_up(inputs, next))

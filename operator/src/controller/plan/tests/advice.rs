@@ -3,6 +3,7 @@
 use super::volumes::RIGID;
 use super::{World, said, words};
 use crate::controller::observe::Hitch;
+use crate::controller::plan::Request;
 
 /// Checks that `parts` stand in the message of Degraded, in this order.
 fn assert_in_order(world: &World, parts: &[&str]) {
@@ -99,4 +100,36 @@ fn two_copies_on_one_machine_are_a_risk_and_leave_the_cluster_ready() {
     let told = ["AtRisk", "Degraded", "Ready"].map(|kind| said(&plan, kind));
     assert_eq!(told, ["True/QuorumAtRisk", "False/AsSpecified", "True/QuorumServing"]);
     assert!(words(&plan, "AtRisk").starts_with("If machine a is lost with demo-0, demo-2, 2 partitions"));
+}
+
+#[test]
+fn a_damaged_copy_is_restored_again_or_given_up_with_consent() {
+    let mut world = World::empty();
+    world.cluster.spec.restore_from = Some("monday".to_owned());
+    world.write_objects();
+    let empty = world.observed.nodes.remove(&1).unwrap();
+    world.observed.nodes.values_mut().for_each(|node| (node.state, node.layout_version) = ("restoring".to_owned(), 1));
+    let pod = world.pod(1);
+    (pod.stuck, pod.last_exit_code) = (Some("CrashLoopBackOff: back-off (last exit code 1)".to_owned()), Some(1));
+    assert_in_order(&world, &["logs demo-1", "another name", "restoreAcceptsLoss", "delete pvc data-demo-1"]);
+    let other = world.observed.nodes.remove(&2).unwrap();
+    assert_harmless(&world, "another name");
+
+    world.cluster.spec.restore_accepts_loss = true;
+    world.observed.nodes.extend([(1, empty), (2, other)]);
+    (world.pod(1).stuck, world.pod(1).last_exit_code) = (None, None);
+    assert!(matches!(world.request(), Some(Request::Restore(request)) if request.accept_loss));
+}
+
+#[test]
+fn a_volume_that_cannot_be_filled_is_named_with_the_failure_and_its_claim_stays() {
+    let mut world = World::unclaimed();
+    world.volume(0).source = Some("monday-0".to_owned());
+    // Without a class in the spec, a claim without a source would be offered for deletion.
+    world.cluster.spec.storage.class_name = None;
+    world.write_objects();
+    assert_harmless(&world, "The storage driver fills it from monday-0");
+    (world.volume(0).has_failed, world.volume(0).news) = (true, Some("the snapshot is gone".to_owned()));
+    assert_harmless(&world, "data-demo-0 (StorageClass gp3) has no volume: the snapshot is gone. If that lasts");
+    assert_in_order(&world, &["the data behind monday-0", "restore again under another name"]);
 }

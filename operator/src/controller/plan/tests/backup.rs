@@ -6,9 +6,10 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::{Inputs, Reason, World};
-use crate::controller::plan::backup::{Asked, BackupPlan, next};
+use crate::controller::plan::backup::{Asked, BackupPlan, abandoned, next};
 use crate::controller::plan::restore::{copied, unclaimed};
 use crate::crd::snapshot::{Snapshot, Snapshots};
+use crate::crd::{KVBackup, KVBackupSpec};
 
 const HOLD: u64 = 7;
 const RUNNING: Option<Reason> = Some(Reason::BackupRunning);
@@ -158,4 +159,37 @@ fn a_restore_names_what_does_not_fit_and_skips_a_copy_only_with_consent() {
     world.cluster.spec.restore_accepts_loss = true;
     assert_eq!((restored(&world, &lacking), restored(&world, &mixed)), (Ok(vec![0, 2]), Ok(vec![0, 1, 2])));
     assert!(restored(&world, &unready).is_err() && restored(&world, &Snapshots::new()).is_err());
+}
+
+#[test]
+fn only_the_hold_of_a_deleted_kvbackup_is_abandoned() {
+    let [kept, deleted] = ["a", "b"].map(|name| KVBackup::new(name, KVBackupSpec { cluster: "demo".to_owned() }));
+    let (kept, deleted) = (Asked::by(&kept), Asked::by(&deleted));
+    let mut world = World::serving();
+    for (ordinal, id) in (0..).zip([kept.hold, deleted.hold, HOLD]) {
+        world.node(ordinal).hold = Some(BackupHold { id, until_ms: 1 });
+    }
+    assert_eq!(with(&world, |inputs| abandoned(inputs, &[kept])), [(1, deleted.hold)]);
+    assert_eq!(with(&world, |inputs| abandoned(inputs, &[kept, deleted])), []);
+}
+
+#[test]
+fn a_backup_behind_another_hold_says_when_and_how_that_ends() {
+    let mut world = World::serving();
+    world.node(2).hold = Some(BackupHold { id: 9, until_ms: 599_500 });
+    let words = step(world, 0, &[]).words;
+    assert!(words.contains("at 1970-01-01T00:10:00Z at the latest"), "{words}");
+    assert!(words.ends_with("driftkv backup release 0000000000000009"), "{words}");
+}
+
+#[test]
+fn a_restore_is_refused_only_if_its_class_is_known_to_be_missing() {
+    let mut world = World::empty();
+    world.cluster.spec.storage.class_name = Some("fsat".to_owned());
+    let mut restored = |has_class| {
+        world.observed.has_class = has_class;
+        with(&world, |inputs| copied(inputs, "b", &[0, 1, 2], &whole(|_| {})))
+    };
+    assert!(restored(Some(false)).unwrap_err().starts_with("StorageClass fsat does not exist"));
+    assert_eq!([restored(Some(true)), restored(None)], [Ok(vec![0, 1, 2]), Ok(vec![0, 1, 2])]);
 }

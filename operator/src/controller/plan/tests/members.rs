@@ -54,7 +54,7 @@ impl World {
         self.observed.nodes.insert(ordinal, node);
     }
 
-    fn request(&self) -> Option<Request> {
+    pub(super) fn request(&self) -> Option<Request> {
         Some(self.plan().members?.request?.1)
     }
 

@@ -1,6 +1,6 @@
 //! Volumes that are replaced with ones of another StorageClass.
 
-use driftkv_proto::v1::{HintStatus, SlotMove};
+use driftkv_proto::v1::{HintStatus, Leadership, Mode, SlotMove};
 
 use super::{World, said, touches_nothing, words};
 use crate::controller::keeping::{Keeping, Kept};
@@ -19,7 +19,8 @@ impl World {
             let volume = world.volume(ordinal);
             (volume.uid, volume.volume) = (format!("claim-{ordinal}"), Some(format!("pv-{ordinal}")));
         }
-        world.observed.keeping = Some(Keeping { has_class: true, ..Keeping::default() });
+        world.observed.keeping = Some(Keeping::default());
+        world.observed.has_class = Some(true);
         world.remember();
         world
     }
@@ -34,6 +35,21 @@ impl World {
 
     fn kept(&mut self) -> &mut Keeping {
         self.observed.keeping.as_mut().unwrap()
+    }
+
+    fn lead(&mut self, mode: Mode, leader: u64) {
+        self.cluster.spec.mode = crate::spec::Mode::Leader;
+        self.cluster.spec.unsafe_leadership = mode == Mode::UnsafeLeader;
+        let layout = self.layout();
+        (layout.mode, layout.leader) = (mode.into(), leader);
+        self.write_objects();
+    }
+
+    /// Gives a node a new claim of the class `fast`.
+    fn renew(&mut self, ordinal: u32) {
+        let claim = self.volume(ordinal);
+        (claim.uid, claim.volume) = (format!("new-claim-{ordinal}"), Some(format!("new-pv-{ordinal}")));
+        claim.class = Some("fast".to_owned());
     }
 
     fn annotate(&mut self, class: &str) {
@@ -79,10 +95,12 @@ fn no_claim_is_deleted_while_anything_is_in_doubt() {
 #[test]
 fn a_move_that_is_unsafe_or_cannot_work_is_refused_with_the_reason() {
     type Change = fn(&mut World);
-    let cases: [(&str, Change); 6] = [
+    let cases: [(&str, Change); 8] = [
+        ("unsafeLeadership cannot replace a node", |world| world.lead(Mode::UnsafeLeader, 100)),
+        ("may not get StorageClass fast", |world| world.observed.has_class = None),
         ("at least three copies", |world| world.cluster.spec.replication_factor = 2),
         ("writeQuorum of at least 2", |world| world.cluster.spec.write_quorum = 1),
-        ("StorageClass fast does not exist", |world| world.kept().has_class = false),
+        ("StorageClass fast does not exist", |world| world.observed.has_class = Some(false)),
         ("refuse the new claim: quota", |world| world.volume(0).successor_refusal = Some("quota".to_owned())),
         ("replaceVolumes=true", |world| world.kept().denial = Some("cannot list".to_owned())),
         ("driftkv.io/replace-volumes=fast", |world| world.annotate("slow")),
@@ -128,4 +146,60 @@ fn a_change_of_mind_releases_a_volume_in_use_and_replaces_a_claim_that_never_got
     (volume.is_bound, volume.volume, volume.class) = (false, None, Some("fast".to_owned()));
     world.observed.nodes.remove(&2);
     assert!(matches!(world.plan().renew, Some(Renewal::GiveUp { claim, .. }) if claim == "data-demo-2"));
+}
+
+#[test]
+fn nothing_is_offered_for_a_class_that_is_known_to_be_missing() {
+    let mut world = World::renewing();
+    (world.observed.has_class, world.kept().denial) = (Some(false), Some("cannot list".to_owned()));
+    let asked = words(&world.plan(), "Degraded");
+    (world.cluster.metadata.annotations, world.observed.keeping) = (None, None);
+    for told in [asked, words(&world.plan(), "Degraded")] {
+        assert!(told.ends_with("because StorageClass fast does not exist."), "{told}");
+    }
+    world.observed.has_class = None;
+    assert!(words(&world.plan(), "Degraded").ends_with("driftkv.io/replace-volumes=fast"));
+}
+
+#[test]
+fn the_volume_of_a_leader_goes_last_and_after_a_hand_over() {
+    let mut world = World::renewing();
+    world.lead(Mode::Leader, 102);
+    assert!(matches!(world.plan().renew, Some(Renewal::Keep { incarnation: 101, .. })));
+    (0..2).for_each(|ordinal| world.renew(ordinal));
+    assert!(matches!(world.plan().renew, Some(Renewal::Keep { incarnation: 102, .. })));
+    world.observed.keeping = World::keeping().observed.keeping;
+    let plan = world.plan();
+    assert_eq!((plan.renew, plan.hand_over.map(|next| next.to)), (None, Some("demo-0".to_owned())));
+    world.node(0).leadership = Some(Leadership { leader: 100, term: 2, ..Leadership::default() });
+    assert!(matches!(world.plan().renew, Some(Renewal::GiveUp { uid, .. }) if uid == "claim-2"));
+    world.remember();
+    world.renew(2);
+    world.wipe(2);
+    assert_eq!((world.plan().renew, world.edit().lost), (None, vec![102]));
+}
+
+#[test]
+fn a_cluster_sleeps_only_after_its_move_and_says_so() {
+    let (mut podless, mut last) = (World::keeping(), World::keeping());
+    podless.observed.volumes.as_mut().unwrap().remove(&2);
+    podless.observed.pods.remove(&2);
+    podless.observed.nodes.remove(&2);
+    (0..3).for_each(|ordinal| last.renew(ordinal));
+    last.wipe(2);
+    for mut world in [World::renewing(), World::keeping(), podless, last] {
+        let awake = world.plan();
+        world.cluster.spec.asleep = true;
+        let plan = world.plan();
+        assert_eq!((world.shape().pods, &plan.renew, &plan.members), (3, &awake.renew, &awake.members));
+        let told = words(&plan, "Progressing");
+        assert!(told.ends_with(" The cluster goes to sleep after the move to another StorageClass."), "{told}");
+    }
+    let (mut done, mut refused) = (World::renewing(), World::renewing());
+    (0..3).for_each(|ordinal| done.renew(ordinal));
+    refused.observed.has_class = Some(false);
+    for mut world in [done, refused] {
+        world.cluster.spec.asleep = true;
+        assert_eq!(world.shape().pods, 0);
+    }
 }

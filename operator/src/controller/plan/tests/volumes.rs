@@ -30,7 +30,7 @@ impl World {
     }
 
     /// A cluster whose pods wait for claims to the StorageClass `gp3`, which does not exist.
-    fn unclaimed() -> World {
+    pub(super) fn unclaimed() -> World {
         let mut world = World::empty();
         world.cluster.spec.storage.class_name = Some("gp3".to_owned());
         world.write_objects();
