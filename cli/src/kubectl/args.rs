@@ -16,12 +16,13 @@ use crate::style::shell;
 /// The end of `--help`.
 pub const EXIT_CODES: &str = "Exit codes:
   0  done
-  1  failed for another reason: no permission, or a backup, restore or experiment that did not succeed
+  1  failed for another reason: no permission in Kubernetes, or a backup, restore or experiment that did not succeed
   2  wrong usage or bad input: flags, kubeconfig, context, an unreadable experiment, a value too large
   3  not found: no such KVCluster or backup, or the key has no live value
   4  unavailable: the API server or the nodes do not answer, or too few for the quorum or the deadline
   5  conflict: the key already exists, has too many siblings, or has several and `get` writes to a pipe;
      or another experiment is running, or this one ran before; or the name of a backup or cluster is taken
+  6  refused by the nodes: the token is missing or wrong, or gives no right to this
 
 Environment:
   KUBECONFIG  kubeconfig files, as for kubectl

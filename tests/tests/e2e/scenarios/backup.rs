@@ -42,11 +42,8 @@ pub fn back_up(site: &Site, directories: &[String; 3]) -> [String; 3] {
 
 /// Restores that backup beside its original, as the cluster `copy`.
 pub fn restore(site: &Site, copies: &[String; 3]) -> Site {
-    let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "played"},
-        "provisioner": "e2e.driftkv.io/played"});
-    apply(&site.namespace, &class.to_string());
     let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
-    let storage = json!({"size": "1Gi", "className": "played"});
+    let storage = json!({"size": "1Gi", "className": played_class()});
     let spec = json!({"replicas": 3, "partitions": 64, "image": image(), "restoreFrom": "monday", "storage": storage});
     let object =
         json!({"apiVersion": "driftkv.io/v1alpha1", "kind": "KVCluster", "metadata": {"name": "copy"}, "spec": spec});
@@ -101,6 +98,15 @@ pub fn copied_to_another_namespace(_: &Operator) {
     // Pods that run in other zones than their originals cause a further change.
     assert!(copy.seen()["status"]["layoutVersion"].as_u64() > Some(1), "the layout has the new addresses");
     copy.end();
+}
+
+/// The StorageClass whose volumes the scenarios provide. It exists afterwards.
+pub fn played_class() -> &'static str {
+    static ONCE: Once = Once::new();
+    let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "played"},
+        "provisioner": "e2e.driftkv.io/played"});
+    ONCE.call_once(|| apply("default", &class.to_string()));
+    "played"
 }
 
 /// Makes Kubernetes know VolumeSnapshots, unless it does.

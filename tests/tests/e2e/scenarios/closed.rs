@@ -75,7 +75,7 @@ fn application(site: &Site) {
         [("put -b catalog bread 0", "catalog"), ("get -b wages ada", "wages"), ("keys -b wages", "wages")]
     {
         let (code, said) = shop.driftkv(words, "");
-        assert!(code != 0 && said.out.is_empty() && said.error.contains(bucket), "{words}: {said:?}");
+        assert!(code == 6 && said.out.is_empty() && said.error.contains(bucket), "{words}: {said:?}");
     }
     eventually("the example's own program writes", PATIENCE, || {
         let keys = plugin(site, &["keys", "-b", "carts"]);
@@ -119,7 +119,7 @@ fn developer(site: &Site) {
     for words in ["get -b wages ada --as-user app", "ring --as-user app"] {
         let (code, said) = run(words);
         println!("{}", said.error);
-        assert!(code == 1 && said.out.is_empty(), "{words}: {code} {said:?}");
+        assert!(code == 6 && said.out.is_empty(), "{words}: {code} {said:?}");
     }
     let (code, said) = run("status");
     assert!(code == 0 && said.out.contains("not learned") && said.out.contains("demo-2  serving"), "{said:?}");
@@ -139,7 +139,7 @@ fn restored(site: &Site, directories: &[String; 3]) {
     ]);
     let mut object: Value =
         serde_saphyr::from_str(&plugin(site, &["restore", "monday", "-c", "copy", "--print"])).unwrap();
-    object["spec"]["storage"]["className"] = json!("played");
+    object["spec"]["storage"]["className"] = json!(backup::played_class());
     apply(&site.namespace, &object.to_string());
     let copy = Site { namespace: site.namespace.clone(), cluster: "copy".to_owned(), replicas: 3 };
     (0..).zip(&copies).for_each(|(ordinal, directory)| backup::provide(&copy, ordinal, directory));

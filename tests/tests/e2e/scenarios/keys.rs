@@ -57,6 +57,7 @@ pub fn changed(_: &Operator) {
     }
     external(&site, &runtime);
     open(&site);
+    assert_eq!(plugin(&site, &["get", "-b", "session", "0"]), "value");
     Load::check_again(&site, "open");
     Load::check_again(&site, "load");
     site.end();
@@ -163,8 +164,9 @@ fn revoke(site: &Site, runtime: &Runtime, session: &Session) {
     give_tokens(site, &[3]);
     secured(site);
     eventually("the Session ends", PATIENCE, || if session.is_closed() { Ok(()) } else { Err(format!("{:?}", get())) });
+    let node = address(&site.pod("demo-0"), 7400);
     let again = async {
-        let client = Connector::default().with_credentials(revoked).client([address(&site.pod("demo-0"), 7400)])?;
+        let client = Connector::default().with_credentials(revoked).client([node])?;
         client.get("session", "0", GetOptions::default()).await
     };
     assert_eq!(runtime.block_on(again).unwrap_err().code, ErrorCode::Unauthenticated);
@@ -185,8 +187,8 @@ fn external(site: &Site, runtime: &Runtime) {
     say(format!("the external certificate after {} s", took.as_secs()));
 }
 
-/// The second change does not wait for the first. The operator must keep the order.
-fn open(site: &Site) {
+/// Opens a closed cluster. The second change does not wait for the first, so the operator must keep the order.
+pub fn open(site: &Site) {
     change(site, json!({"mode": "Optional"}));
     change(site, json!({"mode": "Disabled"}));
     let (_, took) = hastened(site, "the cluster is open", || {
@@ -195,7 +197,6 @@ fn open(site: &Site) {
     });
     site.ready(PATIENCE);
     is_secured(site, "False").unwrap();
-    assert_eq!(plugin(site, &["get", "-b", "session", "0"]), "value");
     assert!(plugin(site, &["layout", "show"]).contains("demo-2"));
     say(format!("open again after {} s", took.as_secs()));
 }

@@ -1,12 +1,13 @@
 //! Upgrades a serving cluster from the real operator, chart and nodes of the last release, with the
-//! command of the manual, and goes back. On the way, it restores a backup that the released operator has made.
+//! command of the manual, and goes back. On the way, it restores a backup that the released operator has made,
+//! and closes the cluster and opens it again.
 //! `tests/e2e/run --released` builds that release, and loads its image under the name that its chart expects.
 
 use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::backup;
+use super::{backup, keys};
 use crate::kube::{apply, eventually, helm, kubectl, run, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
@@ -44,6 +45,10 @@ pub fn upgrade(operator: &Operator) {
     Load::check_in(&site, "before", &copy);
     kubectl(&["delete", "kvcluster", &copy.cluster, "-n", &copy.namespace]);
     say(format!("and a backup of {RELEASED} was restored"));
+    keys::close(&site);
+    assert_eq!(site.ring(), ring, "the same nodes and data");
+    Load::check_again(&site, "load");
+    keys::open(&site);
     go_back(&site);
     change_only_the_image(&site, &chart);
     site.end();
