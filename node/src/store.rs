@@ -19,7 +19,7 @@ pub mod volume;
 const LOST: &str = "This node is lost to its cluster; keep the others running. Start it with --start-anew, and run \
     `driftkv layout replace` for it. On Kubernetes, delete its claim and its pod";
 
-/// What takes the place of [`LOST`] while a copy is restored, because no cluster exists yet that could replace the node.
+/// What takes the place of [`LOST`] during a restore, when no cluster exists yet that could replace the node.
 const COPY_LOST: &str = "This copy cannot be restored. Make it again from its snapshot, or use another backup. \
     Otherwise start this node on an empty directory and run `driftkv restore --accept-loss`, which loses the writes \
     that the other copies lack. On Kubernetes, the status of the KVCluster says what to do";

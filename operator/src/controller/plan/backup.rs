@@ -82,7 +82,7 @@ impl<'a> Asked<'a> {
     }
 }
 
-/// The nodes that are under the hold of a KVBackup that was deleted, each with the id of that hold.
+/// The nodes that are under the hold of a deleted KVBackup, each with the id of that hold.
 /// `backups` must have all KVBackups of the cluster, and be read after the nodes were asked.
 pub fn abandoned(inputs: &Inputs<'_>, backups: &[Asked<'_>]) -> Vec<(u32, u64)> {
     let held = inputs.observed.nodes.iter().filter_map(|(ordinal, node)| Some((*ordinal, inputs.hold_of(node)?)));

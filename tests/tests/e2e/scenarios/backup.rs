@@ -27,7 +27,7 @@ pub fn restored(_: &Operator) {
     site.end();
 }
 
-/// Runs the load `before`, and then makes the backup `monday` under another load. Returns the directories of its copies.
+/// Runs the load `before`, and makes the backup `monday` under another load. Returns the directories of its copies.
 pub fn back_up(site: &Site, directories: &[String; 3]) -> [String; 3] {
     if get(&["crd", "volumesnapshots.snapshot.storage.k8s.io"]).is_none() {
         apply("default", include_str!("../../../e2e/fixtures/volumesnapshots.yaml"));
