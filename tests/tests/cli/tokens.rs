@@ -33,7 +33,7 @@ fn the_command_shows_its_token_and_says_what_to_do_without_one() {
     let status: Vec<&str> = status.iter().map(String::as_str).collect();
     with_variable(&status, "s3cret-of-yesterday").ended(0);
     for refused in [driftkv(&status), with_variable(&status, "s3cret-of-tomorrow")] {
-        assert_ne!(refused.code, 0);
+        assert_eq!(refused.code, 1, "as in the earlier releases");
         let said = format!("{}{}", refused.text(), refused.stderr);
         assert!(said.contains("token") && !said.contains("s3cret"), "{said}");
     }
