@@ -546,7 +546,7 @@ spec:
                           default:
                           - 1
                           description: |-
-                            The numbers of its valid tokens, one to four. The default is [1].
+                            The numbers of its valid tokens, one to four. The default is `[1]`.
                             Its Secret gets the highest one when all nodes accept that. A token whose number is removed is revoked.
                           items:
                             maximum: 4294967295

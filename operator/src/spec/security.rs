@@ -87,7 +87,7 @@ pub struct UserSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "crd", schemars(schema_with = "buckets"))]
     pub write: Vec<String>,
-    /// The numbers of its valid tokens, one to four. The default is [1].
+    /// The numbers of its valid tokens, one to four. The default is `[1]`.
     /// Its Secret gets the highest one when all nodes accept that. A token whose number is removed is revoked.
     #[serde(default = "tokens")]
     #[cfg_attr(
