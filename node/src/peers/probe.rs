@@ -34,6 +34,10 @@ async fn one(identity: Arc<Identity>, address: String) -> Probed {
     let greeting = timeout(ANSWER_MAX, greet(&identity, Incarnation(0), &address, Class::Background)).await;
     let incarnation = match greeting {
         Ok(Ok((.., theirs))) => theirs.incarnation,
+        Ok(Err(why)) if why.contains("speaks no TLS") => {
+            let failure = "the node there is open; it needs --security-dir with this cluster's folder".to_owned();
+            return Probed { incarnation: 0, failure };
+        }
         Ok(Err(why)) => return Probed { incarnation: 0, failure: format!("no peer port answers ({why})") },
         Err(_) => return Probed { incarnation: 0, failure: format!("no answer in {} s", ANSWER_MAX.as_secs()) },
     };

@@ -55,6 +55,11 @@ impl<'a> Line<'a> {
         self.write("allowed", None);
     }
 
+    /// The token is valid. Whether its user may make this request is decided later.
+    pub(super) fn authenticated(&self) {
+        self.write("authenticated", None);
+    }
+
     fn write(&self, outcome: &str, why: Option<&str>) {
         let (user, token) = match self.holder {
             None => (None, None),

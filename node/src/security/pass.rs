@@ -202,7 +202,7 @@ impl Checked {
             let mut audited = lock(&self.visitor.audited);
             if !audited.contains(hash) {
                 audited.push(hash.clone());
-                self.line(call).allowed();
+                self.line(call).authenticated();
             }
         }
         self.noted_ms = 0;

@@ -265,7 +265,7 @@ impl Site {
     fn read_audit_log(&self) {
         let log = self.cluster.nodes[0].log();
         let has = |words: &[&str]| log.lines().any(|line| words.iter().all(|word| line.contains(word)));
-        assert!(has(&["user=\"reader\" token=1", "outcome=\"allowed\""]), "a user's first call");
+        assert!(has(&["user=\"reader\" token=1", "outcome=\"authenticated\""]), "a user's first call");
         assert!(has(&["user=\"auditor\"", "call=\"List\" bucket=\"*\" outcome=\"allowed\""]), "a listing of all");
         assert!(has(&["user=\"reader\" token=1", "bucket=\"orders-1\" outcome=\"no_right\""]), "a missing right");
         assert!(has(&["outcome=\"handshake\"", "certificate"]), "a bad certificate");
