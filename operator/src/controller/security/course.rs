@@ -26,6 +26,8 @@ pub(super) enum Stored {
     Absent,
     Keys(Box<Keys>),
     Damaged(KeysError),
+    /// It is a copy from before the CA that the cluster has. Following it would make another CA of that generation.
+    Outdated,
     /// It was not made by the operator.
     Foreign,
     /// It belongs to an earlier KVCluster of this name, so Kubernetes is about to delete it.
@@ -60,6 +62,7 @@ impl Stored {
             return Stored::Earlier;
         }
         match Keys::from_text(text(found, KEYS_FILE).unwrap_or_default()) {
+            Ok(keys) if remembered(cluster).is_some_and(|had| keys.ca_generation() < had) => Stored::Outdated,
             Ok(keys) => Stored::Keys(Box::new(keys)),
             Err(error) => Stored::Damaged(error),
         }
@@ -97,7 +100,7 @@ fn without_keys(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, n
     let (wants_keys, name) = (cluster.spec.wants_keys(), Names::new(cluster).keys_secret());
     let is_used = seen.is_some_and(|seen| seen.running().any(|pod| pod.has_folder));
     let may_be_needed = wants_keys || seen.is_none_or(|seen| seen.is_mounted);
-    let is_damaged = matches!(stored, Stored::Damaged(_)) && wants_keys;
+    let is_damaged = matches!(stored, Stored::Damaged(_) | Stored::Outdated) && wants_keys;
     let is_lost = is_used || is_damaged || (remembered(cluster).is_some() && may_be_needed);
     let asked = wanted(cluster).ca_generation;
     let had = remembered(cluster).unwrap_or(asked);
@@ -120,10 +123,11 @@ fn without_keys(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, n
 fn gone(name: &str, stored: &Stored, had: u32) -> String {
     let what = match stored {
         Stored::Damaged(error) => format!("Secret {name} cannot be used, because {error}"),
+        Stored::Outdated => format!("Secret {name} is a copy from before the CA was replaced"),
         _ => format!("Secret {name} is gone"),
     };
     format!(
-        "{what}. Nothing was changed, and nothing can be renewed or revoked. Restore it, or set \
+        "{what}. Nothing was changed, and nothing can be renewed or revoked. Restore its newest copy, or set \
          spec.security.caGeneration to {}. That makes a new CA and new tokens, so requests fail until nodes and \
          applications have them.",
         had.saturating_add(1)

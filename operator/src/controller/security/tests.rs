@@ -172,6 +172,19 @@ fn lost_keys_are_noticed_by_the_pods_or_by_the_status() {
 }
 
 #[test]
+fn keys_from_before_the_last_ca_are_not_followed() {
+    let mut world = World::new(json!({}));
+    let old = filled(&world.cluster, "demo-keys", None, &stored_files(&world.keys)).unwrap();
+    world.cluster.status = Some(KVClusterStatus { ca_generation: Some(2), ..KVClusterStatus::default() });
+    let mut course = |asked| {
+        world.cluster.spec.security.as_mut().unwrap().ca_generation = asked;
+        course::next(&world.cluster, &Stored::of(&world.cluster, Some(&old)), Some(&world.seen()), NOW).unwrap()
+    };
+    assert!(matches!(course(2), Course::Gone { ca_generation: 2, why } if why.contains("a copy from before")));
+    assert!(matches!(course(3), Course::Follow(keys) if keys.ca_generation() == 3));
+}
+
+#[test]
 fn keys_of_others_are_not_used_and_do_not_disturb_an_open_cluster() {
     let world = World::new(json!({}));
     let mut secret = filled(&world.cluster, "demo-keys", None, &stored_files(&world.keys)).unwrap();
