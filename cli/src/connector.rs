@@ -14,7 +14,8 @@ use crate::{input, program};
 const TOKEN_VARIABLE: &str = "DRIFTKV_ADMIN_TOKEN";
 /// The variable that names the folder of credentials if no flag does.
 const CREDENTIALS_VARIABLE: &str = "DRIFTKV_CREDENTIALS";
-/// A folder of credentials has this file while some node of its cluster may speak no TLS.
+/// A folder of credentials has this file, with the word `true`, while some node of its cluster may speak no TLS.
+/// The word decides, because a copy over an older folder deletes no file.
 pub const CLEAR_TEXT: &str = "clear-text";
 const TOKEN_FILE_BYTES_MAX: usize = 64 << 10;
 
@@ -28,7 +29,8 @@ pub fn connector(connection: &Connection) -> Result<Connector, Failure> {
     };
     let found = credentials(&folder).map_err(|failure| Failure::usage(format!("{source}: {failure}")))?;
     program::use_credentials(&folder);
-    Ok(connector.with_credentials(if folder.join(CLEAR_TEXT).exists() { found.or_clear_text() } else { found }))
+    let may_fall_back = std::fs::read(folder.join(CLEAR_TEXT)).is_ok_and(|word| word.trim_ascii() == b"true");
+    Ok(connector.with_credentials(if may_fall_back { found.or_clear_text() } else { found }))
 }
 
 /// The credentials in `folder`. They never travel in clear text.

@@ -18,6 +18,7 @@ use driftkv_admin::AdminEndpoint;
 use driftkv_operator::keys::KEYS_FILE;
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_manifest};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
+use driftkv_proto::security::folder::{ACCESS, CA};
 
 use crate::args::SecureArgs;
 use crate::endpoints::{self, Endpoints};
@@ -49,7 +50,11 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     let (mut last, nodes) = match (store::load(out, &manifest.metadata.name, spec)?, first) {
         (None, Some(first)) => first,
         (stored, _) => {
-            let last = stored.map_or_else(|| State::first(&manifest.metadata.name, spec, &[]), Ok)?;
+            let is_replaced = stored.is_none();
+            let mut last = stored.map_or_else(|| State::first(&manifest.metadata.name, spec, &[]), Ok)?;
+            if let Some(address) = store::address(out).filter(|_| is_replaced) {
+                (last.host, last.port) = address;
+            }
             if args.admin_token_file.is_some() {
                 style::note(
                     "--admin-token-file counts only in the first run. The nodes get the token in the folder admin.",
@@ -57,6 +62,9 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
             }
             check_mode(last.keys.mode(), spec.mode)?;
             let nodes = nodes::ask(&last, &named, manifest.spec.replicas).await?;
+            if !is_replaced {
+                check_keys(out, &last, spec, &nodes)?;
+            }
             (last, nodes)
         }
     };
@@ -106,6 +114,21 @@ async fn first(
     Ok((state, nodes))
 }
 
+/// Refuses to change the CA or the tokens of a directory whose keys no node knows. The nodes may be those of another
+/// cluster, or the directory an old copy. A certificate that has ended is still renewed.
+fn check_keys(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Node]) -> Result<(), Failure> {
+    let is_foreign = nodes.iter().any(|node| matches!(node.found, Found::OtherKeys | Found::OtherToken))
+        && !nodes.iter().any(|node| matches!(node.found, Found::Keys { .. }));
+    let (before, after) = (last.keys.node_files(), last.next(spec, nodes, state::now())?.keys.node_files());
+    if !is_foreign || [CA, ACCESS].into_iter().all(|name| before.get(name) == after.get(name)) {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("no node uses the keys in {}", out.display())).hint(format!(
+        "Give --out the newest directory of this cluster. If it is that one, and the nodes lack its files or their\n\
+         certificate has ended, run this once without --endpoint and copy the folder `node`. {UNCHANGED}"
+    )))
+}
+
 /// Refuses to skip `Optional`, as the API server does.
 fn check_mode(now: SecurityMode, wanted: SecurityMode) -> Result<(), Failure> {
     let message = match (now, wanted) {
@@ -127,7 +150,7 @@ fn check_ours(out: &Path) -> Result<(), Failure> {
         return Err(Failure::usage(format!("{} is a data directory of `driftkv up`", out.display()))
             .hint("`driftkv up` keeps its keys itself, and follows `security` in its manifest. Nothing was changed."));
     }
-    let ours = [KEYS_FILE, store::NODE, store::ADMIN, store::USERS];
+    let ours = [KEYS_FILE, store::STEP, store::NODE, store::ADMIN, store::USERS];
     let is_used = store::is_used(out);
     // A new volume has lost+found, and a run that was killed may have left a draft.
     let is_foreign = |name: &str| {

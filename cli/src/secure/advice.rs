@@ -40,7 +40,10 @@ impl Run<'_> {
             SecurityMode::Disabled if awaited.is_empty() => {
                 return text + "done: the cluster is open, and needs no keys\n";
             }
-            SecurityMode::Disabled => vec!["Restart the nodes one by one without --security-dir.".to_owned()],
+            SecurityMode::Disabled => vec![
+                "Move the applications back to clear text, because their credentials will no longer work.".to_owned(),
+                "Restart the nodes one by one without --security-dir.".to_owned(),
+            ],
             _ => self.to_go_on(!awaited.is_empty()),
         };
         text += if steps.is_empty() { "" } else { "next:\n" };
@@ -63,11 +66,12 @@ impl Run<'_> {
         let why = match &node.found {
             Found::Open if is_opening => return None,
             Found::Keys { .. } if is_opening => "it still runs with --security-dir",
-            _ if self.state.is_used_by(node) => return None,
             Found::Keys { problem, .. } if !problem.is_empty() => problem,
+            _ if self.state.is_used_by(node) => return None,
             Found::Keys { .. } | Found::Stopped => "it does not use the newest files yet",
             Found::Open => "it speaks no TLS",
             Found::OtherKeys => "its certificate is of other keys, or has ended",
+            Found::OtherToken => "it refuses the admin token; its --admin-token-file must be node/accepted",
             Found::Unknown(why) => why.strip_prefix(&format!("{}: ", node.name)).unwrap_or(why),
         };
         Some(format!("{}: {why}", node.name))
@@ -137,9 +141,7 @@ impl Run<'_> {
         let keys = &self.state.keys;
         match &self.state.rotation {
             _ if keys.mode() != self.spec.mode => " Then the mode can change.",
-            Some(Rotation::Offered(_)) => {
-                " Then the admin token is replaced, because it may have travelled in clear text."
-            }
+            Some(Rotation::Offered(_)) => " Then the admin token is replaced, because others may have seen it.",
             Some(Rotation::Switched(_)) => " Then the old admin token is withdrawn.",
             _ if keys.is_replacing_ca() => " Then the old CA is dropped.",
             _ if keys.user_files("", 0).len() < self.spec.users.len() => " Then new users get their folders.",

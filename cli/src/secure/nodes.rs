@@ -36,6 +36,8 @@ pub enum Found {
     Open,
     /// Its certificate is of another CA, or has ended.
     OtherKeys,
+    /// It refuses our admin token.
+    OtherToken,
     /// It does not run, and will read our own folder when it starts.
     Stopped,
     /// It could not be asked, for this reason.
@@ -55,7 +57,9 @@ impl Node {
             Found::Open => (false, Uses::Folder(String::new())),
             Found::Stopped => (true, Uses::Stopped),
             // Closing waits for a node without a folder, and opening for one that has a folder.
-            Found::OtherKeys | Found::Unknown(_) => (wanted == SecurityMode::Disabled, Uses::Unknown),
+            Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => {
+                (wanted == SecurityMode::Disabled, Uses::Unknown)
+            }
         };
         Report { name: self.name.clone(), has_folder, uses }
     }
@@ -101,9 +105,7 @@ fn found(answer: &Result<StatusReply, admin::Error>, other_token: Option<(String
         Err(error) => match Refusal::of_admin(error) {
             Some(Refusal::NoTls) => Found::Open,
             Some(Refusal::Certificate) => Found::OtherKeys,
-            Some(_) => {
-                Found::Unknown("it refuses the admin token; its --admin-token-file must be node/accepted".to_owned())
-            }
+            Some(_) => Found::OtherToken,
             None => Found::Unknown(error.to_string()),
         },
     }

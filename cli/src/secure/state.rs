@@ -19,6 +19,8 @@ use crate::error::Failure;
 pub struct State {
     /// The cluster's name, from the manifest.
     pub cluster: String,
+    /// Counts the changes.
+    pub step: u32,
     /// The host at which applications reach it.
     pub host: String,
     /// The client port at that host.
@@ -29,8 +31,8 @@ pub struct State {
     pub admin_token: String,
     /// How far the replacement of that token is.
     pub rotation: Option<Rotation>,
-    /// The `closed_at` of the keys for which the last rotation began.
-    rotated_for: Option<u64>,
+    /// Whether a rotation begins as soon as none is under way.
+    is_rotation_due: bool,
     /// The certificates, and the tokens of the users.
     pub keys: Keys,
 }
@@ -53,12 +55,13 @@ impl State {
         let reports: Vec<_> = nodes.iter().map(|node| node.report(spec.mode)).collect();
         Ok(State {
             cluster: cluster.to_owned(),
+            step: 0,
             host: "127.0.0.1".to_owned(),
             port: driftkv_proto::CLIENT_PORT,
             may_be_open: !nodes.is_empty(),
             admin_token: secret(),
             rotation: None,
-            rotated_for: None,
+            is_rotation_due: false,
             keys: Keys::next(None, spec, &[], now(), &reports).map_err(failure)?,
         })
     }
@@ -81,18 +84,18 @@ impl State {
             SecurityMode::Optional => self.may_be_open && !have_keys,
             SecurityMode::Required => false,
         };
-        let mut next = State { keys, may_be_open, ..self.clone() };
+        // The token may have travelled in clear text before closing. And whoever has stolen the nodes' key has it too.
+        let is_rotation_due = self.is_rotation_due
+            || keys.closed_at() != self.keys.closed_at()
+            || (self.keys.is_replacing_ca() && !keys.is_replacing_ca());
+        let mut next = State { keys, may_be_open, is_rotation_due, ..self.clone() };
         next.rotate(nodes.iter().all(|node| self.is_used_by(node)));
+        next.step = self.step.saturating_add(u32::from(next != *self));
         Ok(next)
     }
 
-    /// The token from before the cluster was closed may have travelled in clear text, so it is replaced.
     fn rotate(&mut self, is_confirmed: bool) {
         self.rotation = match self.rotation.take() {
-            None if self.keys.mode() == SecurityMode::Required && self.rotated_for != self.keys.closed_at() => {
-                self.rotated_for = self.keys.closed_at();
-                Some(Rotation::Offered(secret()))
-            }
             Some(Rotation::Offered(new)) if is_confirmed => {
                 Some(Rotation::Switched(std::mem::replace(&mut self.admin_token, new)))
             }
@@ -100,6 +103,9 @@ impl State {
             Some(Rotation::Withdrawn(_)) if is_confirmed => None,
             waiting => waiting,
         };
+        if self.rotation.is_none() && std::mem::take(&mut self.is_rotation_due) {
+            self.rotation = Some(Rotation::Offered(secret()));
+        }
     }
 
     /// Whether `node` is known to use the files of this state, or will read them when it starts.
@@ -113,7 +119,7 @@ impl State {
                 *hash == self.keys.folder_hash() && self.other_token().is_none_or(as_wanted)
             }
             Found::Stopped => true,
-            Found::Open | Found::OtherKeys | Found::Unknown(_) => false,
+            Found::Open | Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => false,
         }
     }
 

@@ -27,6 +27,8 @@ pub const USERS: &str = "users";
 pub const ACCEPTED: &str = "accepted";
 /// Keeps the `caGeneration` for the day when `keys.json` is lost.
 pub const GENERATION: &str = "ca-generation";
+/// Keeps the number of the last step, by which a `keys.json` from an old backup is recognised.
+pub const STEP: &str = "step";
 /// It marks a user's folder as ours, so it is written first and deleted last.
 const USERNAME: &str = "username";
 
@@ -43,6 +45,15 @@ pub fn is_used(directory: &Path) -> bool {
 pub fn load(directory: &Path, cluster: &str, spec: &SecuritySpec) -> Result<Option<State>, Failure> {
     let path = directory.join(KEYS_FILE);
     let what = match fs::read(&path).map(|bytes| serde_json::from_slice::<State>(&bytes)) {
+        Ok(Ok(state)) if state.cluster == cluster && noted(directory, STEP).is_some_and(|step| step > state.step) => {
+            let message = format!("{} is older than the folders beside it", path.display());
+            return Err(Failure::failed(message).hint(format!(
+                "Nothing was changed, and running nodes keep their keys. Put back the newest backup of that file.\n\
+                 If there is none, delete {} to go on with this one. Any CA or token that is newer than it\n\
+                 is then made anew, and requests fail until all nodes and applications have the new files.",
+                directory.join(STEP).display()
+            )));
+        }
         Ok(Ok(state)) if state.cluster == cluster => return Ok(Some(state)),
         Ok(Ok(state)) => {
             let message =
@@ -57,42 +68,54 @@ pub fn load(directory: &Path, cluster: &str, spec: &SecuritySpec) -> Result<Opti
         Err(_) if is_used(directory) => "is missing".to_owned(),
         Err(_) => return Ok(None),
     };
-    let noted = fs::read_to_string(directory.join(GENERATION)).ok().and_then(|text| text.trim().parse::<u32>().ok());
-    let way = match noted {
+    let way = match noted(directory, GENERATION) {
         Some(noted) if spec.ca_generation > noted => return Ok(None),
         Some(noted) => format!("set `caGeneration: {}` under `security`", noted.saturating_add(1)),
-        None => format!("move {KEYS_FILE}, {GENERATION}, {NODE}, {ADMIN} and {USERS} out of that directory"),
+        None => format!("move {KEYS_FILE}, {GENERATION}, {STEP}, {NODE}, {ADMIN} and {USERS} out of that directory"),
     };
     Err(Failure::failed(format!("{} {what}", path.display())).hint(format!(
-        "Nothing was changed, and running nodes keep their keys. Put that file back from a backup.\n\
+        "Nothing was changed, and running nodes keep their keys. Put that file back from its newest backup.\n\
          If it is lost for good, {way}. That makes a new CA and new tokens,\n\
          and requests fail until all nodes and applications have them."
     )))
 }
 
+fn noted(directory: &Path, file: &str) -> Option<u32> {
+    fs::read_to_string(directory.join(file)).ok()?.trim().parse().ok()
+}
+
+/// The host and port in the folder of any user, which outlast a lost `keys.json`.
+pub fn address(directory: &Path) -> Option<(String, u16)> {
+    fs::read_dir(directory.join(USERS)).ok()?.flatten().find_map(|user| {
+        let files = Files::read(&user.path(), &[HOST, PORT]).ok()?;
+        Some((files.get(HOST)?.trim().to_owned(), files.get(PORT)?.trim().parse().ok()?))
+    })
+}
+
 /// Stores `state` and its folders. Returns the folders that have changed, such as `users/app`.
 pub fn save(directory: &Path, state: &State, spec: &SecuritySpec) -> Result<Vec<String>, Failure> {
     let text = serde_json::to_string_pretty(state).map_err(|error| Failure::failed(error.to_string()))?;
+    // Order: keys that replace lost ones count their steps anew, and must not look older than these.
+    if noted(directory, STEP).is_some_and(|step| step > state.step) {
+        remove(&directory.join(STEP))?;
+    }
     write(&directory.join(KEYS_FILE), &(text + "\n"))?;
+    write(&directory.join(STEP), &format!("{}\n", state.step))?;
     write(&directory.join(GENERATION), &format!("{}\n", state.keys.ca_generation().max(spec.ca_generation)))?;
 
     let mut node = state.keys.node_files();
     node.0.insert(ACCEPTED.to_owned(), state.accepted());
     let mut admin =
         Files::from([(CA, state.keys.ca_pem()), (TOKEN, state.admin_token.clone()), (ACCEPTED, state.accepted())]);
-    if state.may_be_open {
-        admin.0.insert(
-            CLEAR_TEXT.to_owned(),
-            "Commands may fall back to clear text while this file is here.\n".to_owned(),
-        );
+    if state.may_be_open || directory.join(ADMIN).join(CLEAR_TEXT).exists() {
+        admin.0.insert(CLEAR_TEXT.to_owned(), format!("{}\n", state.may_be_open));
     }
-    let was_open = !state.may_be_open && remove(&directory.join(ADMIN).join(CLEAR_TEXT))?;
     let users = state.keys.user_files(&state.host, state.port);
     let mut folders = vec![(NODE.to_owned(), &node), (ADMIN.to_owned(), &admin)];
     folders.extend(users.iter().map(|(name, files)| (format!("{USERS}/{name}"), files)));
     let mut changed = Vec::new();
     for (name, files) in folders {
-        if write_folder(&directory.join(&name), files)? || (name == ADMIN && was_open) {
+        if write_folder(&directory.join(&name), files)? {
             changed.push(name);
         }
     }

@@ -99,7 +99,7 @@ fn an_open_cluster_says_so_and_gets_no_token() {
     for line in ["put k v --timeout 1s", "status"] {
         up.driftkv(&words(&format!("{line} --credentials other/admin"))).ended(6).told(&["Leave out --credentials"]);
     }
-    fs::write(up.directory.path().join("other/admin/clear-text"), "").unwrap();
+    fs::write(up.directory.path().join("other/admin/clear-text"), "true").unwrap();
     up.driftkv(&words("status --credentials other/admin")).ended(0);
 
     fs::write(up.directory.path().join("cluster.yaml"), secured(3, "")).unwrap();

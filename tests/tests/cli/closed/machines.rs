@@ -138,6 +138,8 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
     copy(&machines.here().join("keys/users/shop"), &machines.here().join("first"));
     machines.put_as("first").ended(0);
 
+    copy(&machines.here().join("keys"), &machines.here().join("stale"));
+    let first_admin = read(machines.here().join("keys/admin/token"));
     let both = "caGeneration: 2, users: [{name: shop, write: [carts], tokens: [1, 2]}]";
     let first = format!("--endpoint {}", machines.address(0, 0));
     machines.secure(both, &first).ended(0).shows(&["awaited: n0", "awaited: n2", "Then the old CA is dropped"]);
@@ -156,10 +158,14 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
     machines.start(2, KEYED);
     wait_for_peers(2, || machines.driftkv(&format!("status -o json {first} {ADMIN}")));
     machines.follow(both).shows(&["no use of an old token of shop"]);
+    assert!(!read(machines.here().join("keys/node/accepted")).contains(first_admin.trim()));
     let [old, new] = ["first", "keys/users/shop"].map(|folder| machines.here().join(folder));
     assert!(read(old.join("token")) != read(new.join("token")));
     assert!(!read(new.join("ca.crt")).contains(&read(old.join("ca.crt"))));
     machines.put_as("first").ended(0);
+    let stale = read(machines.here().join("stale/keys.json"));
+    machines.driftkv(&format!("secure -f cluster.yaml --out stale {first}")).ended(2).told(&["no node uses the keys"]);
+    assert!(read(machines.here().join("stale/keys.json")) == stale);
     machines.follow(&both.replace("[1, 2]", "[2]"));
     machines.put_as("first").ended(6);
     machines.put_as("keys/users/shop").ended(0);
@@ -191,7 +197,7 @@ fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     machines.secure(SHOP, "").ended(0).shows(&["If the nodes serve without TLS already", "set `mode: Optional`"]);
     machines.secure(SHOP, &all).ended(0).shows(&["it speaks no TLS", "set `mode: Optional`"]);
     machines.secure(&optional, &all).ended(0).shows(&["mode Optional", "one by one"]);
-    assert!(machines.here().join("keys/admin/clear-text").exists());
+    assert_eq!(read(machines.here().join("keys/admin/clear-text")).trim(), "true");
     fs::remove_dir_all(machines.here().join("keys")).unwrap();
 
     let flags = format!("{all} {old_admin} --address {}", machines.address(0, 0));
@@ -199,7 +205,7 @@ fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     (0..3).for_each(|index| machines.hand_to(index));
     machines.restart_one_by_one(KEYED);
     machines.follow(&optional).shows(&["Give keys/users/shop", "set `mode: Required`", "not closed yet"]);
-    assert!(!machines.here().join("keys/admin/clear-text").exists());
+    assert_eq!(read(machines.here().join("keys/admin/clear-text")).trim(), "false");
     machines.driftkv(&anonymous).ended(0);
     machines.driftkv(&format!("status {all} {old_admin}")).ended(0).shows(&["without a token: 127.0.0.1"]);
 

@@ -51,6 +51,26 @@ fn lost_or_damaged_keys_are_replaced_only_on_request() {
 }
 
 #[test]
+fn an_old_backup_of_the_keys_is_used_only_on_request_and_lost_keys_keep_the_address() {
+    let directory = tempfile::tempdir().unwrap();
+    let (here, keys) = (directory.path(), directory.path().join("keys"));
+    let with = |security: &str| secure(here, &secured(3, security), "--out keys");
+    secure(here, &secured(3, ""), "--out keys --address kv.example.com:9000").ended(0);
+    let old = read(keys.join("keys.json"));
+    with("caGeneration: 2").ended(0);
+    fs::write(keys.join("keys.json"), old).unwrap();
+    let before = content(&keys);
+    with("caGeneration: 2").ended(1).told(&["is older than the folders", "delete keys/step"]);
+    assert!(content(&keys) == before);
+    fs::remove_file(keys.join("step")).unwrap();
+    with("caGeneration: 2").ended(0);
+
+    fs::remove_file(keys.join("keys.json")).unwrap();
+    (0..2).for_each(|_| drop(with("caGeneration: 3").ended(0)));
+    assert_eq!(["host", "port"].map(|file| read(keys.join("users/app").join(file))), ["kv.example.com", "9000"]);
+}
+
+#[test]
 fn a_removed_user_loses_its_files_and_nothing_else_is_deleted() {
     let directory = tempfile::tempdir().unwrap();
     let (here, users) = (directory.path(), directory.path().join("keys/users"));
