@@ -213,7 +213,8 @@ impl Site {
             let mut at = 0;
             loop {
                 at += 1;
-                let (operator, mut journey) = (self.operator(Some((at, fault))), Journey::default());
+                let (operator, mut journey) =
+                    (Self::run(self.wire(Some((at, fault))).sparing_keys()), Journey::default());
                 let wire = Arc::clone(&operator.wire);
                 self.look(operator, &cluster, &mut journey).await;
                 let wrong = [journey.wrong, self.nodes.breaches()].concat();

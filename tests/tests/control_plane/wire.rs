@@ -113,6 +113,8 @@ pub struct Wire {
     armed: Option<(usize, Fault)>,
     /// The fault that happens instead at the first call that has not been tried.
     stumbling: Option<(Fault, Tried)>,
+    /// Whether reading the Secret with the keys has no number.
+    spares_keys: bool,
     state: Mutex<State>,
     crash: Notify,
 }
@@ -120,12 +122,27 @@ pub struct Wire {
 impl Wire {
     /// A wire that connects an operator with `client` and `nodes`.
     pub fn new(client: Client, nodes: Arc<Nodes>, answers: Answers, armed: Option<(usize, Fault)>) -> Wire {
-        Wire { client, nodes, answers, armed, stumbling: None, state: Mutex::default(), crash: Notify::new() }
+        Wire {
+            client,
+            nodes,
+            answers,
+            armed,
+            stumbling: None,
+            spares_keys: false,
+            state: Mutex::default(),
+            crash: Notify::new(),
+        }
     }
 
     /// The same wire, but `fault` happens at the first call that is not among those `tried`, and joins them.
     pub fn stumbling(self, fault: Fault, tried: &Tried) -> Wire {
         Wire { stumbling: Some((fault, Arc::clone(tried))), ..self }
+    }
+
+    /// The same wire, but reading the keys has no number, and so never fails. A pass goes on after that fault, and
+    /// would make its writes before their turn to fail has come.
+    pub fn sparing_keys(self) -> Wire {
+        Wire { spares_keys: true, ..self }
     }
 
     /// The client for the operator.
@@ -178,8 +195,9 @@ impl Wire {
         }
         let call = Call { verb: verb.to_owned(), path: path.to_owned() };
         state.calls.push(call.clone());
-        let number = state.calls.len();
-        let mut fault = self.armed.and_then(|(at, fault)| (at == number).then_some(fault));
+        let has_number = |call: &Call| !(self.spares_keys && call.verb == "GET" && call.path.ends_with("-keys"));
+        let number = has_number(&call).then(|| state.calls.iter().filter(|made| has_number(made)).count());
+        let mut fault = self.armed.and_then(|(at, fault)| (Some(at) == number).then_some(fault));
         if let Some((next, tried)) = self.stumbling.as_ref().filter(|_| state.fired.is_none()) {
             let this = (call.clone(), state.calls.iter().filter(|made| **made == call).count() - 1);
             let mut tried = tried.lock().unwrap();
