@@ -182,7 +182,10 @@ pub fn from_status(status: &Status, put_sent: bool) -> KvError {
         };
         return KvError { grpc: Code::OutOfRange, ..KvError::from(error) };
     }
-    KvError::no_answer(status.code(), status.message(), put_sent && !is_refused)
+    // A node that stops may reset a stream, which HTTP/2 reports like this. No node has said it, so another may help.
+    let is_broken_off = status.code() == Code::Internal && std::error::Error::source(status).is_some();
+    let code = if is_broken_off { Code::Unavailable } else { status.code() };
+    KvError::no_answer(code, status.message(), put_sent && !is_refused)
 }
 
 fn trailer(status: &Status) -> Option<v1::Error> {

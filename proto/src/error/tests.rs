@@ -86,3 +86,12 @@ fn what_depends_on_the_request_alone_is_not_retriable() {
         assert!(is_retriable(code), "{code:?}");
     }
 }
+
+#[test]
+fn a_stream_that_a_stopping_node_resets_is_worth_a_retry() {
+    let mut status = Status::internal("h2 protocol error: http2 error");
+    assert!(!from_status(&status, true).is_retriable(), "a node has said it");
+    status.set_source(std::sync::Arc::new(std::io::Error::other("stream error received")));
+    let error = from_status(&status, true);
+    assert!(error.is_retriable() && error.maybe_applied, "{error:?}");
+}
