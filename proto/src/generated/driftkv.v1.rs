@@ -30,6 +30,10 @@ pub struct ListRequest {
     /// alone is too large, the error is REPLY_TOO_LARGE. 0: no limit.
     #[prost(uint32, tag = "9")]
     pub reply_bytes_max: u32,
+    /// Lists maps too. Without this, a listing with values is refused (INVALID_ARGUMENT) when it meets a map that it
+    /// would have to leave out, so that an old program cannot take half of the data for all of it.
+    #[prost(bool, tag = "10")]
+    pub with_maps: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListReply {
@@ -40,7 +44,7 @@ pub struct ListReply {
     #[prost(bytes = "bytes", tag = "2")]
     pub next_page_token: ::prost::bytes::Bytes,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListedKey {
     #[prost(string, tag = "1")]
     pub bucket: ::prost::alloc::string::String,
@@ -52,8 +56,14 @@ pub struct ListedKey {
     /// for each of them, as in Sibling; empty if none expires
     #[prost(uint64, repeated, tag = "4")]
     pub expires_at_ms: ::prost::alloc::vec::Vec<u64>,
+    /// a key that has a map and a value is listed twice
+    #[prost(bool, tag = "5")]
+    pub is_map: bool,
+    /// of a map, if values were asked for
+    #[prost(message, repeated, tag = "6")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
 }
-/// The quorums and the time limit of one request. Zero and absent mean the cluster's default.
+/// The quorums and the time limit of one request. Zero and absent mean the default of the bucket, or of the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Options {
     #[prost(uint32, tag = "1")]
@@ -173,7 +183,7 @@ pub struct PutRequest {
     #[prost(message, optional, tag = "8")]
     pub options: ::core::option::Option<Options>,
     /// How long the value lives, from the moment of the write. Reads do not show it afterwards.
-    /// Missing: the cluster's default. 0: for ever.
+    /// Missing: the default of the bucket, or of the cluster. 0: for ever.
     #[prost(uint64, optional, tag = "9")]
     pub ttl_ms: ::core::option::Option<u64>,
 }
@@ -219,7 +229,95 @@ pub struct PutReply {
     #[prost(message, optional, tag = "6")]
     pub by: ::core::option::Option<Answerer>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UpdateRequest {
+    /// empty: "default"
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    /// 1 to 1,000, each for another name
+    #[prost(message, repeated, tag = "3")]
+    pub changes: ::prost::alloc::vec::Vec<Change>,
+    /// removes all names; `changes` must be empty then
+    #[prost(bool, tag = "4")]
+    pub clear: bool,
+    /// as in PutRequest
+    #[prost(bytes = "bytes", tag = "5")]
+    pub request_id: ::prost::bytes::Bytes,
+    /// as in PutRequest; a retry that does not say so may count twice
+    #[prost(bool, tag = "6")]
+    pub is_retry: bool,
+    #[prost(message, optional, tag = "7")]
+    pub options: ::core::option::Option<Options>,
+    /// How long the fields that are put live, and the counters that begin with this update. A counter that exists
+    /// keeps its expiry. Missing: the default of the bucket, or of the cluster. 0: for ever.
+    #[prost(uint64, optional, tag = "8")]
+    pub ttl_ms: ::core::option::Option<u64>,
+}
+/// What an update does to one name. A set is a map of empty fields, and a lone counter has the empty name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Change {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    #[prost(oneof = "change::What", tags = "2, 3, 4")]
+    pub what: ::core::option::Option<change::What>,
+}
+/// Nested message and enum types in `Change`.
+pub mod change {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum What {
+        /// replaces the field
+        #[prost(bytes, tag = "2")]
+        Put(::prost::bytes::Bytes),
+        /// to the counter; the amount and the count stay within 2^53 on either side of 0
+        #[prost(sint64, tag = "3")]
+        Add(i64),
+        /// the field and the counter; must be true
+        #[prost(bool, tag = "4")]
+        Remove(bool),
+    }
+}
+/// A field or a counter. One name can have both.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Entry {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub name: ::prost::bytes::Bytes,
+    /// in milliseconds since 1970; 0: never
+    #[prost(uint64, tag = "4")]
+    pub expires_at_ms: u64,
+    #[prost(oneof = "entry::What", tags = "2, 3")]
+    pub what: ::core::option::Option<entry::What>,
+}
+/// Nested message and enum types in `Entry`.
+pub mod entry {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum What {
+        #[prost(bytes, tag = "2")]
+        Value(::prost::bytes::Bytes),
+        #[prost(sint64, tag = "3")]
+        Count(i64),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MapReply {
+    /// In the order of their names. An update returns only the counters that it added to. Without a leader, these
+    /// counts may lack concurrent increments.
+    #[prost(message, repeated, tag = "1")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
+    #[prost(message, optional, tag = "2")]
+    pub achieved: ::core::option::Option<Achieved>,
+    /// missing in leaderless clusters
+    #[prost(message, optional, tag = "3")]
+    pub by: ::core::option::Option<Answerer>,
+    /// an earlier attempt of this update had already been applied
+    #[prost(bool, tag = "4")]
+    pub was_applied: bool,
+    /// of an update
+    #[prost(bytes = "bytes", tag = "5")]
+    pub request_id: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
     /// chosen by the client, unique among those in flight
     #[prost(uint64, tag = "1")]
@@ -231,12 +329,12 @@ pub struct SessionRequest {
     /// a token and no request gets no reply. Empty: the token stays.
     #[prost(string, tag = "6")]
     pub token: ::prost::alloc::string::String,
-    #[prost(oneof = "session_request::Request", tags = "2, 3, 4")]
+    #[prost(oneof = "session_request::Request", tags = "2, 3, 4, 7, 8")]
     pub request: ::core::option::Option<session_request::Request>,
 }
 /// Nested message and enum types in `SessionRequest`.
 pub mod session_request {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Request {
         #[prost(message, tag = "2")]
         Get(super::GetRequest),
@@ -244,13 +342,17 @@ pub mod session_request {
         Put(super::PutRequest),
         #[prost(message, tag = "4")]
         Delete(super::DeleteRequest),
+        #[prost(message, tag = "7")]
+        Update(super::UpdateRequest),
+        #[prost(message, tag = "8")]
+        GetMap(super::GetRequest),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionReply {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "session_reply::Reply", tags = "2, 3, 4")]
+    #[prost(oneof = "session_reply::Reply", tags = "2, 3, 4, 5")]
     pub reply: ::core::option::Option<session_reply::Reply>,
 }
 /// Nested message and enum types in `SessionReply`.
@@ -263,6 +365,8 @@ pub mod session_reply {
         Put(super::PutReply),
         #[prost(message, tag = "4")]
         Error(super::Error),
+        #[prost(message, tag = "5")]
+        Map(super::MapReply),
     }
 }
 /// The details of every failed request. Session replies contain it. Unary calls have it as the
@@ -320,6 +424,7 @@ impl ReadMode {
 }
 /// What a put does with what is already there. In a cluster with a leader there are no siblings. A put with a
 /// context then is an exact compare-and-set, CREATE_ONLY is exact, and all others replace the value.
+/// In a bucket where the last write wins, every put but CREATE_ONLY also replaces what R replicas show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Intent {
@@ -673,6 +778,45 @@ pub mod kv_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Kv", "List"));
             self.inner.unary(req, path, codec).await
         }
+        /// Changes the fields and counters of a map, all together. It needs no context. It reads R replicas, and returns
+        /// after W have the change on disk. A map and a value of the same key have nothing to do with each other.
+        pub async fn update(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateRequest>,
+        ) -> std::result::Result<tonic::Response<super::MapReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Kv/Update");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Kv", "Update"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reads a map from R replicas. One that does not exist has no entries.
+        pub async fn get_map(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRequest>,
+        ) -> std::result::Result<tonic::Response<super::MapReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Kv/GetMap");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Kv", "GetMap"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -725,6 +869,17 @@ pub mod kv_server {
             &self,
             request: tonic::Request<super::ListRequest>,
         ) -> std::result::Result<tonic::Response<super::ListReply>, tonic::Status>;
+        /// Changes the fields and counters of a map, all together. It needs no context. It reads R replicas, and returns
+        /// after W have the change on disk. A map and a value of the same key have nothing to do with each other.
+        async fn update(
+            &self,
+            request: tonic::Request<super::UpdateRequest>,
+        ) -> std::result::Result<tonic::Response<super::MapReply>, tonic::Status>;
+        /// Reads a map from R replicas. One that does not exist has no entries.
+        async fn get_map(
+            &self,
+            request: tonic::Request<super::GetRequest>,
+        ) -> std::result::Result<tonic::Response<super::MapReply>, tonic::Status>;
     }
     /// Served on the client port (7400). Any node coordinates any key. A closed cluster needs TLS, and the
     /// metadata `authorization: Bearer TOKEN`.
@@ -1022,6 +1177,92 @@ pub mod kv_server {
                     };
                     Box::pin(fut)
                 }
+                "/driftkv.v1.Kv/Update" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateSvc<T: Kv>(pub Arc<T>);
+                    impl<T: Kv> tonic::server::UnaryService<super::UpdateRequest>
+                    for UpdateSvc<T> {
+                        type Response = super::MapReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Kv>::update(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Kv/GetMap" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetMapSvc<T: Kv>(pub Arc<T>);
+                    impl<T: Kv> tonic::server::UnaryService<super::GetRequest>
+                    for GetMapSvc<T> {
+                        type Response = super::MapReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Kv>::get_map(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetMapSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -1085,7 +1326,7 @@ pub struct Handshake {
     /// from the listening node: why it ends the stream
     #[prost(string, tag = "8")]
     pub refusal: ::prost::alloc::string::String,
-    /// from 2 on the node can change its layout, from 3 on it reaps
+    /// from 2 on the node can change its layout, from 3 on it reaps, from 4 on it knows maps
     #[prost(uint32, tag = "9")]
     pub level: u32,
     /// of this boot, as in BootMark; 0: the release does not send it
