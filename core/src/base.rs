@@ -1,6 +1,7 @@
 //! What is below all layers: identities, time, settings, the store, and a few small tools.
 //! Nothing here knows of a protocol.
 
+pub mod buckets;
 pub mod codec;
 pub mod config;
 pub(crate) mod flow;

@@ -1,6 +1,7 @@
 //! What a key holds, and how a node stores it. Nothing here knows of other nodes.
 //!
 //! - `causality`: the values of a key, and how states merge
+//! - `map`: fields and counters that merge by themselves
 //! - `record`: how a key is stored
 //! - `minting`: who may create which write event
 //! - `applied`: how a retry is recognised
@@ -9,6 +10,7 @@
 
 pub(crate) mod applied;
 pub mod causality;
+pub mod map;
 pub(crate) mod minting;
 pub(crate) mod part;
 pub mod record;

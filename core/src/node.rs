@@ -310,7 +310,14 @@ impl Node {
         }
     }
 
-    fn on_client(&mut self, store: &mut dyn Store, token: u64, at: Time, request: Request) -> Result<(), StoreError> {
+    fn on_client(
+        &mut self,
+        store: &mut dyn Store,
+        token: u64,
+        at: Time,
+        mut request: Request,
+    ) -> Result<(), StoreError> {
+        request.follow_bucket(&self.shared.settings.buckets);
         if request.is_retry() && !planted(Bug::RetryRefusedForCertain) {
             self.shared.outbox.doubt(token);
         }

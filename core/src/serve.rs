@@ -3,12 +3,14 @@
 //! - `coordinator`, `quorum`: puts, gets and forwards, and when they have enough answers
 //! - `replica`: what a node does for a coordinator
 //! - `lead`: the leader, in clusters that have one
+//! - `maps`: what coordinator and leader share when they serve a map
 //! - `listing`: all keys, in the order of the ring
 //! - `room`, `pace`: which requests the disk and the time still allow
 
 pub(crate) mod coordinator;
 pub(crate) mod lead;
 pub(crate) mod listing;
+mod maps;
 pub(crate) mod pace;
 pub(crate) mod quorum;
 pub(crate) mod replica;

@@ -17,6 +17,8 @@ pub const PARTITIONS_MAX: u32 = 65_536;
 pub const KEY_BYTES_CEILING: u32 = 30 << 10;
 /// The largest `value_bytes_max`.
 pub const VALUE_BYTES_CEILING: u32 = 16 << 20;
+/// The largest `names_max`. Each update sends and writes the whole map.
+pub const NAMES_CEILING: u32 = 10_000;
 /// The longest time to live: a hundred years.
 pub const TTL_MS_MAX: u64 = 36_500 * 86_400_000;
 /// The largest `hint_bytes_max`: 1 PiB.
@@ -27,7 +29,7 @@ pub const DISK_BYTES_RESERVED_CEILING: u64 = 1 << 50;
 /// memory to merge it.
 pub const STATE_BYTES_CEILING: u64 = 1 << 30;
 
-/// How large a key, a value, the siblings of a key and the hints for a node may grow.
+/// How large a key, a value, a map, the siblings of a key and the hints for a node may grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// The longest key and the longest bucket name, in bytes.
@@ -38,11 +40,19 @@ pub struct Limits {
     pub siblings_max: u32,
     /// The most bytes of hints that one node keeps for another.
     pub hint_bytes_max: u64,
+    /// The most names of a map. An update that would add one more is refused.
+    pub names_max: u32,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Limits { key_bytes_max: 1024, value_bytes_max: 1 << 20, siblings_max: 100, hint_bytes_max: 256 << 20 }
+        Limits {
+            key_bytes_max: 1024,
+            value_bytes_max: 1 << 20,
+            siblings_max: 100,
+            hint_bytes_max: 256 << 20,
+            names_max: 1_000,
+        }
     }
 }
 
@@ -119,6 +129,7 @@ pub enum Field {
     ValueBytesMax,
     SiblingsMax,
     HintBytesMax,
+    NamesMax,
 }
 
 impl Field {
@@ -134,6 +145,7 @@ impl Field {
             Field::ValueBytesMax => "limits.value_bytes_max",
             Field::SiblingsMax => "limits.siblings_max",
             Field::HintBytesMax => "limits.hint_bytes_max",
+            Field::NamesMax => "limits.names_max",
         }
     }
 
@@ -149,6 +161,7 @@ impl Field {
             Field::ValueBytesMax => "limits.valueBytesMax",
             Field::SiblingsMax => "limits.siblingsMax",
             Field::HintBytesMax => "limits.hintBytesMax",
+            Field::NamesMax => "limits.namesMax",
         }
     }
 }
@@ -284,6 +297,7 @@ impl ClusterConfig {
             (Field::ValueBytesMax, limits.value_bytes_max.into(), VALUE_BYTES_CEILING.into()),
             (Field::SiblingsMax, limits.siblings_max.into(), u32::MAX.into()),
             (Field::HintBytesMax, limits.hint_bytes_max, HINT_BYTES_CEILING),
+            (Field::NamesMax, limits.names_max.into(), NAMES_CEILING.into()),
         ];
         for (field, value, max) in ranges {
             if !(1..=max).contains(&value) {
@@ -381,9 +395,15 @@ mod tests {
         let all = problems(|c| {
             c.partitions = 100;
             c.write_quorum = 0;
-            c.limits = Limits { key_bytes_max: 30_721, value_bytes_max: 17 << 20, siblings_max: 0, hint_bytes_max: 0 };
+            c.limits = Limits {
+                key_bytes_max: 30_721,
+                value_bytes_max: 17 << 20,
+                siblings_max: 0,
+                hint_bytes_max: 0,
+                names_max: 0,
+            };
         });
-        assert_eq!(all.len(), 6, "{all:?}");
+        assert_eq!(all.len(), 7, "{all:?}");
         assert_eq!(all[0], "partitions is 100; allowed is a power of two (1, 2, 4, …, 65536)");
         assert_eq!(all[1], "write_quorum is 0; allowed is 1 to 7");
         assert_eq!(all[3], "limits.value_bytes_max is 17825792; allowed is 1 to 16777216");

@@ -46,6 +46,13 @@ pub struct ClusterId(pub u128);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct RequestId(pub u128);
 
+impl RequestId {
+    /// The id of what is written in this request's place: a retried update, or the tombstone of an expired value.
+    pub fn inverted(self) -> RequestId {
+        RequestId(!self.0)
+    }
+}
+
 /// The number of a store commit. It grows by 1 with each commit, also across restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct CommitNo(pub u64);
@@ -69,9 +76,12 @@ pub struct Key {
     key: Bytes,
 }
 
-/// The longest storage key: the position, a length, and the longest bucket and key that can be
+/// The first byte of the bucket of a map. No text has it, so no client can send it.
+const MAP_PREFIX: u8 = 0xFF;
+
+/// The longest storage key: the position, a length, that byte, and the longest bucket and key that can be
 /// configured.
-const STORAGE_KEY_BYTES_MAX: usize = 20 + 2 * KEY_BYTES_CEILING as usize;
+const STORAGE_KEY_BYTES_MAX: usize = 21 + 2 * KEY_BYTES_CEILING as usize;
 
 impl Key {
     /// Hashes `bucket` and `key`, each prefixed with its length (u32, big endian).
@@ -85,7 +95,27 @@ impl Key {
         Key { ring: md5.finalize().into(), bucket, key }
     }
 
-    /// The bucket's bytes.
+    /// The address of a map. It is another one than that of the value with the same bucket and key.
+    pub fn map(bucket: impl Into<Bytes>, key: impl Into<Bytes>) -> Self {
+        Key::new([&[MAP_PREFIX], &bucket.into()[..]].concat(), key)
+    }
+
+    /// Whether this is the address of a map.
+    pub fn is_map(&self) -> bool {
+        self.bucket.first() == Some(&MAP_PREFIX)
+    }
+
+    /// Whether this is the storage key of a map.
+    pub(crate) fn is_map_at(place: &[u8]) -> bool {
+        place.get(16..20) != Some(&[0; 4]) && place.get(20) == Some(&MAP_PREFIX)
+    }
+
+    /// The name of the bucket, as clients know it.
+    pub fn bucket_name(&self) -> Bytes {
+        self.bucket.slice(usize::from(self.is_map())..)
+    }
+
+    /// The bucket's bytes, as they are stored and hashed.
     pub fn bucket(&self) -> &Bytes {
         &self.bucket
     }

@@ -203,6 +203,66 @@ pub enum Bug {
     BeatenValueOutlivesReap,
     /// A node believes the mode that it was started with, although its layout has another.
     ModeFromFlag,
+    // These break what `docs/design.md` says in Last write wins.
+    /// A put covers only its context.
+    PutDoesNotRead,
+    /// A value gets the time of the clock, although one that it replaces has a later time.
+    TimeOnlyFromClock,
+    /// A read hides older values only if the bucket has that setting at the node that answers.
+    ReadGoesBySetting,
+    /// A value with a time hides those without one.
+    TimedHidesPlain,
+    /// A member without maps counts as one that neither reaps nor reads values that expire.
+    OldReleaseBelowFour,
+    // These break what `docs/design.md` says in Maps.
+    /// A merge drops only the dots below the other side's first live one.
+    MergeByFloors,
+    /// A plain put may write to a map.
+    ContextCoversItems,
+    /// A merge keeps only one field of each name.
+    MergeKeepsOneField,
+    /// An update that adds no item leaves no trace.
+    NoReceipt,
+    /// A node continues a tally of an earlier epoch.
+    TallyOutlivesEpoch,
+    /// A remove covers tallies, and leaves no baseline.
+    NoBaseline,
+    /// Any writer covers a baseline whose tally it does not see.
+    BaselineCoveredByAnyone,
+    /// Each increment renews the expiry of its tally.
+    ExpirySlides,
+    /// A retry adds to the tally, like a first attempt.
+    RetryJoinsTally,
+    /// A retry writes under the id of its first attempt.
+    RetryKeepsRequestId,
+    /// Only a first attempt that is still shown cancels a doubt.
+    NotesCancelNothing,
+    /// The doubts of two retries both count.
+    TwinDoubtsStay,
+    /// A note counts with a state that does not know its dot.
+    NoteWithoutItsDot,
+    /// A hint is handed over without the notes of what it has covered.
+    HandoffWithoutNotes,
+    /// A state with counters leaves its coordinator before the sync.
+    CountLeavesBeforeSync,
+    /// A writer moves the doubts of others into its tally.
+    ForeignDoubtsJoin,
+    /// An update may name a name twice.
+    RemoveAndCountTogether,
+    /// A member grants a map without settling it.
+    GrantWithoutSettling,
+    /// A reader keeps its epoch for a map that it has granted.
+    GrantKeepsEpoch,
+    /// A fallback keeps its epoch for a map that it has granted.
+    GrantKeepsFallbackEpoch,
+    /// Each reader writes combined tallies under dots of its own.
+    CombinedDotPerReader,
+    /// A combined tally does not take over the first dot of one that it replaces.
+    CombinedTallyStartsAnew,
+    /// Reaping forgets the writers of the tallies that it combines.
+    CombiningForgetsWriters,
+    /// Reaping forgets a writer of a map together with its dead items.
+    ForgetsWritersWithDots,
 }
 
 #[cfg(feature = "planted")]

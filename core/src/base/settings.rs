@@ -1,6 +1,7 @@
 //! What the driver sets for one node. Each protocol takes from here what concerns it.
 //! Not here: what all nodes of a cluster share (`config`).
 
+use crate::base::buckets::Buckets;
 use crate::base::config::ClusterConfig;
 use crate::base::id::Incarnation;
 
@@ -42,6 +43,8 @@ pub struct Settings {
     pub writers_max: usize,
     /// How long a value lives whose put does not say; 0 is for ever.
     pub default_ttl_ms: u64,
+    /// The buckets that have settings of their own.
+    pub buckets: Buckets,
     /// How long a key must be unchanged before it is reaped. Until then, retries of its puts are recognised.
     pub reap_after_ms: u64,
     /// The least time between two offers of keys to reap.
@@ -82,6 +85,7 @@ impl Settings {
             unknown_writers_max: 4_096,
             writers_max: 8_192,
             default_ttl_ms: 0,
+            buckets: Buckets::default(),
             reap_after_ms: 120_000,
             reap_interval_ms: 100,
             dead_writers_max: 32,

@@ -31,7 +31,7 @@ const PUTS_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AppliedPut {
     pub(crate) request: RequestId,
-    /// The hash of the value that it wrote; 0 for a tombstone.
+    /// The hash of the value that it wrote, or of its update; 0 for a tombstone.
     pub(crate) value_hash: u64,
     pub(crate) dot: Dot,
 }
@@ -73,7 +73,8 @@ impl Evidence {
 
 impl AppliedPut {
     pub(crate) fn new(dot: Dot, payload: &Payload) -> AppliedPut {
-        AppliedPut { request: payload.request, value_hash: value_hash(payload.value.as_ref()), dot }
+        let value_hash = payload.item().map_or_else(|| value_hash(payload.value.as_ref()), |item| item.update_hash);
+        AppliedPut { request: payload.request, value_hash, dot }
     }
 
     /// Appends everything except the request id.
@@ -89,13 +90,15 @@ impl AppliedPut {
     }
 }
 
-fn value_hash(value: Option<&Bytes>) -> u64 {
+pub(crate) fn value_hash(value: Option<&Bytes>) -> u64 {
     value.map_or(0, |value| XxHash3_64::oneshot(value).max(1))
 }
 
-/// The puts with this id whose values `state` shows.
+/// The puts with this id whose values `state` shows. The items of a retried update have the inverted id.
 pub(crate) fn shown_in(state: &State, request: RequestId) -> impl Iterator<Item = AppliedPut> {
-    let shown = state.dots().filter(move |(_, payload)| payload.request == request);
+    let shown = state.dots().filter(move |(_, payload)| {
+        payload.request == request || (payload.request == request.inverted() && payload.item().is_some())
+    });
     shown.map(|(dot, payload)| AppliedPut::new(dot, payload))
 }
 
@@ -146,7 +149,12 @@ mod tests {
 
     fn put(n: u64, value: Option<&'static str>) -> AppliedPut {
         let actor = Actor { incarnation: Incarnation(n), epoch: Epoch { boot: 1, number: 2 } };
-        let payload = Payload { request: RequestId(n.into()), value: value.map(Bytes::from), expires_ms: None };
+        let payload = Payload {
+            request: RequestId(n.into()),
+            value: value.map(Bytes::from),
+            expires_ms: None,
+            kind: Default::default(),
+        };
         AppliedPut::new(Dot { actor, counter: 3 }, &payload)
     }
 

@@ -1,32 +1,38 @@
 //! What one key holds, and the contexts that clients hand back. Dotted version vector sets
-//! (Preguiça et al. 2012), with explicit floors so that gaps are allowed.
+//! (Preguiça et al. 2012), in which any single event can be covered.
 //!
 //! A write event is a *dot*: the actor that minted it, and a counter. For each actor a state holds
-//! a floor and the events above it: `actor -> (floor, {counter: payload})`. Events up to the floor
-//! are covered, which means that a later write has replaced them. Merging takes the higher floor
-//! and all events above it.
+//! its top counter and its live events: `actor -> (top, {counter: payload})`. All other events up to
+//! the top are covered, which means that a later write has replaced them. A merge keeps an event
+//! unless one side has covered it.
 //!
 //! Invariant: a state that knows event n of an actor shows, or has covered, every event of that
 //! actor up to n on this key. So one number for each actor makes an exact context. The rule holds
 //! only if states travel whole. A node that took a lone value would seem to know all earlier events
 //! too.
 //!
-//! Nothing is dropped by size or age, because a state that forgot a floor would take covered values
+//! Nothing is dropped by size or age, because a state that forgot a top would take covered values
 //! back. A writer goes only when all members agree (`reap`). Merges and hashes never depend on a clock.
 //! Not here: who may mint which dot (`minting`), merging into the store (`replica`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::id::{ClusterId, Incarnation, Key, RequestId};
+use crate::base::id::{ClusterId, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 
 mod expiry;
+mod payload;
+pub(crate) use expiry::next_time;
+pub use payload::{Item, Kind, Part, Payload, Sum};
 
-const STATE_VERSION: u8 = 1;
+/// A state has this version if it can. Each actor then has a *floor*, below its live events, which have no gaps.
+const PLAIN_VERSION: u8 = 1;
+/// All other states have this one, with the top in place of the floor.
+const STATE_VERSION: u8 = 2;
 const CONTEXT_VERSION: u8 = 1;
 
 /// The part of an actor that changes when this node's history of a key may have a gap. It names the
@@ -58,47 +64,51 @@ pub struct Dot {
     pub counter: u64,
 }
 
-/// What one write event has written.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Payload {
-    /// The client put that asked for it.
-    pub request: RequestId,
-    /// The value; `None` is a tombstone.
-    pub value: Option<Bytes>,
-    /// When the value expires, in milliseconds since 1970; `None` if it never does, and for tombstones.
-    pub expires_ms: Option<u64>,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 struct Entry {
-    floor: u64,
-    /// Counters above the floor with their payloads, in order. There is usually one, so a tree would cost more.
+    top: u64,
+    /// The live counters with their payloads, in order. There is usually one, so a tree would cost more.
     dots: Vec<(u64, Payload)>,
 }
 
 impl Entry {
-    fn top(&self) -> u64 {
-        self.dots.last().map_or(self.floor, |(n, _)| (*n).max(self.floor))
+    /// The counter up to which all events are covered.
+    fn floor(&self) -> u64 {
+        self.dots.first().map_or(self.top, |(first, _)| first.saturating_sub(1))
     }
 
-    fn raise_floor(&mut self, floor: u64) {
-        if floor > self.floor {
-            self.floor = floor;
-            self.dots.retain(|(counter, _)| *counter > floor);
+    fn shows(&self, counter: u64) -> bool {
+        self.dots.binary_search_by_key(&counter, |(n, _)| *n).is_ok()
+    }
+
+    fn covers(&self, counter: u64) -> bool {
+        if planted(Bug::MergeByFloors) { counter <= self.floor() } else { counter <= self.top && !self.shows(counter) }
+    }
+
+    /// Returns whether anything was new.
+    fn merge(&mut self, other: &Entry) -> bool {
+        let is_new = |dot: &&(u64, Payload)| !self.covers(dot.0) && self.dots.binary_search(dot).is_err();
+        let new: Vec<(u64, Payload)> = other.dots.iter().filter(is_new).cloned().collect();
+        let (count, top) = (self.dots.len(), self.top);
+        self.dots.retain(|(counter, _)| !other.covers(*counter) || planted(Bug::MergeForgetsFloor));
+        self.top = top.max(other.top);
+        let is_changed = self.dots.len() < count || self.top > top || !new.is_empty();
+        if !new.is_empty() {
+            self.dots.extend(new);
+            self.tidy();
         }
-    }
-
-    /// Adds those of `dots` that are above the floor. Returns whether any was new.
-    fn extend(&mut self, dots: impl IntoIterator<Item = (u64, Payload)>) -> bool {
-        let (floor, before) = (self.floor, self.dots.len());
-        self.dots.extend(dots.into_iter().filter(|(counter, _)| *counter > floor));
-        self.tidy();
-        self.dots.len() > before
+        is_changed
     }
 
     fn tidy(&mut self) {
         self.dots.sort();
         self.dots.dedup();
+    }
+
+    /// Whether a floor says all that is covered, and earlier releases know all payloads.
+    fn is_plain(&self) -> bool {
+        self.dots.iter().all(|(_, payload)| payload.kind == Kind::Plain)
+            && self.top - self.floor() == self.by_counter().count() as u64
     }
 
     /// The payloads of each counter.
@@ -130,11 +140,11 @@ impl State {
 
     /// The newest counter known of `actor`; 0 if none.
     pub fn top(&self, actor: Actor) -> u64 {
-        self.actors.get(&actor).map_or(0, Entry::top)
+        self.actors.get(&actor).map_or(0, |entry| entry.top)
     }
 
-    /// Merges what `other` knows: the higher floor of each actor, and all dots above it. Returns
-    /// whether anything was new.
+    /// Merges what `other` knows: the higher top of each actor, and the dots that neither side has covered.
+    /// Returns whether anything was new.
     ///
     /// Merging is commutative, associative and idempotent. Two payloads under one dot are
     /// corruption. Both are kept, and [`State::corrupt_dots`] counts the dot.
@@ -142,12 +152,11 @@ impl State {
         let mut is_changed = false;
         for (actor, theirs) in &other.actors {
             is_changed |= !self.actors.contains_key(actor);
-            let ours = self.actors.entry(*actor).or_default();
-            if !planted(Bug::MergeForgetsFloor) {
-                is_changed |= theirs.floor > ours.floor;
-                ours.raise_floor(theirs.floor);
-            }
-            is_changed |= ours.extend(theirs.dots.iter().cloned());
+            is_changed |= self.actors.entry(*actor).or_default().merge(theirs);
+        }
+        if planted(Bug::MergeKeepsOneField) {
+            let mut names = BTreeSet::new();
+            self.retain(|_, p| p.item().is_none_or(|item| p.time().is_none() || names.insert(item.name.clone())));
         }
         is_changed
     }
@@ -155,13 +164,29 @@ impl State {
     /// Drops what `context` covers and remembers that it was covered.
     pub fn cover(&mut self, context: &Context) {
         for (actor, top) in &context.0 {
-            self.actors.entry(*actor).or_default().raise_floor(*top);
+            let entry = self.actors.entry(*actor).or_default();
+            entry.dots.retain(|(counter, _)| counter > top);
+            entry.top = entry.top.max(*top);
         }
     }
 
-    /// Adds one event.
+    /// Covers the events that `keeps` does not accept.
+    pub fn retain(&mut self, mut keeps: impl FnMut(Dot, &Payload) -> bool) {
+        for (actor, entry) in &mut self.actors {
+            entry.dots.retain(|(counter, payload)| keeps(Dot { actor: *actor, counter: *counter }, payload));
+        }
+    }
+
+    /// Adds one event, unless it is covered. The earlier events of its actor that are unknown count as covered.
     pub fn add(&mut self, dot: Dot, payload: Payload) {
-        self.actors.entry(dot.actor).or_default().extend([(dot.counter, payload)]);
+        let entry = self.actors.entry(dot.actor).or_default();
+        if dot.counter > entry.top {
+            entry.top = dot.counter;
+            entry.dots.push((dot.counter, payload));
+        } else if entry.shows(dot.counter) {
+            entry.dots.push((dot.counter, payload));
+            entry.tidy();
+        }
     }
 
     /// Every event that is not covered, with its dot.
@@ -183,7 +208,7 @@ impl State {
 
     /// The context that covers all of this state.
     pub fn context(&self) -> Context {
-        Context(self.actors.iter().map(|(a, e)| (*a, e.top())).filter(|(_, top)| *top > 0).collect())
+        Context(self.actors.iter().map(|(a, e)| (*a, e.top)).filter(|(_, top)| *top > 0).collect())
     }
 
     /// Whether `dot` is known, which means that it is live or covered.
@@ -193,9 +218,7 @@ impl State {
 
     /// Whether `dot` is known and not covered.
     pub fn shows(&self, dot: Dot) -> bool {
-        self.actors
-            .get(&dot.actor)
-            .is_some_and(|entry| entry.dots.binary_search_by_key(&dot.counter, |(n, _)| *n).is_ok())
+        self.actors.get(&dot.actor).is_some_and(|entry| entry.shows(dot.counter))
     }
 
     /// Hash of the canonical encoding; 0 only for a state that knows nothing.
@@ -212,7 +235,7 @@ impl State {
 
     /// An estimate of the length of the encoding, in bytes, that is never too low.
     pub(crate) fn size(&self) -> usize {
-        let values: usize = self.dots().map(|(_, p)| 40 + p.value.as_ref().map_or(0, Bytes::len)).sum();
+        let values: usize = self.dots().map(|(_, p)| p.size()).sum();
         8 + self.actors.len() * 36 + values
     }
 
@@ -221,15 +244,16 @@ impl State {
         if self.is_empty() {
             return;
         }
-        out.put_u8(STATE_VERSION);
+        let is_plain = self.actors.values().all(Entry::is_plain);
+        out.put_u8(if is_plain { PLAIN_VERSION } else { STATE_VERSION });
         out.put_u32(self.actors.len() as u32);
         for (actor, entry) in &self.actors {
             put_actor(out, *actor);
-            out.put_u64(entry.floor);
+            out.put_u64(if is_plain { entry.floor() } else { entry.top });
             out.put_u32(entry.dots.len() as u32);
             for (counter, payload) in &entry.dots {
                 out.put_u64(*counter);
-                put_payload(out, payload);
+                payload.write(out);
             }
         }
     }
@@ -241,18 +265,20 @@ impl State {
             return Ok(state);
         }
         let mut r = Reader::new(bytes);
-        if r.u8()? != STATE_VERSION {
+        let version = r.u8()?;
+        if version != PLAIN_VERSION && version != STATE_VERSION {
             return Err(Malformed("unknown state version"));
         }
         for _ in 0..r.count(32)? {
-            let actor = read_actor(&mut r)?;
-            let mut entry = Entry { floor: r.u64()?, dots: Vec::new() };
+            let (actor, bound) = (read_actor(&mut r)?, r.u64()?);
+            let allowed = if version == PLAIN_VERSION { (bound, u64::MAX) } else { (0, bound) };
+            let mut entry = Entry { top: bound, dots: Vec::new() };
             for _ in 0..r.count(25)? {
-                let counter = r.u64()?;
-                let payload = read_payload(&mut r)?;
-                if counter <= entry.floor {
-                    return Err(Malformed("a dot at or below its floor"));
+                let (counter, payload) = (r.u64()?, Payload::read(&mut r)?);
+                if counter <= allowed.0 || counter > allowed.1 {
+                    return Err(Malformed("a dot at or below its floor, or above its top"));
                 }
+                entry.top = entry.top.max(counter);
                 entry.dots.push((counter, payload));
             }
             entry.tidy();
@@ -334,30 +360,6 @@ pub(crate) fn put_actor(out: &mut BytesMut, actor: Actor) {
 
 pub(crate) fn read_actor(r: &mut Reader) -> Result<Actor, Malformed> {
     Ok(Actor { incarnation: Incarnation(r.u64()?), epoch: Epoch { boot: r.u32()?, number: r.u64()? } })
-}
-
-fn put_payload(out: &mut BytesMut, payload: &Payload) {
-    out.put_u128(payload.request.0);
-    match &payload.value {
-        None => out.put_u8(0),
-        Some(value) => {
-            out.put_u8(if payload.expires_ms.is_some() { 2 } else { 1 });
-            payload.expires_ms.into_iter().for_each(|at| out.put_u64(at));
-            out.put_u32(value.len() as u32);
-            out.put_slice(value);
-        }
-    }
-}
-
-fn read_payload(r: &mut Reader) -> Result<Payload, Malformed> {
-    let request = RequestId(r.u128()?);
-    let (expires_ms, value) = match r.u8()? {
-        0 => (None, None),
-        1 => (None, Some(r.bytes()?)),
-        2 => (Some(r.u64()?), Some(r.bytes()?)),
-        _ => return Err(Malformed("unknown payload kind")),
-    };
-    Ok(Payload { request, value, expires_ms })
 }
 
 #[cfg(test)]

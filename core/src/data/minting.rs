@@ -88,13 +88,7 @@ impl Minting {
     /// Covers what `cover` has seen, and adds `payload` under a new dot. Returns whether this took
     /// a fresh epoch. `is_present`: whether the key has a record.
     pub(crate) fn mint(&mut self, record: &mut Record, is_present: bool, cover: &Context, payload: Payload) -> bool {
-        let valid = record.own_epoch.filter(|epoch| {
-            let actor = self.actor(*epoch);
-            let top = record.state.top(actor);
-            let is_known = cover.0.get(&actor).is_none_or(|seen| *seen <= top) && top < COUNTER_MAX;
-            let is_of_this_boot = epoch.boot == self.boot || planted(Bug::EpochSurvivesCrash);
-            is_present && is_known && is_of_this_boot
-        });
+        let valid = self.own_epoch(record, is_present, cover);
         record.state.cover(cover);
         let epoch = valid.unwrap_or_else(|| self.fresh_epoch(&record.state, is_present));
         self.add(record, epoch, payload);
@@ -106,13 +100,39 @@ impl Minting {
     /// The epoch is therefore kept in memory, and used only while the merge shows exactly what was
     /// minted last.
     pub(crate) fn mint_as_fallback(&mut self, key: &Key, record: &mut Record, cover: &Context, payload: Payload) {
-        let remembered = self.fallback.get(key);
         let is_present = !record.state.is_empty();
         record.state.cover(cover);
-        let valid = remembered.filter(|(epoch, counter)| record.state.top(self.actor(*epoch)) == *counter);
-        let epoch = valid.map_or_else(|| self.fresh_epoch(&record.state, is_present), |(epoch, _)| epoch);
+        let valid = self.fallback_epoch(key, &record.state);
+        let epoch = valid.unwrap_or_else(|| self.fresh_epoch(&record.state, is_present));
         let dot = self.add(record, epoch, payload);
         self.fallback.set(key, epoch, dot.counter);
+    }
+
+    /// The actor that may mint the next dots of an update. The caller must note how far it came: a primary in the
+    /// record, and a fallback in [`Minting::fallback`].
+    pub(crate) fn actor_for(&mut self, key: &Key, record: &Record, is_fallback: bool) -> Actor {
+        let is_present = !record.state.is_empty();
+        let valid = match is_fallback {
+            true => self.fallback_epoch(key, &record.state),
+            false => self.own_epoch(record, is_present, &Context::default()),
+        };
+        let epoch = valid.unwrap_or_else(|| self.fresh_epoch(&record.state, is_present));
+        self.actor(epoch)
+    }
+
+    fn own_epoch(&self, record: &Record, is_present: bool, cover: &Context) -> Option<Epoch> {
+        record.own_epoch.filter(|epoch| {
+            let actor = self.actor(*epoch);
+            let top = record.state.top(actor);
+            let is_known = cover.0.get(&actor).is_none_or(|seen| *seen <= top) && top < COUNTER_MAX;
+            let is_of_this_boot = epoch.boot == self.boot || planted(Bug::EpochSurvivesCrash);
+            is_present && is_known && is_of_this_boot
+        })
+    }
+
+    fn fallback_epoch(&self, key: &Key, state: &State) -> Option<Epoch> {
+        let (epoch, counter) = self.fallback.get(key)?;
+        (state.top(self.actor(epoch)) == counter).then_some(epoch)
     }
 
     fn add(&mut self, record: &mut Record, epoch: Epoch, mut payload: Payload) -> Dot {
@@ -173,7 +193,7 @@ mod tests {
     use crate::base::store::MemStore;
 
     fn payload(n: u128) -> Payload {
-        Payload { request: RequestId(n), value: None, expires_ms: None }
+        Payload { request: RequestId(n), value: None, expires_ms: None, kind: Default::default() }
     }
 
     fn minted(m: &mut Minting, record: &mut Record, present: bool) -> Epoch {

@@ -151,7 +151,15 @@ mod tests {
         let epoch = Epoch { boot: 3, number: 4 };
         let mut state = State::default();
         let dot = Dot { actor: Actor { incarnation: Incarnation(1), epoch }, counter: 1 };
-        state.add(dot, Payload { request: RequestId(9), value: Some(Bytes::from_static(b"value")), expires_ms: None });
+        state.add(
+            dot,
+            Payload {
+                request: RequestId(9),
+                value: Some(Bytes::from_static(b"value")),
+                expires_ms: None,
+                kind: Default::default(),
+            },
+        );
         Record { own_epoch: Some(epoch), state }
     }
 

@@ -224,6 +224,7 @@ fn put_of(value: &'static str, request: u128) -> Put {
         ttl_ms: None,
         request: RequestId(request),
         is_retry: false,
+        is_timed: false,
         r: 0,
         w: 0,
         timeout_ms: 0,

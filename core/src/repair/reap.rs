@@ -6,6 +6,8 @@
 //! - Each member says once of which of them it holds no other state (`reap/grant`). From then on it takes
 //!   nothing that was sent before the mark (`reap/stamps`).
 //!
+//! Of a map that lives, readers also drop the dead items and combine the tallies (`data/map/combine`).
+//!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
 //! takes those.
 
@@ -15,14 +17,19 @@ mod grant;
 mod round;
 mod stamps;
 
+use std::collections::BTreeSet;
+
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::causality::State;
+use crate::data::causality::{Actor, State};
+use crate::data::map::{self, Doubting};
 use crate::data::record::{Record, Stored};
 use crate::node::Node;
+use crate::shared::Shared;
+use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Message, Reap};
 use crate::shared::outbox::Hold;
 use backlog::Backlog;
@@ -46,6 +53,8 @@ pub(crate) struct Reaping {
     grants: stamps::Grants,
     /// What this node has said for its present mark; empty if it was not asked in this boot.
     granted: Vec<bool>,
+    /// The age of the backlog at which a member was last seen to block.
+    blocked_at: Time,
     tick_at: Time,
     offer_at: Time,
     keys_removed: u64,
@@ -61,11 +70,21 @@ impl Reaping {
             refusals: Default::default(),
             grants: Default::default(),
             granted: Vec::new(),
+            blocked_at: Time(0),
             tick_at: now,
             offer_at: now,
             keys_removed: 0,
             writers_dropped: 0,
         }
+    }
+
+    /// The clock of this node's doubts in the map `key`. One is old when all members have been reachable for
+    /// `reap_after_ms` since it was written. While the partition moves, the note of its first attempt may be on the way.
+    pub(crate) fn doubting(&self, shared: &Shared, key: &Key) -> Doubting {
+        let now = self.backlog.age;
+        let before = Time(now.0.saturating_sub(shared.settings.reap_after_ms));
+        let is_calm = self.blocked_at < before && shared.moving(shared.partition_of(key)).is_empty();
+        Doubting { now, old_before: if is_calm { before } else { Time(0) } }
     }
 }
 
@@ -101,6 +120,9 @@ impl Node {
             self.antientropy.trees.read_again(partition);
         }
         self.look_for_blockers();
+        if !self.reaping.blockers.is_empty() {
+            self.reaping.blocked_at = self.reaping.backlog.age;
+        }
         if self.may_offer() {
             self.offer(store)?;
         }
@@ -158,6 +180,12 @@ impl Node {
     /// What is to be offered of a key that is due, if anything.
     fn candidate(&mut self, store: &mut dyn Store, key: Key, stored: Stored) -> Result<Option<Candidate>, StoreError> {
         let (hash, state) = (stored.hash, stored.record()?.state);
+        if self.combines(&key) && (!self.is_still(&key) || self.settle_stored(store, &key)?) {
+            // The map waits again, for the notes that the move brings, or for repair to spread what has changed.
+            let local = self.load(store, &key)?;
+            self.reaping.backlog.note(&key.storage_key(), &local.record.state, local.hash);
+            return Ok(None);
+        }
         if !self.reaping.backlog.put_back(&key.storage_key(), &state)
             || !self.shared.is_primary(self.shared.partition_of(&key), self.shared.me())
         {
@@ -168,8 +196,24 @@ impl Node {
         }
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
         let expires_ms = deaths.filter(|dies_ms| *dies_ms <= self.shared.wall_ms()).max().unwrap_or(0);
+        let expires_ms = if self.combines(&key) { map::expired_by(&state, self.shared.wall_ms()) } else { expires_ms };
         let candidate = Candidate { key, hash, expires_ms };
         Ok(self.is_still(&candidate.key).then_some(candidate))
+    }
+
+    /// Whether `key` is a map with tallies of many writers. A leader writes a map as one value.
+    fn combines(&self, key: &Key) -> bool {
+        key.is_map() && self.shared.leader().is_none()
+    }
+
+    /// Settles the map that this node stores, with the notes that it has by now. Returns whether that changed it.
+    fn settle_stored(&mut self, store: &mut dyn Store, key: &Key) -> Result<bool, StoreError> {
+        let mut local = self.load(store, key)?;
+        let is_changed = !planted(Bug::GrantWithoutSettling) && self.settle(store, key, &mut local.record.state)?;
+        if is_changed {
+            self.save(store, key, local.hash, &local.record);
+        }
+        Ok(is_changed)
     }
 
     /// Reaps the keys that still have the state that all members have granted. It does no harm if this is late,
@@ -181,30 +225,42 @@ impl Node {
             let Some(stored) = self.stored(store, &key)?.filter(|stored| may_drop && stored.hash == hash) else {
                 continue;
             };
-            let Record { mut own_epoch, mut state } = stored.record()?;
-            let dead = self.reaping.backlog.dead_writers(&state, expires_ms);
-            if dead.len() == state.writers().count() {
+            let Record { mut own_epoch, state } = stored.record()?;
+            let next = self.reaped(&key, &state, expires_ms);
+            let staying: BTreeSet<Actor> = next.writers().map(|(writer, _)| writer).collect();
+            let dead: Vec<Actor> =
+                state.writers().map(|(writer, _)| writer).filter(|writer| !staying.contains(writer)).collect();
+            if next.is_empty() {
                 self.covered.forget(store, &key, &state)?;
                 self.reaping.keys_removed += 1;
             } else {
                 // Tombstones and expired values go now, and were never covered. Under a leader they never counted.
-                let gone = state.dots().filter(|(dot, _)| dead.contains(&dot.actor) && self.shared.leader().is_none());
-                self.covered.note(store, &key, gone, &State::default());
+                self.covered.note(store, &key, state.dots().filter(|_| self.shared.leader().is_none()), &next);
                 self.covered.keep_receipts(store, &key, &state, &dead)?;
                 self.reaping.writers_dropped += dead.len() as u64;
             }
-            for writer in dead {
-                state.forget(writer);
-                // The counters of the epoch would begin again, below the floors in the contexts of clients.
-                own_epoch.take_if(|epoch| {
-                    (self.shared.me(), *epoch) == (writer.incarnation, writer.epoch)
-                        && !planted(Bug::OwnEpochOutlivesReap)
-                });
+            if next.dots().any(|(dot, _)| !state.knows(dot)) {
+                self.shared.outbox.observe(Event::TalliesCombined);
             }
-            self.save(store, &key, hash, &Record { own_epoch, state });
+            // The counters of the epoch would begin again, below the tops in the contexts of clients.
+            own_epoch.take_if(|epoch| {
+                dead.contains(&Actor { incarnation: self.shared.me(), epoch: *epoch })
+                    && !planted(Bug::OwnEpochOutlivesReap)
+            });
+            self.save(store, &key, hash, &Record { own_epoch, state: next });
             self.reaping.backlog.was_reaped(hash);
             self.lead.forget(&key);
         }
         Ok(())
+    }
+
+    /// What remains of a granted state, in which all is dead that expires by `expires_ms`.
+    fn reaped(&self, key: &Key, state: &State, expires_ms: u64) -> State {
+        if self.combines(key) {
+            return map::reaped(state, expires_ms, self.shared.me());
+        }
+        let mut next = state.clone();
+        self.reaping.backlog.dead_writers(state, expires_ms).into_iter().for_each(|writer| next.forget(writer));
+        next
     }
 }

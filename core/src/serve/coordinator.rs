@@ -14,9 +14,10 @@ use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::data::causality::{Context, Payload};
+use crate::data::causality::{Context, Kind, Payload};
 use crate::data::minting::COUNTER_MAX;
 use crate::node::Node;
+use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::shared::effect::{Failure, Intent, Origin, Put, Reply, Request};
 use crate::shared::forwarded::encode_outcome;
@@ -108,7 +109,7 @@ impl Node {
             return Err(Failure::InvalidArgument("the key is empty; it needs at least one byte".to_owned()));
         }
         let bytes_max = u64::from(self.shared.settings.cluster.limits.key_bytes_max);
-        for (what, part) in [("the key", key.key()), ("the bucket", key.bucket())] {
+        for (what, part) in [("the key", key.key()), ("the bucket", &key.bucket_name())] {
             if part.len() as u64 > bytes_max {
                 return Err(Failure::TooLarge { what: what.to_owned(), bytes: part.len() as u64, bytes_max });
             }
@@ -121,8 +122,14 @@ impl Node {
         let limits = self.shared.settings.cluster.limits;
         let bytes = put.value.as_ref().map_or(0, |v| v.len() as u64);
         let bytes_max = u64::from(limits.value_bytes_max);
-        if bytes > bytes_max {
+        if bytes > bytes_max && put.intent != Intent::Update {
             return Err(Failure::TooLarge { what: "the value".to_owned(), bytes, bytes_max });
+        }
+        maps::check(&self.shared, put)?;
+        // A setting that comes with an upgrade must not stop all puts until the last node has it.
+        if put.is_timed && self.shared.member_without_maps().is_some() {
+            put.is_timed = false;
+            put.intent = if put.intent == Intent::CreateOnly { Intent::CreateOnly } else { Intent::OverwriteAll };
         }
         put.ttl_ms = Some(self.ttl_of(put)?);
         put.r = self.shared.quorum_of("r", put.r, self.shared.settings.cluster.read_quorum)?;
@@ -141,9 +148,11 @@ impl Node {
         Ok(context)
     }
 
-    /// The time to live of a put, with the cluster's default in place of none.
+    /// The time to live of a put, with the default of its bucket or the cluster in place of none.
     fn ttl_of(&self, put: &Put) -> Result<u64, Failure> {
-        let ttl_ms = put.ttl_ms.unwrap_or(self.shared.settings.default_ttl_ms);
+        let settings = &self.shared.settings;
+        let of_bucket = || settings.buckets.get(&put.key.bucket_name())?.default_ttl_ms;
+        let ttl_ms = put.ttl_ms.or_else(of_bucket).unwrap_or(settings.default_ttl_ms);
         if ttl_ms == 0 || put.value.is_none() {
             return Ok(0);
         }
@@ -166,9 +175,8 @@ impl Node {
 
     /// What a checked put writes if it is minted now.
     pub(crate) fn payload_of(&self, put: &Put) -> Payload {
-        let expires_ms =
-            put.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| self.shared.wall_ms().saturating_add(ttl_ms));
-        Payload { request: put.request, value: put.value.clone(), expires_ms }
+        let expires_ms = put.expires_ms(self.shared.wall_ms());
+        Payload { request: put.request, value: put.value.clone(), expires_ms, kind: Kind::Plain }
     }
 
     /// Refuses a context that covers writes which were never made. Anybody can compute the checksum

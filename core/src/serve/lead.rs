@@ -24,6 +24,7 @@ use crate::node::Node;
 use crate::placement::layout::Leader;
 use crate::shared::operation::Owner;
 
+mod answer;
 mod expiry;
 mod follow;
 mod hear;

@@ -14,9 +14,9 @@ use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::data::part::{cursor_at, key_in, read_states};
 use crate::data::tree::partition_range;
-use crate::data::winner;
+use crate::data::{map, winner};
 use crate::node::Node;
-use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed};
+use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed, Shown};
 use crate::shared::message::{Message, Move};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -140,10 +140,14 @@ impl Node {
     fn listed(&self, op: &ListOp) -> Listed {
         let whole = op.states.iter().take_while(|(key, _)| op.end.as_ref().is_none_or(|end| *key < end));
         let live = |(key, state): (&Bytes, &State)| {
-            let wall_ms = self.shared.wall_ms();
-            let values =
-                if self.shared.leader().is_some() { winner::live(state, wall_ms) } else { state.live(wall_ms) };
-            Some((Key::from_storage_key(key)?, values)).filter(|(_, values)| !values.is_empty())
+            let (key, wall_ms) = (Key::from_storage_key(key)?, self.shared.wall_ms());
+            let shown = match (key.is_map(), self.shared.leader().is_some()) {
+                (false, false) => Shown::Values(state.live(wall_ms)),
+                (false, true) => Shown::Values(winner::live(state, wall_ms)),
+                (true, false) => Shown::Entries(map::entries(state, wall_ms)),
+                (true, true) => Shown::Entries(map::led_entries(state, wall_ms)),
+            };
+            (!shown.is_empty()).then_some((key, shown))
         };
         let (_, next_partition) = partition_range(op.partition, self.shared.settings.cluster.partitions);
         let last = whole.clone().last().map_or(&op.list.from, |(key, _)| key);

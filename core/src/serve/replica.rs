@@ -4,6 +4,7 @@
 //!
 //! - A state that arrives is merged into the record. If it knows more of our own events than the
 //!   record does, our history of the key has a gap, and the record loses its epoch (`minting`).
+//! - A map is settled after each merge, even if that has brought only notes (`map/settle`).
 //! - Until this node has passed the rollback fence, it answers no reads and takes no handoffs. It
 //!   keeps all other states that it is sent.
 //!
@@ -17,7 +18,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
-use crate::data::causality::{Actor, Context, Payload, State};
+use crate::data::causality::{Actor, Context, Dot, Payload, State};
 use crate::data::record::{Encoded, Record, Stored, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
@@ -98,11 +99,21 @@ impl Node {
         if self.shared.leader().is_none() {
             self.covered.note(store, key, before, &record.state);
         }
-        if !is_changed && is_same_epoch {
+        let is_settled = self.settle(store, key, &mut record.state)?;
+        if !is_changed && !is_settled && is_same_epoch {
             return Ok(Local { record, hash, is_present });
         }
         let hash = self.save(store, key, hash, &record).hash;
         Ok(Local { record, hash, is_present: true })
+    }
+
+    /// Cancels the doubts of a map that are resolved, and returns whether there were any. The caller stores the state.
+    pub(crate) fn settle(&mut self, store: &mut dyn Store, key: &Key, state: &mut State) -> Result<bool, StoreError> {
+        let count = if key.is_map() { self.covered.settle(store, key, state)? } else { 0 };
+        if count > 0 {
+            self.shared.outbox.observe(Event::DoubtsSettled(count));
+        }
+        Ok(count > 0)
     }
 
     /// Mints a dot for `payload` on this primary's record, which the caller has read as `local`.
@@ -148,7 +159,10 @@ impl Node {
         state: &State,
         request: RequestId,
     ) -> Result<Vec<AppliedPut>, StoreError> {
-        let covered = self.covered.find_in(store, key, state, request)?;
+        let mut covered = self.covered.find_in(store, key, state, request)?;
+        if covered.is_none() && key.is_map() && self.shared.leader().is_none() {
+            covered = self.covered.find_in(store, key, state, request.inverted())?;
+        }
         let shown = applied::shown_in(state, request).filter(|_| self.shared.leader().is_none());
         Ok(shown.chain(covered).collect())
     }
@@ -210,13 +224,16 @@ impl Node {
             return Ok(Err(Refusal::IndexFull));
         }
         if is_recent {
-            for (_, payload) in incoming.dots() {
+            // The older items of a large map would crowd out all other requests.
+            let is_news = |dot: Dot| !replicate.key.is_map() || incoming.top(dot.actor) == dot.counter;
+            for (_, payload) in incoming.dots().filter(|(dot, _)| is_news(*dot)) {
                 self.minting.recent.insert(payload.request);
             }
         }
         // A note of a put that the state does not know proves nothing. It could even replace one
         // that proves something.
-        let applied: Vec<AppliedPut> = applied.into_iter().filter(|put| incoming.knows(put.dot)).collect();
+        let applied: Vec<AppliedPut> =
+            applied.into_iter().filter(|put| incoming.knows(put.dot) || planted(Bug::NoteWithoutItsDot)).collect();
         if self.shared.leader().is_some() {
             return self.keep_led(store, &replicate.key, &incoming, &applied).map(Ok);
         }

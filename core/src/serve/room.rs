@@ -111,8 +111,8 @@ impl Room {
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
     /// keep it have room. Nothing was written yet.
     pub(crate) fn check_put(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
-        let Some(value) = &put.value else { return Ok(()) };
-        self.admit(value.len())?;
+        let Some(bytes) = put.bytes_added() else { return Ok(()) };
+        self.admit(bytes)?;
         let now = shared.now();
         self.others.retain(|_, until| *until > now);
         if self.others.is_empty() {

@@ -4,18 +4,19 @@
 //! is not yet durable.
 
 mod admin;
+mod client;
 mod event;
 mod failure;
 
 use bytes::Bytes;
 
-use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
+use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process};
 use crate::base::store::Store;
 use crate::base::time::Time;
-use crate::data::causality::Payload;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
 use crate::shared::message::{Class, Envelope, Message};
-pub use admin::{BackupHold, Blocker, List, Listed, MoveStatus, ReapStatus};
+pub use admin::{BackupHold, Blocker, List, Listed, MoveStatus, ReapStatus, Shown};
+pub use client::{Achieved, Answerer, Get, Intent, Put, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
 
@@ -53,178 +54,6 @@ impl Input {
                 _ => None,
             },
             _ => None,
-        }
-    }
-}
-
-/// A client request. A quorum or timeout of 0 means the cluster's default.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Request {
-    /// Reads one key.
-    Get(Get),
-    /// Writes one value or tombstone.
-    Put(Put),
-}
-
-impl Request {
-    /// Whether this is a put that was sent before, with an unknown outcome.
-    pub fn is_retry(&self) -> bool {
-        matches!(self, Request::Put(put) if put.is_retry)
-    }
-
-    /// The timeout that the request asks for; 0 means the cluster's default.
-    pub(crate) fn timeout_ms(&self) -> u32 {
-        match self {
-            Request::Get(get) => get.timeout_ms,
-            Request::Put(put) => put.timeout_ms,
-        }
-    }
-}
-
-/// What a read promises.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ReadMode {
-    /// Nothing beyond its quorum.
-    #[default]
-    Eventual,
-    /// Never an older value than an earlier such read. It asks a majority of primaries, and repairs them
-    /// before it answers. A leader makes it linearizable.
-    Monotonic,
-    /// The newest value. Only a leader can promise that.
-    Linearizable,
-}
-
-impl ReadMode {
-    /// `Monotonic` or `Eventual`.
-    pub fn monotonic_if(is_monotonic: bool) -> ReadMode {
-        if is_monotonic { ReadMode::Monotonic } else { ReadMode::Eventual }
-    }
-}
-
-/// A read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Get {
-    /// The key.
-    pub key: Key,
-    /// What it promises.
-    pub mode: ReadMode,
-    /// How old the answer to an eventual read may be, in a cluster with a leader; 0 is no limit.
-    pub max_age_ms: u32,
-    /// Replicas that must answer.
-    pub r: u32,
-    /// Remaining time in milliseconds.
-    pub timeout_ms: u32,
-}
-
-/// What a put does with what is already there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Intent {
-    /// Replaces what the context covers.
-    WithContext,
-    /// Replaces nothing.
-    AddSibling,
-    /// Refused if a live value is seen. Replaces tombstones only. This is no consensus: two such
-    /// puts may both succeed.
-    CreateOnly,
-    /// Replaces all that R replicas show.
-    OverwriteAll,
-}
-
-/// A write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Put {
-    /// The key.
-    pub key: Key,
-    /// The value; `None` writes a tombstone.
-    pub value: Option<Bytes>,
-    /// How long the value lives, in milliseconds. `None` is the cluster's default, and 0 is for ever.
-    pub ttl_ms: Option<u64>,
-    /// The context token of an earlier answer; empty if the client has none.
-    pub context: Bytes,
-    /// What happens to the values that are there already.
-    pub intent: Intent,
-    /// The identity of this put, the same in all its retries.
-    pub request: RequestId,
-    /// Whether the same request was sent before and its outcome is unknown.
-    pub is_retry: bool,
-    /// Replicas to read, for the intents that read.
-    pub r: u32,
-    /// Replicas that must have the write on disk before the client gets its answer.
-    pub w: u32,
-    /// Remaining time in milliseconds.
-    pub timeout_ms: u32,
-}
-
-/// How many distinct nodes had taken part when the answer was decided.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Achieved {
-    /// Nodes that own the key.
-    pub primaries: u32,
-    /// Nodes that stood in for an owner.
-    pub fallbacks: u32,
-    /// Whether the primaries alone were enough. If not, R + W > N promises nothing. A put that
-    /// replaces what it finds also had to find it at enough primaries.
-    pub is_strict: bool,
-}
-
-/// Who answered, in a cluster with a leader.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answerer {
-    /// The name of the node.
-    pub node: String,
-    /// The newest term that it knew.
-    pub term: u64,
-    /// Whether it led that term.
-    pub is_leader: bool,
-    /// Whether nobody votes for leaders in this cluster.
-    pub is_unsafe: bool,
-    /// The answer misses nothing that was acknowledged longer ago than this, in milliseconds. `None`:
-    /// nobody knows.
-    pub age_ms: Option<u64>,
-}
-
-/// A successful answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
-    /// The answer to a get.
-    Get {
-        /// The live values, each with the put that wrote it.
-        siblings: Vec<Payload>,
-        /// A context token that covers all siblings; empty if the key was never written.
-        context: Bytes,
-        /// How many nodes took part.
-        achieved: Achieved,
-        /// Who answered; `None` in a leaderless cluster.
-        by: Option<Box<Answerer>>,
-    },
-    /// The answer to a put.
-    Put {
-        /// A context token that covers this write. It is empty if there are siblings that the
-        /// client has not seen, because a put with the token would replace them.
-        context: Bytes,
-        /// How many live siblings the coordinator holds.
-        siblings: u32,
-        /// How many nodes took part.
-        achieved: Achieved,
-        /// Whether an earlier attempt of this put had already been applied.
-        was_applied: bool,
-        /// Who answered; `None` in a leaderless cluster.
-        by: Option<Box<Answerer>>,
-    },
-}
-
-impl Reply {
-    /// How many nodes took part.
-    pub fn achieved(&self) -> Achieved {
-        match self {
-            Reply::Get { achieved, .. } | Reply::Put { achieved, .. } => *achieved,
-        }
-    }
-
-    /// Who answered; `None` in a leaderless cluster.
-    pub fn by(&mut self) -> &mut Option<Box<Answerer>> {
-        match self {
-            Reply::Get { by, .. } | Reply::Put { by, .. } => by,
         }
     }
 }

@@ -4,12 +4,15 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{Key, RequestId};
-use crate::data::causality::Payload;
+use crate::data::causality::{Kind, Payload};
+use crate::data::map::{Content, Entry};
 use crate::shared::effect::{Achieved, Answerer, Failure, Get, Intent, Put, ReadMode, Reply};
 
 const VERSION: u8 = 1;
 /// The first byte of a get, where a put has its version.
 const GET_VERSION: u8 = 2;
+/// The bit beside the intent which says that the last write wins. Older releases refuse it.
+const IS_TIMED: u8 = 0x80;
 
 fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     out.put_u32(bytes.len() as u32);
@@ -40,7 +43,7 @@ pub(crate) fn encode_put(put: &Put) -> Bytes {
     out.put_u8(u8::from(put.value.is_some()));
     put_bytes(&mut out, put.value.as_deref().unwrap_or_default());
     put_bytes(&mut out, &put.context);
-    out.put_u8(put.intent as u8);
+    out.put_u8(put.intent as u8 | if put.is_timed { IS_TIMED } else { 0 });
     out.put_u128(put.request.0);
     out.put_u8(u8::from(put.is_retry));
     out.put_u32(put.r);
@@ -60,16 +63,18 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
     }
     let key = Key::new(r.bytes()?, r.bytes()?);
     let has_value = r.u8()? == 1;
-    let value = r.bytes()?;
+    let (value, context, intent) = (r.bytes()?, r.bytes()?, r.u8()?);
     let put = Put {
         key,
         value: has_value.then_some(value),
-        context: r.bytes()?,
-        intent: match r.u8()? {
+        context,
+        is_timed: intent & IS_TIMED != 0,
+        intent: match intent & !IS_TIMED {
             0 => Intent::WithContext,
             1 => Intent::AddSibling,
             2 => Intent::CreateOnly,
             3 => Intent::OverwriteAll,
+            4 => Intent::Update,
             _ => return Err(Malformed("unknown intent")),
         },
         request: RequestId(r.u128()?),
@@ -117,6 +122,15 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
             }
             put_answerer(&mut out, by.as_deref());
         }
+        Ok(Reply::Map { entries, achieved, was_applied, by }) => {
+            counts(18, [entries.len() as u64, achieved.primaries.into(), achieved.fallbacks.into()], *was_applied, "");
+            out.put_u8(u8::from(achieved.is_strict));
+            entries.iter().for_each(|entry| put_entry(&mut out, entry));
+            put_answerer(&mut out, by.as_deref());
+        }
+        Err(Failure::TooManyNames { names, names_max }) => {
+            counts(17, [(*names).into(), (*names_max).into(), 0], false, "")
+        }
         Err(Failure::QuorumNotReached { needed, primaries, fallbacks, maybe_applied }) => {
             counts(1, [u64::from(*needed), u64::from(*primaries), u64::from(*fallbacks)], *maybe_applied, "");
         }
@@ -147,6 +161,22 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
         }
     }
     out.freeze()
+}
+
+fn put_entry(out: &mut BytesMut, Entry { name, content, expires_ms }: &Entry) {
+    put_bytes(out, name);
+    out.put_u64(expires_ms.unwrap_or(0));
+    out.put_u8(u8::from(matches!(content, Content::Count(_))));
+    match content {
+        Content::Value(value) => put_bytes(out, value),
+        Content::Count(count) => out.put_i64(*count),
+    }
+}
+
+fn read_entry(r: &mut Reader) -> Result<Entry, Malformed> {
+    let (name, expires_ms) = (r.bytes()?, Some(r.u64()?).filter(|at| *at > 0));
+    let content = if r.flag()? { Content::Count(r.u64()?.cast_signed()) } else { Content::Value(r.bytes()?) };
+    Ok(Entry { name, content, expires_ms })
 }
 
 fn put_answerer(out: &mut BytesMut, by: Option<&Answerer>) {
@@ -212,12 +242,19 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
                     request: RequestId(r.u128()?),
                     value: Some(r.bytes()?),
                     expires_ms: (z > 0).then_some(z),
+                    kind: Kind::Plain,
                 });
             }
             let by = read_answerer(&mut r)?;
             return Ok(Ok(Reply::Get { siblings, context, achieved, by }));
         }
         16 => return Ok(Err(Failure::TooOld { age_ms: flag.then_some(x), max_age_ms: b })),
+        17 => Failure::TooManyNames { names: a, names_max: b },
+        18 => {
+            let achieved = Achieved { primaries: b, fallbacks: c, is_strict: r.flag()? };
+            let entries = (0..a).map(|_| read_entry(&mut r)).collect::<Result<_, _>>()?;
+            return Ok(Ok(Reply::Map { entries, achieved, was_applied: flag, by: read_answerer(&mut r)? }));
+        }
         _ => return Err(Malformed("unknown outcome")),
     };
     Ok(Err(if flag { failure.in_doubt() } else { failure }))

@@ -4,7 +4,7 @@ use super::Shared;
 use crate::base::config::Mode;
 use crate::base::id::{ClusterId, Incarnation};
 use crate::base::planted::{Bug, planted};
-use crate::placement::chain::LEVEL;
+use crate::placement::chain::{LEVEL, REAP_LEVEL};
 use crate::placement::layout::{Layout, Leader};
 
 impl Shared {
@@ -53,6 +53,14 @@ impl Shared {
 
     /// Whether the last handshake of a peer said that it neither reaps nor reads values that expire.
     pub(crate) fn runs_old_release(&self, peer: Incarnation) -> bool {
-        self.peers.level(peer).is_some_and(|level| level < LEVEL)
+        let least = if planted(Bug::OldReleaseBelowFour) { LEVEL } else { REAP_LEVEL };
+        self.peers.level(peer).is_some_and(|level| level < least)
+    }
+
+    /// The name of a member whose last handshake said that it reads neither maps nor values with a time.
+    pub(crate) fn member_without_maps(&self) -> Option<&str> {
+        let mut members = self.layout.iter().flat_map(|layout| &layout.members);
+        let old = members.find(|member| self.peers.level(member.incarnation).is_some_and(|level| level < LEVEL));
+        old.map(|member| member.name.as_str())
     }
 }

@@ -31,6 +31,7 @@ use crate::base::settings::Settings;
 use crate::base::store::{Pair, Space, Store, StoreError, after};
 use crate::base::time::Time;
 use crate::data::causality::{Dot, Payload, State};
+use crate::data::map;
 use crate::data::tree::PrefixRange;
 
 /// The cursors of earlier releases begin with `put/`. Each side takes the other's for the beginning.
@@ -130,6 +131,18 @@ impl Covered {
         for (dot, payload) in before.into_iter().filter(|(dot, _)| !after.shows(*dot)) {
             self.keep(store, key, &AppliedPut::new(dot, payload));
         }
+    }
+
+    /// Covers the doubts of a map whose first attempt `state` shows, or has covered as far as this node remembers.
+    /// Returns how many they were. It must be in the commit that stores `state`.
+    pub(crate) fn settle(&mut self, store: &mut dyn Store, key: &Key, state: &mut State) -> Result<u32, StoreError> {
+        let mut noted = Vec::new();
+        for request in map::doubted(state) {
+            noted.extend(self.find_in(store, key, state, request)?.map(|_| request));
+        }
+        let gone = map::settle(state, &noted);
+        self.note(store, key, gone.iter().map(|(dot, payload)| (*dot, payload)), state);
+        Ok(gone.len() as u32)
     }
 
     /// Notes one put.

@@ -1,9 +1,10 @@
 //! What lives of a state at a time of the wall clock. A *dead writer* is an actor of which no value lives: it
-//! has only a floor, tombstones and expired values.
+//! has only covered events, tombstones and expired values.
 //!
 //! Invariant: an expired value is never dropped alone. Its record may be all that covers an older value.
 
 use super::{Actor, Context, Payload, State};
+use crate::base::planted::{Bug, planted};
 
 impl Payload {
     /// Whether this is a value that has expired at `wall_ms`.
@@ -24,7 +25,8 @@ impl Payload {
 
 impl State {
     /// The siblings that live at `wall_ms`. Dots with the same request id and the same value are one sibling,
-    /// because a retry may have written the value twice. The later expiry counts then.
+    /// because a retry may have written the value twice. The later expiry counts then. Of the values
+    /// that have a time, only the newest shows. The others always do, because their writers were promised siblings.
     pub fn live(&self, wall_ms: u64) -> Vec<Payload> {
         self.siblings(wall_ms).into_iter().cloned().collect()
     }
@@ -36,12 +38,16 @@ impl State {
 
     fn siblings(&self, wall_ms: u64) -> Vec<&Payload> {
         let mut live: Vec<&Payload> = self.dots().map(|(_, p)| p).filter(|p| p.lives(wall_ms)).collect();
+        // Dots come in their order, so the later one wins a tie.
+        if let Some(newest) = live.iter().copied().filter(|p| p.time().is_some()).max_by_key(|p| p.time()) {
+            live.retain(|p| std::ptr::eq(*p, newest) || (p.time().is_none() && !planted(Bug::TimedHidesPlain)));
+        }
         live.sort_unstable_by_key(|&p| (p.request, &p.value, u64::MAX - p.lives_until()));
         live.dedup_by(|a, b| (a.request, &a.value) == (b.request, &b.value));
         live
     }
 
-    /// The context that covers what has expired at `wall_ms`. A floor cannot pass a value that lives, so it
+    /// The context that covers what has expired at `wall_ms`. A context cannot pass a value that lives, so it
     /// leaves out what the same actor wrote after one.
     pub(crate) fn expired(&self, wall_ms: u64) -> Context {
         let tops = self.actors.iter().filter_map(|(actor, entry)| {
@@ -64,4 +70,11 @@ impl State {
     pub(crate) fn forget(&mut self, writer: Actor) {
         self.actors.remove(&writer);
     }
+}
+
+/// The time for a value that replaces those `found`. By the clock alone, a value that had lost against one of them
+/// could beat their successor.
+pub(crate) fn next_time<'a>(found: impl Iterator<Item = &'a Payload>, wall_ms: u64) -> u64 {
+    let latest = found.filter_map(Payload::time).max().filter(|_| !planted(Bug::TimeOnlyFromClock));
+    latest.map_or(wall_ms, |time| time.saturating_add(1).max(wall_ms))
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
-use crate::base::id::Key;
+use crate::base::id::{Key, RequestId};
 
 /// One step of a history over three replicas of one key.
 #[derive(Clone, Debug)]
@@ -85,7 +85,7 @@ fn put(w: &mut World, at: usize, client: usize, blind: bool, tombstone: bool) {
     state.cover(&context);
     let dot = Dot { actor, counter: state.top(actor) + 1 };
     let value = (!tombstone).then(|| Bytes::from(event.to_string()));
-    state.add(dot, Payload { request: RequestId(event), value, expires_ms: None });
+    state.add(dot, Payload { request: RequestId(event), value, expires_ms: None, kind: Default::default() });
     w.oracle.known[at].insert(event);
     w.oracle.known[at].extend(seen.iter().copied());
     w.oracle.covers.push(seen);
@@ -153,7 +153,12 @@ fn a_token_belongs_to_its_cluster_bucket_and_key() {
 #[test]
 fn dots_of_one_request_and_value_show_as_one_sibling() {
     let mut state = State::default();
-    let payload = Payload { request: RequestId(5), value: Some(Bytes::from_static(b"v")), expires_ms: None };
+    let payload = Payload {
+        request: RequestId(5),
+        value: Some(Bytes::from_static(b"v")),
+        expires_ms: None,
+        kind: Default::default(),
+    };
     for incarnation in [1, 2] {
         let actor = Actor { incarnation: Incarnation(incarnation), epoch: Epoch { boot: 1, number: 1 } };
         state.add(Dot { actor, counter: 1 }, payload.clone());
@@ -166,8 +171,14 @@ fn dots_of_one_request_and_value_show_as_one_sibling() {
 fn two_payloads_under_one_dot_are_both_kept_and_counted() {
     let actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: 1, number: 1 } };
     let (mut a, mut b) = (State::default(), State::default());
-    a.add(Dot { actor, counter: 1 }, Payload { request: RequestId(1), value: None, expires_ms: None });
-    b.add(Dot { actor, counter: 1 }, Payload { request: RequestId(2), value: None, expires_ms: None });
+    a.add(
+        Dot { actor, counter: 1 },
+        Payload { request: RequestId(1), value: None, expires_ms: None, kind: Default::default() },
+    );
+    b.add(
+        Dot { actor, counter: 1 },
+        Payload { request: RequestId(2), value: None, expires_ms: None, kind: Default::default() },
+    );
     a.merge(&b);
     assert_eq!((a.dots().count(), a.corrupt_dots()), (2, 1));
 }
@@ -177,7 +188,10 @@ fn a_value_that_was_written_twice_lives_until_the_later_expiry() {
     let mut state = State::default();
     for (node, expires_ms) in [(1, Some(10)), (2, Some(20))] {
         let actor = Actor { incarnation: Incarnation(node), epoch: Epoch { boot: 1, number: 1 } };
-        state.add(Dot { actor, counter: 1 }, Payload { request: RequestId(1), value: Some(Bytes::new()), expires_ms });
+        state.add(
+            Dot { actor, counter: 1 },
+            Payload { request: RequestId(1), value: Some(Bytes::new()), expires_ms, kind: Default::default() },
+        );
     }
     assert_eq!(State::decode(state.encode()).as_ref(), Ok(&state));
     assert_eq!([0, 19, 20].map(|wall_ms| state.live_count(wall_ms)), [1, 1, 0]);

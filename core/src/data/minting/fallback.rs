@@ -30,7 +30,7 @@ impl FallbackEpochs {
     }
 
     /// Remembers that `counter` was minted in `epoch`. This makes `key` the newest.
-    pub(super) fn set(&mut self, key: &Key, epoch: Epoch, counter: u64) {
+    pub(crate) fn set(&mut self, key: &Key, epoch: Epoch, counter: u64) {
         self.uses += 1;
         self.insert(key, epoch, counter, (true, self.uses));
         if self.of.len() > KEYS_MAX
@@ -44,6 +44,13 @@ impl FallbackEpochs {
     pub(crate) fn hand_over(&mut self, key: &Key) {
         if let Some((epoch, counter, (true, used))) = self.of.get(key).copied() {
             self.insert(key, epoch, counter, (false, used));
+        }
+    }
+
+    /// Ends the epoch of `key`.
+    pub(crate) fn end(&mut self, key: &Key) {
+        if let Some((_, _, rank)) = self.of.remove(key) {
+            self.by_rank.remove(&rank);
         }
     }
 

@@ -211,7 +211,10 @@ impl Owner {
         for n in keys {
             let mut state = State::default();
             let dot = Dot { actor: Actor { incarnation: me, epoch: Epoch { boot: 1, number: 1 } }, counter: 1 };
-            state.add(dot, Payload { request: RequestId(n.into()), value: None, expires_ms: None });
+            state.add(
+                dot,
+                Payload { request: RequestId(n.into()), value: None, expires_ms: None, kind: Default::default() },
+            );
             owner.merge(&Key::new("b", n.to_be_bytes().to_vec()), &state);
         }
         owner

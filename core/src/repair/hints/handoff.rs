@@ -124,7 +124,8 @@ impl Hints {
             awaited.truncate(1);
         }
         // The target may never have seen these puts, and the hint no longer shows them.
-        let applied = applied::encode(&covered.puts_of(store, &key)?);
+        let notes = if planted(Bug::HandoffWithoutNotes) { Vec::new() } else { covered.puts_of(store, &key)? };
+        let applied = applied::encode(&notes);
         let purpose = Purpose::Handoff;
         let replicate = Replicate { op, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for heir in &awaited {

@@ -49,8 +49,12 @@ impl Holder {
     /// Keeps a write of `bytes` bytes for `target`. Every `write` is another event.
     fn keep(&mut self, target: Incarnation, key: u64, write: u64, bytes: usize) -> Result<(), Refusal> {
         let actor = Actor { incarnation: ME, epoch: Epoch { boot: 1, number: key } };
-        let payload =
-            Payload { request: RequestId(write.into()), value: Some(Bytes::from(vec![0; bytes])), expires_ms: None };
+        let payload = Payload {
+            request: RequestId(write.into()),
+            value: Some(Bytes::from(vec![0; bytes])),
+            expires_ms: None,
+            kind: Default::default(),
+        };
         let mut state = State::default();
         state.add(Dot { actor, counter: write }, payload);
         let key = Key::new("b", key.to_be_bytes().to_vec());

@@ -11,13 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::base::config::Mode;
-use crate::base::id::PartitionId;
+use crate::base::id::{Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::recent::Recent;
 use crate::base::settings::Settings;
 use crate::base::time::Time;
 use crate::base::timers::Timers;
 use crate::data::causality::{Actor, State};
+use crate::data::map;
 use crate::data::record::Record;
 use crate::data::winner::winner;
 
@@ -45,7 +46,8 @@ pub(crate) struct Backlog {
     missed: BTreeMap<PartitionId, u64>,
     /// The hashes of the states that were reaped lately.
     reaped: Recent<u64>,
-    age: Time,
+    /// How long this boot has run, without the jumps of the clock.
+    pub(super) age: Time,
     looked_at: Time,
     wall_ms: u64,
     read_again_at: Time,
@@ -85,7 +87,9 @@ impl Backlog {
     /// The record at `place` has a new state.
     pub(crate) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
         self.remove(place);
-        if let Some(ripe_ms) = self.ripe_at(state) {
+        // Notes that a move brings later may resolve a doubt, so each one gets another look.
+        let is_doubted = Key::is_map_at(place) && !map::doubted(state).is_empty();
+        if let Some(ripe_ms) = if is_doubted { Some(0) } else { self.ripe_at(place, state) } {
             // A state that another reader gives back has waited before.
             let wait_ms = if self.reaped.contains(hash) { self.again_ms() } else { self.wait_ms(position(place)) };
             self.insert(position(place), ripe_ms, wait_ms);
@@ -121,7 +125,7 @@ impl Backlog {
 
     /// Keeps a key that was due, in case its round fails. Returns whether it has something to drop.
     pub(super) fn put_back(&mut self, place: &[u8], state: &State) -> bool {
-        let Some(ripe_ms) = self.ripe_at(state) else { return false };
+        let Some(ripe_ms) = self.ripe_at(place, state) else { return false };
         self.insert(position(place), ripe_ms, self.again_ms());
         ripe_ms <= self.wall_ms
     }
@@ -163,7 +167,10 @@ impl Backlog {
 
     /// From when on a state is worth a round, by the wall clock: when nothing lives, when many writers are dead,
     /// or when a writer has died that takes values with it.
-    fn ripe_at(&self, state: &State) -> Option<u64> {
+    fn ripe_at(&self, place: &[u8], state: &State) -> Option<u64> {
+        if Key::is_map_at(place) && !self.is_led() && !state.is_empty() {
+            return map::ripe_at(state, self.settings.dead_writers_max);
+        }
         let (mut dead, mut next) = (0, None);
         for (_, dies_ms) in self.deaths(state) {
             match dies_ms {

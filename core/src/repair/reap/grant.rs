@@ -72,13 +72,16 @@ impl Node {
         Ok(self.reaping.granted.clone())
     }
 
-    fn judge_keys(&mut self, store: &dyn Store, mark: Mark, keys: &[Candidate]) -> Result<Vec<bool>, StoreError> {
+    fn judge_keys(&mut self, store: &mut dyn Store, mark: Mark, keys: &[Candidate]) -> Result<Vec<bool>, StoreError> {
         if !self.may_grant(mark) {
             return Ok(Vec::new());
         }
         let (busy, mut granted) = (self.busy(), Vec::with_capacity(keys.len()));
         for candidate in keys {
             let (key, partition) = (&candidate.key, self.shared.partition_of(&candidate.key));
+            if self.combines(key) {
+                self.settle_stored(store, key)?;
+            }
             let differs = self.differs(store, candidate)?;
             if differs {
                 self.antientropy.mark_dirty(partition);
@@ -89,9 +92,24 @@ impl Node {
             if is_granted {
                 self.reaping.grants.note(key, mark);
             }
+            if is_granted && self.combines(key) {
+                self.end_epochs(store, key)?;
+            }
             granted.push(is_granted);
         }
         Ok(granted)
+    }
+
+    /// Ends this node's tallies in a map that it grants. If it continued one that was combined, that would count twice.
+    fn end_epochs(&mut self, store: &mut dyn Store, key: &Key) -> Result<(), StoreError> {
+        if !planted(Bug::GrantKeepsFallbackEpoch) {
+            self.minting.fallback.end(key);
+        }
+        let mut local = self.load(store, key)?;
+        if local.record.own_epoch.take().is_some() && !planted(Bug::GrantKeepsEpoch) {
+            self.save(store, key, local.hash, &local.record);
+        }
+        Ok(())
     }
 
     /// Whether this node may grant any key for the mark.

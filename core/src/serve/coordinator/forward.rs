@@ -24,7 +24,7 @@ use crate::base::time::Time;
 use crate::node::Node;
 use crate::serve::lead::{Task, What};
 use crate::serve::quorum::Quorum;
-use crate::shared::effect::{Event, Failure, Origin, Put};
+use crate::shared::effect::{Event, Failure, Origin, Put, Reply};
 use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, decode_get, encode_get, encode_put};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
@@ -185,6 +185,13 @@ impl Node {
             }
             return self.park(*task);
         }
+        let outcome = outcome.map(|reply| match reply {
+            // A leader of an older release takes a map for a key without a value. No map exists yet then.
+            Reply::Get { achieved, by, .. } if forward.key.is_map() => {
+                Reply::Map { entries: Vec::new(), achieved, was_applied: false, by }
+            }
+            reply => reply,
+        });
         self.respond(forward.origin, Hold::Now, outcome);
     }
 

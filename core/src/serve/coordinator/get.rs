@@ -29,6 +29,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Evidence};
 use crate::data::causality::State;
+use crate::data::map;
 use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
@@ -414,14 +415,21 @@ impl Node {
     }
 
     fn answer(&mut self, token: u64, hold: Hold, key: &Key, fold: &State, achieved: Achieved) {
+        let wall_ms = self.shared.wall_ms();
+        if key.is_map() {
+            let reply = Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
+            return self.respond(Origin::Client(token), hold, Ok(reply));
+        }
+        let mut siblings = fold.live(wall_ms);
+        let hides =
+            || self.shared.settings.buckets.get(key.bucket()).is_some_and(|b| b.conflicts != Default::default());
+        if planted(Bug::ReadGoesBySetting) && !hides() {
+            siblings = fold.dots().map(|(_, payload)| payload.clone()).filter(|p| p.lives(wall_ms)).collect();
+        }
         let context = fold.context();
         let context =
             if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.shared.cluster_id(), key) };
-        self.respond(
-            Origin::Client(token),
-            hold,
-            Ok(Reply::Get { siblings: fold.live(self.shared.wall_ms()), context, achieved, by: None }),
-        );
+        self.respond(Origin::Client(token), hold, Ok(Reply::Get { siblings, context, achieved, by: None }));
     }
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {

@@ -6,8 +6,8 @@
 //! keep what they took.
 //!
 //! - A put with a context, or one that adds a sibling, is written at once. `CreateOnly`,
-//!   `OverwriteAll` and retries first read R replicas. So does a put whose context names many
-//!   writers that are unknown here, or any if the record has very many.
+//!   `OverwriteAll`, updates, retries and puts whose last write wins first read R replicas. So does
+//!   a put whose context names many writers that are unknown here, or any if the record has very many.
 //! - A delete without a context would delete nothing. It reads too, and is refused if the key has a value.
 //! - A retry asks these replicas for its request id. If one has applied it, the coordinator writes
 //!   nothing new. It replicates the merged state instead, and answers `was_applied`. If the id
@@ -27,8 +27,11 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
-use crate::data::causality::{Actor, Context, State};
+use crate::data::causality::{Actor, Context, Kind, State, next_time};
+use crate::data::map;
+use crate::data::record::Record;
 use crate::node::Node;
+use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::Local;
 use crate::shared::effect::{Event, Failure, Intent, Origin, Put};
@@ -109,9 +112,7 @@ impl Node {
         // value could come back after it was covered.
         let is_known = self.minting.recent.contains(start.put.request);
         start.put.is_retry |= is_known;
-        let reads = start.put.is_retry
-            || start.is_blind_delete()
-            || matches!(start.put.intent, Intent::CreateOnly | Intent::OverwriteAll);
+        let reads = start.put.is_retry || start.is_blind_delete() || start.put.replaces_what_it_finds();
         if reads && !(is_known && start.role == Role::Primary) {
             return self.fetch_for_put(store, start);
         }
@@ -237,6 +238,7 @@ impl Node {
         let wall_ms = self.shared.wall_ms();
         let (live, live_seen) = (local.record.state.live_count(wall_ms) as u32, seen.live_count(wall_ms) as u32);
         match start.put.intent {
+            Intent::Update => return self.put_update(store, start, seen, local),
             Intent::WithContext => {}
             Intent::AddSibling => start.context = Context::default(),
             Intent::CreateOnly if live.max(live_seen) > 0 => {
@@ -245,6 +247,11 @@ impl Node {
                 return Ok(());
             }
             Intent::CreateOnly | Intent::OverwriteAll => start.context = seen.context(),
+        }
+        // What has arrived here since the read goes too, or the concurrent puts of a busy key would fill the cap.
+        let found = [seen, &local.record.state];
+        if start.put.is_timed && !planted(Bug::PutDoesNotRead) {
+            found.iter().for_each(|state| start.context.join(&state.context()));
         }
         // Values that nobody sees any more must not fill the cap.
         start.context.join(&local.record.state.expired(wall_ms));
@@ -256,7 +263,11 @@ impl Node {
             self.respond(start.origin, Hold::Batch, Err(Failure::TooManySiblings { siblings, siblings_max }));
             return Ok(());
         }
-        let payload = self.payload_of(&start.put);
+        let mut payload = self.payload_of(&start.put);
+        if start.put.is_timed {
+            let replaced = found.into_iter().flat_map(State::dots).filter(|(dot, _)| start.context.covers(*dot));
+            payload.kind = Kind::Timed(next_time(replaced.map(|(_, payload)| payload), wall_ms));
+        }
         if start.role == Role::Primary {
             let local = self.merge_data(store, &key, local, seen)?;
             let (state, encoded) = self.mint_data(store, &key, local, &start.context, payload);
@@ -269,6 +280,56 @@ impl Node {
         let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
         self.covered.note(store, &key, before, &record.state);
         let encoded = record.state.encode();
+        self.replicate(store, start, &record.state, encoded, None)
+    }
+
+    /// Writes the update of a map and replicates it. The arguments are those of [`Node::put_minted`].
+    fn put_update(
+        &mut self,
+        store: &mut dyn Store,
+        start: PutStart,
+        seen: &State,
+        mut local: Local,
+    ) -> Result<(), StoreError> {
+        let (key, is_fallback) = (start.put.key.clone(), start.role == Role::Fallback);
+        if is_fallback {
+            let before = local.record.state.payloads();
+            local.record.state.merge(seen);
+            let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
+            self.covered.note(store, &key, before, &local.record.state);
+            self.settle(store, &key, &mut local.record.state)?;
+        } else {
+            local = self.merge_data(store, &key, local, seen)?;
+        }
+        let actor = self.minting.actor_for(&key, &local.record, is_fallback);
+        let author = maps::author(&self.shared, &start.put, actor, self.reaping.doubting(&self.shared, &key));
+        let limits = &self.shared.settings.cluster.limits;
+        let applied = maps::update_of(&start.put).and_then(|update| {
+            map::apply(&local.record.state, &update, author, limits).map_err(|refusal| maps::failure(refusal, limits))
+        });
+        let applied = match applied {
+            Ok(applied) => applied,
+            Err(failure) => {
+                let failure = if start.put.is_retry { failure.in_doubt() } else { failure };
+                self.respond(start.origin, Hold::Batch, Err(failure));
+                return Ok(());
+            }
+        };
+        let events = [
+            (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
+            (applied.has_added_doubts, Event::DoubtAdded),
+            (applied.has_lacked_room, Event::DoubtsFull),
+        ];
+        events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| self.shared.outbox.observe(event));
+        self.minting.recent.insert(start.put.request);
+        let record = Record { own_epoch: Some(actor.epoch), state: applied.state };
+        self.covered.note(store, &key, local.record.state.dots(), &record.state);
+        let encoded = if is_fallback {
+            self.minting.fallback.set(&key, actor.epoch, record.state.top(actor));
+            record.state.encode()
+        } else {
+            self.save(store, &key, local.hash, &record).state
+        };
         self.replicate(store, start, &record.state, encoded, None)
     }
 }

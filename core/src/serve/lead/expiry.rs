@@ -4,18 +4,21 @@
 //! Otherwise the slower clock of the next leader would show it again.
 
 use super::{Task, What};
-use crate::base::id::{Key, RequestId};
+use crate::base::id::Key;
 use crate::base::store::{Store, StoreError};
-use crate::data::causality::{Payload, State};
+use crate::data::causality::{Kind, Payload, State};
+use crate::data::map::whole;
 use crate::data::winner::winner;
 use crate::node::Node;
 use crate::shared::effect::Origin;
 
 impl Node {
-    /// The tombstone that must cover the winner of `state`, if that has expired.
+    /// The tombstone that must cover the winner of `state`, if that has expired. For a map, it is what remains.
     pub(crate) fn tombstone_for(&self, state: &State) -> Option<Payload> {
         let (_, expired) = winner(state).filter(|(_, payload)| payload.is_expired(self.shared.wall_ms()))?;
-        Some(Payload { request: RequestId(!expired.request.0), value: None, expires_ms: None })
+        let request = expired.request.inverted();
+        let remains = whole::buried(expired, request, self.shared.wall_ms());
+        Some(remains.unwrap_or(Payload { request, value: None, expires_ms: None, kind: Kind::Plain }))
     }
 
     /// If this node leads, it reads a key whose value has expired, and so writes the tombstone.

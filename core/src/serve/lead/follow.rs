@@ -9,16 +9,16 @@
 //! Invariant: a parked request is answered by its deadline. If too few nodes can be reached to have a
 //! leader, it is refused sooner.
 
+use super::answer;
 use super::request::{Task, What};
 use super::version::{self, Expected};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::data::winner::live;
 use crate::node::Node;
 use crate::placement::layout::Leader;
-use crate::shared::effect::{Achieved, Answerer, Failure, Get, Origin, Put, ReadMode, Reply};
+use crate::shared::effect::{Achieved, Answerer, Failure, Get, Origin, Put, ReadMode};
 use crate::shared::outbox::Hold;
 
 /// How long a parked request waits until it is tried again.
@@ -47,11 +47,11 @@ impl Node {
             self.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
-        let siblings = live(&self.load(store, &get.key)?.record.state, self.shared.wall_ms());
-        let context = version::token_of(&siblings, self.shared.cluster_id(), &get.key);
+        let state = self.load(store, &get.key)?.record.state;
         let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false };
-        let by = self.signature(age_ms);
-        self.respond(origin, Hold::Batch, Ok(Reply::Get { siblings, context, achieved, by }));
+        let mut reply = answer::shown(&get.key, &state, self.shared.wall_ms(), self.shared.cluster_id(), achieved);
+        *reply.by() = self.signature(age_ms);
+        self.respond(origin, Hold::Batch, Ok(reply));
         Ok(())
     }
 

@@ -14,8 +14,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::answer;
 use super::request::{Task, What};
-use super::version::{self, Expected, refusal};
+use super::version::{Expected, refusal};
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -24,10 +25,11 @@ use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
 use crate::data::causality::{Payload, State};
 use crate::data::minting::term_of;
 use crate::data::record::state_hash;
-use crate::data::winner::{live, winner};
+use crate::data::winner::winner;
 use crate::node::Node;
+use crate::serve::maps;
 use crate::serve::replica::Local;
-use crate::shared::effect::{Achieved, Event, Failure, Origin, Put, Reply};
+use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -319,16 +321,18 @@ impl Node {
     }
 
     fn write_new(&mut self, store: &mut dyn Store, task: Task, local: Local) -> Result<(), StoreError> {
-        if let What::Put(put, _) = &task.what {
-            if local.record.state.is_empty()
-                && let Err(failure) = self.room.index.check_new(&self.shared, put)
-            {
-                let failure = if put.is_retry { failure.in_doubt() } else { failure };
-                self.respond(task.origin, Hold::Now, Err(failure));
+        let What::Put(put, _) = &task.what else { return Ok(()) };
+        let room = if local.record.state.is_empty() { self.room.index.check_new(&self.shared, put) } else { Ok(()) };
+        let payload = room.and_then(|()| match put.intent {
+            Intent::Update => maps::led_payload(&self.shared, put, &local.record.state),
+            _ => Ok(self.payload_of(put)),
+        });
+        match payload {
+            Ok(payload) => self.replace_winner(store, task, local, payload, Answer::Written { was_applied: false }),
+            Err(failure) => {
+                self.respond(task.origin, Hold::Now, Err(if put.is_retry { failure.in_doubt() } else { failure }));
                 return self.next_task(store, &task.key);
             }
-            let payload = self.payload_of(put);
-            self.replace_winner(store, task, local, payload, Answer::Written { was_applied: false });
         }
         Ok(())
     }
@@ -395,18 +399,8 @@ impl Node {
         let achieved = Achieved { primaries: holders as u32, fallbacks: 0, is_strict: true };
         let outcome = match answer {
             // A value that had not expired at the decision has no tombstone, so it is still shown.
-            Answer::Shown { wall_ms } => {
-                let siblings = live(state, wall_ms);
-                let context = version::token_of(&siblings, cluster, &task.key);
-                Ok(Reply::Get { siblings, context, achieved, by: None })
-            }
-            // The token of a put names that put, also if its value was replaced before a retry. The client has
-            // not seen the newer one.
-            Answer::Written { was_applied } => {
-                let context = version::to_token(task.what.value(), cluster, &task.key);
-                let siblings = u32::from(task.what.value().is_some());
-                Ok(Reply::Put { context, siblings, achieved, was_applied, by: None })
-            }
+            Answer::Shown { wall_ms } => Ok(answer::shown(&task.key, state, wall_ms, cluster, achieved)),
+            Answer::Written { was_applied } => Ok(answer::written(&task, state, was_applied, cluster, achieved)),
             Answer::Refused(failure) => Err(failure),
             Answer::Bury(tombstone) => {
                 let local = self.load(store, &task.key)?;

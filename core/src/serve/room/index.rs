@@ -55,7 +55,7 @@ impl IndexRoom {
     /// Refuses a client's put of a new key if this index is full, or too many of those that could keep it.
     /// Nothing was written yet.
     pub(crate) fn check_new(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
-        if put.value.is_none() {
+        if put.bytes_added().is_none() {
             return Ok(());
         }
         if self.status.is_full {

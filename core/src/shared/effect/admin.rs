@@ -5,6 +5,7 @@ use bytes::Bytes;
 
 use crate::base::id::{Incarnation, Key};
 use crate::data::causality::Payload;
+use crate::data::map::Entry;
 
 /// A time in which a node deletes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,10 +30,28 @@ pub struct List {
 /// The result of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// The keys that have values, in the order of the ring.
-    pub keys: Vec<(Key, Vec<Payload>)>,
+    /// The keys that have values and the maps that have entries, in the order of the ring.
+    pub keys: Vec<(Key, Shown)>,
     /// Where the next step begins; `None` at the end of the ring.
     pub next: Option<Bytes>,
+}
+
+/// What a read shows of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shown {
+    /// The live siblings.
+    Values(Vec<Payload>),
+    /// The fields and counters of a map.
+    Entries(Vec<Entry>),
+}
+
+impl Shown {
+    pub(crate) fn is_empty(&self) -> bool {
+        match self {
+            Shown::Values(values) => values.is_empty(),
+            Shown::Entries(entries) => entries.is_empty(),
+        }
+    }
 }
 
 /// How far partitions are from their goal, as one node sees it.

@@ -28,6 +28,14 @@ pub enum Event {
     MalformedMessage(Incarnation),
     FreshEpoch,
     RetryRecognised,
+    /// A retried update found no earlier attempt, so its increments are doubts.
+    DoubtAdded,
+    /// A retried increment went into a tally, because this node has too many doubts in the map. It may count twice.
+    DoubtsFull,
+    /// So many doubts were cancelled, because their increments count elsewhere.
+    DoubtsSettled(u32),
+    /// Reaping has combined the tallies of a map.
+    TalliesCombined,
     /// A message of this peer was refused because it is older than a round of reaping.
     OldMark(Incarnation),
     /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
@@ -60,6 +68,10 @@ impl Event {
             Event::OtherProcess(_) => "other_processes_ignored",
             Event::FreshEpoch => "fresh_epochs",
             Event::RetryRecognised => "retries_recognised",
+            Event::DoubtAdded => "doubts_added",
+            Event::DoubtsFull => "doubts_full",
+            Event::DoubtsSettled(_) => "maps_settled",
+            Event::TalliesCombined => "tallies_combined",
         }
     }
 }

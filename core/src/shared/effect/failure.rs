@@ -24,6 +24,10 @@ pub enum Failure {
         "the key has {siblings} siblings, the most this cluster takes ({siblings_max}), and this put covers none; read the key and put with its context"
     )]
     TooManySiblings { siblings: u32, siblings_max: u32 },
+    #[error(
+        "with this update, the map has {names} names; this cluster takes at most {names_max} (limits.namesMax); remove some, or spread them over several keys"
+    )]
+    TooManyNames { names: u32, names_max: u32 },
     #[error("the key already has a live value{}; create_only refuses", siblings_of(*siblings))]
     AlreadyExists { siblings: u32 },
     #[error("this node is not ready: {0}")]

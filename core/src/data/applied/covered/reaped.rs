@@ -28,8 +28,12 @@ impl Covered {
         state: &State,
         request: RequestId,
     ) -> Result<Option<AppliedPut>, StoreError> {
-        let Some(put) = self.find(store, key, request)?.filter(|_| !state.is_empty()) else { return Ok(None) };
-        if state.knows(put.dot) {
+        let Some(put) =
+            self.find(store, key, request)?.filter(|_| !state.is_empty() || planted(Bug::NoteWithoutItsDot))
+        else {
+            return Ok(None);
+        };
+        if state.knows(put.dot) || planted(Bug::NoteWithoutItsDot) {
             return Ok(Some(put));
         }
         Ok(self.was_reaped(store, key, put.dot)?.then_some(AppliedPut { dot: Dot { counter: 0, ..put.dot }, ..put }))

@@ -191,7 +191,10 @@ fn an_export_in_parts_brings_the_notes_of_a_partition_and_no_others_although_its
 fn a_reaped_key_loses_the_notes_that_its_state_knows_and_its_neighbours_keep_theirs() {
     let ((mut memory, keys), mut state) = (of_many_keys(), State::default());
     for n in [1, 2] {
-        state.add(put(n).dot, Payload { request: RequestId(n), value: None, expires_ms: None });
+        state.add(
+            put(n).dot,
+            Payload { request: RequestId(n), value: None, expires_ms: None, kind: Default::default() },
+        );
     }
     keys.iter().step_by(2).for_each(|key| memory.covered.forget(&mut memory.store, key, &state).unwrap());
     for _ in 0..2 {

@@ -2,7 +2,8 @@
 //! send them again.
 //!
 //! A client's get asks R owners and keeps the others in reserve. It asks the next one after a refusal, a
-//! lost link or a short silence, and all of them when answers differ.
+//! lost link or a short silence, and all of them when answers differ. So does the read of an update, and of a
+//! put whose last write wins.
 //!
 //! Invariant: while a get has a reserve, at least R owners have answered or may still answer in time. So
 //! it never runs out of nodes to wait for before it has asked every owner.
@@ -10,7 +11,7 @@
 use bytes::Bytes;
 
 use super::reserve::HEDGE_MS;
-use super::{FetchOp, Phase, Reader};
+use super::{FetchOp, Phase, Reader, Role};
 use crate::base::id::Incarnation;
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
@@ -23,7 +24,14 @@ impl Node {
     /// the others one by one, and to hear the last.
     pub(super) fn may_ask_few(&self, op: &FetchOp) -> bool {
         let hedges_ms = HEDGE_MS * u64::from(self.shared.settings.cluster.replication_factor);
-        matches!(op.reader, Reader::Client { is_monotonic: false, .. })
+        let may_miss_some = match &op.reader {
+            Reader::Client { is_monotonic, .. } => !is_monotonic,
+            // These two always read, so it must be cheap. A retry looks for its first attempt everywhere.
+            Reader::Put(start) => {
+                (start.put.is_timed || op.key.is_map()) && !start.put.is_retry && start.role == Role::Primary
+            }
+        };
+        may_miss_some
             && !self.shared.settings.gets_ask_all
             && self.shared.moving(op.partition).is_empty()
             && self.shared.now().plus(hedges_ms) < op.deadline

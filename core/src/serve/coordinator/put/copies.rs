@@ -12,11 +12,14 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
+use crate::data::map;
 use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::coordinator::{Role, Waiting};
+use crate::serve::maps;
 use crate::serve::quorum::Quorum;
-use crate::shared::effect::{Event, Failure, Intent, Origin, Reply};
+use crate::shared::Shared;
+use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::message::{Message, Purpose, Refusal, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -39,9 +42,8 @@ pub(crate) struct PutOp {
     deadline: Time,
     /// Whether it has certainly found everything that it had to replace.
     has_found_all: bool,
-    context: Bytes,
-    siblings: u32,
-    was_applied: bool,
+    /// What the client hears of a success, except how many nodes took part.
+    reply: Reply,
     /// The covered puts that go with the state.
     applied: Bytes,
     pub(crate) gate: Option<CommitNo>,
@@ -68,13 +70,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         let PutStart { origin, put, role, deadline, is_read_strict, .. } = start;
         let was_applied = applied.is_some();
-        // Nobody knows what the earlier attempt of a retry had read.
-        let replaces_what_it_finds = matches!(put.intent, Intent::CreateOnly | Intent::OverwriteAll);
         let partition = self.shared.partition_of(&put.key);
-        let live = state.live(self.shared.wall_ms());
-        let is_alone = live.iter().all(|p| p.request == put.request);
-        let context =
-            if is_alone { state.context().to_token(self.shared.cluster_id(), &put.key) } else { Bytes::new() };
         let op = PutOp {
             origin,
             partition,
@@ -86,16 +82,19 @@ impl Node {
             stands_for: None,
             has_replied: false,
             deadline,
-            has_found_all: !self.shared.is_sloppy() || !replaces_what_it_finds || (is_read_strict && !was_applied),
-            context,
-            siblings: live.len() as u32,
-            was_applied,
+            // Nobody knows what the earlier attempt of a retry had read.
+            has_found_all: !self.shared.is_sloppy()
+                || !put.replaces_what_it_finds()
+                || (is_read_strict && !was_applied),
+            reply: reply_to(&self.shared, &put, state, was_applied),
             applied: applied.unwrap_or_default(),
             gate: None,
             state: encoded,
             key: put.key.clone(),
         };
-        self.send_copies(store, op, state, role, if was_applied { Hold::Batch } else { Hold::Now })
+        // A crash would otherwise lose the note of an increment that lives on in a later sum.
+        let counts = put.key.is_map() && map::has_counters(state) && !planted(Bug::CountLeavesBeforeSync);
+        self.send_copies(store, op, state, role, if was_applied || counts { Hold::Batch } else { Hold::Now })
     }
 
     /// Gives the put its number, and asks the nodes of its row.
@@ -302,10 +301,12 @@ impl Node {
         let Some(op) = self.puts.get(&id) else { return };
         if !op.has_replied {
             if op.quorum.is_reached() && self.shared.is_synced(op.gate) {
-                let (context, siblings, was_applied) = (op.context.clone(), op.siblings, op.was_applied);
-                let mut achieved = op.quorum.achieved();
+                let mut reply = op.reply.clone();
+                let (Reply::Put { achieved, .. } | Reply::Map { achieved, .. } | Reply::Get { achieved, .. }) =
+                    &mut reply;
+                *achieved = op.quorum.achieved();
                 achieved.is_strict &= op.has_found_all;
-                self.reply_to_put(id, Ok(Reply::Put { context, siblings, achieved, was_applied, by: None }));
+                self.reply_to_put(id, Ok(reply));
             } else if op.is_over() && !op.quorum.is_reached() {
                 let failure = op.quorum.failure(false, true);
                 self.reply_to_put(id, Err(failure));
@@ -347,4 +348,17 @@ impl Node {
         self.advance_put(id);
         Ok(())
     }
+}
+
+/// What the client of `put` is told of `state`.
+fn reply_to(shared: &Shared, put: &Put, state: &State, was_applied: bool) -> Reply {
+    let (achieved, wall_ms) = (Achieved::default(), shared.wall_ms());
+    if put.intent == Intent::Update {
+        let entries = maps::update_of(put).map(|update| map::counts(state, wall_ms, &update)).unwrap_or_default();
+        return Reply::Map { entries, achieved, was_applied, by: None };
+    }
+    let live = state.live(wall_ms);
+    let is_alone = live.iter().all(|p| p.request == put.request);
+    let context = if is_alone { state.context().to_token(shared.cluster_id(), &put.key) } else { Bytes::new() };
+    Reply::Put { context, siblings: live.len() as u32, achieved, was_applied, by: None }
 }

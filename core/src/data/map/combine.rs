@@ -1,0 +1,93 @@
+//! What reaping leaves of a map, and when that is worth a round. Each crash, move or spell as a fallback leaves a
+//! tally behind, and a round combines them. See `docs/design.md`, Combining tallies.
+//!
+//! Invariant: the result depends only on the granted state and time, so all readers write the same dots.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::{Baselines, expiry, items, payload, tally_of};
+use crate::base::id::{Incarnation, RequestId};
+use crate::base::planted::{Bug, planted};
+use crate::data::causality::{Actor, Dot, Epoch, Item, Part, Payload, State, Sum};
+
+/// A map is worth a round when it has so many more useless dots and writers than useful ones. That keeps a lone
+/// counter below 1 KiB.
+const GARBAGE_FREE: usize = 8;
+
+/// The shares of each counter and expiry.
+type Groups<'a> = BTreeMap<(&'a Bytes, u64), Vec<(Dot, &'a Payload)>>;
+
+/// From when on a map is worth a round, by the wall clock: when nothing lives, an item has expired, a doubt can join a
+/// tally, or much is useless. `garbage_max`: so many useless dots and writers are always enough.
+pub(crate) fn ripe_at(state: &State, garbage_max: usize) -> Option<u64> {
+    let baselines = Baselines::of(state);
+    let lives = || state.dots().map(|(_, payload)| baselines.lives_until(payload)).filter(|until_ms| *until_ms > 0);
+    let Some(first_end_ms) = lives().min() else { return Some(0) };
+    let (mut useful, writers) = (lives().count(), writers_with_dots(state).len());
+    let mut garbage = state.dots().count() - useful + state.writer_count() - writers;
+    for shares in groups(state, &baselines).into_values() {
+        let tallies = shares.iter().filter(|(_, payload)| tally_of(payload).is_some()).count();
+        if (1..shares.len()).contains(&tallies) {
+            return Some(0);
+        }
+        // A further tally usually takes its writer with it.
+        let surplus = tallies.saturating_sub(1);
+        (useful, garbage) = (useful - surplus, garbage + 2 * surplus);
+    }
+    if garbage >= garbage_max.min(GARBAGE_FREE + useful) { Some(0) } else { expiry(first_end_ms) }
+}
+
+/// The latest expiry in `state` that is not after `wall_ms`, or 0. The members must agree that it has passed.
+pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
+    state.dots().filter_map(|(_, payload)| payload.expires_ms).filter(|at| *at <= wall_ms).max().unwrap_or(0)
+}
+
+/// What a reader makes of a state that all members have granted. `expired_ms`: the time that has passed for all.
+pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> State {
+    let baselines = Baselines::of(state);
+    let lives = |payload: &Payload| baselines.lives_until(payload) > expired_ms;
+    if !state.dots().any(|(_, payload)| lives(payload)) {
+        return State::default();
+    }
+    let (hash, mut next, mut combined) = (state.hash(), state.clone(), BTreeSet::new());
+    let number = if planted(Bug::CombinedDotPerReader) { reader.0 } else { 0 };
+    // No node has a boot 0.
+    let actor = Actor { incarnation: Incarnation(hash), epoch: Epoch { boot: 0, number } };
+    next.retain(|_, payload| baselines.lives_until(payload) > 0);
+    // Expired counters take their dots too, or two rounds could give one dot to different counters.
+    for ((name, until_ms), shares) in groups(state, &baselines) {
+        // A remove between grant and drop leaves a baseline for this tally, and so kills the new one.
+        let Some(first) = shares.iter().find_map(|(_, payload)| tally_of(payload)) else { continue };
+        if shares.len() == 1 && !baselines.0.contains_key(&first.start) {
+            continue;
+        }
+        let dot = Dot { actor, counter: next.top(actor) + 1 };
+        let start = if planted(Bug::CombinedTallyStartsAnew) { dot } else { first.start };
+        let total =
+            shares.iter().filter_map(|(_, payload)| baselines.share(payload.item()?)).fold(0, i64::wrapping_add);
+        let item = Item { name: name.clone(), update_hash: 0, part: Part::Tally(Sum { start, total, ..first }) };
+        next.add(dot, payload(RequestId(hash.into()), item, Bytes::new(), expiry(until_ms)));
+        combined.extend(shares.iter().map(|(dot, _)| *dot));
+    }
+    next.retain(|dot, payload| !combined.contains(&dot) && payload.lives(expired_ms));
+    // A reader that missed the round would give forgotten items back, without whatever had made them dead.
+    let witness = if planted(Bug::CombiningForgetsWriters) { &next } else { state };
+    let dots = witness.dots().filter(|(_, payload)| !planted(Bug::ForgetsWritersWithDots) || lives(payload));
+    let staying: BTreeSet<Actor> = dots.map(|(dot, _)| dot.actor).collect();
+    state.writers().filter(|(writer, _)| !staying.contains(writer)).for_each(|(writer, _)| next.forget(writer));
+    next
+}
+
+fn groups<'a>(state: &'a State, baselines: &Baselines) -> Groups<'a> {
+    let mut groups = Groups::new();
+    for (dot, payload, item) in items(state).filter(|(_, _, item)| baselines.share(item).is_some()) {
+        groups.entry((&item.name, payload.lives_until())).or_default().push((dot, payload));
+    }
+    groups
+}
+
+fn writers_with_dots(state: &State) -> BTreeSet<Actor> {
+    state.dots().map(|(dot, _)| dot.actor).collect()
+}

@@ -1,0 +1,63 @@
+//! What coordinators and leaders share when they serve maps: the checks of an update, its author, and its refusals.
+//! Not here: what an update does to a state (`data/map`).
+
+use crate::base::config::Limits;
+use crate::base::planted::{Bug, planted};
+use crate::data::applied::value_hash;
+use crate::data::causality::{Actor, Payload, State};
+use crate::data::map::{Author, CHANGES_MAX, COUNT_MAX, Doubting, Refusal, Update, whole};
+use crate::shared::Shared;
+use crate::shared::effect::{Failure, Intent, Put};
+
+/// Refuses an update that cannot be written, and any other put to a map. Its context could cover increments.
+pub(super) fn check(shared: &Shared, put: &Put) -> Result<(), Failure> {
+    if put.key.is_map() != (put.intent == Intent::Update) && !planted(Bug::ContextCoversItems) {
+        return Err(Failure::InvalidArgument("intent: maps take only updates, and values take none".to_owned()));
+    }
+    if put.intent != Intent::Update {
+        return Ok(());
+    }
+    if let Some(old) = shared.member_without_maps() {
+        return Err(Failure::InvalidArgument(format!("{old} runs a release without maps; upgrade all nodes first")));
+    }
+    let limits = &shared.settings.cluster.limits;
+    update_of(put)?.check(limits).map_err(|refusal| failure(refusal, limits))
+}
+
+/// The update that `put` carries.
+pub(super) fn update_of(put: &Put) -> Result<Update, Failure> {
+    let update = Update::decode(put.value.clone().unwrap_or_default());
+    update.map_err(|malformed| Failure::InvalidArgument(format!("changes: {}", malformed.0)))
+}
+
+/// The author of `put`, if `actor` writes it now.
+pub(super) fn author(shared: &Shared, put: &Put, actor: Actor, doubting: Doubting) -> Author {
+    let (update_hash, wall_ms) = (value_hash(put.value.as_ref()), shared.wall_ms());
+    let (request, is_retry, expires_ms) = (put.request, put.is_retry, put.expires_ms(wall_ms));
+    Author { actor, request, update_hash, is_retry, wall_ms, expires_ms, doubting }
+}
+
+/// What a leader writes over the winner of `state` for the update in `put`.
+pub(super) fn led_payload(shared: &Shared, put: &Put, state: &State) -> Result<Payload, Failure> {
+    let (author, limits) = (author(shared, put, whole::LEADER, Doubting::default()), &shared.settings.cluster.limits);
+    whole::updated(state, &update_of(put)?, author, limits).map_err(|refusal| failure(refusal, limits))
+}
+
+/// A refusal as the client hears it.
+pub(super) fn failure(refusal: Refusal, limits: &Limits) -> Failure {
+    let too_large = |what: &str, bytes, max: u32| Failure::TooLarge { what: what.into(), bytes, bytes_max: max.into() };
+    let why = match refusal {
+        Refusal::NameTooLong { bytes } => return too_large("a name", bytes, limits.key_bytes_max),
+        Refusal::TooLarge { bytes } => return too_large("with this update, the map", bytes, limits.value_bytes_max),
+        Refusal::TooManyNames { names } => return Failure::TooManyNames { names, names_max: limits.names_max },
+        Refusal::ChangeCount(count) => format!("changes: there are {count}; allowed are 1 to {CHANGES_MAX}"),
+        Refusal::NamedTwice { index } => {
+            format!("changes[{index}]: an earlier change has the same name; an update changes each name once")
+        }
+        Refusal::Amount { index } => format!("changes[{index}]: the amount must be from -{COUNT_MAX} to {COUNT_MAX}"),
+        Refusal::Count { count } => {
+            format!("changes: a count would be {count}; allowed is -{COUNT_MAX} to {COUNT_MAX}")
+        }
+    };
+    Failure::InvalidArgument(why)
+}
