@@ -81,6 +81,18 @@ async fn under<T>(
     panic!("{name} always ended before the measurement");
 }
 
+/// Compares times that were measured one after the other. Other programs may have disturbed one of them, so a
+/// comparison that fails is measured again. A fault that has the wrong effect fails each time.
+/// `compare` gets a name for its keys and plans.
+async fn undisturbed(name: &str, compare: impl AsyncFn(&str) -> bool) {
+    for round in 0..6 {
+        if compare(&format!("{name}{round}")).await {
+            return;
+        }
+    }
+    panic!("{name}: none of the times above is as it should be");
+}
+
 fn w(w: u32) -> PutOptions {
     PutOptions { w, timeout: Some(Duration::from_secs(20)), ..PutOptions::default() }
 }

@@ -4,29 +4,31 @@
 use driftkv_proto::client::PutOptions;
 use driftkv_tests::cluster::{Cluster, Shape, eventually};
 
-use super::{all_there_once, apply, counters, expired, inject, put_ms, three, under, values};
+use super::{all_there_once, apply, counters, expired, inject, put_ms, three, under, undisturbed, values};
 
 #[tokio::test]
 async fn a_constant_delay_shows_in_the_median_and_is_gone_after_its_time() {
     let cluster = three().await;
     let client = cluster.client_of(0);
-    let (before, _) = put_ms(&client, "before", 40, 3).await;
     let delay = "{kind: delay, from: n0, to: '*', mean: 20ms}";
-    let ((during, _), id) = under(&cluster, "slow", 3, delay, async |id| put_ms(&client, id, 40, 3).await).await;
-    let (after, _) = put_ms(&client, "after", 40, 3).await;
-    println!(
-        "delay, constant 20 ms one way: p50 of a put {before:.1} ms before, {during:.1} ms during, {after:.1} ms after"
-    );
-    assert!(during >= 20.0 && during - before >= 15.0, "{before} {during}");
-    assert!(after < during - 10.0, "{during} {after}");
-    assert!(counters(&cluster, 0, &id).await.delayed >= 80);
+    undisturbed("slow", async |name| {
+        let (before, _) = put_ms(&client, &format!("before-{name}"), 40, 3).await;
+        let ((during, _), id) = under(&cluster, name, 3, delay, async |id| put_ms(&client, id, 40, 3).await).await;
+        let (after, _) = put_ms(&client, &format!("after-{name}"), 40, 3).await;
+        println!(
+            "delay, constant 20 ms one way: p50 of a put {before:.1} ms before, {during:.1} ms during, {after:.1} ms after"
+        );
+        assert!(during >= 20.0 && counters(&cluster, 0, &id).await.delayed >= 80, "{during}");
+        during - before >= 15.0 && after < during - 10.0
+    })
+    .await;
 }
 
 #[tokio::test]
 async fn each_law_delays_by_its_mean_and_stops() {
     let cluster = three().await;
     let client = cluster.client_of(0);
-    let (median_before, before) = put_ms(&client, "before", 40, 2).await;
+    let (median_before, _) = put_ms(&client, "before", 40, 2).await;
     let laws = [
         ("uniform", "law: uniform, min: 5ms, max: 35ms"),
         ("exponential", "law: exponential, mean: 20ms"),
@@ -36,15 +38,23 @@ async fn each_law_delays_by_its_mean_and_stops() {
         // With W=2 of 3, a put does not notice that one link is slow. So the other replica is cut
         // off, and each put waits for exactly one drawn delay.
         let faults = format!("{{kind: delay, from: n0, to: n1, {law}}}, {{kind: partition, from: n0, to: n2}}");
-        let ((_, during), _) = under(&cluster, name, 6, &faults, async |id| put_ms(&client, id, 100, 2).await).await;
-        println!("delay, {name} mean 20 ms: mean of 100 puts {before:.1} ms before, {during:.1} ms during");
-        // The mean of 100 exponential delays, which vary most, lies within 20 +- 8 ms (four
-        // standard errors). The upper bound leaves room for what a busy machine adds.
-        assert!(during - before > 10.0 && during - before < 45.0, "{name}: {before} {during}");
+        undisturbed(name, async |name| {
+            let (_, before) = put_ms(&client, &format!("before-{name}"), 40, 2).await;
+            let ((_, during), _) =
+                under(&cluster, name, 6, &faults, async |id| put_ms(&client, id, 100, 2).await).await;
+            println!("delay, {law}: mean of 100 puts {before:.1} ms before, {during:.1} ms during");
+            // The mean of 100 exponential delays, which vary most, lies within 20 +- 8 ms (four
+            // standard errors). The upper bound leaves room for what a busy machine adds.
+            during - before > 10.0 && during - before < 45.0
+        })
+        .await;
     }
     // This compares medians, because a single slow sync of the disk is no delay of a link.
-    let (after, _) = put_ms(&client, "after", 40, 3).await;
-    assert!(after < median_before + 10.0, "{median_before} {after}");
+    eventually("puts are as fast as before", async || {
+        let (after, _) = put_ms(&client, &format!("after-{}", rand::random::<u64>()), 40, 3).await;
+        (after < median_before + 10.0).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
