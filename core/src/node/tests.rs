@@ -448,6 +448,7 @@ mod layouts;
 mod led;
 mod listing;
 mod liveness;
+mod maps;
 mod members;
 mod reaping;
 mod refusals;
