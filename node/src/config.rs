@@ -6,6 +6,7 @@
 //! Not here: the rules for a cluster's settings. `driftkv_core::config` has them, because the
 //! command and the operator share them.
 
+mod bucket;
 mod environment;
 mod file;
 mod flags;
@@ -26,11 +27,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::id::Incarnation;
 use driftkv_core::node::Settings;
 
 use crate::telemetry::LogFormat;
+pub use bucket::written as written_bucket;
 use flags::Flags;
 pub use traces::Traces;
 
@@ -81,6 +84,8 @@ pub struct Config {
     pub security_dir: Option<PathBuf>,
     /// The settings that all nodes of the cluster share. They have passed their own checks.
     pub cluster: ClusterConfig,
+    /// The buckets with settings of their own.
+    pub buckets: Buckets,
     /// The timeout of a request that sets none.
     pub request_timeout_ms: u32,
     /// The longest timeout that a request may set.
@@ -177,6 +182,7 @@ impl Config {
             gets_ask_all: self.gets_ask_all,
             in_flight_max: self.in_flight_max,
             default_ttl_ms: self.default_ttl_ms,
+            buckets: self.buckets.clone(),
             reap_after_ms: self.reap_after_ms,
             is_traced: self.traces.collector.is_some(),
 

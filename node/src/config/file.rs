@@ -10,6 +10,7 @@ use driftkv_typed::{copied, documents, text};
 use serde::Deserialize;
 
 use super::LoadError;
+use super::bucket::Declared;
 use super::flags::Flags;
 use super::mode::Mode;
 use super::ratio::Ratio;
@@ -23,12 +24,12 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Declares the keys of a file, and how they fill the flags that nobody set.
 macro_rules! settings {
-    ($($field:ident: $kind:ty),* $(,)?) => {
+    ($($(#[$note:meta])* $field:ident: $kind:ty),* $(,)?) => {
         /// The settings in a file. `None` means that the file does not have the key.
         #[derive(Debug, Default, Deserialize)]
         #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
         pub struct File {
-            $($field: Option<$kind>,)*
+            $($(#[$note])* $field: Option<$kind>,)*
         }
 
         impl File {
@@ -71,10 +72,13 @@ settings! {
     key_bytes_max: Size<u32>,
     value_bytes_max: Size<u32>,
     siblings_max: u32,
+    names_max: u32,
     hint_bytes_max: Size<u64>,
     request_timeout: Span,
     request_timeout_max: Span,
     default_ttl: Span,
+    #[serde(alias = "bucket")]
+    buckets: Vec<Declared>,
     reap_after: Span,
     replica_timeout: Span,
     in_flight_max: u32,

@@ -9,6 +9,7 @@ use driftkv_core::config::{ClusterConfig, Limits};
 use driftkv_proto::listen::every_address;
 use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, METRICS_PORT, PEER_PORT};
 
+use super::bucket::Declared;
 use super::mode::Mode;
 use super::ratio::Ratio;
 use super::size;
@@ -185,6 +186,10 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_SIBLINGS_MAX", help_heading = LIMITS, value_name = "SIBLINGS",
           default_value_t = limits().siblings_max)]
     pub siblings_max: u32,
+    /// Most names in one map. An update that would add more is refused
+    #[arg(long, env = "DRIFTKV_NAMES_MAX", help_heading = LIMITS, value_name = "NAMES",
+          default_value_t = limits().names_max)]
+    pub names_max: u32,
     /// Most hints that this node keeps for each other node
     #[arg(long, env = "DRIFTKV_HINT_BYTES_MAX", help_heading = LIMITS, value_name = "BYTES",
           value_parser = size::parse::<u64>, default_value_t = limits().hint_bytes_max)]
@@ -201,6 +206,12 @@ pub struct Flags {
     /// How long a value lives if its put does not say. By default it never expires
     #[arg(long, env = "DRIFTKV_DEFAULT_TTL", help_heading = CLUSTER, value_name = "DURATION")]
     pub default_ttl: Option<Span>,
+    /// A bucket with settings of its own, such as `sessions,conflicts=last-write-wins,default-ttl=1h`. It can
+    /// also have `read-quorum` and `write-quorum`, and `default-ttl` can be `never`. Repeat the flag for more
+    /// buckets, or separate them by `;`. The file has a list `buckets`, each with `name` and these settings
+    #[arg(long = "bucket", env = "DRIFTKV_BUCKET", help_heading = CLUSTER, value_name = "NAME,SETTING=VALUE",
+          value_delimiter = ';')]
+    pub buckets: Vec<Declared>,
     /// How long a deleted or expired key is kept, so that retries of its puts are recognised. By default it
     /// is twice --request-timeout-max
     #[arg(long, env = "DRIFTKV_REAP_AFTER", help_heading = CLUSTER, value_name = "DURATION")]

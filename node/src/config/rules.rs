@@ -5,6 +5,7 @@
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
+use driftkv_core::buckets::{Bucket, BucketError, Buckets};
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field, Limits, Mode};
 use driftkv_core::layout::MEMBER_TEXT_BYTES_MAX;
 use driftkv_wire::admin::check_address;
@@ -28,6 +29,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
     problems.addresses(&flags);
     let broken = cluster.validate().err().unwrap_or_default();
     problems.0.extend(broken.iter().map(|error| error.describe(flag_name)));
+    let buckets = problems.buckets(&flags, &cluster);
     if cluster.mode == Mode::UnsafeLeader && !flags.allow_faults {
         problems.add("--mode is unsafe-leader, which can lose writes; allowed is that only with --allow-faults");
     }
@@ -57,6 +59,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         admin_token_file: flags.admin_token_file,
         security_dir: flags.security_dir,
         cluster,
+        buckets,
         request_timeout_ms: milliseconds(flags.request_timeout),
         request_timeout_ms_max: milliseconds(flags.request_timeout_max),
         replica_timeout_ms: milliseconds(flags.replica_timeout).into(),
@@ -89,6 +92,7 @@ fn cluster(flags: &Flags) -> ClusterConfig {
             key_bytes_max: flags.key_bytes_max,
             value_bytes_max: flags.value_bytes_max,
             siblings_max: flags.siblings_max,
+            names_max: flags.names_max,
             hint_bytes_max: flags.hint_bytes_max,
         },
     }
@@ -110,6 +114,7 @@ pub fn flag_name(field: Field) -> &'static str {
         Field::KeyBytesMax => "--key-bytes-max",
         Field::ValueBytesMax => "--value-bytes-max",
         Field::SiblingsMax => "--siblings-max",
+        Field::NamesMax => "--names-max",
         Field::HintBytesMax => "--hint-bytes-max",
     }
 }
@@ -142,6 +147,18 @@ impl Problems {
         self.address("--advertise-client", flags.advertise_client.as_deref());
         self.address("--advertise-peer", flags.advertise_peer.as_deref());
         self.address("--advertise-admin", flags.advertise_admin.as_deref());
+    }
+
+    fn buckets(&mut self, flags: &Flags, cluster: &ClusterConfig) -> Buckets {
+        let declared: Vec<Bucket> = flags.buckets.iter().map(Bucket::from).collect();
+        Buckets::new(declared.clone(), cluster).unwrap_or_else(|errors| {
+            for BucketError { index, field, problem } in errors {
+                let name = declared.get(index).map(|bucket| bucket.name.as_str()).unwrap_or_default();
+                let setting = field.replace("Quorum", "-quorum").replace("Ttl", "-ttl");
+                self.add(format!("--bucket {name:?}: {setting} {problem}"));
+            }
+            Buckets::default()
+        })
     }
 
     fn times(&mut self, flags: &Flags) {

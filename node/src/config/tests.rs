@@ -2,6 +2,8 @@
 //! The suite `config` tests the environment, for which it starts the program.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod buckets;
+
 use std::ffi::OsString;
 use std::path::PathBuf;
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::Mode;
 use driftkv_core::id::Incarnation;
 use driftkv_core::layout::{Layout, Member};
@@ -12,7 +13,10 @@ use driftkv_core::layout::{Layout, Member};
 use driftkv_proto::v1::StartedWith;
 use driftkv_typed::duration;
 
-use crate::config::Config;
+use crate::config::{Config, written_bucket};
+
+/// The longest text about the buckets in a status.
+const BUCKETS_BYTES_MAX: usize = 400;
 
 /// The settings of this node that a bootstrap must not contradict.
 #[derive(Clone, Debug)]
@@ -108,6 +112,8 @@ pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ("--key-bytes-max", limits.key_bytes_max.to_string()),
         ("--value-bytes-max", limits.value_bytes_max.to_string()),
         ("--siblings-max", limits.siblings_max.to_string()),
+        ("--names-max", limits.names_max.to_string()),
+        ("--bucket", buckets(&config.buckets)),
         ("--hint-bytes-max", limits.hint_bytes_max.to_string()),
         ("--default-ttl", default_ttl.unwrap_or_default()),
         ("--reap-after", duration::written(config.reap_after_ms)),
@@ -121,6 +127,18 @@ pub fn shared_settings(config: &Config) -> BTreeMap<String, String> {
         ]);
     }
     settings.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect()
+}
+
+/// The buckets as their flag declares them, in any order alike. Of many, there is only a hash.
+fn buckets(buckets: &Buckets) -> String {
+    let mut all: Vec<String> = buckets.iter().map(written_bucket).collect();
+    all.sort();
+    match all.join(";") {
+        text if text.len() <= BUCKETS_BYTES_MAX => text,
+        text => {
+            format!("a list of {} with the hash {:016x}", all.len(), twox_hash::XxHash3_64::oneshot(text.as_bytes()))
+        }
+    }
 }
 
 fn compare<T: PartialEq + std::fmt::Display>(wrong: &mut Vec<String>, flag: &str, ours: &T, theirs: &T) {
