@@ -31,6 +31,7 @@ spec:
 
   # defaultTtl: 7d          # values expire after this time, unless their put says otherwise
   # reapAfter: 2m           # deleted and expired keys are removed after this time
+  # buckets: [{name: sessions, conflicts: LastWriteWins}]   # examples/buckets.yaml explains them
 
   # Not the default. It lets `driftkv chaos` inject faults. Leave it off where data matters.
   allowFaults: true
@@ -42,5 +43,6 @@ spec:
     keyBytesMax: 1024       # the longest key, and the longest name of a bucket
     valueBytesMax: 1048576  # the longest value (1 MiB)
     siblingsMax: 100        # concurrent values of one key; times valueBytesMax at most 1 GiB
+    # namesMax: 1000        # names in one map, at most 10000
     hintBytesMax: 268435456 # how much a node keeps for each node that is away (256 MiB)
     # diskBytesReserved: 1073741824   # puts need this much free space; by default it suits the volume

@@ -140,8 +140,16 @@ fn check_units(cluster: &Placed) -> Result<(), Refusal> {
         (&["spec", "reapAfter"], "s", "a duration, such as 90s, 1h30m or 7d"),
         (&["spec", "tracing", "otlpSample"], "%", "a share, such as 1%"),
     ];
-    for (path, unit, expected) in fields {
-        let Some(placed) = path.iter().try_fold(cluster, |within, name| within.field(name)) else { continue };
+    let find = |path: &[&str]| path.iter().try_fold(cluster, |within, name| within.field(name));
+    let buckets = match find(&["spec", "buckets"]).map(|buckets| &buckets.value) {
+        Some(Value::List(buckets)) => buckets.as_slice(),
+        _ => &[],
+    };
+    let ttls = buckets.iter().map(|bucket| (bucket.field("defaultTtl"), "s", "never, or a duration, such as 1h30m"));
+    for (placed, unit, expected) in
+        fields.map(|(path, unit, expected)| (find(path), unit, expected)).into_iter().chain(ttls)
+    {
+        let Some(placed) = placed else { continue };
         let message = match placed.value {
             Value::Whole(number @ 1..) => format!("{number} needs a unit, as in {number}{unit}; expected {expected}"),
             Value::Whole(_) | Value::Fraction(_) | Value::Bool(_) => format!("expected {expected}"),

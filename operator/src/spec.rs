@@ -9,7 +9,7 @@
 //!
 //! Invariant: no field has a name of one letter, because YAML 1.1 reads `n` and `y` as booleans.
 
-use driftkv_core::config::{self, ClusterConfig, Limits};
+use driftkv_core::config::{self, ClusterConfig};
 use driftkv_proto::v1;
 #[cfg(feature = "crd")]
 use k8s_openapi::api::core::v1::ResourceRequirements;
@@ -18,6 +18,8 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 mod backups;
+mod buckets;
+mod limits;
 mod pods;
 mod resources;
 mod security;
@@ -25,6 +27,9 @@ mod storage;
 mod templates;
 
 pub use backups::BackupsSpec;
+pub(crate) use buckets::NEVER;
+pub use buckets::{BucketSpec, Conflicts};
+pub use limits::LimitsSpec;
 pub use pods::{Effect, Matching, PodsSpec, PullSecret, Toleration};
 pub use resources::{Claim, Resources};
 pub use security::{SecurityMode, SecuritySpec, UserSpec};
@@ -102,7 +107,15 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = Rule::new("self.readQuorum <= self.replicationFactor")
         .message("readQuorum must be at most replicationFactor").field_path(".readQuorum")),
     x_kube(validation = Rule::new("self.writeQuorum <= self.replicationFactor")
-        .message("writeQuorum must be at most replicationFactor").field_path(".writeQuorum"))
+        .message("writeQuorum must be at most replicationFactor").field_path(".writeQuorum")),
+    x_kube(validation = buckets::each("!has(bucket.readQuorum) || bucket.readQuorum <= self.replicationFactor")
+        .message("the readQuorum of a bucket must be at most replicationFactor")),
+    x_kube(validation = buckets::each("!has(bucket.writeQuorum) || bucket.writeQuorum <= self.replicationFactor")
+        .message("the writeQuorum of a bucket must be at most replicationFactor")),
+    x_kube(validation = buckets::each("size(bytes(bucket.name)) <= self.limits.keyBytesMax")
+        .message("the name of a bucket must have at most limits.keyBytesMax bytes")),
+    x_kube(validation = buckets::each("self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum))")
+        .message("a bucket can only have a defaultTtl if mode is Leader, because the leader orders all writes and asks a majority"))
 )]
 pub struct KVClusterSpec {
     /// Who orders the writes.
@@ -185,6 +198,15 @@ pub struct KVClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(length(min = 1, max = 24)), x_kube(validation = duration_rule("reapAfter", DURATION)), x_kube(validation = duration_rule("reapAfter", "[1-9]")))]
     pub reap_after: Option<String>,
+    /// The buckets that have settings of their own, at most 256. Other buckets need no declaration.
+    /// A change replaces the pods one by one, and leaves the stored data as it is.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(max = 256)),
+        x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))
+    )]
+    pub buckets: Vec<BucketSpec>,
     /// The volume of each node.
     /// It can grow, and it stays when the KVCluster is deleted.
     #[serde(default)]
@@ -342,53 +364,6 @@ pub struct TracingSpec {
     pub otlp_sample: String,
 }
 
-/// Limits on the sizes of keys, values and hints, and on the use of the disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[cfg_attr(
-    feature = "crd",
-    derive(KubeSchema),
-    x_kube(validation = Rule::new("self.siblingsMax * self.valueBytesMax <= 1073741824")
-        .message("siblingsMax times valueBytesMax must be at most 1073741824 bytes (1 GiB)").field_path(".siblingsMax"))
-)]
-pub struct LimitsSpec {
-    /// The longest key and the longest bucket name, in bytes.
-    /// It is 1 to 30720. The default is 1024.
-    #[serde(default = "defaults::key_bytes_max")]
-    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 30720)))]
-    pub key_bytes_max: u32,
-    /// The longest value, in bytes.
-    /// It is 1 to 16777216 (16 MiB). The default is 1048576 (1 MiB).
-    #[serde(default = "defaults::value_bytes_max")]
-    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 16777216)))]
-    pub value_bytes_max: u32,
-    /// The most concurrent values of one key.
-    /// A put that would add one more is refused.
-    /// This number times `valueBytesMax` must be at most 1 GiB. The default is 100.
-    #[serde(default = "defaults::siblings_max")]
-    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 4294967295u32)))]
-    pub siblings_max: u32,
-    /// The most bytes of hints that one node keeps for another.
-    /// A hint is a write that waits until an unreachable node is back.
-    /// The limit never fails a put that has its quorum. The default is 268435456 (256 MiB).
-    #[serde(default = "defaults::hint_bytes_max")]
-    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1125899906842624u64)))]
-    pub hint_bytes_max: u64,
-    /// The free space on its volume, in bytes, below which a node refuses puts.
-    /// Reads and deletes go on.
-    /// The default is a tenth of the volume, and at most 1 GiB.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1125899906842624u64)))]
-    pub disk_bytes_reserved: Option<u64>,
-}
-
-impl Default for LimitsSpec {
-    fn default() -> Self {
-        let Limits { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max } = Limits::default();
-        LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max, disk_bytes_reserved: None }
-    }
-}
-
 /// An expression for the API server. It advises on a cluster that has fewer nodes than copies of
 /// each key. The API server refuses expressions that put strings together, because their cost has no
 /// limit. So this one chooses among finished messages, of which six suffice: there are at most seven
@@ -415,7 +390,7 @@ fn duration_rule(field: &str, pattern: &str) -> kube::core::Rule {
 }
 
 mod defaults {
-    use super::{ClusterConfig, Limits};
+    use super::ClusterConfig;
 
     pub(super) fn partitions() -> u32 {
         ClusterConfig::default().partitions
@@ -438,23 +413,10 @@ mod defaults {
     pub(super) fn otlp_sample() -> String {
         "1%".to_owned()
     }
-    pub(super) fn key_bytes_max() -> u32 {
-        Limits::default().key_bytes_max
-    }
-    pub(super) fn value_bytes_max() -> u32 {
-        Limits::default().value_bytes_max
-    }
-    pub(super) fn siblings_max() -> u32 {
-        Limits::default().siblings_max
-    }
-    pub(super) fn hint_bytes_max() -> u64 {
-        Limits::default().hint_bytes_max
-    }
 }
 
 impl From<&KVClusterSpec> for ClusterConfig {
     fn from(spec: &KVClusterSpec) -> Self {
-        let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max, .. } = spec.limits;
         ClusterConfig {
             mode: match spec.wire_mode() {
                 v1::Mode::Leaderless => config::Mode::Leaderless,
@@ -467,7 +429,7 @@ impl From<&KVClusterSpec> for ClusterConfig {
             read_quorum: spec.read_quorum,
             write_quorum: spec.write_quorum,
             sloppy: spec.sloppy,
-            limits: Limits { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max },
+            limits: spec.limits.into(),
         }
     }
 }

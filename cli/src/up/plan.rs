@@ -4,6 +4,8 @@
 //! the checks, `has_closed_node`, `make_dirs` and `note_settled` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
+mod arguments;
+
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
@@ -22,6 +24,7 @@ use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
 use crate::style::{self, Paint, count, shell};
+use arguments::arguments;
 
 const HOST: &str = "127.0.0.1";
 /// The distance between the first ports of two nodes. It leaves room for more ports than a node
@@ -408,54 +411,6 @@ impl Candidate for NodePlan {
     fn knows_its_addresses(&self) -> bool {
         true
     }
-}
-
-/// The command line of one node; see `driftkv-node --help`.
-fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
-    let mut arguments: Vec<OsString> = Vec::new();
-    let mut flag = |name: &str, value: &dyn AsRef<std::ffi::OsStr>| {
-        arguments.push(name.into());
-        arguments.push(value.as_ref().into());
-    };
-    flag("--name", &node.name);
-    if !node.zone.is_empty() {
-        flag("--zone", &node.zone);
-    }
-    if spec.wire_mode() != Mode::Leaderless {
-        flag("--mode", &leader::mode(spec.wire_mode()));
-    }
-    flag("--data", &node.data);
-    flag("--listen-client", &node.client());
-    flag("--listen-peer", &node.peer());
-    flag("--listen-admin", &node.admin());
-    flag("--listen-metrics", &node.metrics());
-    for (name, value) in [
-        ("--replicas", u64::from(spec.replicas)),
-        ("--partitions", spec.partitions.into()),
-        ("--replication-factor", spec.replication_factor.into()),
-        ("--read-quorum", spec.read_quorum.into()),
-        ("--write-quorum", spec.write_quorum.into()),
-        ("--key-bytes-max", spec.limits.key_bytes_max.into()),
-        ("--value-bytes-max", spec.limits.value_bytes_max.into()),
-        ("--siblings-max", spec.limits.siblings_max.into()),
-        ("--hint-bytes-max", spec.limits.hint_bytes_max),
-    ] {
-        flag(name, &value.to_string());
-    }
-    if let Some(bytes) = spec.limits.disk_bytes_reserved {
-        flag("--disk-bytes-reserved", &bytes.to_string());
-    }
-    for (name, duration) in [("--default-ttl", &spec.default_ttl), ("--reap-after", &spec.reap_after)] {
-        duration.iter().for_each(|duration| flag(name, duration));
-    }
-    flag("--sloppy", &spec.sloppy.to_string());
-    if spec.gets_ask_all == Some(true) {
-        arguments.push("--gets-ask-all".into());
-    }
-    if spec.allow_faults {
-        arguments.push("--allow-faults".into());
-    }
-    arguments
 }
 
 #[cfg(test)]

@@ -4,17 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
 use super::words::{
-    is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern, is_schedule,
-    is_share, is_size, is_value,
+    is_bucket, is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern,
+    is_schedule, is_share, is_size, is_value,
 };
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
 use crate::spec::{
-    BackupsSpec, Effect, KVClusterSpec, Matching, Mode, PodsSpec, Resources, SecuritySpec, Toleration, TracingSpec,
-    UserSpec,
+    BackupsSpec, BucketSpec, Conflicts, Effect, KVClusterSpec, Matching, Mode, NEVER, PodsSpec, Resources,
+    SecuritySpec, Toleration, TracingSpec, UserSpec,
 };
 
 /// How a manifest says what `--ttl never` says.
@@ -45,6 +46,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     let duration = "a duration of at least 1s, such as 90s, 1h30m or 7d";
     problems.text("spec.defaultTtl", spec.default_ttl.as_deref(), 24, is_duration, &format!("{duration}; {NO_TTL}"));
     problems.text("spec.reapAfter", spec.reap_after.as_deref(), 24, is_duration, duration);
+    problems.buckets(spec);
     problems.storage(spec);
     problems.backups(spec.backups.as_ref());
     problems.security(spec.security.as_ref());
@@ -99,6 +101,24 @@ impl Problems {
                 format!("metadata.annotations has {key:?}; allowed is NAME or DOMAIN/NAME")
             });
         }
+    }
+
+    fn buckets(&mut self, spec: &KVClusterSpec) {
+        for (index, bucket) in spec.buckets.iter().enumerate() {
+            let field = |name: &str| format!("spec.buckets[{index}].{name}");
+            let allowed = "a whole name of 1 to 128 characters, without spaces or any of * , ; =";
+            // Core reports an empty name.
+            let name = Some(bucket.name.as_str()).filter(|name| !name.is_empty());
+            self.text(&field("name"), name, 128, is_bucket, allowed);
+            let is_ttl = |text: &str| text == NEVER || is_duration(text);
+            let allowed = "never, or a duration of at least 1s, such as 90s, 1h30m or 7d";
+            self.text(&field("defaultTtl"), bucket.default_ttl.as_deref(), 24, is_ttl, allowed);
+            self.check(spec.mode != Mode::Leader || bucket.conflicts != Some(Conflicts::Siblings), || {
+                format!("{} is Siblings; with a leader there are none, so leave the field out", field("conflicts"))
+            });
+        }
+        let buckets = Buckets::new(spec.buckets.iter().map(BucketSpec::for_rules).collect(), &spec.into());
+        self.0.extend(buckets.err().into_iter().flatten().map(|error| format!("spec.{error}")));
     }
 
     fn storage(&mut self, spec: &KVClusterSpec) {

@@ -306,10 +306,17 @@ fn the_bounds_of_the_crd_are_those_of_the_configuration() {
         (&limits["keyBytesMax"], config::KEY_BYTES_CEILING.into()),
         (&limits["valueBytesMax"], config::VALUE_BYTES_CEILING.into()),
         (&limits["siblingsMax"], u32::MAX.into()),
+        (&limits["namesMax"], config::NAMES_CEILING.into()),
+        (&spec["buckets"]["items"]["properties"]["readQuorum"], config::REPLICATION_FACTOR_MAX.into()),
+        (&spec["buckets"]["items"]["properties"]["writeQuorum"], config::REPLICATION_FACTOR_MAX.into()),
         (&limits["hintBytesMax"], config::HINT_BYTES_CEILING),
         (&limits["diskBytesReserved"], config::DISK_BYTES_RESERVED_CEILING),
     ] {
         assert_eq!((schema["minimum"].as_u64(), schema["maximum"].as_u64()), (Some(1), Some(max)), "{schema}");
+    }
+    assert_eq!(spec["buckets"]["maxItems"], driftkv_core::buckets::BUCKETS_MAX);
+    for field in [&spec["buckets"], &limits["namesMax"], &spec["limits"]["default"]["namesMax"]] {
+        assert!(field.get("default").is_none() && !field.is_number(), "it would replace the pods of all clusters");
     }
     let rule = spec["limits"]["x-kubernetes-validations"][0]["rule"].as_str().unwrap();
     assert!(rule.ends_with(&format!("<= {}", config::STATE_BYTES_CEILING)), "{rule}");
@@ -347,4 +354,15 @@ fn each_broken_rule_of_security_names_its_user_and_what_is_allowed() {
     ];
     assert_eq!(error.lines().count(), starts.len(), "{error}");
     assert!(error.lines().zip(starts).all(|(line, start)| line.contains(start)), "{error}");
+}
+
+#[test]
+fn each_broken_rule_of_a_bucket_names_its_place_in_the_list() {
+    let error = refused_spec("  buckets: [{name: 'a*', defaultTtl: 0s}, {name: b, readQuorum: 4}, {name: b}]\n");
+    let parts = ["[0].name is \"a*\"", "[0].defaultTtl is \"0s\"; allowed is never", "[1].readQuorum is 4", "[2].name"];
+    assert_eq!(error.lines().count(), parts.len(), "{error}");
+    assert!(error.lines().zip(parts).all(|(line, part)| line.contains(&format!("spec.buckets{part}"))), "{error}");
+    let error = refused_spec("  buckets: [{name: a, defaultTtl: 60}]\n");
+    assert!(error.contains("60 needs a unit, as in 60s"), "{error}");
+    parse_manifest(include_str!("../../../examples/buckets.yaml"), "buckets.yaml").unwrap();
 }

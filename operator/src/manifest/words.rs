@@ -44,6 +44,11 @@ pub(super) fn is_pattern(text: &str) -> bool {
     !text.strip_suffix('*').unwrap_or(text).contains('*')
 }
 
+/// The name of a declared bucket. A `*` would look like a pattern, and the other signs divide the flag of a node.
+pub(super) fn is_bucket(text: &str) -> bool {
+    !text.contains(|letter: char| letter.is_ascii_control() || " *,;=".contains(letter))
+}
+
 /// The key of a label or a taint.
 pub(super) fn is_key(text: &str) -> bool {
     let (domain, name) = text.split_once('/').map_or((None, text), |(domain, name)| (Some(domain), name));

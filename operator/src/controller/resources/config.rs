@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::config::{ClusterConfig, Mode};
+use driftkv_core::config::{ClusterConfig, Limits, Mode};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::super::names::Names;
 use super::{Shape, folder, hash};
-use crate::spec::{KVClusterSpec, LimitsSpec};
+use crate::spec::{BucketSpec, KVClusterSpec, LimitsSpec};
 
 /// The key in the ConfigMap, which is also the name of the file.
 pub(super) const FILE: &str = "node.yaml";
@@ -21,7 +21,8 @@ pub fn config_text(spec: &KVClusterSpec) -> String {
 }
 
 fn text(spec: &KVClusterSpec, shape: Shape) -> String {
-    let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, hint_bytes_max, disk_bytes_reserved } = spec.limits;
+    let LimitsSpec { key_bytes_max, value_bytes_max, siblings_max, names_max, hint_bytes_max, disk_bytes_reserved } =
+        spec.limits;
     let settings = [
         ("replicas", shape.founders.to_string()),
         ("partitions", spec.partitions.to_string()),
@@ -39,6 +40,7 @@ fn text(spec: &KVClusterSpec, shape: Shape) -> String {
     // These lines appear only if the spec asks for them. Any change of the content changes the name of
     // the ConfigMap, which replaces every pod.
     let disk = disk_bytes_reserved.map(|bytes| ("disk-bytes-reserved", bytes.to_string()));
+    let names = names_max.filter(|max| *max != Limits::default().names_max).map(|max| ("names-max", max.to_string()));
     let mode = ClusterConfig::from(spec).mode;
     let mode = (mode != Mode::Leaderless).then(|| ("mode", mode.name().to_owned()));
     let tracing = spec.tracing.iter();
@@ -51,11 +53,34 @@ fn text(spec: &KVClusterSpec, shape: Shape) -> String {
         .chain((spec.gets_ask_all == Some(true)).then(|| ("gets-ask-all", true.to_string())))
         .chain(spec.default_ttl.clone().map(|ttl| ("default-ttl", ttl)))
         .chain(spec.reap_after.clone().map(|time| ("reap-after", time)))
+        .chain(names)
+        .chain(buckets(&spec.buckets).map(|list| ("buckets", list)))
         .chain(tracing)
         // An older image refuses this key. It would ignore a variable, and run open.
         .chain(shape.has_folder.then(|| ("security-dir", folder::DIRECTORY.to_owned())))
         .map(|(key, value)| format!("{key}: {value}\n"))
         .collect()
+}
+
+/// The list of the buckets that differ from the cluster, if there are any. Their order in the spec replaces no pod.
+fn buckets(buckets: &[BucketSpec]) -> Option<String> {
+    let entry = |bucket: &BucketSpec| {
+        let settings: String = bucket.node_settings().map(|(name, value)| format!(", {name}: {value}")).collect();
+        (!settings.is_empty()).then(|| format!("{{name: {}{settings}}}", quoted(&bucket.name)))
+    };
+    let mut entries: Vec<String> = buckets.iter().filter_map(entry).collect();
+    entries.sort();
+    (!entries.is_empty()).then(|| format!("[{}]", entries.join(", ")))
+}
+
+/// `text` for YAML, which gives a meaning to some characters beyond ASCII too.
+fn quoted(text: &str) -> String {
+    let escaped = |letter: char| match letter {
+        '"' | '\\' => format!("\\{letter}"),
+        ' '..='~' => letter.to_string(),
+        _ => format!("\\U{:08x}", u32::from(letter)),
+    };
+    format!("\"{}\"", text.chars().map(escaped).collect::<String>())
 }
 
 /// `NAME-config-HASH`, for a cluster of this shape.

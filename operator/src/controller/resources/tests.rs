@@ -75,6 +75,21 @@ fn only_a_spec_that_lets_gets_ask_all_has_the_line_that_older_images_refuse() {
 }
 
 #[test]
+fn buckets_and_the_limit_of_names_change_the_file_only_if_they_change_what_nodes_do() {
+    let text =
+        |buckets, limits| config_text(&cluster(json!({"replicas": 3, "buckets": buckets, "limits": limits})).spec);
+    let usual = config_text(&cluster(json!({"replicas": 3})).spec);
+    assert_eq!(text(json!([{"name": "a", "conflicts": "Siblings"}]), json!({"namesMax": 1000})), usual);
+    let (a, b) = (json!({"name": "a", "conflicts": "LastWriteWins"}), json!({"name": "ö\"", "defaultTtl": "never"}));
+    let lines = r#"names-max: 5
+buckets: [{name: "\U000000f6\"", default-ttl: never}, {name: "a", conflicts: last-write-wins}]
+"#;
+    for buckets in [json!([a, b]), json!([b, a])] {
+        assert_eq!(text(buckets, json!({"namesMax": 5})), format!("{usual}{lines}"));
+    }
+}
+
+#[test]
 fn every_object_has_the_owner_and_the_labels_and_volumes_outlive_them() {
     let objects = objects(json!({"replicas": 3}));
     for wanted in &objects {

@@ -157,7 +157,13 @@ fn every_field_takes_the_types_that_the_crd_takes() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-const WORDS: [&str; 45] = [
+const WORDS: [&str; 51] = [
+    "never",
+    "never1s",
+    "a*",
+    "a,b",
+    "a;b",
+    "a=b",
     "@daily",
     "@",
     "30 2  * * *",

@@ -133,3 +133,10 @@ fn a_volume_that_cannot_be_filled_is_named_with_the_failure_and_its_claim_stays(
     assert_harmless(&world, "data-demo-0 (StorageClass gp3) has no volume: the snapshot is gone. If that lasts");
     assert_in_order(&world, &["the data behind monday-0", "restore again under another name"]);
 }
+
+#[test]
+fn a_node_that_refuses_its_settings_may_be_too_old_for_them() {
+    let mut world = stuck("CrashLoopBackOff: back-off (last exit code 2)");
+    world.pod(1).last_exit_code = Some(2);
+    assert_harmless(&world, "too old for a field such as spec.buckets, remove that field or set a newer spec.image");
+}

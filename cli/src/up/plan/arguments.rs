@@ -1,0 +1,66 @@
+//! Turns the spec of a manifest into the flags of a node, as the operator turns it into a file.
+//! Invariant: a setting that older nodes lack becomes a flag only if the manifest has it.
+
+use std::ffi::OsString;
+
+use driftkv_operator::spec::KVClusterSpec;
+use driftkv_proto::v1::Mode;
+
+use super::NodePlan;
+use crate::leader;
+
+/// The command line of one node; see `driftkv-node --help`.
+pub fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> = Vec::new();
+    let mut flag = |name: &str, value: &dyn AsRef<std::ffi::OsStr>| {
+        arguments.push(name.into());
+        arguments.push(value.as_ref().into());
+    };
+    flag("--name", &node.name);
+    if !node.zone.is_empty() {
+        flag("--zone", &node.zone);
+    }
+    if spec.wire_mode() != Mode::Leaderless {
+        flag("--mode", &leader::mode(spec.wire_mode()));
+    }
+    flag("--data", &node.data);
+    flag("--listen-client", &node.client());
+    flag("--listen-peer", &node.peer());
+    flag("--listen-admin", &node.admin());
+    flag("--listen-metrics", &node.metrics());
+    for (name, value) in [
+        ("--replicas", u64::from(spec.replicas)),
+        ("--partitions", spec.partitions.into()),
+        ("--replication-factor", spec.replication_factor.into()),
+        ("--read-quorum", spec.read_quorum.into()),
+        ("--write-quorum", spec.write_quorum.into()),
+        ("--key-bytes-max", spec.limits.key_bytes_max.into()),
+        ("--value-bytes-max", spec.limits.value_bytes_max.into()),
+        ("--siblings-max", spec.limits.siblings_max.into()),
+        ("--hint-bytes-max", spec.limits.hint_bytes_max),
+    ] {
+        flag(name, &value.to_string());
+    }
+    if let Some(bytes) = spec.limits.disk_bytes_reserved {
+        flag("--disk-bytes-reserved", &bytes.to_string());
+    }
+    if let Some(names) = spec.limits.names_max {
+        flag("--names-max", &names.to_string());
+    }
+    for (name, duration) in [("--default-ttl", &spec.default_ttl), ("--reap-after", &spec.reap_after)] {
+        duration.iter().for_each(|duration| flag(name, duration));
+    }
+    flag("--sloppy", &spec.sloppy.to_string());
+    for bucket in &spec.buckets {
+        let settings: String = bucket.node_settings().map(|(name, value)| format!(",{name}={value}")).collect();
+        // It is one word, because the name may begin with a hyphen.
+        arguments.push(format!("--bucket={}{settings}", bucket.name).into());
+    }
+    if spec.gets_ask_all == Some(true) {
+        arguments.push("--gets-ask-all".into());
+    }
+    if spec.allow_faults {
+        arguments.push("--allow-faults".into());
+    }
+    arguments
+}

@@ -1,0 +1,99 @@
+//! `spec.buckets`: the buckets whose settings differ from those of the cluster.
+//! Invariant: no field has a default in the CRD, so the API server adds nothing that an older node would refuse.
+//! The rules that compare a bucket with its cluster stand at `KVClusterSpec`.
+
+use driftkv_core::buckets::{self, Bucket};
+#[cfg(feature = "crd")]
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+/// The `defaultTtl` of a bucket whose values do not expire.
+pub const NEVER: &str = "never";
+
+/// The settings of one bucket.
+/// A request comes first, then its bucket, then the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[cfg_attr(feature = "crd", derive(KubeSchema))]
+pub struct BucketSpec {
+    /// The whole name of the bucket, of at most 128 characters.
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 128)),
+        x_kube(validation = Rule::new("self.matches('^[^*,;=[:space:][:cntrl:]]+$')")
+            .message("the name of a bucket must be a whole name, without spaces or any of * , ; ="))
+    )]
+    pub name: String,
+    /// What becomes of concurrent puts to one key. The default is `Siblings`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conflicts: Option<Conflicts>,
+    /// How long a value, a field or a counter lives if its write does not say, such as 90s, 1h30m or 7d.
+    /// With `never`, they do not expire although the cluster has a `defaultTtl`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(
+        feature = "crd",
+        schemars(length(min = 1, max = 24)),
+        x_kube(validation = ttl_rule(super::DURATION)),
+        x_kube(validation = ttl_rule("[1-9]"))
+    )]
+    pub default_ttl: Option<String>,
+    /// R for this bucket, at most `replicationFactor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 7)))]
+    pub read_quorum: Option<u32>,
+    /// W for this bucket, at most `replicationFactor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 7)))]
+    pub write_quorum: Option<u32>,
+}
+
+/// What becomes of concurrent puts to one key.
+/// `Siblings`: a get returns all of them, and the application merges them. This is the default.
+/// `LastWriteWins`: a put replaces what is there, and a get returns only the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "crd", derive(schemars::JsonSchema))]
+#[allow(missing_docs)]
+pub enum Conflicts {
+    Siblings,
+    LastWriteWins,
+}
+
+impl BucketSpec {
+    /// The settings that differ from the cluster's, by the names that a node has for them.
+    pub fn node_settings(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let conflicts = self.conflicts.filter(|conflicts| *conflicts == Conflicts::LastWriteWins);
+        let settings = [
+            ("conflicts", conflicts.map(|_| "last-write-wins".to_owned())),
+            ("default-ttl", self.default_ttl.clone()),
+            ("read-quorum", self.read_quorum.map(|r| r.to_string())),
+            ("write-quorum", self.write_quorum.map(|w| w.to_string())),
+        ];
+        settings.into_iter().filter_map(|(name, value)| Some((name, value?)))
+    }
+
+    /// The bucket for the rules of core. It has no time to live, for which the CRD has a stricter rule.
+    pub(crate) fn for_rules(&self) -> Bucket {
+        Bucket {
+            name: self.name.clone(),
+            conflicts: match self.conflicts {
+                Some(Conflicts::LastWriteWins) => buckets::Conflicts::LastWriteWins,
+                Some(Conflicts::Siblings) | None => buckets::Conflicts::Siblings,
+            },
+            default_ttl_ms: None,
+            read_quorum: self.read_quorum,
+            write_quorum: self.write_quorum,
+        }
+    }
+}
+
+#[cfg(feature = "crd")]
+fn ttl_rule(pattern: &str) -> kube::core::Rule {
+    kube::core::Rule::new(format!("self.matches('^{NEVER}$|{pattern}')"))
+        .message("the defaultTtl of a bucket must be never, or a duration of at least 1s, such as 90s, 1h30m or 7d")
+}
+
+/// The rule of a spec that `claim` holds for each `bucket`.
+#[cfg(feature = "crd")]
+pub(super) fn each(claim: &str) -> kube::core::Rule {
+    kube::core::Rule::new(format!("!has(self.buckets) || self.buckets.all(bucket, {claim})")).field_path(".buckets")
+}

@@ -1,0 +1,9 @@
+# refused: the name of a bucket must have at most limits.keyBytesMax bytes
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata:
+  name: bad
+spec:
+  replicas: 3
+  limits: {keyBytesMax: 4}
+  buckets: [{name: höhe}]

@@ -1,0 +1,9 @@
+# refused: spec.buckets[0].conflicts
+# refused: LastWriteWins
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata:
+  name: bad
+spec:
+  replicas: 3
+  buckets: [{name: carts, conflicts: Newest}]
