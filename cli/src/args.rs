@@ -7,19 +7,20 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
-use driftkv_proto::v1::ReadMode;
-
 pub mod backup;
 mod delete;
+mod kv;
 #[cfg(feature = "lab")]
 pub mod lab;
 pub mod layout;
+pub mod maps;
 pub mod mistakes;
 mod secure;
 pub mod transfer;
 mod up;
 
 pub use delete::{DeleteArgs, DeleteIntent};
+pub use kv::{CONTEXT_FILE_ID, CONTEXT_ID, GetArgs, KeyArgs, PutArgs, PutIntent, WriteArgs};
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
 pub use layout::LayoutCommand;
@@ -31,7 +32,7 @@ pub const EXIT_CODES: &str = "Exit codes:
   0  done
   1  failed for another reason
   2  wrong usage or bad input: flags, manifest, experiment, context, a value too large
-  3  not found: the key has no live value
+  3  not found: the key has no live value, or no such counter, members or fields
   4  unavailable: no node answers, or too few for the quorum or the deadline
   5  conflict: the key already exists, has too many siblings, or has several and `get` writes to a pipe
   6  refused: the credentials are missing or wrong, or give no right to this
@@ -88,6 +89,7 @@ pub enum Command {
     ///
     /// A put replaces only what its --context has seen. Without a context it replaces nothing, and
     /// the new value becomes a sibling of any value that is already there. --intent changes this.
+    /// In a bucket where the last write wins, a put replaces the value.
     /// In a cluster with a leader, a put without a context replaces the value, and one with a context
     /// fails if the key has changed since.
     /// Into a pipe, only the context of the write is written.
@@ -100,13 +102,15 @@ pub enum Command {
     /// Delete a key, the keys with a prefix, or all keys of a bucket
     ///
     /// With --context, the command deletes what that context has seen. Without one, it deletes
-    /// everything that a read finds.
+    /// everything that a read finds. --prefix and --all-keys delete counters, sets and maps too.
     Delete {
         #[command(flatten)]
         args: DeleteArgs,
         #[command(flatten)]
         connection: Connection,
     },
+    #[command(flatten)]
+    Maps(maps::MapsCommand<Connection>),
     /// List the keys of a bucket, in the order of the ring
     Keys {
         #[command(flatten)]
@@ -114,7 +118,7 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Write all keys with their values as JSON lines
+    /// Write all keys with their values and maps as JSON lines
     Export {
         #[command(flatten)]
         args: transfer::ExportArgs,
@@ -241,144 +245,6 @@ pub struct BootstrapArgs {
     pub connection: Connection,
 }
 
-/// The flags that get, put and delete share.
-#[derive(Clone, Debug, ClapArgs)]
-pub struct KeyArgs {
-    /// The key, which may have any bytes
-    // Only `delete` has flags that stand in for it.
-    #[arg(allow_negative_numbers = true, required = true)]
-    pub key: Option<OsString>,
-    /// KEY is in base64, like `keyBase64` in the output of `-o json`. This is for keys that cannot
-    /// be typed
-    #[arg(long)]
-    pub key_base64: bool,
-    /// The key's bucket
-    #[arg(short, long, default_value = driftkv_proto::BUCKET_DEFAULT)]
-    pub bucket: OsString,
-    /// Trace this request through the nodes, and print its trace id on stderr. The nodes need
-    /// --otlp-endpoint
-    #[arg(long)]
-    pub trace: bool,
-    /// Time limit for all attempts, also those at other nodes, such as 500ms or 2m [default: 5s]
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub timeout: Option<Duration>,
-    /// Output format
-    #[arg(short, long, value_enum, default_value_t)]
-    pub output: Output,
-}
-
-/// The id of the flag that takes a causal context. `driftkv` calls the flag `--context`. The plugin
-/// calls it by this id.
-pub const CONTEXT_ID: &str = "causal-context";
-/// The same for the flag that names a file with the context.
-pub const CONTEXT_FILE_ID: &str = "causal-context-file";
-
-/// The flags that all writes share.
-#[derive(Clone, Debug, ClapArgs)]
-pub struct WriteArgs {
-    /// Replicas that must have the write on disk [default: the cluster's W]
-    #[arg(short, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
-    pub w: Option<u32>,
-    /// Replicas that must answer first, for the intents that read [default: the cluster's R]
-    #[arg(short, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
-    pub r: Option<u32>,
-    /// Context that an earlier `get` or `put` of this key printed, or `-` to read it from stdin. The
-    /// write replaces what that context has seen. The whole output of `get -o json` works, too
-    // The flag needs an id because the plugin renames it. There, --context belongs to kubectl.
-    #[arg(id = CONTEXT_ID, long = "context", value_name = "TOKEN",
-          value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    pub context: Option<String>,
-    /// File with that context, or with the whole output of `get -o json` or `-o yaml`. This is for
-    /// contexts that are too long for a command line
-    #[arg(id = CONTEXT_FILE_ID, long = "context-file", value_name = "FILE", conflicts_with = CONTEXT_ID)]
-    pub context_file: Option<PathBuf>,
-    /// Repeat the write with this id, which a failed command printed. If it was applied, it is not
-    /// applied again
-    #[arg(long, value_name = "HEX")]
-    pub request_id: Option<String>,
-}
-
-#[derive(Debug, ClapArgs)]
-pub struct GetArgs {
-    #[command(flatten)]
-    pub key: KeyArgs,
-    /// Replicas that must answer [default: the cluster's R]
-    #[arg(short, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
-    pub r: Option<u32>,
-    /// What the read promises
-    #[arg(long, value_enum, default_value_t)]
-    pub mode: Mode,
-    /// How old the answer of an eventual get may be, in a cluster with a leader [default: any age]
-    #[arg(long, value_name = "DURATION", value_parser = parse_time)]
-    pub max_age: Option<Duration>,
-}
-
-#[derive(Clone, Copy, Debug, Default, ValueEnum)]
-pub enum Mode {
-    /// Answers as soon as R replicas have answered, and repairs afterwards
-    #[default]
-    Eventual,
-    /// Never returns older data than an earlier monotonic get. Asks a majority and repairs before
-    /// it answers
-    Monotonic,
-    /// Returns the newest value. Only clusters with a leader can promise that
-    Linearizable,
-}
-
-impl From<Mode> for ReadMode {
-    fn from(mode: Mode) -> Self {
-        match mode {
-            Mode::Eventual => Self::Eventual,
-            Mode::Monotonic => Self::Monotonic,
-            Mode::Linearizable => Self::Linearizable,
-        }
-    }
-}
-
-#[derive(Debug, ClapArgs)]
-pub struct PutArgs {
-    #[command(flatten)]
-    pub key: KeyArgs,
-    /// The value, or `-` to read it from stdin. Put `--` before a value that starts with a hyphen
-    /// and is not a number
-    #[arg(required_unless_present = "file", conflicts_with = "file", allow_negative_numbers = true)]
-    pub value: Option<OsString>,
-    /// Read the value from a file
-    #[arg(short, long, value_name = "FILE")]
-    pub file: Option<PathBuf>,
-    #[command(flatten)]
-    pub write: WriteArgs,
-    /// What to do with values that are already there
-    #[arg(long, value_enum, default_value_t)]
-    pub intent: PutIntent,
-    /// How long the value lives, such as 30s, 1h or 7d, or `never` [default: `defaultTtl` of the cluster]
-    #[arg(long, value_name = "DURATION", value_parser = parse_ttl)]
-    pub ttl: Option<Duration>,
-}
-
-/// Zero is refused, because people disagree on whether it means at once or never.
-fn parse_ttl(text: &str) -> Result<Duration, String> {
-    match driftkv_typed::duration::ms_up_to(text, driftkv_proto::TTL_MS_MAX) {
-        _ if text.trim().eq_ignore_ascii_case("never") => Ok(Duration::ZERO),
-        Ok(0) => Err("a value lives for at least 1ms; write `never` for one that does not expire".to_owned()),
-        read => read.map(Duration::from_millis),
-    }
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum PutIntent {
-    /// Replaces what the context has seen
-    #[default]
-    WithContext,
-    /// Replaces nothing. Clusters with a leader refuse this
-    AddSibling,
-    /// Reads R replicas and refuses if they show a value. Two such puts at the same time may both
-    /// succeed, unless the cluster has a leader
-    CreateOnly,
-    /// Reads R replicas and replaces everything that they show
-    OverwriteAll,
-}
-
 #[derive(Debug, ClapArgs)]
 pub struct StatusArgs {
     /// Refresh the status at this interval until Ctrl-C: in place on a terminal, as one line each
@@ -401,6 +267,9 @@ pub struct RingArgs {
     /// KEY is in base64, like `keyBase64` in the output of `get -o json`
     #[arg(long, requires = "key")]
     pub key_base64: bool,
+    /// Show where the counter, set or map of KEY lives. That is another place than that of its value
+    #[arg(long, requires = "key")]
+    pub map: bool,
     /// The key's bucket
     #[arg(short, long, default_value = driftkv_proto::BUCKET_DEFAULT)]
     pub bucket: OsString,

@@ -7,6 +7,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
+use driftkv_admin::ring;
 use driftkv_proto::BUCKET_DEFAULT;
 use serde_json::{Map, Value};
 
@@ -44,6 +45,11 @@ impl Key {
             false => Bytes::copy_from_slice(key.as_bytes()),
         };
         Ok(Self { bucket: text.to_owned(), bytes })
+    }
+
+    /// The position on the ring of its map, or of its value.
+    pub fn position(&self, is_map: bool) -> u128 {
+        if is_map { ring::map_position(&self.bucket, &self.bytes) } else { ring::position(&self.bucket, &self.bytes) }
     }
 
     /// `key "cart" of bucket "shop"`.

@@ -20,7 +20,7 @@ use kube::ResourceExt;
 use crate::error::Failure;
 use crate::program;
 use crate::style::one_line;
-use crate::{kv, layout, manual, ring, transfer};
+use crate::{kv, layout, manual, maps, ring, transfer};
 
 mod args;
 mod backup;
@@ -82,6 +82,10 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Delete { args, via } => {
             let nodes = reach_via(&which, &via).await?;
             nodes.explain(kv::delete(&args, &nodes.endpoints()).await)
+        }
+        Command::Maps(command) => {
+            let nodes = reach_via(&which, command.nodes()).await?;
+            nodes.explain(maps::run(&command, &nodes.endpoints()).await)
         }
         Command::Keys(args) => {
             let nodes = reach_also(&which, Port::Client, |pod| args.list.node == pod.metadata.name).await?;

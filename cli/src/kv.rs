@@ -3,44 +3,45 @@
 //! it does.
 //! Not here: how results look (`show`).
 
+use std::ffi::OsStr;
 use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use driftkv_client::{Client, GetOptions, PutOptions, TIMEOUT_DEFAULT};
+use driftkv_client::{Client, GetOptions, PutOptions};
 use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{Intent, ReadMode};
 
-use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, Output, PutArgs, PutIntent, WriteArgs};
+use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, PutArgs, PutIntent, WriteArgs};
 use crate::context::{announce, is_stdin};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::key::Key;
+use crate::maps::other;
 use crate::signals::{Signals, end_with};
 use crate::{context, input, program, show, style, token, transfer};
 
 /// The most bytes that are read for a value. It is more than any cluster takes, so that the cluster
 /// itself refuses most values that are too large, and names its own limit.
 const VALUE_BYTES_READ: usize = FRAME_BYTES_MAX / 2;
-/// The largest reply to a read that only asks whether there is a value.
-const LOOK_BYTES_MAX: u32 = 64 << 10;
 const VALUE_LIMIT: &str =
     "A cluster takes values of up to `limits.valueBytesMax` in its manifest, which is 1048576 bytes by default.";
 
 /// `driftkv get`.
 pub async fn get(args: &GetArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let (key, output) = (Key::of(&args.key)?, args.key.output);
-    let options = GetOptions { mode: args.mode.into(), r: args.r.unwrap_or(0), timeout: args.key.timeout };
-    let client = client(&args.key, endpoints)?;
-    let client = args.max_age.map_or_else(|| client.clone(), |age| client.no_older_than(age));
-    let reply = client.get(&key.bucket, key.bytes.clone(), options).await;
+    let (client, options) = reader(args, endpoints)?;
+    let reply = client.get(&key.bucket, key.bytes.clone(), options.clone()).await;
     let reply = reply.map_err(|error| Failure::kv(&error))?;
     let is_terminal = std::io::stdout().is_terminal();
     show::get(&key, output, &reply, is_terminal)?;
     match reply.siblings.len() {
-        0 => Err(Failure::new(Exit::NotFound, show::not_found(&key, &reply))),
+        0 => {
+            let hint = other::instead_of_value(&endpoints.connect()?, &key, "get", &options).await;
+            Err(Failure::new(Exit::NotFound, show::not_found(&key, &reply)).hint(hint))
+        }
         count @ 2.. if show::is_raw(output, is_terminal) => {
             let message = format!("the key has {count} siblings, but a pipe takes only one value");
             Err(Failure::conflict(message).hint(show::resolve_hint(&key, &reply)))
@@ -67,7 +68,8 @@ pub async fn put(args: &PutArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let (client, value) = (client(&args.key, endpoints)?, read_value(args)?);
     let client = args.ttl.map_or_else(|| client.clone(), |ttl| client.with_ttl(ttl));
     let put = client.put(&key.bucket, key.bytes.clone(), value, options.clone());
-    let reply = unless_interrupted(put, &options).await?.map_err(|error| write_failure(&error, &options))?;
+    let reply =
+        unless_interrupted(put, &how_to_repeat(&options)).await?.map_err(|error| write_failure(&error, &options))?;
     show::put(&key, args.key.output, &reply, std::io::stdout().is_terminal())
 }
 
@@ -90,36 +92,45 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
     let options = options(&args.key, &args.write, intent)?;
     let client = client(&args.key, endpoints)?;
     let delete = client.delete(&key.bucket, key.bytes.clone(), options.clone());
-    let is_plain = intent == Intent::OverwriteAll && !options.is_retry && args.key.output == Output::Text;
-    let was_missing = is_plain && is_missing(&endpoints.connect()?, &key, &options).await;
-    let reply = unless_interrupted(delete, &options).await?.map_err(|error| match write_failure(&error, &options) {
-        failure if error.message.contains("OVERWRITE_ALL") => {
-            failure.and_hint(&format!("Without {}, the command deletes whatever is there.", program::context_flag()))
+    // The answer to a delete does not say whether there was a value, and a person who has misspelt the key should
+    // hear of it.
+    let (looker, look) =
+        (endpoints.connect()?, GetOptions { mode: ReadMode::Monotonic, r: options.r, timeout: options.timeout });
+    let is_plain = intent == Intent::OverwriteAll && !options.is_retry;
+    let was_missing = is_plain && other::has_value(&looker, &key, &look).await == Some(false);
+    let reply = unless_interrupted(delete, &how_to_repeat(&options)).await?.map_err(|error| {
+        match write_failure(&error, &options) {
+            failure if error.message.contains("OVERWRITE_ALL") => failure
+                .and_hint(&format!("Without {}, the command deletes whatever is there.", program::context_flag())),
+            failure => failure,
         }
-        failure => failure,
     })?;
-    show::delete(&key, args.key.output, &reply, was_missing, std::io::stdout().is_terminal())
+    show::delete(&key, args.key.output, &reply, was_missing, std::io::stdout().is_terminal())?;
+    if was_missing {
+        other::instead_of_value(&looker, &key, "delete", &look).await.lines().for_each(style::note);
+    }
+    Ok(())
 }
 
-/// Waits for the answer to a write. A signal ends the process, but cannot take the request back.
-async fn unless_interrupted<T>(write: impl Future<Output = T>, options: &PutOptions) -> Result<T, Failure> {
+/// The client and the options for the read that `args` ask for.
+pub fn reader(args: &GetArgs, endpoints: &Endpoints) -> Result<(Client, GetOptions), Failure> {
+    let options = GetOptions { mode: args.mode.into(), r: args.r.unwrap_or(0), timeout: args.key.timeout };
+    let client = client(&args.key, endpoints)?;
+    Ok((args.max_age.map_or_else(|| client.clone(), |age| client.no_older_than(age)), options))
+}
+
+/// Waits for the answer to a write. A signal ends the process, but cannot take the request back, so the
+/// person then gets `advice`.
+pub async fn unless_interrupted<T>(write: impl Future<Output = T>, advice: &str) -> Result<T, Failure> {
     let mut signals = Signals::new()?;
     tokio::select! {
         answer = write => Ok(answer),
-        () = signals.next() => end_with(&in_doubt(Failure::failed("interrupted; the write may still be applied"), options)),
+        () = signals.next() => end_with(&Failure::failed("interrupted; the write may still be applied").hint(advice)),
     }
 }
 
-/// Whether a short look finds that the key has no value. The answer to a delete does not say that, and a person
-/// who has misspelt the key should hear of it.
-async fn is_missing(client: &Client, key: &Key, write: &PutOptions) -> bool {
-    let timeout = Some(write.timeout.unwrap_or(TIMEOUT_DEFAULT) / 10);
-    let options = GetOptions { mode: ReadMode::Monotonic, r: write.r, timeout };
-    let reply = client.limited(LOOK_BYTES_MAX).get(&key.bucket, key.bytes.clone(), options).await;
-    reply.is_ok_and(|reply| reply.siblings.is_empty())
-}
-
-fn client(key: &KeyArgs, endpoints: &Endpoints) -> Result<Client, Failure> {
+/// The client for one request, which is traced if the flags say so.
+pub fn client(key: &KeyArgs, endpoints: &Endpoints) -> Result<Client, Failure> {
     let client = endpoints.connect()?;
     if !key.trace {
         return Ok(client);
@@ -135,38 +146,43 @@ fn options(key: &KeyArgs, write: &WriteArgs, intent: Intent) -> Result<PutOption
         return Err(Failure::usage(format!("a {} works with --intent with-context only", program::context_flag()))
             .hint("The other intents ignore it. Leave one of the two out."));
     }
-    let request_id = match &write.request_id {
-        Some(text) => token::to_request_id(text)?,
-        None => token::new_request_id(),
-    };
+    let options = write_options(key, write.r, write.w, write.request_id.as_deref())?;
+    Ok(PutOptions { context: context::read(write)?, intent, ..options })
+}
+
+/// The options that all writes have. A write with a given request id is a retry.
+pub fn write_options(key: &KeyArgs, r: Option<u32>, w: Option<u32>, id: Option<&str>) -> Result<PutOptions, Failure> {
     Ok(PutOptions {
-        context: context::read(write)?,
-        intent,
-        r: write.r.unwrap_or(0),
-        w: write.w.unwrap_or(0),
+        r: r.unwrap_or(0),
+        w: w.unwrap_or(0),
         timeout: key.timeout,
-        request_id: Some(request_id),
-        is_retry: write.request_id.is_some(),
+        request_id: Some(id.map_or_else(|| Ok(token::new_request_id()), token::to_request_id)?),
+        is_retry: id.is_some(),
+        ..PutOptions::default()
     })
 }
 
 fn write_failure(error: &KvError, options: &PutOptions) -> Failure {
     let failure = Failure::kv(error);
-    if error.maybe_applied { in_doubt(failure, options) } else { failure }
+    if error.maybe_applied { failure.and_hint(&how_to_repeat(options)) } else { failure }
 }
 
-fn in_doubt(failure: Failure, options: &PutOptions) -> Failure {
-    let Some(id) = &options.request_id else { return failure };
-    failure.and_hint(&format!("To repeat it safely, run it again with --request-id {}", token::of_request_id(id)))
+/// The advice for a write whose outcome is not known.
+pub fn how_to_repeat(options: &PutOptions) -> String {
+    let id = token::of_request_id(options.request_id.as_deref().unwrap_or_default());
+    format!("To repeat it safely, run it again with --request-id {id}")
 }
 
 fn read_value(args: &PutArgs) -> Result<Bytes, Failure> {
-    let file = match (&args.file, &args.value) {
-        (Some(file), _) => file.as_path(),
-        (None, value) if !is_stdin(value.as_deref()) => {
-            return Ok(Bytes::copy_from_slice(value.as_deref().unwrap_or_default().as_bytes()));
-        }
-        (None, _) => Path::new(input::STDIN),
+    value(args.value.as_deref(), args.file.as_deref())
+}
+
+/// The value that is a word of the command line, or comes from a file or from stdin.
+pub fn value(word: Option<&OsStr>, file: Option<&Path>) -> Result<Bytes, Failure> {
+    let file = match file {
+        Some(file) => file,
+        None if is_stdin(word) => Path::new(input::STDIN),
+        None => return Ok(Bytes::copy_from_slice(word.unwrap_or_default().as_bytes())),
     };
     announce(file, "value");
     let is_about_size = |failure: &Failure| failure.message.contains(&VALUE_BYTES_READ.to_string());

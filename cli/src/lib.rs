@@ -32,6 +32,7 @@ mod lab;
 mod layout;
 mod leader;
 mod manual;
+mod maps;
 mod program;
 mod ring;
 #[cfg(feature = "secure")]
@@ -128,6 +129,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
         Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
         Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,
+        Command::Maps(command) => maps::run(&command, &Endpoints::find(command.nodes())?).await,
         Command::Keys { args, connection } => transfer::keys::run(&args, &Endpoints::find(&connection)?).await,
         Command::Export { args, connection } => transfer::export::run(&args, &Endpoints::find(&connection)?).await,
         Command::Import { args, connection } => transfer::import::run(&args, &Endpoints::find(&connection)?).await,

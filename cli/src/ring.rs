@@ -2,7 +2,7 @@
 //! Not here: finding the place of a key (`driftkv_admin::ring`), and which nodes are reachable (`status`).
 
 use driftkv_admin as admin;
-use driftkv_admin::ring::{Place, owners, place, tokens};
+use driftkv_admin::ring::{Place, owners, place_at, tokens};
 use driftkv_proto::v1::{Layout, Member};
 use serde_json::{Value, json};
 
@@ -21,14 +21,15 @@ const BAR_COLUMNS: u64 = 30;
 pub async fn run(args: &RingArgs, endpoints: &Endpoints) -> Result<(), Failure> {
     let key = args.key.as_ref().map(|word| Key::new(&args.bucket, word, args.key_base64)).transpose()?;
     let layout = admin::layout(&endpoints.admin).await?;
-    let place = key.as_ref().map(|key| place(&layout, &key.bucket, &key.bytes));
+    let place = key.as_ref().map(|key| place_at(&layout, key.position(args.map)));
     match args.output {
         Output::Json | Output::Yaml => style::print_value(args.output, &json(&layout, place.as_ref())),
         Output::Text => {
             let paint = Paint::stdout();
             let mut out = picture(paint, &layout, place.as_ref());
             if let (Some(place), Some(key)) = (&place, &key) {
-                out += &format!("\n{}", describe(paint, &layout, place, &key.full_name()));
+                let name = if args.map { format!("the map of {}", key.full_name()) } else { key.full_name() };
+                out += &format!("\n{}", describe(paint, &layout, place, &name));
             }
             style::print(out + &moves(&layout, endpoints).await)
         }
@@ -151,8 +152,9 @@ pub fn json(layout: &Layout, place: Option<&Place>) -> Value {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{describe, picture, place};
+    use super::{describe, picture};
     use crate::style::Paint;
+    use driftkv_admin::ring::place;
     use driftkv_proto::v1::{Layout, Member};
 
     /// Four nodes in a row: partition p belongs to nodes p and p + 1.

@@ -104,11 +104,15 @@ pub fn delete(
 ) -> Result<(), Failure> {
     write(key, output, reply, is_terminal, |paint| match values_left(reply) {
         0 if was_missing => paint.yellow(&format!("nothing to delete: {} had no value", key.short_name())) + "\n",
-        0 => stored(reply, "deleted"),
+        0 => stored(reply.achieved, reply.was_applied, "deleted"),
         left => {
             let told = format!("the key still has {} that this delete had not seen", count(left.into(), "value"));
             let delete = program::command(&format!("delete {}", key.words()));
-            format!("{}{}\nto delete all: {delete}\n", stored(reply, "tombstone"), paint.yellow(&told))
+            format!(
+                "{}{}\nto delete all: {delete}\n",
+                stored(reply.achieved, reply.was_applied, "tombstone"),
+                paint.yellow(&told)
+            )
         }
     })
 }
@@ -142,16 +146,16 @@ fn write(
 }
 
 /// Where a write is stored, after the word `done`.
-fn stored(reply: &v1::PutReply, done: &str) -> String {
-    let mut out = format!("{}\n", achieved(reply.achieved.unwrap_or_default(), &format!("{done}: on disk at")));
-    if reply.was_applied {
+pub fn stored(quorum: Option<v1::Achieved>, was_applied: bool, done: &str) -> String {
+    let mut out = format!("{}\n", achieved(quorum.unwrap_or_default(), &format!("{done}: on disk at")));
+    if was_applied {
         out += "an earlier attempt with this request id had been applied already; it was not applied twice\n";
     }
     out
 }
 
 fn put_remarks(paint: Paint, key: &Key, reply: &v1::PutReply) -> String {
-    let mut out = stored(reply, "written");
+    let mut out = stored(reply.achieved, reply.was_applied, "written");
     if reply.siblings > 1 {
         let told = format!(
             "{} siblings now: a put replaces only what its {} has seen",
@@ -233,7 +237,8 @@ fn put_json(key: &Key, reply: &v1::PutReply) -> Value {
     )
 }
 
-fn achieved_json(achieved: v1::Achieved) -> Value {
+/// Who took part in a request, for programs.
+pub fn achieved_json(achieved: v1::Achieved) -> Value {
     json!({ "primaries": achieved.primaries, "fallbacks": achieved.fallbacks, "strict": achieved.strict })
 }
 

@@ -13,7 +13,7 @@ mod foreign;
 
 pub use driftkv_typed::shell::quoted as shell;
 pub use driftkv_typed::terminal::can_draw;
-pub use foreign::{hex, json, lines, name, one_line, value};
+pub use foreign::{hex, is_plain, json, lines, name, one_line, value, word};
 
 /// Colours text, or leaves it alone.
 #[derive(Clone, Copy, Debug)]

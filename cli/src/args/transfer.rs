@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::Args as ClapArgs;
 use clap::builder::NonEmptyStringValueParser;
+use clap::{Args as ClapArgs, ValueEnum};
 
 use super::Output;
 
@@ -31,6 +31,9 @@ pub struct KeysArgs {
     /// Only the keys that begin with this
     #[arg(long)]
     pub prefix: Option<OsString>,
+    /// Only the keys of this kind [default: both, but only values with -0]
+    #[arg(long, value_enum)]
+    pub kind: Option<Kind>,
     /// Stop after so many keys
     #[arg(long, value_name = "COUNT")]
     pub limit: Option<usize>,
@@ -42,6 +45,14 @@ pub struct KeysArgs {
     pub null: bool,
     #[command(flatten)]
     pub list: ListArgs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Kind {
+    /// What `put` writes
+    Value,
+    /// Counters, sets and maps. As text, their lines end with a tab and `(map)`
+    Map,
 }
 
 #[derive(Debug, ClapArgs)]
@@ -89,7 +100,8 @@ pub struct ImportArgs {
     /// Succeed although there is no key to import
     #[arg(long)]
     pub allow_empty: bool,
-    /// Replace other values of the file's keys, instead of keeping them as siblings
+    /// Replace other values of the file's keys, instead of keeping them as siblings. In a map, change the fields
+    /// and counters that differ from those of the file
     #[arg(long)]
     pub overwrite: bool,
     /// Check the file, and write nothing

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
+use crate::args::maps::MapsCommand;
 use crate::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use crate::args::{
     CONTEXT_FILE_ID, CONTEXT_ID, DeleteArgs, GetArgs, LayoutCommand, Output, PutArgs, RingArgs, parse_time,
@@ -18,7 +19,7 @@ pub const EXIT_CODES: &str = "Exit codes:
   0  done
   1  failed for another reason: no permission in Kubernetes, or a backup, restore or experiment that did not succeed
   2  wrong usage or bad input: flags, kubeconfig, context, an unreadable experiment, a value too large
-  3  not found: no such KVCluster or backup, or the key has no live value
+  3  not found: no such KVCluster or backup, or the key has no live value, counter, members or fields
   4  unavailable: the API server or the nodes do not answer, or too few for the quorum or the deadline
   5  conflict: the key already exists, has too many siblings, or has several and `get` writes to a pipe;
      or another experiment is running, or this one ran before; or the name of a backup or cluster is taken
@@ -181,7 +182,7 @@ pub enum Command {
     ///
     /// A put replaces only what its --causal-context has seen. Without a context it replaces
     /// nothing, and the new value becomes a sibling of any value that is already there. --intent
-    /// changes this.
+    /// changes this. In a bucket where the last write wins, a put replaces the value.
     #[command(mut_arg(CONTEXT_ID, |arg| arg.long(CONTEXT_ID)))]
     #[command(mut_arg(CONTEXT_FILE_ID, |arg| arg.long(CONTEXT_FILE_ID)))]
     Put {
@@ -193,7 +194,7 @@ pub enum Command {
     /// Delete a key, the keys with a prefix, or all keys of a bucket
     ///
     /// With --causal-context, the command deletes what that context has seen. Without one, it
-    /// deletes everything that a read finds.
+    /// deletes everything that a read finds. --prefix and --all-keys delete counters, sets and maps too.
     #[command(mut_arg(CONTEXT_ID, |arg| arg.long(CONTEXT_ID)))]
     #[command(mut_arg(CONTEXT_FILE_ID, |arg| arg.long(CONTEXT_FILE_ID)))]
     Delete {
@@ -202,9 +203,11 @@ pub enum Command {
         #[command(flatten)]
         via: Via,
     },
+    #[command(flatten)]
+    Maps(MapsCommand<Via>),
     /// List the keys of a bucket, in the order of the ring
     Keys(KeysArgs),
-    /// Write all keys with their values as JSON lines
+    /// Write all keys with their values and maps as JSON lines
     Export(ExportArgs),
     /// Check a file that `export` wrote, and add its keys to the cluster
     Import(ImportArgs),

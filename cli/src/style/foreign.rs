@@ -1,15 +1,18 @@
 //! Other people's text as a terminal or a program may safely get it. Keys, values, names and
 //! messages come from anybody, and a terminal obeys some characters instead of showing them.
 //! Invariant: what is written here has no such character but line breaks of ours.
-//! Not here: words for a shell (`driftkv_typed::shell`).
+//! Not here: the quoting of a shell (`driftkv_typed::shell`).
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use driftkv_typed::shell::is_command;
 pub use driftkv_typed::shell::one_line;
+use driftkv_typed::shell::{is_command, quoted as shell};
 
 use super::{bytes as size, count};
+
+/// How a quoted name begins.
+const QUOTE: &str = "$'";
 
 /// Text of several lines for a terminal. Tabs become spaces.
 pub fn lines(text: &str) -> String {
@@ -26,6 +29,20 @@ pub fn name(bytes: &[u8]) -> String {
         }
     }
     out
+}
+
+/// Whether [`word`] leaves these bytes as they are.
+pub fn is_plain(bytes: &[u8]) -> bool {
+    name(bytes).as_bytes() == bytes && !bytes.starts_with(QUOTE.as_bytes())
+}
+
+/// A name as it is, or quoted so that a shell reads it back.
+pub fn word(bytes: &[u8]) -> String {
+    match name(bytes) {
+        text if text.as_bytes() != bytes => shell(bytes),
+        text if text.starts_with(QUOTE) => format!("{QUOTE}{}'", text.replace('\\', r"\\").replace('\'', r"\'")),
+        text => text,
+    }
 }
 
 /// A value for a person: text with escaped control characters, or hexadecimal digits if it is no

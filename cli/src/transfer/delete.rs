@@ -1,10 +1,11 @@
-//! `driftkv delete --prefix` and `--all-keys`: lists keys, and deletes each as `driftkv delete KEY` does.
+//! `driftkv delete --prefix` and `--all-keys`: lists keys, and deletes each as `driftkv delete KEY` does,
+//! or `driftkv map delete KEY`.
 //! Invariant: nothing is deleted without `--yes`. The command can be repeated, and then finds what is left.
 
 use std::time::Duration;
 
-use driftkv_client::{Client, PutOptions};
-use driftkv_proto::v1::{Intent, ListedKey, PutReply};
+use driftkv_client::{Client, KvError, MapUpdate, PutOptions};
+use driftkv_proto::v1::{Achieved, Intent, ListedKey};
 use serde_json::json;
 use tokio::task::JoinSet;
 
@@ -89,13 +90,13 @@ async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, tally:
         let step = (pages.share() - share) / page.len().max(1) as f64;
         let mut page = page.into_iter();
         loop {
-            for ListedKey { bucket, key, .. } in page.by_ref().take(KEYS_IN_FLIGHT - tasks.len()) {
-                let (client, options) = (client.clone(), options.clone());
-                tasks.spawn(async move { client.delete(&bucket, key, options).await });
+            for listed in page.by_ref().take(KEYS_IN_FLIGHT - tasks.len()) {
+                tasks.spawn(delete(client.clone(), listed, options.clone()));
             }
             let Some(ended) = tasks.join_next().await else { break };
             let reply = ended.map_err(|error| Failure::failed(error.to_string()))?;
-            tally.add(&reply.map_err(|error| Failure::kv(&error))?);
+            let (achieved, is_kept) = reply.map_err(|error| Failure::kv(&error))?;
+            tally.add(achieved, is_kept);
             share += step;
             progress.set(share, tally.words());
         }
@@ -103,13 +104,23 @@ async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, tally:
     Ok(())
 }
 
+/// Returns who took part, and whether the key is known to have a value still.
+async fn delete(client: Client, listed: ListedKey, options: PutOptions) -> Result<(Option<Achieved>, bool), KvError> {
+    if listed.is_map {
+        let options = PutOptions { intent: Intent::default(), ..options };
+        return Ok((client.update_map(&listed.bucket, listed.key, MapUpdate::clear(), options).await?.achieved, false));
+    }
+    let reply = client.delete(&listed.bucket, listed.key, options).await?;
+    Ok((reply.achieved, crate::show::values_left(&reply) > 0))
+}
+
 impl Tally {
-    fn add(&mut self, reply: &PutReply) {
-        if crate::show::values_left(reply) > 0 {
+    fn add(&mut self, achieved: Option<Achieved>, is_kept: bool) {
+        if is_kept {
             self.kept += 1;
         } else {
             self.deleted += 1;
-            self.sloppy += u64::from(reply.achieved.is_some_and(|achieved| !achieved.strict));
+            self.sloppy += u64::from(achieved.is_some_and(|achieved| !achieved.strict));
         }
     }
 

@@ -1,9 +1,10 @@
 //! `driftkv import`: writes the records of an export into a cluster.
 //! Invariants: nothing is written before the whole file is checked. A key that the cluster refuses is named, and
 //! does not stop the others.
-//! Not here: that check (`check`), and what happens to one key (`write`).
+//! Not here: that check (`check`), and what happens to one key (`write`, `map`).
 
 mod check;
+mod map;
 mod write;
 
 use std::io::IsTerminal;
@@ -22,7 +23,7 @@ use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::key::Key;
 use crate::style::{self, count};
-use crate::{context, input, program};
+use crate::{context, input, maps, program};
 use write::Outcome;
 
 /// How many expired keys an import names. A dry run names all.
@@ -36,6 +37,8 @@ struct Tally {
     written: u64,
     unchanged: u64,
     merged: u64,
+    /// The maps that keep fields or counters which differ from those of the file.
+    kept: u64,
     expired: u64,
     left_out: u64,
     /// Why the last of them was left out.
@@ -75,7 +78,7 @@ fn next(source: &mut Source, args: &ImportArgs) -> Result<Option<(usize, Record)
     while let Some((line, mut record)) = source.next()? {
         if args.bucket.as_ref().is_none_or(|bucket| *bucket == record.key.bucket) {
             record.key.bucket = args.into.clone().unwrap_or(record.key.bucket);
-            record.values.iter_mut().filter(|_| args.no_expiry).for_each(|(_, at_ms)| *at_ms = 0);
+            record.expiries().filter(|_| args.no_expiry).for_each(|at_ms| *at_ms = 0);
             return Ok(Some((line, record)));
         }
     }
@@ -120,7 +123,7 @@ fn failure(error: &KvError) -> Failure {
         ErrorCode::QuorumNotReached | ErrorCode::DeadlineExceeded => {
             Failure::kv(error).hint(format!("`{}` shows which nodes are reachable.", program::command("status")))
         }
-        _ => Failure::kv(error),
+        _ => maps::failure(error),
     }
 }
 
@@ -132,6 +135,10 @@ impl Tally {
             Outcome::Written => self.written += 1,
             Outcome::Unchanged => self.unchanged += 1,
             Outcome::Merged => self.merged += 1,
+            Outcome::Kept { is_written } => {
+                self.kept += 1;
+                *if is_written { &mut self.written } else { &mut self.unchanged } += 1;
+            }
             Outcome::Expired => {
                 self.expired += 1;
                 return (self.expired <= EXPIRED_NAMED_MAX).then(|| check::EXPIRED.to_owned());
@@ -149,7 +156,7 @@ impl Tally {
     }
 
     fn tell(self) -> Result<(), Failure> {
-        let Tally { done, written, unchanged, merged, expired, left_out, refusal } = self;
+        let Tally { done, written, unchanged, merged, kept, expired, left_out, refusal } = self;
         style::print(format!("{}: {} written, {unchanged} there before\n", count(done, "key"), written + merged))?;
         if expired > 0 {
             let keys = count(expired, "key");
@@ -158,6 +165,10 @@ impl Tally {
         if merged > 0 {
             let keys = count(merged, "key");
             style::note(&format!("{keys} had other values, which stay as siblings; --overwrite replaces them"));
+        }
+        if kept > 0 {
+            let maps = count(kept, "map");
+            style::note(&format!("{maps} had other fields or counts, which stay; --overwrite replaces them"));
         }
         let Some(Failure { exit, hint, .. }) = refusal else { return Ok(()) };
         Err(Failure::new(exit, format!("left out {}, named above; the others are done", count(left_out, "key")))

@@ -3,13 +3,14 @@
 use std::ffi::OsStr;
 
 use bytes::Bytes;
-use driftkv_admin::{self as admin, ring};
+use driftkv_admin::{self as admin};
 use driftkv_client::{Client, KvError};
 use driftkv_proto::v1::{ErrorCode, ListRequest, ListedKey};
 
 use crate::args::transfer::ListArgs;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::key::Key;
 use crate::style::name;
 
 /// Which keys a command is about.
@@ -56,6 +57,7 @@ impl Pages {
             bucket: choice.bucket.unwrap_or_default().to_owned(),
             prefix: Bytes::copy_from_slice(choice.prefix.unwrap_or_default().as_encoded_bytes()),
             with_values,
+            with_maps: true,
             r: args.r.unwrap_or(0),
             this_node_only: args.node.is_some(),
             ..ListRequest::default()
@@ -70,7 +72,9 @@ impl Pages {
         let reply = self.client.list(request.clone()).await?;
         let page_token = reply.next_page_token;
         self.request = (!page_token.is_empty()).then_some(ListRequest { page_token, ..request });
-        self.position = reply.keys.last().map_or(self.position, |last| ring::position(&last.bucket, &last.key));
+        self.position = reply.keys.last().map_or(self.position, |last| {
+            Key { bucket: last.bucket.clone(), bytes: last.key.clone() }.position(last.is_map)
+        });
         Ok(Some(reply.keys))
     }
 

@@ -1,28 +1,35 @@
 //! One line of an export: a key with all its values, as JSON with the field names of `get -o json`.
+//! The line of a map has `entries` instead, as `map get -o json` has.
 //! People may also write a single value beside its key, without `siblings`.
 //! Invariant: a line is read back as the same bytes. Unknown fields are refused, because a misspelt `bucket`
 //! would put the key somewhere else.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use driftkv_proto::BUCKET_DEFAULT;
-use driftkv_proto::v1::ListedKey;
+use driftkv_proto::v1::entry::What;
+use driftkv_proto::v1::{Entry, ListedKey};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::marks::Mark;
 use crate::key::Key;
+use crate::maps::entry;
 use crate::{show, style, token};
 
 /// How much of a complaint is shown. It may quote a whole value.
 const COMPLAINT_CHARS_MAX: usize = 300;
 
-/// A key with its values.
-#[derive(Debug, PartialEq, Eq)]
+/// A key with its values, or with its map. Exactly one of the two lists is empty.
+#[derive(Debug, PartialEq)]
 pub struct Record {
     /// The key and its bucket.
     pub key: Key,
-    /// Its siblings, at least one, each with its expiry in milliseconds since 1970, or 0.
+    /// Its siblings, each with its expiry in milliseconds since 1970, or 0.
     pub values: Vec<(Bytes, u64)>,
+    /// The fields and counters of its map.
+    pub entries: Vec<Entry>,
 }
 
 #[derive(Deserialize)]
@@ -32,6 +39,7 @@ struct Line {
     key: Option<String>,
     key_base64: Option<String>,
     siblings: Option<Vec<Sibling>>,
+    entries: Option<Vec<Named>>,
     value: Option<String>,
     value_base64: Option<String>,
     expires_at_ms: Option<Value>,
@@ -46,17 +54,39 @@ struct Sibling {
     expires_at_ms: Option<Value>,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with `name`, and `value` or `count`")]
+struct Named {
+    name: Option<String>,
+    name_base64: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
+    count: Option<Value>,
+    expires_at_ms: Option<Value>,
+}
+
 impl From<ListedKey> for Record {
-    fn from(ListedKey { bucket, key, values, expires_at_ms }: ListedKey) -> Record {
+    fn from(ListedKey { bucket, key, values, expires_at_ms, entries, .. }: ListedKey) -> Record {
         let mut values: Vec<_> =
             values.into_iter().zip(expires_at_ms.into_iter().chain(std::iter::repeat(0))).collect();
         // Equal data gives equal files, whichever nodes wrote it.
         values.sort();
-        Record { key: Key { bucket, bytes: key }, values }
+        Record { key: Key { bucket, bytes: key }, values, entries }
     }
 }
 
 impl Record {
+    /// Whether it is the record of a map.
+    pub fn is_map(&self) -> bool {
+        !self.entries.is_empty()
+    }
+
+    /// The expiry of each value, field and counter.
+    pub fn expiries(&mut self) -> impl Iterator<Item = &mut u64> {
+        let of_values = self.values.iter_mut().map(|(_, at_ms)| at_ms);
+        of_values.chain(self.entries.iter_mut().map(|entry| &mut entry.expires_at_ms))
+    }
+
     /// The line, with its end.
     pub fn line(&self, mark: Mark) -> String {
         let sibling = |value: &Bytes| match std::str::from_utf8(value) {
@@ -64,15 +94,21 @@ impl Record {
             _ => json!({ "valueBase64": token::of_bytes(value) }),
         };
         let mut fields = self.key.json();
-        fields.insert(
-            "siblings".to_owned(),
-            self.values.iter().map(|(value, at_ms)| show::with_expiry(sibling(value), *at_ms)).collect(),
-        );
+        if !self.is_map() {
+            let siblings = self.values.iter().map(|(value, at_ms)| show::with_expiry(sibling(value), *at_ms));
+            fields.insert("siblings".to_owned(), siblings.collect());
+        }
         let mut text = Value::from(fields).to_string();
-        if mark != Mark::default() {
-            // The mark comes last, for scripts that find fields by their place in the line.
+        // The key comes first and the mark last, for scripts that find fields by their place in the line.
+        let mut append = |field: &str, value: Value| {
             text.pop();
-            text += &format!(",\"export\":{}}}", json!(mark));
+            text += &format!(",\"{field}\":{value}}}");
+        };
+        if self.is_map() {
+            append("entries", self.entries.iter().map(entry::json).collect());
+        }
+        if mark != Mark::default() {
+            append("export", json!(mark));
         }
         style::json(&(text + "\n")).into_owned()
     }
@@ -82,10 +118,14 @@ impl Record {
     /// Errors: a sentence for the person.
     pub fn parse(text: &str) -> Result<(Record, Mark), String> {
         let line = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_str(text));
-        let Line { bucket, key, key_base64, siblings, value, value_base64, expires_at_ms, export } =
+        let Line { bucket, key, key_base64, siblings, entries, value, value_base64, expires_at_ms, export } =
             line.map_err(|error| complaint(&error))?;
         let single = Sibling { value, value_base64, expires_at_ms };
         let siblings = match siblings {
+            None if entries.is_some() && single == Sibling::default() => Vec::new(),
+            _ if entries.is_some() => {
+                return Err("with `entries`, each value and its expiry belong in that list".to_owned());
+            }
             None => vec![single],
             Some(siblings) if siblings.is_empty() => return Err("`siblings` needs at least one value".to_owned()),
             Some(siblings) if single == Sibling::default() => siblings,
@@ -96,7 +136,42 @@ impl Record {
         let values = siblings.into_iter().map(|sibling| {
             Ok((either("value", sibling.value, sibling.value_base64)?, expiry_ms(sibling.expires_at_ms)?))
         });
-        Ok((Record { key, values: values.collect::<Result<_, String>>()? }, export.unwrap_or_default()))
+        let entries = entries.map(parse_entries).transpose()?.unwrap_or_default();
+        Ok((Record { key, values: values.collect::<Result<_, String>>()?, entries }, export.unwrap_or_default()))
+    }
+}
+
+fn parse_entries(all: Vec<Named>) -> Result<Vec<Entry>, String> {
+    if all.is_empty() {
+        return Err("`entries` needs at least one field or counter".to_owned());
+    }
+    let mut seen = HashSet::new();
+    let parse = |(index, named): (usize, Named)| match named.parse() {
+        Ok(it) if seen.insert((it.name.clone(), entry::kind(&it))) => Ok(it),
+        Ok(it) => Err(format!("entries[{index}]: the {} \"{}\" comes twice", entry::kind(&it), style::name(&it.name))),
+        Err(why) => Err(format!("entries[{index}]: {why}")),
+    };
+    all.into_iter().enumerate().map(parse).collect()
+}
+
+impl Named {
+    fn parse(self) -> Result<Entry, String> {
+        let has_value = self.value.is_some() || self.value_base64.is_some();
+        let what = match self.count {
+            None if has_value => What::Value(either("value", self.value, self.value_base64)?),
+            Some(count) if !has_value => What::Count(signed_number(&count).ok_or("`count` must be a whole number")?),
+            _ => return Err("exactly one of `value`, `valueBase64` and `count` is needed".to_owned()),
+        };
+        let name = either("name", self.name, self.name_base64)?;
+        Ok(Entry { name, what: Some(what), expires_at_ms: expiry_ms(self.expires_at_ms)? })
+    }
+}
+
+/// Reads a count. Other programs write it as `5.0` too, or as text.
+fn signed_number(field: &Value) -> Option<i64> {
+    match field {
+        Value::String(digits) => digits.parse().ok(),
+        _ => field.as_i64().or(field.as_f64().filter(|number| number.fract() == 0.0).map(|number| number as i64)),
     }
 }
 
@@ -141,6 +216,7 @@ mod tests {
             let record = Record {
                 key: Key { bucket: "b\n".to_owned(), bytes: bytes.clone() },
                 values: vec![(bytes.clone(), 0), (bytes, 7)],
+                entries: Vec::new(),
             };
             let mark = Mark { is_first: true, key_count: Some(1) };
             assert_eq!(record.line(mark).lines().count(), 1);

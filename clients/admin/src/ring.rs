@@ -25,8 +25,17 @@ pub struct Place {
 
 /// The position of a key on the ring.
 pub fn position(bucket: &str, key: &[u8]) -> u128 {
+    hash(bucket.as_bytes(), key)
+}
+
+/// The position of the map of a key. It lies in the bucket with the byte 0xFF in front.
+pub fn map_position(bucket: &str, key: &[u8]) -> u128 {
+    hash(&[&[0xFF], bucket.as_bytes()].concat(), key)
+}
+
+fn hash(bucket: &[u8], key: &[u8]) -> u128 {
     let mut md5 = Md5::new();
-    for part in [bucket.as_bytes(), key] {
+    for part in [bucket, key] {
         md5.update((part.len() as u32).to_be_bytes());
         md5.update(part);
     }
@@ -35,7 +44,11 @@ pub fn position(bucket: &str, key: &[u8]) -> u128 {
 
 /// Where `key` lives under `layout`.
 pub fn place(layout: &Layout, bucket: &str, key: impl AsRef<[u8]>) -> Place {
-    let position = position(bucket, key.as_ref());
+    place_at(layout, position(bucket, key.as_ref()))
+}
+
+/// Where the record at `position` lives under `layout`.
+pub fn place_at(layout: &Layout, position: u128) -> Place {
     let bits = layout.partitions.max(1).ilog2();
     let partition = if bits == 0 { 0 } else { (position >> (128 - bits)) as u32 };
     let primaries = owners(layout, partition).to_vec();

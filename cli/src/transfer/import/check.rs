@@ -1,10 +1,9 @@
 //! Reads the whole file of an import, and asks whether the cluster takes such keys. It writes nothing.
-//! Not here: the cluster's limits for values and siblings, which only a write shows.
+//! Not here: the cluster's limits for values, siblings and maps, which only a write shows.
 
 use std::collections::HashMap;
 
-use driftkv_admin::ring;
-use driftkv_client::Client;
+use driftkv_client::{Client, KvError};
 use driftkv_proto::TTL_MS_MAX;
 
 use super::write::{now, read, time_left};
@@ -13,7 +12,6 @@ use crate::error::{Exit, Failure};
 use crate::key::Key;
 use crate::style::{count, name};
 use crate::transfer::progress::Progress;
-use crate::transfer::record::Record;
 use crate::transfer::source::Source;
 
 /// Why a key without a live value is left out.
@@ -38,11 +36,12 @@ pub async fn check(
     args: &ImportArgs,
     progress: &Progress,
 ) -> Result<Found, Failure> {
-    let (mut lines, mut with_siblings, mut expired) = (HashMap::new(), None, 0);
+    let (mut lines, mut with_siblings, mut first_map, mut expired) = (HashMap::new(), None, None, 0);
     // The longest key, the shortest one, and one of the longest bucket, each with its measure and its line.
     let mut extremes: [Option<(usize, usize, Key)>; 3] = [None, None, None];
-    while let Some((line, Record { key, values })) = super::next(source, args)? {
-        if let Some(first) = lines.insert(ring::position(&key.bucket, &key.bytes), line) {
+    while let Some((line, mut record)) = super::next(source, args)? {
+        let (key, is_map) = (record.key.clone(), record.is_map());
+        if let Some(first) = lines.insert(key.position(is_map), line) {
             let twice = Failure::usage(format!("{} is in line {first} too", key.short_name()));
             let hint = match (&args.into, &args.bucket) {
                 (Some(_), None) => "--into puts the keys of all buckets into one. -b chooses one of them.",
@@ -50,9 +49,10 @@ pub async fn check(
             };
             return Err(source.at(line, twice.hint(hint)));
         }
-        values.iter().try_for_each(|(_, at_ms)| check_expiry(*at_ms)).map_err(|wrong| source.at(line, wrong))?;
-        let live = values.iter().filter(|(_, at_ms)| time_left(*at_ms).is_some()).count();
-        with_siblings = with_siblings.or((live > 1).then_some(line));
+        record.expiries().try_for_each(|at_ms| check_expiry(*at_ms)).map_err(|wrong| source.at(line, wrong))?;
+        let live = record.expiries().filter(|at_ms| time_left(**at_ms).is_some()).count();
+        with_siblings = with_siblings.or((live > 1 && !is_map).then_some(line));
+        first_map = first_map.or_else(|| is_map.then(|| (line, key.clone())));
         expired += u64::from(live == 0);
         if live == 0 && args.dry_run {
             progress.note(&super::left_out(source, line, &key, EXPIRED));
@@ -69,11 +69,15 @@ pub async fn check(
     if lines.is_empty() && !args.allow_empty {
         return Err(nothing_in(source, args));
     }
+    let failure = |line, error: KvError| match super::failure(&error) {
+        failure if error.is_retriable() => failure,
+        failure => source.at(line, failure),
+    };
+    if let Some((line, key)) = first_map {
+        super::map::read(client, &key, None).await.map_err(|error| failure(line, error))?;
+    }
     for (_, line, key) in extremes.into_iter().flatten() {
-        let reply = read(client, &key, None).await.map_err(|error| match super::failure(&error) {
-            failure if error.is_retriable() => failure,
-            failure => source.at(line, failure),
-        })?;
+        let reply = read(client, &key, None).await.map_err(|error| failure(line, error))?;
         if let Some(line) = with_siblings.filter(|_| reply.by.is_some()) {
             let failure = Failure::conflict("the key has siblings, but a cluster with a leader keeps one value");
             return Err(source.at(line, failure.hint("Leave one value in each line.")));

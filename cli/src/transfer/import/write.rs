@@ -15,7 +15,7 @@ use crate::key::Key;
 use crate::transfer::record::Record;
 
 /// The time for one request with its retries.
-const TIMEOUT: Option<Duration> = Some(Duration::from_secs(15));
+pub const TIMEOUT: Option<Duration> = Some(Duration::from_secs(15));
 /// How much earlier a stored value may expire and still count as the file's. The clock of its node may be behind.
 const EXPIRY_SLACK_MS: u64 = 60_000;
 
@@ -27,6 +27,11 @@ pub enum Outcome {
     Unchanged,
     /// It has other values too, which are siblings now.
     Merged,
+    /// It is a map, and keeps fields or counters that differ from those of the file.
+    Kept {
+        /// Whether it got others that it lacked.
+        is_written: bool,
+    },
     /// All its values have expired.
     Expired,
     /// The cluster does not take it, and would not in another attempt.
@@ -36,7 +41,11 @@ pub enum Outcome {
 /// Gives the key the values of the record.
 ///
 /// Errors: the cluster fails for a reason that is not about this key.
-pub async fn write(client: &Client, Record { key, mut values }: Record, overwrites: bool) -> Result<Outcome, KvError> {
+pub async fn write(client: &Client, record: Record, overwrites: bool) -> Result<Outcome, KvError> {
+    if record.is_map() {
+        return super::map::write(client, &record.key, record.entries, overwrites).await;
+    }
+    let Record { key, mut values, .. } = record;
     values.retain(|(_, at_ms)| time_left(*at_ms).is_some());
     if values.is_empty() {
         return Ok(Outcome::Expired);
@@ -45,17 +54,15 @@ pub async fn write(client: &Client, Record { key, mut values }: Record, overwrit
     values.sort_by_key(|(value, _)| Reverse(value.len()));
     let found = match read(client, &key, TIMEOUT).await {
         Ok(found) => found,
-        Err(error) => return refused(error, 0),
+        Err(error) => return refused(error, 0, "values"),
     };
-    let end = |expires_at_ms: u64| if expires_at_ms == 0 { u64::MAX } else { expires_at_ms };
     let mut others: Vec<(u64, &Bytes)> =
         found.siblings.iter().map(|sibling| (end(sibling.expires_at_ms), &sibling.value)).collect();
     // Of equal values, each takes the one that expires first and still lasts long enough.
     others.sort_by_key(|(until, _)| *until);
     let mut missing = values.clone();
     missing.retain(|(value, at_ms)| {
-        let stands_in =
-            |(until, other): &(u64, &Bytes)| *other == value && until.saturating_add(EXPIRY_SLACK_MS) >= end(*at_ms);
+        let stands_in = |(until, other): &(u64, &Bytes)| *other == value && lasts(*until, *at_ms);
         others.iter().position(stands_in).map(|at| others.remove(at)).is_none()
     });
     let replaces = found.siblings.is_empty() || (overwrites && !others.is_empty());
@@ -74,18 +81,27 @@ pub async fn write(client: &Client, Record { key, mut values }: Record, overwrit
         let context = std::mem::take(&mut context);
         let options = PutOptions { context, intent: Intent::WithContext, timeout: TIMEOUT, ..PutOptions::default() };
         if let Err(error) = client.put(&key.bucket, key.bytes.clone(), value, options).await {
-            return refused(error, written);
+            return refused(error, written, "values");
         }
     }
     Ok(outcome)
 }
 
-/// The outcome of a key whose request failed after so many of its values were `written`.
-fn refused(error: KvError, written: usize) -> Result<Outcome, KvError> {
+/// Whether what is stored with one expiry lasts long enough to stand in for what the file has with another.
+pub fn lasts(stored_ms: u64, wanted_ms: u64) -> bool {
+    end(stored_ms).saturating_add(EXPIRY_SLACK_MS) >= end(wanted_ms)
+}
+
+fn end(expires_at_ms: u64) -> u64 {
+    if expires_at_ms == 0 { u64::MAX } else { expires_at_ms }
+}
+
+/// The outcome of a key whose request failed after so many of its `parts` were `written`.
+pub fn refused(error: KvError, written: usize, parts: &str) -> Result<Outcome, KvError> {
     if error.is_retriable() || error.code == ErrorCode::Unspecified {
         return Err(error);
     }
-    let part = if written == 0 { String::new() } else { format!("; only {written} of its values arrived") };
+    let part = if written == 0 { String::new() } else { format!("; only {written} of its {parts} arrived") };
     Ok(Outcome::Refused(Failure::new(Failure::kv(&error).exit, format!("{error}{part}"))))
 }
 
