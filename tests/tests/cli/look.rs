@@ -61,6 +61,9 @@ fn the_ring_shows_the_preference_lists_that_the_nodes_use() {
         assert_eq!(json["key"]["partition"], partition.0, "{bucket}/{key}");
         assert_eq!(told("primaries"), named(ring.primaries(partition)), "{bucket}/{key}");
         assert_eq!(told("fallbacks"), named(ring.fallbacks(partition)), "{bucket}/{key}");
+        let map = Key::map(bucket.to_owned(), key.to_owned());
+        let json = up.driftkv(&["ring", key, "-b", bucket, "--map", "-o", "json"]).ended(0).json();
+        assert_eq!(json["key"]["position"], format!("{:032x}", map.position()), "the map of {bucket}/{key}");
     }
     let picture = up.driftkv(&["ring"]).ended(0);
     assert!(picture.text().contains("16 partitions x 2 copies = 32 tokens on 4 nodes"), "{}", picture.text());

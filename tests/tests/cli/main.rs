@@ -24,6 +24,7 @@ mod load;
 mod load_faults;
 mod look;
 mod manual;
+mod maps;
 mod members;
 mod moved;
 mod node;

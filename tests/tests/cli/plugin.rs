@@ -13,7 +13,21 @@ fn plugin(arguments: &[&str]) -> Output {
 #[test]
 fn help_names_every_command() {
     let help = String::from_utf8(plugin(&["--help"]).stdout).unwrap();
-    for command in ["status", "ring", "chaos", "logs", "report", "get", "put", "delete", "completion", "man"] {
+    for command in [
+        "status",
+        "ring",
+        "chaos",
+        "logs",
+        "report",
+        "get",
+        "put",
+        "delete",
+        "counter",
+        "set",
+        "map",
+        "completion",
+        "man",
+    ] {
         assert!(help.contains(&format!("\n  {command} ")), "{command} is not in:\n{help}");
     }
 }

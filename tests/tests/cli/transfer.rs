@@ -3,6 +3,7 @@
 mod deletes;
 mod exports;
 mod imports;
+mod maps;
 
 use std::fs;
 use std::process::Command;

@@ -17,7 +17,7 @@ pub fn all(plane: &Plane) -> String {
     // Some bad manifests change a field that must not change, so the example must exist first.
     let (is_ok, said) = apply(plane, &root.join(EXAMPLE), &[]);
     assert!(is_ok, "{EXAMPLE}: {said}");
-    for good in [EXAMPLE, "examples/local.yaml"] {
+    for good in [EXAMPLE, "examples/local.yaml", "examples/buckets.yaml"] {
         let (is_ok, said) = apply(plane, &root.join(good), &["-n", "kube-public", "--dry-run=server"]);
         assert!(is_ok && !said.contains("Warning"), "{good}: {said}");
     }
@@ -26,8 +26,21 @@ pub fn all(plane: &Plane) -> String {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(files.len() >= FILES_MIN, "{} bad manifests, expected {FILES_MIN}", files.len());
     one_node(plane);
+    most_buckets(plane);
     scaling(plane);
-    format!("{} bad manifests refused with the words they name, 2 examples taken", files.len())
+    format!("{} bad manifests refused with the words they name, 3 examples taken", files.len())
+}
+
+/// The rules for the most buckets with the longest names stay within what the API server lets them cost.
+fn most_buckets(plane: &Plane) {
+    for (count, refusal) in [(256, ""), (257, "at most 256")] {
+        let bucket = |number| format!("{{name: b{number:0127}, defaultTtl: 1d2h3m4s, readQuorum: 1, writeQuorum: 3}}");
+        let buckets = (0..count).map(bucket).collect::<Vec<_>>().join(", ");
+        let header = "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {name: many}\n";
+        let file = plane.write("many.yaml", &format!("{header}spec: {{replicas: 3, buckets: [{buckets}]}}\n"));
+        let (is_ok, said) = apply(plane, &file, &["--dry-run=server"]);
+        assert!(is_ok == refusal.is_empty() && said.contains(refusal), "{count} buckets: {said}");
+    }
 }
 
 /// `kubectl scale` obeys the same rules as a manifest.

@@ -3,6 +3,7 @@
 use crate::operator::Operator;
 
 mod backup;
+mod buckets;
 mod changes;
 mod chaos;
 mod chart;
@@ -78,6 +79,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("kubectl driftkv: the plugin", plugin::plugin_commands),
     ("examples", chart::examples),
     ("expired keys wait for a node that is down", reaping::blocked_and_removed),
+    ("buckets with settings, and counters", buckets::declared_and_counted),
     ("volumes: asleep, and woken with its data", volumes::asleep_and_woken),
     ("deleted and applied again", life::delete_and_reapply),
     ("all pods killed at once", failures::all_killed),

@@ -5,7 +5,7 @@
 use std::ffi::OsString;
 
 use driftkv_core::config::ClusterConfig;
-use driftkv_node::config::Config;
+use driftkv_node::config::{Config, written_bucket};
 use driftkv_operator::controller::resources::config_text;
 use driftkv_operator::manifest::parse_manifest;
 use driftkv_tests::cluster::{Cluster, Shape, eventually};
@@ -14,7 +14,8 @@ use driftkv_tests::cluster::{Cluster, Shape, eventually};
 fn nodes_take_the_configuration_that_the_operator_writes() {
     let manifest = "apiVersion: driftkv.io/v1alpha1\nkind: KVCluster\nmetadata: {name: demo}\nspec:\n  replicas: 5\n  \
         partitions: 64\n  readQuorum: 1\n  writeQuorum: 3\n  sloppy: false\n  allowFaults: true\n  getsAskAll: true\n  \
-        limits: {siblingsMax: 7}\n";
+        limits: {siblingsMax: 7, namesMax: 9}\n  \
+        buckets: [{name: 'ö\"#:\\', conflicts: LastWriteWins, defaultTtl: never}, {name: 'no', defaultTtl: 1m, readQuorum: 3}]\n";
     let spec = parse_manifest(manifest, "demo.yaml").unwrap().spec;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), config_text(&spec)).unwrap();
@@ -23,6 +24,8 @@ fn nodes_take_the_configuration_that_the_operator_writes() {
     let config = Config::from_args(flags.into_iter().chain([path])).unwrap();
     assert_eq!(config.cluster, ClusterConfig::from(&spec));
     assert!(config.allow_faults && config.gets_ask_all);
+    let buckets: Vec<String> = config.buckets.iter().map(written_bucket).collect();
+    assert_eq!(buckets, ["no,default-ttl=1m,read-quorum=3", "ö\"#:\\,conflicts=last-write-wins,default-ttl=never"]);
 }
 
 #[tokio::test]
