@@ -70,15 +70,22 @@ pub enum Operation {
     Put,
     /// A write of a tombstone.
     Delete,
+    /// A read of a map.
+    GetMap,
+    /// A change of a map.
+    Update,
 }
 
 impl Operation {
-    const ALL: [Operation; 3] = [Operation::Get, Operation::Put, Operation::Delete];
+    const ALL: [Operation; 5] =
+        [Operation::Get, Operation::Put, Operation::Delete, Operation::GetMap, Operation::Update];
 
     /// The kind of `request`.
     pub fn from_request(request: &Request) -> Operation {
         match request {
+            Request::Get(get) if get.key.is_map() => Operation::GetMap,
             Request::Get(_) => Operation::Get,
+            Request::Put(put) if put.key.is_map() => Operation::Update,
             Request::Put(put) if put.value.is_some() => Operation::Put,
             Request::Put(_) => Operation::Delete,
         }
@@ -90,6 +97,8 @@ impl Operation {
             Operation::Get => "get",
             Operation::Put => "put",
             Operation::Delete => "delete",
+            Operation::GetMap => "get_map",
+            Operation::Update => "update",
         }
     }
 }
@@ -102,7 +111,7 @@ pub struct Metrics(Arc<Inner>);
 struct Inner {
     registry: Registry,
     stages: [Histogram; 4],
-    operations: [OperationMetrics; 3],
+    operations: [OperationMetrics; 5],
     outcomes: Family<Labels<3>, Counter>,
     siblings: Histogram,
     lag: Histogram,
@@ -276,7 +285,7 @@ fn result(failure: &Failure) -> &'static str {
         Failure::DeadlineExceeded { .. } => "deadline_exceeded",
         Failure::Overloaded { .. } => "overloaded",
         Failure::InvalidArgument(_) => "invalid_argument",
-        Failure::TooLarge { .. } => "too_large",
+        Failure::TooLarge { .. } | Failure::TooManyNames { .. } => "too_large",
         Failure::BadContext(_) => "bad_context",
         Failure::TooManySiblings { .. } => "too_many_siblings",
         Failure::AlreadyExists { .. } => "already_exists",

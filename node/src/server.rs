@@ -346,7 +346,8 @@ impl Services {
             (identity.security.clone(), PortKind::Peer),
             self.closing.subscribe(),
         ));
-        self.kv.send_replace(Some(KvApi::new(handle.clone(), config.cluster).into_service()));
+        let buckets = config.settings(identity.incarnation()).buckets;
+        self.kv.send_replace(Some(KvApi::new(handle.clone(), config.cluster).with_buckets(buckets).into_service()));
         self.admin.send_replace(Some(AdminApi::new(handle.clone(), faults, config, identity).into_service()));
     }
 

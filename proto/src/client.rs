@@ -15,6 +15,7 @@
 mod caller;
 mod connector;
 mod credentials;
+mod map;
 mod options;
 mod retry;
 mod session;
@@ -38,6 +39,7 @@ use retry::Route;
 pub use caller::{Caller, TERM_METADATA};
 pub use connector::{AdminAs, Connector, admin, admin_as};
 pub use credentials::Credentials;
+pub use map::MapUpdate;
 pub use options::{GetOptions, PutOptions, TIMEOUT_DEFAULT};
 pub use session::Session;
 
@@ -58,7 +60,7 @@ pub struct Client {
     reply_bytes_max: u32,
     /// How old the answer to an eventual get may be; 0 is no limit.
     max_age_ms: u32,
-    /// How long the values of puts live; `None` is the cluster's default.
+    /// How long the values of puts live; `None` is the default of the bucket or of the cluster.
     ttl_ms: Option<u64>,
 }
 
@@ -118,8 +120,8 @@ impl Client {
         Self { max_age_ms: u32::try_from(age.as_millis()).unwrap_or(u32::MAX).max(1), ..self.clone() }
     }
 
-    /// The same client, but the values that it puts expire after `ttl`. With zero they never do, whatever the
-    /// default of the cluster is.
+    /// The same client, but the values and fields that it puts expire after `ttl`, and so do the counters that it
+    /// begins. With zero they never do, whatever the default of the bucket or of the cluster is.
     pub fn with_ttl(&self, ttl: Duration) -> Self {
         Self { ttl_ms: Some(options::ttl_ms(ttl)), ..self.clone() }
     }
@@ -235,9 +237,10 @@ impl Client {
             };
             let error = write.after_failure(error);
             let pause = route.after_failure(is_silent, rand::random());
-            // If every node is too old for a read, waiting hardly makes one of them younger.
-            let is_hopeless =
-                error.code == ErrorCode::TooOld || (!is_silent && patience.is_some_and(|time| began.elapsed() >= time));
+            // If every node is too old for a read or lacks the call, waiting hardly helps.
+            let is_hopeless = error.code == ErrorCode::TooOld
+                || error.grpc == Code::Unimplemented
+                || (!is_silent && patience.is_some_and(|time| began.elapsed() >= time));
             let is_final = !error.is_retriable() || (is_hopeless && route.has_asked_all());
             if is_final || Instant::now() + pause + ATTEMPT_LEAST >= deadline {
                 return Err(error);

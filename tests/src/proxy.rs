@@ -10,12 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use driftkv_proto::client::{GetOptions, PutOptions, Session};
+use driftkv_proto::client::{GetOptions, MapUpdate, PutOptions, Session};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::session_reply::Reply;
 use driftkv_proto::v1::session_request::Request;
 use driftkv_proto::v1::{
-    Achieved, DeleteRequest, Error, ErrorCode, GetReply, GetRequest, Options, PutReply, PutRequest,
+    Achieved, DeleteRequest, Error, ErrorCode, GetReply, GetRequest, Options, PutReply, PutRequest, UpdateRequest,
+    change,
 };
 use tokio::task::JoinHandle;
 
@@ -102,7 +103,9 @@ impl Store {
     /// The answer that a client of proxy `node` gets.
     async fn answer(self: &Arc<Self>, node: usize, request: Request) -> Reply {
         match (self.bug, request) {
-            (None, request) => self.pass_on(node, request).await,
+            (None, request) | (_, request @ (Request::Update(_) | Request::GetMap(_))) => {
+                self.pass_on(node, request).await
+            }
             (Some(bug), Request::Get(get)) => self.get(bug, node, get).await,
             (Some(bug), Request::Put(put)) => self.put(bug, node, put).await,
             (Some(bug), Request::Delete(delete)) => self.delete(bug, node, delete).await,
@@ -121,6 +124,14 @@ impl Store {
             Request::Delete(delete) => {
                 let options = delete_options(&delete);
                 session.delete(&delete.bucket, delete.key, options).await.map(Reply::Put)
+            }
+            Request::Update(update) => {
+                let session = update.ttl_ms.map_or(session.clone(), |ms| session.with_ttl(Duration::from_millis(ms)));
+                let (changes, options) = (changes(&update), update_options(&update));
+                session.update_map(&update.bucket, update.key, changes, options).await.map(Reply::Map)
+            }
+            Request::GetMap(get) => {
+                session.get_map(&get.bucket, get.key.clone(), get_options(&get)).await.map(Reply::Map)
             }
         };
         answer.unwrap_or_else(|error: KvError| Reply::Error(error.into()))
@@ -187,5 +198,19 @@ fn delete_options(delete: &DeleteRequest) -> PutOptions {
         is_retry: delete.is_retry,
         options: delete.options,
         ..PutRequest::default()
+    })
+}
+
+fn update_options(update: &UpdateRequest) -> PutOptions {
+    let (request_id, is_retry, options) = (update.request_id.clone(), update.is_retry, update.options);
+    put_options(&PutRequest { request_id, is_retry, options, ..PutRequest::default() })
+}
+
+fn changes(update: &UpdateRequest) -> MapUpdate {
+    let first = if update.clear { MapUpdate::clear() } else { MapUpdate::new() };
+    update.changes.iter().cloned().fold(first, |all, change| match change.what.expect("a change has a kind") {
+        change::What::Put(value) => all.put(change.name, value),
+        change::What::Add(amount) => all.add(change.name, amount),
+        change::What::Remove(_) => all.remove(change.name),
     })
 }

@@ -47,7 +47,7 @@ struct Sibling {
 }
 
 impl From<ListedKey> for Record {
-    fn from(ListedKey { bucket, key, values, expires_at_ms }: ListedKey) -> Record {
+    fn from(ListedKey { bucket, key, values, expires_at_ms, .. }: ListedKey) -> Record {
         let mut values: Vec<_> =
             values.into_iter().zip(expires_at_ms.into_iter().chain(std::iter::repeat(0))).collect();
         // Equal data gives equal files, whichever nodes wrote it.

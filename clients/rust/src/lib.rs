@@ -31,8 +31,8 @@ mod update;
 
 pub use bytes::Bytes;
 pub use driftkv_proto::client::{
-    AdminAs, Caller, Client, Connector, Credentials, GetOptions, PutOptions, Session, TERM_METADATA, TIMEOUT_DEFAULT,
-    admin, admin_as,
+    AdminAs, Caller, Client, Connector, Credentials, GetOptions, MapUpdate, PutOptions, Session, TERM_METADATA,
+    TIMEOUT_DEFAULT, admin, admin_as,
 };
 pub use driftkv_proto::error::KvError;
 pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NodeState, REQUEST_ID_BYTES, v1};

@@ -62,7 +62,7 @@ impl Node {
                     by: None,
                 })
             }
-            session_request::Request::Delete(_) => session_reply::Reply::Put(PutReply::default()),
+            _ => session_reply::Reply::Put(PutReply::default()),
         }
     }
 }
@@ -80,6 +80,14 @@ impl Kv for Node {
     }
 
     async fn delete(&self, _: Request<v1::DeleteRequest>) -> Result<Response<PutReply>, Status> {
+        Err(Status::unimplemented("probes speak sessions"))
+    }
+
+    async fn update(&self, _: Request<v1::UpdateRequest>) -> Result<Response<v1::MapReply>, Status> {
+        Err(Status::unimplemented("probes speak sessions"))
+    }
+
+    async fn get_map(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
         Err(Status::unimplemented("probes speak sessions"))
     }
 

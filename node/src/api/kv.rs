@@ -1,4 +1,4 @@
-//! The `Kv` service: unary get, put, delete and list, and sessions with many requests at once.
+//! The `Kv` service: unary calls for values, maps and listings, and sessions with many requests at once.
 //! Invariants: every refusal has its code, its numbers and the field that is wrong. If a client
 //! goes away, core still finishes its request, and the answer is dropped.
 //! Not here: decisions about a request, which core makes.
@@ -12,8 +12,9 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::ClusterConfig;
-use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Put, Request};
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Request};
 use driftkv_core::id::RequestId;
 use driftkv_proto::v1::kv_server::Kv;
 use driftkv_proto::v1::session_reply::Reply as Wire;
@@ -49,6 +50,7 @@ const PAGES_MAX: u32 = 8;
 pub struct KvApi {
     handle: Handle,
     cluster: ClusterConfig,
+    buckets: Buckets,
     pages: Arc<Semaphore>,
 }
 
@@ -60,7 +62,12 @@ impl KvApi {
     /// session goes on.
     /// gRPC itself refuses larger requests, which ends the call or the session (`oversize`).
     pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
-        KvApi { handle, cluster, pages: Arc::new(Semaphore::new(PAGES_MAX as usize)) }
+        KvApi { handle, cluster, buckets: Buckets::default(), pages: Arc::new(Semaphore::new(PAGES_MAX as usize)) }
+    }
+
+    /// The same service on a node with these buckets. Replies and listings need their quorums.
+    pub fn with_buckets(self, buckets: Buckets) -> KvApi {
+        KvApi { buckets, ..self }
     }
 
     /// The largest message that gRPC accepts.
@@ -75,21 +82,22 @@ impl KvApi {
         KvService::new(self)
     }
 
-    async fn put(
+    /// Serves one unary call that reads or writes one key.
+    async fn ask(
         &self,
         call: &str,
-        mut put: Put,
+        mut request: Request,
         metadata: &MetadataMap,
-        mut pass: Pass,
-    ) -> Result<Response<v1::PutReply>, Status> {
-        put.timeout_ms = deadline::timeout_ms(put.timeout_ms, metadata);
-        let (id, request) = (put.request, Request::Put(put));
-        let quorum = Quorum::of(&request, &self.cluster);
-        let request = pass.permit(call, request).map_err(refused)?;
-        match wire(self.handle.client(request, caller(metadata)).await, Some(id), quorum)? {
-            Wire::Put(reply) => Ok(Response::new(reply)),
-            Wire::Get(_) | Wire::Error(_) => Err(wrong_kind()),
-        }
+        extensions: &mut Extensions,
+    ) -> Result<Wire, Status> {
+        let (timeout_ms, id) = match &mut request {
+            Request::Get(get) => (&mut get.timeout_ms, None),
+            Request::Put(put) => (&mut put.timeout_ms, Some(put.request)),
+        };
+        *timeout_ms = deadline::timeout_ms(*timeout_ms, metadata);
+        let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
+        let request = pass(extensions).permit(call, request).map_err(refused)?;
+        wire(self.handle.client(request, caller(metadata)).await, id, quorum)
     }
 }
 
@@ -100,40 +108,57 @@ impl Kv for KvApi {
     async fn get(&self, request: tonic::Request<v1::GetRequest>) -> Result<Response<v1::GetReply>, Status> {
         let (metadata, mut extensions, request) = request.into_parts();
         let reply_bytes_max = request.reply_bytes_max;
-        let mut get = client::get(request).map_err(status::invalid)?;
-        get.timeout_ms = deadline::timeout_ms(get.timeout_ms, &metadata);
-        let request = Request::Get(get);
-        let quorum = Quorum::of(&request, &self.cluster);
-        let request = pass(&mut extensions).permit("Get", request).map_err(refused)?;
-        match wire(self.handle.client(request, caller(&metadata)).await, None, quorum)? {
-            Wire::Get(reply) => match answer::exceeds(reply.encoded_len(), reply_bytes_max) {
-                None => held(reply, extensions.get::<ConnectInfo>()),
-                Some(error) => Err(status::status(&error, None)),
-            },
-            Wire::Put(_) | Wire::Error(_) => Err(wrong_kind()),
+        let get = Request::Get(client::get(request).map_err(status::invalid)?);
+        match self.ask("Get", get, &metadata, &mut extensions).await? {
+            Wire::Get(reply) => read(reply, reply_bytes_max, &extensions),
+            _ => Err(wrong_kind()),
         }
     }
 
     async fn put(&self, request: tonic::Request<v1::PutRequest>) -> Result<Response<v1::PutReply>, Status> {
         let (metadata, mut extensions, request) = request.into_parts();
-        self.put("Put", client::put(request).map_err(status::invalid)?, &metadata, pass(&mut extensions)).await
+        let put = Request::Put(client::put(request).map_err(status::invalid)?);
+        written(self.ask("Put", put, &metadata, &mut extensions).await?)
     }
 
     async fn delete(&self, request: tonic::Request<v1::DeleteRequest>) -> Result<Response<v1::PutReply>, Status> {
         let (metadata, mut extensions, request) = request.into_parts();
-        self.put("Delete", client::delete(request).map_err(status::invalid)?, &metadata, pass(&mut extensions)).await
+        let delete = Request::Put(client::delete(request).map_err(status::invalid)?);
+        written(self.ask("Delete", delete, &metadata, &mut extensions).await?)
+    }
+
+    async fn update(&self, request: tonic::Request<v1::UpdateRequest>) -> Result<Response<v1::MapReply>, Status> {
+        let (metadata, mut extensions, request) = request.into_parts();
+        let update = Request::Put(client::update(request).map_err(status::invalid)?);
+        match self.ask("Update", update, &metadata, &mut extensions).await? {
+            // The update is applied, so its reply is never refused. It is hardly larger than the request.
+            Wire::Map(reply) => Ok(Response::new(reply)),
+            _ => Err(wrong_kind()),
+        }
+    }
+
+    async fn get_map(&self, request: tonic::Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
+        let (metadata, mut extensions, request) = request.into_parts();
+        let reply_bytes_max = request.reply_bytes_max;
+        let get = Request::Get(client::get_map(request).map_err(status::invalid)?);
+        match self.ask("GetMap", get, &metadata, &mut extensions).await? {
+            Wire::Map(reply) => read(reply, reply_bytes_max, &extensions),
+            _ => Err(wrong_kind()),
+        }
     }
 
     async fn list(&self, request: tonic::Request<v1::ListRequest>) -> Result<Response<v1::ListReply>, Status> {
         let (_, mut extensions, request) = request.into_parts();
         let mut pass = pass(&mut extensions);
         let request = pass.permit_listing(request).map_err(refused)?;
-        let (mut page, began) = (Page::new(request).map_err(status::invalid)?, Instant::now());
+        let (mut page, began) = (Page::new(request, &self.buckets).map_err(status::invalid)?, Instant::now());
         let too_many = |_| status::failed(&Failure::Overloaded { in_flight: PAGES_MAX });
         let _turn = self.pages.try_acquire().map_err(too_many)?;
         while let Some(step) = page.next_step() {
             match self.handle.admin(AdminRequest::List(step)).await {
-                Some(AdminReply::Listed(listed)) => page.add(listed.map_err(|failure| status::failed(&failure))?),
+                Some(AdminReply::Listed(listed)) => {
+                    page.add(listed.map_err(|failure| status::failed(&failure))?).map_err(status::invalid)?;
+                }
                 Some(_) => return Err(wrong_kind()),
                 None => return Err(status::failed(&Failure::ShuttingDown { maybe_applied: false })),
             }
@@ -171,6 +196,21 @@ fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum) -> Result<
     match answer::reply(reply, request, quorum) {
         Wire::Error(error) => Err(status::status(&error, None)),
         reply => Ok(reply),
+    }
+}
+
+fn written(reply: Wire) -> Result<Response<v1::PutReply>, Status> {
+    match reply {
+        Wire::Put(reply) => Ok(Response::new(reply)),
+        _ => Err(wrong_kind()),
+    }
+}
+
+/// Makes a response of what was read, unless its client takes fewer bytes.
+fn read<T: Message>(reply: T, reply_bytes_max: u32, extensions: &Extensions) -> Result<Response<T>, Status> {
+    match answer::exceeds(reply.encoded_len(), reply_bytes_max) {
+        None => held(reply, extensions.get::<ConnectInfo>()),
+        Some(error) => Err(refused(error)),
     }
 }
 

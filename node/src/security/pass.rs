@@ -78,7 +78,7 @@ impl Visitor {
 }
 
 impl Permitted {
-    /// Whether it is a put or a delete.
+    /// Whether it writes.
     pub fn is_put(&self) -> bool {
         matches!(self.0, Request::Put(_))
     }
@@ -137,13 +137,13 @@ impl Pass {
         })
     }
 
-    /// Judges a get, a put or a delete.
+    /// Judges a request for one key. The right to a bucket covers its values and its maps.
     pub fn permit(&mut self, call: &str, request: Request) -> Result<Permitted, v1::Error> {
         self.renew(call)?;
         if let Some(checked) = &mut self.0 {
             match &request {
-                Request::Get(get) => checked.demand(call, Right::Read, Some(get.key.bucket()))?,
-                Request::Put(put) => checked.demand(call, Right::Write, Some(put.key.bucket()))?,
+                Request::Get(get) => checked.demand(call, Right::Read, Some(&get.key.bucket_name()))?,
+                Request::Put(put) => checked.demand(call, Right::Write, Some(&put.key.bucket_name()))?,
             }
         }
         Ok(Permitted(request))

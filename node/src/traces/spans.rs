@@ -11,7 +11,7 @@
 //! ```
 //!
 //! `ask fetch` with `fetch`, and `ask forward` with `forward`, are spans like `ask replicate` with
-//! `replicate`.
+//! `replicate`. The requests for maps are called `update` and `get_map`.
 //! Invariants: only recorded traces cost anything. Everything that is kept has a limit. A question
 //! that gets no answer ends as an error or is forgotten.
 //! Core knows nothing about spans. It reports which operation serves which request

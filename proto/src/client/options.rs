@@ -1,5 +1,5 @@
 //! What a caller may ask for in one request, and the message that this becomes. Zero, absent and
-//! empty mean the cluster's default, as on the wire.
+//! empty mean the default of the bucket or of the cluster, as on the wire.
 
 use std::time::Duration;
 
@@ -18,22 +18,22 @@ pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 pub struct GetOptions {
     /// How consistent the read is; eventual by default.
     pub mode: ReadMode,
-    /// How many replicas to read; 0 means the cluster's default.
+    /// How many replicas to read; 0 means the default of the bucket or of the cluster.
     pub r: u32,
     /// How long the request may take, with all retries; `None` means [`TIMEOUT_DEFAULT`].
     pub timeout: Option<Duration>,
 }
 
-/// Options of a put or delete.
+/// Options of a put, a delete, or an update of a map.
 #[derive(Debug, Clone, Default)]
 pub struct PutOptions {
     /// The context of the get that this write follows. The write replaces what it covers.
     pub context: Bytes,
     /// What happens to the values that are there already.
     pub intent: Intent,
-    /// How many replicas to read, for intents that read; 0 means the cluster's default.
+    /// How many replicas to read, for intents that read; 0 means the default of the bucket or of the cluster.
     pub r: u32,
-    /// How many replicas must have the write on disk; 0 means the cluster's default.
+    /// How many replicas must have the write on disk; 0 means the default of the bucket or of the cluster.
     pub w: u32,
     /// How long the request may take, with all retries; `None` means [`TIMEOUT_DEFAULT`].
     pub timeout: Option<Duration>,
@@ -83,7 +83,7 @@ impl PutOptions {
         self
     }
 
-    fn wire(&self, timeout_ms: u32) -> Option<v1::Options> {
+    pub(super) fn wire(&self, timeout_ms: u32) -> Option<v1::Options> {
         Some(v1::Options { r: self.r, w: self.w, timeout_ms })
     }
 }

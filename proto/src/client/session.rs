@@ -19,10 +19,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use super::credentials::READ_EVERY;
+use super::map::{MapUpdate, explain_in_session};
 use super::options::{GetOptions, PutOptions, TIMEOUT_DEFAULT, check_size, node_timeout_ms};
 use super::{Connector, Credentials};
 use crate::error::{KvError, from_status};
-use crate::v1::{ErrorCode, GetReply, GetRequest, PutReply, PutRequest, SessionReply, SessionRequest};
+use crate::v1::{
+    ErrorCode, GetReply, GetRequest, MapReply, PutReply, PutRequest, SessionReply, SessionRequest, UpdateRequest,
+};
 use crate::v1::{session_reply::Reply, session_request::Request};
 
 /// One stream to one node. Clones share it, and the stream ends when the last one is dropped.
@@ -136,18 +139,48 @@ impl Session {
         self.write(request, &options).await
     }
 
+    /// Changes a map. See [`Client::update_map`](super::Client::update_map). A lost stream is an error with
+    /// `maybe_applied`.
+    pub async fn update_map(
+        &self,
+        bucket: &str,
+        key: impl Into<Bytes>,
+        update: MapUpdate,
+        options: PutOptions,
+    ) -> Result<MapReply, KvError> {
+        let options = options.identified();
+        let update = update.request(bucket, key.into(), &options, self.ttl_ms)?;
+        let request = |timeout_ms| Request::Update(UpdateRequest { options: options.wire(timeout_ms), ..update });
+        self.call_for_map(request, true, options.timeout).await.map_err(|error| of_all_attempts(error, &options))
+    }
+
+    /// Returns the fields and counters of a map, in the order of their names.
+    pub async fn get_map(&self, bucket: &str, key: impl Into<Bytes>, options: GetOptions) -> Result<MapReply, KvError> {
+        let (key, reply_bytes_max) = (key.into(), self.reply_bytes_max);
+        let request =
+            |timeout_ms| Request::GetMap(GetRequest { reply_bytes_max, ..options.request(bucket, key, timeout_ms) });
+        self.call_for_map(request, false, options.timeout).await
+    }
+
+    async fn call_for_map(
+        &self,
+        request: impl FnOnce(u32) -> Request,
+        is_write: bool,
+        limit: Option<Duration>,
+    ) -> Result<MapReply, KvError> {
+        match self.call(request, is_write, limit).await.map_err(explain_in_session)? {
+            Reply::Map(reply) => Ok(reply),
+            _ => Err(wrong_kind(is_write)),
+        }
+    }
+
     async fn write(&self, request: impl FnOnce(u32) -> Request, options: &PutOptions) -> Result<PutReply, KvError> {
         let outcome = match self.call(request, true, options.timeout).await {
             Ok(Reply::Put(reply)) => Ok(reply),
             Ok(_) => Err(wrong_kind(true)),
             Err(error) => Err(error),
         };
-        // A retry may have been refused although an earlier attempt was applied. But if its request
-        // id belongs to another put, there was no earlier attempt.
-        outcome.map_err(|error| {
-            let is_in_doubt = options.is_retry && error.code != ErrorCode::RequestIdReused;
-            KvError { maybe_applied: error.maybe_applied || is_in_doubt, ..error }
-        })
+        outcome.map_err(|error| of_all_attempts(error, options))
     }
 
     async fn call(
@@ -259,6 +292,13 @@ async fn read_replies(mut replies: Streaming<SessionReply>, waiting: Arc<Mutex<W
 
 fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
     waiting.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A retry may have been refused although an earlier attempt was applied. But if its request id
+/// belongs to another write, there was no earlier attempt.
+fn of_all_attempts(error: KvError, options: &PutOptions) -> KvError {
+    let is_in_doubt = options.is_retry && error.code != ErrorCode::RequestIdReused;
+    KvError { maybe_applied: error.maybe_applied || is_in_doubt, ..error }
 }
 
 fn wrong_kind(is_write: bool) -> KvError {

@@ -57,14 +57,15 @@ pub struct TokenHash {
 /// What a request does to a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Right {
-    /// A get or a listing.
+    /// A get of a value or a map, or a listing.
     Read,
-    /// A put or a delete.
+    /// A put, a delete or an update.
     Write,
 }
 
 impl User {
-    /// Whether it has `right` to `bucket`. Writing includes reading, because the reply to a put reveals what exists.
+    /// Whether it has `right` to `bucket`. Writing includes reading, because the reply to a put reveals what exists,
+    /// and that to an update has counts.
     pub fn may(&self, right: Right, bucket: &[u8]) -> bool {
         let covers = |pattern: &String| match pattern.strip_suffix('*') {
             Some(beginning) => bucket.starts_with(beginning.as_bytes()),

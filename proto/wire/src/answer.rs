@@ -3,9 +3,11 @@
 //! repeat them, because `driftkv_proto::error` prints them in front of it. An answer that is too
 //! large for a frame becomes an error and does not break the stream.
 
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::{ClusterConfig, Mode};
 use driftkv_core::effect::{Achieved, Answerer, Failure, ReadMode, Reply, Request};
-use driftkv_core::id::RequestId;
+use driftkv_core::id::{Key, RequestId};
+use driftkv_core::map::{Content, Entry};
 use driftkv_proto::REPLY_BYTES_MAX;
 use driftkv_proto::v1::{self, ErrorCode};
 use prost::Message;
@@ -27,18 +29,21 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// The quorum of `request`. Without one of its own it has that of `cluster`.
+    /// The quorum of `request`. Without one of its own it has that of its bucket, or else that of `cluster`.
     /// With a leader, a majority decides, and each node answers eventual reads alone.
-    pub fn of(request: &Request, cluster: &ClusterConfig) -> Quorum {
+    pub fn of(request: &Request, cluster: &ClusterConfig, buckets: &Buckets) -> Quorum {
         let replicas = cluster.replication_factor;
         if cluster.mode != Mode::Leaderless {
             let is_lone = matches!(request, Request::Get(get) if get.mode == ReadMode::Eventual);
             let needed = if is_lone || cluster.mode == Mode::UnsafeLeader { 1 } else { replicas / 2 + 1 };
             return Quorum { replicas, needed };
         }
+        let bucket = |key: &Key| buckets.get(&key.bucket_name());
         let (asked, usual) = match request {
-            Request::Get(get) => (get.r, cluster.read_quorum),
-            Request::Put(put) => (put.w, cluster.write_quorum),
+            Request::Get(get) => (get.r, bucket(&get.key).and_then(|of| of.read_quorum).unwrap_or(cluster.read_quorum)),
+            Request::Put(put) => {
+                (put.w, bucket(&put.key).and_then(|of| of.write_quorum).unwrap_or(cluster.write_quorum))
+            }
         };
         Quorum { replicas, needed: if asked > 0 { asked } else { usual } }
     }
@@ -46,7 +51,7 @@ impl Quorum {
 
 /// A successful answer, or an error if that answer is too large to send.
 ///
-/// `request` is the id of the put that is answered.
+/// `request` is the id of the put or update that is answered.
 pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
     match reply {
         Reply::Get { siblings, context, achieved, by } => {
@@ -67,7 +72,22 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             request_id: request.map(request_id_bytes).unwrap_or_default(),
             by: by.map(|by| answerer(*by)),
         }),
+        Reply::Map { entries, achieved, was_applied, by } => Wire::Map(v1::MapReply {
+            entries: entries.into_iter().map(entry).collect(),
+            achieved: Some(achieved_to_wire(achieved, quorum)),
+            by: by.map(|by| answerer(*by)),
+            was_applied,
+            request_id: request.map(request_id_bytes).unwrap_or_default(),
+        }),
     }
+}
+
+pub(super) fn entry(Entry { name, content, expires_ms }: Entry) -> v1::Entry {
+    let what = match content {
+        Content::Value(value) => v1::entry::What::Value(value),
+        Content::Count(count) => v1::entry::What::Count(count),
+    };
+    v1::Entry { name, what: Some(what), expires_at_ms: expires_ms.unwrap_or(0) }
 }
 
 fn answerer(by: Answerer) -> v1::Answerer {
@@ -126,7 +146,7 @@ fn code(failure: &Failure) -> ErrorCode {
         Failure::DeadlineExceeded { .. } => ErrorCode::DeadlineExceeded,
         Failure::Overloaded { .. } => ErrorCode::Overloaded,
         Failure::InvalidArgument(_) => ErrorCode::InvalidArgument,
-        Failure::TooLarge { .. } => ErrorCode::TooLarge,
+        Failure::TooLarge { .. } | Failure::TooManyNames { .. } => ErrorCode::TooLarge,
         Failure::BadContext(_) => ErrorCode::BadContext,
         Failure::TooManySiblings { .. } => ErrorCode::TooManySiblings,
         Failure::AlreadyExists { .. } => ErrorCode::AlreadyExists,

@@ -6,6 +6,8 @@
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request};
 use driftkv_core::id::{Key, RequestId};
+use driftkv_core::map::{Change, Edit, Update};
+use driftkv_proto::v1::change::What;
 use driftkv_proto::v1::session_request::Request as SessionRequest;
 use driftkv_proto::{BUCKET_DEFAULT, REQUEST_ID_BYTES, v1};
 
@@ -62,6 +64,7 @@ pub fn put(put: v1::PutRequest) -> Result<Put, Invalid> {
         intent: intent(put.intent)?,
         request: identity(&put.request_id, put.is_retry)?,
         is_retry: put.is_retry,
+        is_timed: false,
         r: options.r,
         w: options.w,
         timeout_ms: options.timeout_ms,
@@ -87,10 +90,41 @@ pub fn delete(delete: v1::DeleteRequest) -> Result<Put, Invalid> {
         intent,
         request: identity(&delete.request_id, delete.is_retry)?,
         is_retry: delete.is_retry,
+        is_timed: false,
         r: options.r,
         w: options.w,
         timeout_ms: options.timeout_ms,
     })
+}
+
+/// Reads an update, which is a put of its changes under the key of the map. An empty request id
+/// becomes a fresh random one.
+pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
+    let options = update.options.unwrap_or_default();
+    let changes = match (update.clear, update.changes.is_empty()) {
+        (true, true) => Update::Clear,
+        (true, false) => return Err(Invalid::new("changes", "it must be empty together with clear")),
+        (false, _) => Update::Changes(update.changes.into_iter().enumerate().map(change).collect::<Result<_, _>>()?),
+    };
+    Ok(Put {
+        key: Key::map(bucket(update.bucket), update.key),
+        value: Some(changes.encode()),
+        ttl_ms: update.ttl_ms,
+        context: Bytes::new(),
+        intent: Intent::Update,
+        request: identity(&update.request_id, update.is_retry)?,
+        is_retry: update.is_retry,
+        is_timed: false,
+        r: options.r,
+        w: options.w,
+        timeout_ms: options.timeout_ms,
+    })
+}
+
+/// Reads the request for a map, which is a get of its key.
+pub fn get_map(request: v1::GetRequest) -> Result<Get, Invalid> {
+    let get = get(request)?;
+    Ok(Get { key: Key::map(get.key.bucket().clone(), get.key.key().clone()), ..get })
 }
 
 /// Reads one request of a session.
@@ -99,18 +133,34 @@ pub fn session(request: Option<SessionRequest>) -> Result<Request, Invalid> {
         Some(SessionRequest::Get(request)) => get(request).map(Request::Get),
         Some(SessionRequest::Put(request)) => put(request).map(Request::Put),
         Some(SessionRequest::Delete(request)) => delete(request).map(Request::Put),
-        None => Err(Invalid::new(
-            "request",
-            "neither a get, a put nor a delete is set, or this version does not know the kind",
-        )),
+        Some(SessionRequest::Update(request)) => update(request).map(Request::Put),
+        Some(SessionRequest::GetMap(request)) => get_map(request).map(Request::Get),
+        None => Err(Invalid::new("request", "none is set, or this version does not know the kind")),
     }
 }
 
-pub(super) fn key(bucket: String, key: Bytes) -> Key {
-    match bucket.is_empty() {
-        true => Key::new(Bytes::from_static(BUCKET_DEFAULT.as_bytes()), key),
-        false => Key::new(bucket, key),
-    }
+pub(super) fn key(name: String, key: Bytes) -> Key {
+    Key::new(bucket(name), key)
+}
+
+/// The bucket that a client means by `name`. Text never begins with the byte that marks maps.
+pub(super) fn bucket(name: String) -> Bytes {
+    if name.is_empty() { Bytes::from_static(BUCKET_DEFAULT.as_bytes()) } else { name.into() }
+}
+
+fn change((index, v1::Change { name, what }): (usize, v1::Change)) -> Result<Change, Invalid> {
+    let edit = match what {
+        Some(What::Put(value)) => Edit::Put(value),
+        Some(What::Add(amount)) => Edit::Add(amount),
+        Some(What::Remove(true)) => Edit::Remove,
+        Some(What::Remove(false)) | None => {
+            let why = format!(
+                "the change at index {index} says nothing that this version knows; set put, add, or remove to true"
+            );
+            return Err(Invalid::new("changes", why));
+        }
+    };
+    Ok(Change { name, edit })
 }
 
 fn intent(number: i32) -> Result<Intent, Invalid> {

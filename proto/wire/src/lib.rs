@@ -316,11 +316,11 @@ fn fetch_from_wire(m: v1::Fetch) -> Result<Fetch, Malformed> {
 
 /// A key from a peer. It is refused if it is longer than any key that a client may write.
 fn key(bucket: Bytes, key: Bytes) -> Result<Key, Malformed> {
-    let bytes_max = KEY_BYTES_CEILING as usize;
-    if bucket.len() > bytes_max || key.len() > bytes_max {
+    let (key, bytes_max) = (Key::new(bucket, key), KEY_BYTES_CEILING as usize);
+    if key.bucket().len() > bytes_max + usize::from(key.is_map()) || key.key().len() > bytes_max {
         return Err(Malformed("a bucket or a key is longer than the limit"));
     }
-    Ok(Key::new(bucket, key))
+    Ok(key)
 }
 
 /// The wire form of a request id: 16 bytes, big endian.

@@ -1,12 +1,14 @@
 //! Makes one page of a listing from the steps in which core reads the ring.
 //! A page token is `1 (u8) | the position at which the next page begins`.
-//! Invariant: that position lies between two keys, so a token names none of another bucket.
+//! Invariants: that position lies between two keys, so a token names none of another bucket. What lies outside
+//! the bucket and the prefix neither shows in a page nor makes it fail.
 
 use bytes::Bytes;
-use driftkv_core::causality::Payload;
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::KEY_BYTES_CEILING;
-use driftkv_core::effect::{List, Listed};
+use driftkv_core::effect::{List, Listed, Shown};
 use driftkv_core::id::{Key, position_between};
+use driftkv_core::map::{Content, Entry};
 use driftkv_proto::v1;
 use prost::Message;
 
@@ -30,6 +32,7 @@ pub struct Page {
     bucket: Option<Bytes>,
     prefix: Bytes,
     with_values: bool,
+    with_maps: bool,
     limit: usize,
     /// What the client takes; 0 is no limit.
     reply_bytes_max: u32,
@@ -41,9 +44,9 @@ pub struct Page {
 }
 
 impl Page {
-    /// An empty page.
+    /// An empty page. That of a single bucket is read with the R that `buckets` have for it.
     /// Errors: a field of the request is wrong.
-    pub fn new(request: v1::ListRequest) -> Result<Page, Invalid> {
+    pub fn new(request: v1::ListRequest, buckets: &Buckets) -> Result<Page, Invalid> {
         let v1::ListRequest {
             bucket,
             all_buckets,
@@ -54,6 +57,7 @@ impl Page {
             this_node_only,
             prefix,
             reply_bytes_max,
+            with_maps,
         } = request;
         let invalid = |field, why: String| Err(Invalid { field, why });
         if limit > LIMIT_MAX {
@@ -64,17 +68,20 @@ impl Page {
         }
         let from = match page_token.first() {
             None => Bytes::new(),
-            Some(&TOKEN_VERSION) if (17..=21 + 2 * KEY_BYTES_CEILING as usize).contains(&page_token.len()) => {
+            Some(&TOKEN_VERSION) if (17..=22 + 2 * KEY_BYTES_CEILING as usize).contains(&page_token.len()) => {
                 page_token.slice(1..)
             }
             Some(_) => return invalid("page_token", "it is not from a listing; use that of the last page".to_owned()),
         };
         let bytes_max = if reply_bytes_max == 0 { BYTES_MAX } else { BYTES_MAX.min(reply_bytes_max as usize) };
+        let bucket = (!all_buckets).then(|| client::bucket(bucket));
+        let r = if r > 0 { r } else { bucket.as_ref().and_then(|name| buckets.get(name)?.read_quorum).unwrap_or(0) };
         Ok(Page {
             next: Some(List { from, r, is_local: this_node_only }),
-            bucket: (!all_buckets).then(|| client::key(bucket, Bytes::new()).bucket().clone()),
+            bucket,
             prefix,
             with_values,
+            with_maps,
             limit: if limit == 0 { LIMIT_DEFAULT } else { limit } as usize,
             reply_bytes_max,
             keys: Vec::new(),
@@ -89,14 +96,14 @@ impl Page {
     }
 
     /// Takes as much of a step as fits, but at least one key for the page.
-    pub fn add(&mut self, Listed { keys, mut next }: Listed) {
-        let Some(step) = self.next.take() else { return };
-        for (key, values) in keys {
-            if self.bucket.as_ref().is_some_and(|bucket| bucket != key.bucket()) || !key.key().starts_with(&self.prefix)
-            {
+    /// Errors: the listing has values, and would have to leave out a map.
+    pub fn add(&mut self, Listed { keys, mut next }: Listed) -> Result<(), Invalid> {
+        let Some(step) = self.next.take() else { return Ok(()) };
+        for (key, shown) in keys {
+            if !self.takes(&key)? {
                 continue;
             }
-            let listed = listed(&key, if self.with_values { values } else { Vec::new() });
+            let listed = listed(&key, self.with_values.then_some(shown));
             let length = listed.encoded_len();
             let bytes = 1 + prost::length_delimiter_len(length) + length;
             if self.keys.len() == self.limit || (bytes > self.bytes_left && !self.keys.is_empty()) {
@@ -108,6 +115,23 @@ impl Page {
             self.keys.push(listed);
         }
         self.next = next.map(|from| List { from, ..step });
+        Ok(())
+    }
+
+    fn takes(&self, key: &Key) -> Result<bool, Invalid> {
+        let is_chosen = key.key().starts_with(&self.prefix)
+            && self.bucket.as_ref().is_none_or(|bucket| *bucket == key.bucket_name());
+        if !is_chosen || !key.is_map() || self.with_maps {
+            return Ok(is_chosen);
+        }
+        if !self.with_values {
+            return Ok(false);
+        }
+        let why = format!(
+            "the bucket {:?} has maps, which this listing would leave out; set it, or use a newer driftkv",
+            String::from_utf8_lossy(&key.bucket_name())
+        );
+        Err(Invalid { field: "with_maps", why })
     }
 
     /// The reply.
@@ -123,13 +147,29 @@ impl Page {
     }
 }
 
-fn listed(key: &Key, values: Vec<Payload>) -> v1::ListedKey {
+/// `shown`: what the key holds, if values were asked for.
+fn listed(key: &Key, shown: Option<Shown>) -> v1::ListedKey {
+    let (values, entries) = match shown {
+        Some(Shown::Values(values)) => (values, Vec::new()),
+        Some(Shown::Entries(entries)) => (Vec::new(), entries),
+        None => (Vec::new(), Vec::new()),
+    };
     let expires = values.iter().any(|payload| payload.expires_ms.is_some());
     // Copies keep a few wanted bytes from holding on to the buffers of whole steps.
     v1::ListedKey {
-        bucket: String::from_utf8_lossy(key.bucket()).into_owned(),
+        bucket: String::from_utf8_lossy(&key.bucket_name()).into_owned(),
         key: Bytes::copy_from_slice(key.key()),
         values: values.iter().filter_map(|payload| payload.value.as_deref()).map(Bytes::copy_from_slice).collect(),
         expires_at_ms: values.iter().filter(|_| expires).map(|payload| payload.expires_ms.unwrap_or(0)).collect(),
+        is_map: key.is_map(),
+        entries: entries.iter().map(copy).map(answer::entry).collect(),
     }
+}
+
+fn copy(entry: &Entry) -> Entry {
+    let content = match &entry.content {
+        Content::Value(value) => Content::Value(Bytes::copy_from_slice(value)),
+        Content::Count(count) => Content::Count(*count),
+    };
+    Entry { name: Bytes::copy_from_slice(&entry.name), content, expires_ms: entry.expires_ms }
 }

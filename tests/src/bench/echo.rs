@@ -14,8 +14,8 @@ use bytes::Bytes;
 use driftkv_proto::client::{Client, PutOptions, Session};
 use driftkv_proto::v1::kv_server::{Kv, KvServer};
 use driftkv_proto::v1::{
-    DeleteRequest, GetReply, GetRequest, PutReply, PutRequest, SessionReply, SessionRequest, session_reply,
-    session_request,
+    DeleteRequest, GetReply, GetRequest, MapReply, PutReply, PutRequest, SessionReply, SessionRequest, UpdateRequest,
+    session_reply, session_request,
 };
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -71,6 +71,14 @@ impl Kv for Echo {
     }
 
     async fn delete(&self, _: Request<DeleteRequest>) -> Result<Response<PutReply>, Status> {
+        Err(Status::unimplemented("the echo answers puts"))
+    }
+
+    async fn update(&self, _: Request<UpdateRequest>) -> Result<Response<MapReply>, Status> {
+        Err(Status::unimplemented("the echo answers puts"))
+    }
+
+    async fn get_map(&self, _: Request<GetRequest>) -> Result<Response<MapReply>, Status> {
         Err(Status::unimplemented("the echo answers puts"))
     }
 

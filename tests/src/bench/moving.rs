@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use driftkv_core::causality::{Actor, Dot, Epoch, Payload, State};
+use driftkv_core::causality::{Actor, Dot, Epoch, Kind, Payload, State};
 use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::record::Record;
 use driftkv_core::store::{Pair, Space, Store};
@@ -49,7 +49,7 @@ pub fn record(key: &Key, value_bytes: usize) -> Pair {
     let actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: 1, number: 1 } };
     state.add(
         Dot { actor, counter: 1 },
-        Payload { request: RequestId(key.position()), value: Some(value.into()), expires_ms: None },
+        Payload { request: RequestId(key.position()), value: Some(value.into()), expires_ms: None, kind: Kind::Plain },
     );
     (place.clone(), Record { own_epoch: None, state }.encode(&place).record)
 }

@@ -9,7 +9,9 @@ use driftkv_proto::error::to_status;
 use driftkv_proto::v1::kv_server::{Kv, KvServer};
 use driftkv_proto::v1::session_reply::Reply;
 use driftkv_proto::v1::session_request::Request as Asked;
-use driftkv_proto::v1::{DeleteRequest, GetReply, GetRequest, PutReply, PutRequest, SessionReply, SessionRequest};
+use driftkv_proto::v1::{
+    DeleteRequest, GetReply, GetRequest, MapReply, PutReply, PutRequest, SessionReply, SessionRequest, UpdateRequest,
+};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -57,7 +59,15 @@ impl Front {
         match self.store.answer(self.node, request).await {
             Reply::Put(reply) => Ok(Response::new(reply)),
             Reply::Error(error) => Err(to_status(&error)),
-            Reply::Get(_) => Err(Status::internal("a read answers a write")),
+            _ => Err(Status::internal("a read answers a write")),
+        }
+    }
+
+    async fn map(&self, request: Asked) -> Result<Response<MapReply>, Status> {
+        match self.store.answer(self.node, request).await {
+            Reply::Map(reply) => Ok(Response::new(reply)),
+            Reply::Error(error) => Err(to_status(&error)),
+            _ => Err(Status::internal("the answer has no map")),
         }
     }
 }
@@ -70,7 +80,7 @@ impl Kv for Front {
         match self.store.answer(self.node, Asked::Get(request.into_inner())).await {
             Reply::Get(reply) => Ok(Response::new(reply)),
             Reply::Error(error) => Err(to_status(&error)),
-            Reply::Put(_) => Err(Status::internal("a write answers a read")),
+            _ => Err(Status::internal("a write answers a read")),
         }
     }
 
@@ -80,6 +90,14 @@ impl Kv for Front {
 
     async fn delete(&self, request: Request<DeleteRequest>) -> Result<Response<PutReply>, Status> {
         self.write(Asked::Delete(request.into_inner())).await
+    }
+
+    async fn update(&self, request: Request<UpdateRequest>) -> Result<Response<MapReply>, Status> {
+        self.map(Asked::Update(request.into_inner())).await
+    }
+
+    async fn get_map(&self, request: Request<GetRequest>) -> Result<Response<MapReply>, Status> {
+        self.map(Asked::GetMap(request.into_inner())).await
     }
 
     async fn list(

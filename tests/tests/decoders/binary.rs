@@ -1,7 +1,7 @@
 //! Core's own encodings: states, records, contexts, layouts, forwarded puts and their outcomes.
 
 use bytes::Bytes;
-use driftkv_core::causality::{Actor, Context, Dot, Epoch, Payload, State};
+use driftkv_core::causality::{Actor, Context, Dot, Epoch, Kind, Payload, State};
 use driftkv_core::id::{ClusterId, Incarnation, Key, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::message::Message;
@@ -22,7 +22,10 @@ fn state(actors: u64) -> State {
         let actor = Actor { incarnation: Incarnation(n + 1), epoch: Epoch { boot: 3, number: n } };
         for counter in 2..5 {
             let value = (counter != 3).then(|| Bytes::from(vec![n as u8; 40]));
-            state.add(Dot { actor, counter }, Payload { request: RequestId(u128::from(n)), value, expires_ms: None });
+            state.add(
+                Dot { actor, counter },
+                Payload { request: RequestId(u128::from(n)), value, expires_ms: None, kind: Kind::Plain },
+            );
         }
     }
     let covered = Context(state.context().0.into_iter().take(1).map(|(actor, top)| (actor, top - 1)).collect());

@@ -112,6 +112,7 @@ impl Talk {
                 timeout_ms: 0,
             }),
             _ => Request::Put(Put {
+                is_timed: false,
                 ttl_ms: None,
                 key,
                 value: (!number.is_multiple_of(7)).then(|| Bytes::from(format!("value {number}"))),

@@ -36,7 +36,7 @@ impl KvService {
     fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
         let pass = super::pass(request.extensions_mut());
         let requests = Requests::new(request.into_body(), self.api.request_bytes_max());
-        let session = Session::new(requests, self.api.handle.clone(), self.api.cluster, pass);
+        let session = Session::new(requests, &self.api, pass);
         let mut response = http::Response::new(Body::new(Replies::new(session)));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response

@@ -16,6 +16,7 @@ mod frames;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use driftkv_core::buckets::Buckets;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Failure, Request};
 use driftkv_core::id::RequestId;
@@ -27,7 +28,7 @@ use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tonic::Status;
 
-use super::{oversize, refused};
+use super::{KvApi, oversize, refused};
 use crate::driver::{Handle, Outcome, ReplyTo};
 use crate::security::Pass;
 use driftkv_wire::answer::{self, Quorum};
@@ -38,7 +39,7 @@ pub use frames::{Replies, Requests};
 /// How many requests of one session the engine may have at a time.
 pub const IN_FLIGHT_MAX: usize = 1_024;
 /// How many bytes the replies to all requests in flight may have together. We estimate them from
-/// earlier replies with values. Refusals and replies to puts do not count, because they are always
+/// earlier replies with values. Refusals and replies to writes do not count, because they are
 /// small. Otherwise the refusals of a busy node would make large values look small.
 const REPLY_BYTES_MAX: usize = 32 << 20;
 /// The size that we assume for a reply before the first one.
@@ -57,6 +58,7 @@ pub struct Session {
     /// answered.
     end: Option<Status>,
     cluster: ClusterConfig,
+    buckets: Buckets,
     handle: Handle,
     waiting: Waiting,
     /// The outcomes from the engine. The channel has room for every request in flight, so the
@@ -71,8 +73,9 @@ pub struct Session {
 }
 
 impl Session {
-    /// A session that hands its requests to the engine behind `handle`, a node of `cluster`.
-    pub fn new(requests: Requests, handle: Handle, cluster: ClusterConfig, pass: Pass) -> Session {
+    /// A session that hands its requests to the engine behind `api`.
+    pub fn new(requests: Requests, api: &KvApi, pass: Pass) -> Session {
+        let KvApi { handle, cluster, buckets, .. } = api.clone();
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
         let mut serving = handle.serving();
         let engine = Box::pin(async move { while serving.changed().await.is_ok() {} });
@@ -81,6 +84,7 @@ impl Session {
             requests,
             end: None,
             cluster,
+            buckets,
             handle,
             waiting: Waiting::default(),
             outcomes,
@@ -133,7 +137,7 @@ impl Session {
             request.as_ref()?;
         }
         let reply_bytes_max = match &request {
-            Some(Asked::Get(get)) => get.reply_bytes_max,
+            Some(Asked::Get(get) | Asked::GetMap(get)) => get.reply_bytes_max,
             _ => 0,
         };
         let request = match client::session(request) {
@@ -144,7 +148,7 @@ impl Session {
             Request::Get(_) => None,
             Request::Put(put) => Some(put.request),
         };
-        let quorum = Quorum::of(&request, &self.cluster);
+        let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
         let request = match self.pass.permit(CALL, request) {
             Ok(request) => request,
             Err(error) => {
@@ -233,7 +237,7 @@ fn failed(id: u64, failure: &Failure) -> SessionReply {
 /// Returns `reply`, or an error in its place if it has values and its client takes fewer bytes.
 fn limited(reply: SessionReply, bytes_max: u32) -> SessionReply {
     let exceeded = match &reply.reply {
-        Some(Wire::Get(_)) => answer::exceeds(reply.encoded_len(), bytes_max),
+        Some(Wire::Get(_) | Wire::Map(_)) => answer::exceeds(reply.encoded_len(), bytes_max),
         _ => None,
     };
     match exceeded {
@@ -247,7 +251,7 @@ fn limited(reply: SessionReply, bytes_max: u32) -> SessionReply {
 struct Caller {
     /// The client's number for the request.
     id: u64,
-    /// The request id, if the request is a put or a delete.
+    /// The request id, if the request writes.
     put: Option<RequestId>,
     quorum: Quorum,
     /// The largest reply that the client takes; 0 is no limit.

@@ -6,7 +6,7 @@ mod sessions;
 use std::time::Duration;
 
 use bytes::Bytes;
-use driftkv_core::causality::Payload;
+use driftkv_core::causality::{Kind, Payload};
 use driftkv_core::config::{ClusterConfig, Limits};
 use driftkv_core::effect::{Achieved, Failure, Intent, Put, Reply, Request};
 use driftkv_core::id::RequestId;
@@ -24,7 +24,8 @@ use super::KvApi;
 use crate::api::loopback::{connect, next, serve, soon};
 use crate::driver::{Handle, Inbox, Job, Outcome, ReplyTo};
 
-const LIMITS: Limits = Limits { key_bytes_max: 100, value_bytes_max: 1_000, siblings_max: 10, hint_bytes_max: 1_000 };
+const LIMITS: Limits =
+    Limits { key_bytes_max: 100, value_bytes_max: 1_000, siblings_max: 10, hint_bytes_max: 1_000, names_max: 10 };
 const ACHIEVED: Achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true };
 
 async fn start() -> (String, Inbox) {
@@ -56,7 +57,12 @@ async fn asked_put(inbox: &mut Inbox) -> (Put, ReplyTo) {
 }
 
 fn got(values: &[Bytes]) -> Outcome {
-    let sibling = |value: &Bytes| Payload { request: RequestId(5), value: Some(value.clone()), expires_ms: None };
+    let sibling = |value: &Bytes| Payload {
+        request: RequestId(5),
+        value: Some(value.clone()),
+        expires_ms: None,
+        kind: Kind::Plain,
+    };
     let siblings = values.iter().map(sibling).collect();
     Ok(Reply::Get { siblings, context: "ctx".into(), achieved: ACHIEVED, by: None })
 }

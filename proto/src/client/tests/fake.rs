@@ -11,6 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Server, server::TcpIncoming};
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::error::KvError;
 use crate::v1::{self, ErrorCode, GetReply, PutReply, SessionReply, SessionRequest};
 use crate::v1::{kv_server, session_reply::Reply, session_request};
 
@@ -61,7 +62,7 @@ impl Fake {
     }
 
     /// A get waits for a second one. Both are then answered, the later one first. A put of `end`
-    /// ends the stream.
+    /// ends the stream. Maps are refused in the words of a release that has none.
     async fn talk(self, mut requests: Streaming<SessionRequest>, replies: mpsc::Sender<Result<SessionReply, Status>>) {
         let mut held: Option<SessionReply> = None;
         while let Ok(Some(SessionRequest { id, request: Some(request), .. })) = requests.message().await {
@@ -87,6 +88,11 @@ impl Fake {
                 session_request::Request::Delete(_) => {
                     let error = v1::Error { code: ErrorCode::TooManySiblings.into(), ..Default::default() };
                     vec![SessionReply { id, reply: Some(Reply::Error(error)) }]
+                }
+                session_request::Request::Update(_) | session_request::Request::GetMap(_) => {
+                    let message =
+                        "request: neither a get, a put nor a delete is set, or this version does not know the kind";
+                    vec![SessionReply { id, reply: Some(Reply::Error(KvError::invalid_argument(message).into())) }]
                 }
             };
             for reply in ready {
@@ -114,6 +120,16 @@ impl kv_server::Kv for Fake {
         let delete = request.into_inner();
         self.saw(delete.request_id, delete.is_retry, delete.options);
         self.scripted().map(|()| Response::new(PutReply::default()))
+    }
+
+    async fn update(&self, request: Request<v1::UpdateRequest>) -> Result<Response<v1::MapReply>, Status> {
+        let update = request.into_inner();
+        self.saw(update.request_id, update.is_retry, update.options);
+        self.scripted().map(|()| Response::new(v1::MapReply::default()))
+    }
+
+    async fn get_map(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
+        self.scripted().map(|()| Response::new(v1::MapReply::default()))
     }
 
     async fn list(

@@ -1,7 +1,8 @@
 //! Tests the requests of clients and the answers to them.
 
 use bytes::Bytes;
-use driftkv_core::causality::Payload;
+use driftkv_core::buckets::Buckets;
+use driftkv_core::causality::{Kind, Payload};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Achieved, Failure, Get, Intent, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
@@ -95,10 +96,10 @@ fn a_session_takes_all_three_kinds() {
 #[test]
 fn replies_keep_siblings_contexts_and_counts() {
     let achieved = Achieved { primaries: 1, fallbacks: 2, is_strict: false };
-    let payload = Payload { request: RequestId(7), value: Some("v".into()), expires_ms: None };
+    let payload = Payload { request: RequestId(7), value: Some("v".into()), expires_ms: None, kind: Kind::Plain };
     let get = Reply::Get { siblings: vec![payload], context: "c".into(), achieved, by: None };
     let read = Get { r: 1, ..client::get(v1::GetRequest { key: "k".into(), ..Default::default() }).unwrap() };
-    let quorum = answer::Quorum::of(&Request::Get(read), &ClusterConfig::default());
+    let quorum = answer::Quorum::of(&Request::Get(read), &ClusterConfig::default(), &Buckets::default());
     let achieved_wire = Some(v1::Achieved { primaries: 1, fallbacks: 2, strict: false, replicas: 3, needed: 1 });
     let sibling = v1::Sibling { value: "v".into(), request_id: request_id_bytes(RequestId(7)), expires_at_ms: 0 };
     assert_eq!(

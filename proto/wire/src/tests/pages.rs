@@ -1,8 +1,9 @@
 //! Tests how the steps of a listing become pages.
 
 use bytes::Bytes;
-use driftkv_core::causality::Payload;
-use driftkv_core::effect::Listed;
+use driftkv_core::buckets::Buckets;
+use driftkv_core::causality::{Kind, Payload};
+use driftkv_core::effect::{Listed, Shown};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_proto::v1::{self, ErrorCode, ListReply, ListRequest};
 use prost::Message as _;
@@ -16,12 +17,15 @@ fn page(request: &ListRequest) -> Result<ListReply, v1::Error> {
     ring.sort();
     let with_value = |key: &Key| {
         let value = Some(vec![0; if key.key() == "7" { 5_000 } else { 100 }].into());
-        (key.clone(), vec![Payload { request: RequestId(1), value, expires_ms: None }])
+        (
+            key.clone(),
+            Shown::Values(vec![Payload { request: RequestId(1), value, expires_ms: None, kind: Kind::Plain }]),
+        )
     };
-    let mut page = Page::new(request.clone()).unwrap();
+    let mut page = Page::new(request.clone(), &Buckets::default()).unwrap();
     while let Some(step) = page.next_step() {
         let keys = ring.iter().filter(|key| key.storage_key() >= step.from).map(with_value).collect();
-        page.add(Listed { keys, next: None });
+        page.add(Listed { keys, next: None }).unwrap();
     }
     page.finish()
 }

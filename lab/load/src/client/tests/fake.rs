@@ -129,6 +129,14 @@ impl Kv for Fake {
         Err(Status::unimplemented("the load client speaks sessions"))
     }
 
+    async fn update(&self, _: Request<v1::UpdateRequest>) -> Result<Response<v1::MapReply>, Status> {
+        Err(Status::unimplemented("the load client speaks sessions"))
+    }
+
+    async fn get_map(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
+        Err(Status::unimplemented("the load client speaks sessions"))
+    }
+
     async fn list(
         &self,
         _: tonic::Request<driftkv_proto::v1::ListRequest>,
