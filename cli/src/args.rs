@@ -20,6 +20,8 @@ pub mod transfer;
 mod up;
 
 pub use delete::{DeleteArgs, DeleteIntent};
+#[cfg(feature = "lab")]
+pub use kv::Mode;
 pub use kv::{CONTEXT_FILE_ID, CONTEXT_ID, GetArgs, KeyArgs, PutArgs, PutIntent, WriteArgs};
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
