@@ -92,6 +92,68 @@ spec:
                 required:
                 - schedule
                 type: object
+              buckets:
+                description: |-
+                  The buckets that have settings of their own, at most 256. Other buckets need no declaration.
+                  A change replaces the pods one by one, and leaves the stored data as it is.
+                items:
+                  description: |-
+                    The settings of one bucket.
+                    A request comes first, then its bucket, then the cluster.
+                  properties:
+                    conflicts:
+                      description: What becomes of concurrent puts to one key. The default is `Siblings`.
+                      enum:
+                      - Siblings
+                      - LastWriteWins
+                      - null
+                      type: string
+                    defaultTtl:
+                      description: |-
+                        How long a value, a field or a counter lives if its write does not say, such as 90s, 1h30m or 7d.
+                        With `never`, they do not expire although the cluster has a `defaultTtl`.
+                      maxLength: 24
+                      minLength: 1
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          the defaultTtl of a bucket must be never, or a duration of at least 1s, such as
+                          90s, 1h30m or 7d
+                        rule: >-
+                          self.matches('^never$|^([0-9]{1,4}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,7}s)?$')
+                      - message: >-
+                          the defaultTtl of a bucket must be never, or a duration of at least 1s, such as
+                          90s, 1h30m or 7d
+                        rule: self.matches('^never$|[1-9]')
+                    name:
+                      description: The whole name of the bucket, of at most 128 characters.
+                      maxLength: 128
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: the name of a bucket must be a whole name, without spaces or any of * , ; =
+                        rule: self.matches('^[^*,;=[:space:][:cntrl:]]+$')
+                    readQuorum:
+                      description: R for this bucket, at most `replicationFactor`.
+                      maximum: 7
+                      minimum: 1
+                      nullable: true
+                      type: integer
+                    writeQuorum:
+                      description: W for this bucket, at most `replicationFactor`.
+                      maximum: 7
+                      minimum: 1
+                      nullable: true
+                      type: integer
+                  required:
+                  - name
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               defaultTtl:
                 description: |-
                   How long a value lives if its put does not say, such as 90s, 1h30m or 7d.
@@ -155,6 +217,14 @@ spec:
                       It is 1 to 30720. The default is 1024.
                     maximum: 30720
                     minimum: 1
+                    type: integer
+                  namesMax:
+                    description: |-
+                      The most names in one map.
+                      It is 1 to 10000. The default is 1000.
+                    maximum: 10000
+                    minimum: 1
+                    nullable: true
                     type: integer
                   siblingsMax:
                     default: 100
@@ -790,6 +860,20 @@ spec:
             - fieldPath: .writeQuorum
               message: writeQuorum must be at most replicationFactor
               rule: self.writeQuorum <= self.replicationFactor
+            - fieldPath: .buckets
+              message: the readQuorum of a bucket must be at most replicationFactor
+              rule: "!has(self.buckets) || self.buckets.all(bucket, !has(bucket.readQuorum) || bucket.readQuorum <= self.replicationFactor)"
+            - fieldPath: .buckets
+              message: the writeQuorum of a bucket must be at most replicationFactor
+              rule: "!has(self.buckets) || self.buckets.all(bucket, !has(bucket.writeQuorum) || bucket.writeQuorum <= self.replicationFactor)"
+            - fieldPath: .buckets
+              message: the name of a bucket must have at most limits.keyBytesMax bytes
+              rule: "!has(self.buckets) || self.buckets.all(bucket, size(bytes(bucket.name)) <= self.limits.keyBytesMax)"
+            - fieldPath: .buckets
+              message: >-
+                a bucket can only have a defaultTtl if mode is Leader, because the leader
+                orders all writes and asks a majority
+              rule: "!has(self.buckets) || self.buckets.all(bucket, self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum)))"
           status:
             default: {}
             description: What the operator last saw of the cluster.
