@@ -9,7 +9,9 @@ use crate::harness::driftkv;
 
 #[test]
 fn bash_completes_commands_and_flags_from_the_printed_script() {
-    let script = driftkv(&["completions", "bash"]).ended(0);
+    // The script is longer than a word of a command line may be.
+    let script = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&script, driftkv(&["completions", "bash"]).ended(0).stdout).unwrap();
     // On Tab, bash sets all words and the place of the cursor. It passes the command, the word at
     // the cursor and the word before it.
     let complete = |words: &[&str]| {
@@ -18,12 +20,17 @@ fn bash_completes_commands_and_flags_from_the_printed_script() {
         let call = format!(
             "COMP_WORDS=({all}); COMP_CWORD={index}; _driftkv driftkv {word} {before}; echo \"${{COMPREPLY[@]}}\""
         );
-        let output = Command::new("bash").arg("-c").arg(format!("{}\n{call}", script.text())).output().unwrap();
+        let output = Command::new("bash")
+            .args(["-c", &format!("source \"$1\"; {call}"), "bash"])
+            .arg(script.path())
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
     assert_eq!(complete(&["driftkv", "boot"]).trim(), "bootstrap");
     assert!(complete(&["driftkv", "put", "--"]).contains("--context"));
+    assert!(complete(&["driftkv", "counter", "add", "--"]).contains("--ttl"));
     for shell in ["zsh", "fish"] {
         assert!(driftkv(&["completions", shell]).ended(0).text().contains("bootstrap"), "{shell}");
     }

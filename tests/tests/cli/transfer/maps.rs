@@ -51,7 +51,7 @@ fn repeated(up: &Up) {
 }
 
 fn listed_and_deleted(up: &Up) {
-    assert_eq!(sorted(run(up, "keys -A")), "b\tcart\nb\tcart\t(map)\nother\thits\t(map)\n");
+    assert_eq!(sorted(run(up, "keys -A")), "b\tcart\t(map)\nb\tcart\nother\thits\t(map)\n");
     assert_eq!(out(up, "keys -b b --kind value"), "cart\n");
     assert_eq!(run(up, "keys -b other -o json").json(), json!({"bucket": "other", "key": "hits", "isMap": true}));
     assert_eq!(run(up, "keys -b other -0").ended(0).told(&["--kind map"]).text(), "");
