@@ -346,8 +346,9 @@ impl Services {
             (identity.security.clone(), PortKind::Peer),
             self.closing.subscribe(),
         ));
-        let buckets = config.settings(identity.incarnation()).buckets;
-        self.kv.send_replace(Some(KvApi::new(handle.clone(), config.cluster).with_buckets(buckets).into_service()));
+        self.kv.send_replace(Some(
+            KvApi::new(handle.clone(), config.cluster).with_buckets(config.buckets.clone()).into_service(),
+        ));
         self.admin.send_replace(Some(AdminApi::new(handle.clone(), faults, config, identity).into_service()));
     }
 

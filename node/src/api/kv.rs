@@ -3,6 +3,7 @@
 //! goes away, core still finishes its request, and the answer is dropped.
 //! Not here: decisions about a request, which core makes.
 
+mod changes;
 mod oversize;
 mod service;
 mod session;

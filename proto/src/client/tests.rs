@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::net::TcpListener;
 use tonic::{Code, Status};
 
-use super::{Client, Connector, GetOptions, PutOptions};
+use super::{Client, Connector, GetOptions, MapUpdate, PutOptions};
 use crate::error::to_status;
 use crate::v1::{self, ErrorCode, GetReply, PutReply};
 use fake::{Fake, Seen};
@@ -228,4 +228,41 @@ async fn admin_connects_only_when_used() {
     let mut admin = Connector::default().admin(&dead_address().await).unwrap();
     assert_eq!(admin.status(v1::StatusRequest {}).await.unwrap_err().code(), Code::Unavailable);
     assert!(Connector::default().admin("nowhere").is_err());
+}
+
+#[tokio::test]
+async fn an_update_of_unknown_outcome_is_repeated_as_a_retry_with_the_same_id() {
+    let fake = Fake::start(vec![Err(refusal(ErrorCode::Overloaded, false)), Err(Status::unavailable("cut"))]).await;
+    let client = Connector::default().client([fake.address()]).unwrap();
+    client.update_map("b", "k", MapUpdate::new().add("", 1), PutOptions::default()).await.unwrap();
+    assert_eq!(retries(&fake), [false, false, true]);
+    let ids: std::collections::BTreeSet<Bytes> = fake.seen().into_iter().map(|seen| seen.request_id).collect();
+    assert_eq!(Vec::from_iter(ids.iter().map(Bytes::len)), [crate::REQUEST_ID_BYTES]);
+}
+
+#[tokio::test]
+async fn an_update_with_a_condition_never_leaves() {
+    let fake = Fake::start(Vec::new()).await;
+    let client = Connector::default().client([fake.address()]).unwrap();
+    let create = PutOptions { intent: v1::Intent::CreateOnly, ..PutOptions::default() };
+    for options in [create, PutOptions { context: "c".into(), ..PutOptions::default() }] {
+        let error = client.update_map("b", "k", MapUpdate::clear(), options).await.unwrap_err();
+        assert_eq!((error.code, fake.seen().len()), (ErrorCode::InvalidArgument, 0));
+    }
+}
+
+#[tokio::test]
+async fn a_node_without_maps_is_passed_over_and_named_if_there_is_no_other() {
+    let (old, new) = (Fake::start(vec![Err(Status::unimplemented("")); 4]).await, Fake::start(Vec::new()).await);
+    let both = Connector::default().client([old.address(), new.address()]).unwrap();
+    both.get_map("b", "k", GetOptions::default()).await.unwrap();
+    let only_old = Connector::default().client([old.address()]).unwrap();
+    let session = Connector::default().session(&old.address(), 1).await.unwrap();
+    for outcome in [
+        only_old.update_map("b", "k", MapUpdate::clear(), PutOptions::default()).await,
+        session.update_map("b", "k", MapUpdate::clear(), PutOptions::default()).await,
+    ] {
+        let sentence = "not ready: this node runs a release that has no maps; upgrade all nodes of the cluster";
+        assert_eq!(outcome.unwrap_err().to_string(), sentence);
+    }
 }

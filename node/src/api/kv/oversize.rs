@@ -60,7 +60,7 @@ pub fn explained(refusal: Status, limits: Limits) -> Status {
     }
     let Limits { key_bytes_max, value_bytes_max, .. } = limits;
     let message = format!(
-        "the request is far above the limits: this cluster takes values of at most {value_bytes_max} bytes, and keys of at most {key_bytes_max}"
+        "the request is far above the limits: this cluster takes values of at most {value_bytes_max} bytes, and keys of at most {key_bytes_max}; a whole map counts as a value"
     );
     status::status(&v1::Error { code: ErrorCode::TooLarge.into(), message, ..v1::Error::default() }, None)
 }

@@ -13,10 +13,12 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic::server::NamedService;
 
 use super::KvApi;
+use super::changes::Counted;
 use super::oversize::Explained;
 use super::session::{Replies, Requests, Session};
 
 const SESSION_PATH: &str = "/driftkv.v1.Kv/Session";
+const UPDATE_PATH: &str = "/driftkv.v1.Kv/Update";
 
 /// The service with its limits for messages.
 #[derive(Clone, Debug)]
@@ -61,6 +63,9 @@ impl Service<http::Request<Body>> for KvService {
         let is_plain = request.headers().get("grpc-encoding").is_none_or(|encoding| encoding == "identity");
         if is_plain && request.uri().path() == SESSION_PATH {
             return Box::pin(std::future::ready(Ok(self.session(request))));
+        }
+        if request.uri().path() == UPDATE_PATH {
+            return self.generated.call(request.map(|body| Body::new(Counted(body))));
         }
         self.generated.call(request)
     }

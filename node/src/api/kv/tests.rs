@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 use tonic_types::StatusExt;
 
 use super::KvApi;
+use crate::api::arriving::Bounded;
 use crate::api::loopback::{connect, next, serve, soon};
 use crate::driver::{Handle, Inbox, Job, Outcome, ReplyTo};
 
@@ -241,4 +242,21 @@ async fn when_the_engine_ends_a_put_it_had_may_have_been_applied() {
     let late = soon(kv.put(v1::PutRequest { key: "k".into(), ..Default::default() })).await.unwrap_err();
     let error = from_status(&late, true);
     assert_eq!((error.code, error.maybe_applied), (ErrorCode::ShuttingDown, false), "it was never taken");
+}
+
+#[tokio::test]
+async fn a_flood_of_changes_is_refused_before_it_is_decoded() {
+    let api = KvApi::new(Handle::new().0, ClusterConfig::default());
+    let bytes_max = api.request_bytes_max();
+    let mut kv = KvClient::new(connect(&serve(Bounded::new(api.into_service(), bytes_max)).await).await);
+    let flood =
+        v1::UpdateRequest { key: "k".into(), changes: vec![v1::Change::default(); 50_000], ..Default::default() };
+    let request = Some(v1::session_request::Request::Update(flood.clone()));
+    let session = kv.session(tokio_stream::iter([v1::SessionRequest { request, ..Default::default() }]));
+    let in_session = soon(soon(session).await.unwrap().into_inner().message()).await.unwrap_err();
+    for status in [in_session, soon(kv.update(flood)).await.unwrap_err()] {
+        let error = from_status(&status, true);
+        assert_eq!((error.code, error.maybe_applied), (ErrorCode::InvalidArgument, false));
+        assert_eq!(error.message, "changes: there are 50000; allowed is at most 1000");
+    }
 }

@@ -6,6 +6,7 @@ use driftkv_core::causality::{Kind, Payload};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{Achieved, Failure, Get, Intent, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
+use driftkv_core::map::{Change, Edit, Update};
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{self, ErrorCode};
 use v1::session_request::Request as Wire;
@@ -193,5 +194,22 @@ fn every_failure_has_its_code_and_one_clear_sentence() {
     ];
     for (failure, sentence) in table {
         assert_eq!(KvError::from(answer::error(&failure)).to_string(), sentence);
+    }
+}
+
+#[test]
+fn an_update_and_a_read_of_a_map_name_the_same_key_and_not_that_of_the_value() {
+    let change = |what| v1::Change { name: "n".into(), what };
+    let update =
+        |clear, changes| client::update(v1::UpdateRequest { key: "k".into(), clear, changes, ..Default::default() });
+    let add = change(Some(v1::change::What::Add(-2)));
+    let put = update(false, vec![add.clone()]).unwrap();
+    let expected = Update::Changes(vec![Change { name: "n".into(), edit: Edit::Add(-2) }]);
+    assert_eq!((put.intent, put.value), (Intent::Update, Some(expected.encode())));
+    let get = client::get_map(v1::GetRequest { key: "k".into(), ..Default::default() }).unwrap();
+    assert_eq!([put.key, get.key], [Key::map("default", "k"), Key::map("default", "k")]);
+    assert_eq!(update(true, Vec::new()).unwrap().value, Some(Update::Clear.encode()));
+    for (clear, wrong) in [(true, add), (false, change(None)), (false, change(Some(v1::change::What::Remove(false))))] {
+        assert_eq!(update(clear, vec![wrong]).unwrap_err().field, "changes");
     }
 }

@@ -20,6 +20,7 @@ use tonic::{Code, Status};
 
 use super::Session;
 use crate::api::arriving::{PREFIX_BYTES, length};
+use crate::api::kv::changes;
 
 /// Replies that are ready together leave together, until they have so many bytes.
 const BATCH_BYTES: usize = 32 << 10;
@@ -56,6 +57,7 @@ impl Requests {
             // Even an empty rest would keep the memory of the message alive.
             self.unread = BytesMut::new();
         }
+        changes::check_in_session(&message)?;
         SessionRequest::decode(message).map(Some).map_err(|error| Status::internal(error.to_string()))
     }
 }
