@@ -1,15 +1,14 @@
-//! A shopping cart that loses no item, although two devices write it without knowing of each other.
+//! A shopping cart as a map. Two devices change it at once. No item is lost, and none comes back.
 //!
 //! Start a cluster with `driftkv up`, then run
 //! `cargo run -p driftkv-client --example cart -- 127.0.0.1:7400`.
 //! For a closed cluster, name a user's folder instead of an address, as in
 //! `DRIFTKV_CREDENTIALS=.driftkv/users/shop cargo run -p driftkv-client --example cart`.
 
-use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::PathBuf;
 
-use driftkv_client::{Bytes, Client, Connector, Credentials, GetOptions, PutOptions, UpdateOptions, update};
+use driftkv_client::{Client, Connector, Credentials, GetOptions, KvError, MapUpdate, PutOptions};
 
 const BUCKET: &str = "carts";
 const KEY: &str = "ada";
@@ -37,28 +36,21 @@ pub fn connect(mut endpoints: Vec<String>, folder: Option<PathBuf>) -> Result<Cl
     Ok(connector.client(endpoints)?)
 }
 
-/// Fills the cart. Returns what it held before and after the merge.
-pub async fn shop(client: &Client) -> Result<[String; 2], Box<dyn Error>> {
-    // Neither put has a context, so neither replaces the other. The key then has two siblings.
-    client.put(BUCKET, KEY, "apples", PutOptions::default()).await?;
-    client.put(BUCKET, KEY, "bread", PutOptions::default()).await?;
+/// Fills the cart and changes it. Returns what it held before and after the changes.
+pub async fn shop(client: &Client) -> Result<[String; 2], KvError> {
+    let change = |update| client.update_map(BUCKET, KEY, update, PutOptions::default());
+    change(MapUpdate::clear()).await?;
+    change(MapUpdate::new().add("apples", 2).add("bread", 1)).await?;
     let before = show(client).await?;
-    update(client, BUCKET, KEY, UpdateOptions::default(), |siblings| add(siblings, "cheese")).await?;
+    // Neither device reads the cart first, and neither needs to know of the other.
+    let phone = change(MapUpdate::new().add("apples", 1).remove("bread"));
+    let laptop = change(MapUpdate::new().add("apples", 3).put("note", "ring twice"));
+    tokio::try_join!(phone, laptop)?;
     Ok([before, show(client).await?])
 }
 
-/// A cart with the items of all siblings, and one more.
-fn add(siblings: &[Bytes], item: &str) -> Result<String, Box<dyn Error>> {
-    let mut items = BTreeSet::from([item]);
-    for sibling in siblings {
-        items.extend(str::from_utf8(sibling)?.split(','));
-    }
-    Ok(Vec::from_iter(items).join(","))
-}
-
-async fn show(client: &Client) -> Result<String, Box<dyn Error>> {
-    let reply = client.get(BUCKET, KEY, GetOptions::default()).await?;
-    let mut carts: Vec<_> = reply.siblings.iter().map(|sibling| String::from_utf8_lossy(&sibling.value)).collect();
-    carts.sort();
-    Ok(carts.join(" | "))
+async fn show(client: &Client) -> Result<String, KvError> {
+    let cart = client.get_map(BUCKET, KEY, GetOptions::default()).await?;
+    let note = cart.field("note").map_or("none".into(), |note| String::from_utf8_lossy(note));
+    Ok(format!("apples: {}, bread: {}, note: {note}", cart.count("apples"), cart.count("bread")))
 }

@@ -1,24 +1,29 @@
 //! The Rust client of driftkv. This is the only crate whose API is kept for other programs.
 //!
 //! ```no_run
-//! use driftkv_client::{Connector, GetOptions, KvError, UpdateOptions, update};
+//! use driftkv_client::{Connector, GetOptions, KvError, MapUpdate, PutOptions};
 //!
 //! # async fn example() -> Result<(), KvError> {
 //! let client = Connector::default().client(["127.0.0.1:7400", "127.0.0.1:7410"])?;
-//! let greet = |_: &[_]| Ok::<_, KvError>("hello");
-//! update(&client, "default", "greeting", UpdateOptions::default(), greet).await?;
-//! let reply = client.get("default", "greeting", GetOptions::default()).await?;
-//! assert_eq!(reply.siblings[0].value, "hello");
+//! let change = MapUpdate::new().add("apples", 2).put("note", "ring twice");
+//! client.update_map("carts", "ada", change, PutOptions::default()).await?;
+//! let cart = client.get_map("carts", "ada", GetOptions::default()).await?;
+//! assert_eq!(cart.count("apples"), 2);
 //! # Ok(()) }
 //! ```
 //!
 //! - A [`Connector`] says how nodes are reached, and makes clients.
 //! - [`Credentials`] let a connector into a closed cluster. They come from the folder of a user.
 //! - A [`Client`] sends single requests, and turns to other nodes while that may help.
-//! - [`Client::list`] returns the keys of a bucket page by page, or those with a prefix.
+//! - [`Client::update_map`] changes the fields and counters of a map, which merge by themselves. A
+//!   set is a map of empty fields. `examples/cart.rs` keeps a shopping cart in a map.
+//! - [`Client::put`] and [`Client::get`] write and read plain values. The map and the value of one
+//!   key have nothing to do with each other.
+//! - [`Client::list`] returns the keys of a bucket page by page, or those with a prefix. Set
+//!   `with_maps` to get maps too.
 //! - A [`Session`] has many requests in flight on one stream, and repeats none.
-//! - [`update`] reads a key, lets you merge its siblings, and writes the result in their place. A
-//!   plain put without a context adds a sibling. `examples/cart.rs` shows both.
+//! - [`update`] reads a plain value, lets you merge its siblings, and writes the result in their
+//!   place. A put without a context adds a sibling, unless the last write wins in its bucket.
 //! - A [`KvError`] says whether a failed write may have been applied all the same.
 //!
 //! All of `driftkv_proto::client` is here under the same names, and that path keeps working.

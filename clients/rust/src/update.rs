@@ -31,12 +31,12 @@ impl Default for UpdateOptions {
 }
 
 impl UpdateOptions {
-    /// Reads `r` replicas instead of the cluster's default.
+    /// Reads `r` replicas instead of the default.
     pub fn with_r(self, r: u32) -> Self {
         Self { r, ..self }
     }
 
-    /// Waits for `w` replicas instead of the cluster's default.
+    /// Waits for `w` replicas instead of the default.
     pub fn with_w(self, w: u32) -> Self {
         Self { w, ..self }
     }
@@ -52,6 +52,9 @@ impl UpdateOptions {
 /// `merge` gets all live siblings, or none if the key has no value. Without a leader it is called
 /// once, and what another client writes meanwhile stays as a sibling for the next update. With a
 /// leader such a write is a conflict, and `merge` is called again with the newer value.
+///
+/// A union of siblings returns what one of them has removed. For sets and counters, use
+/// [`Client::update_map`] instead.
 ///
 /// The new value lives as long as any that `client` puts. See [`Client::with_ttl`].
 ///

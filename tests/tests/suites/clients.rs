@@ -38,11 +38,14 @@ async fn race(cluster: &Cluster, change: impl AsyncFn(&Client, usize)) {
 }
 
 #[tokio::test]
-async fn the_example_merges_two_carts() {
+async fn the_example_keeps_the_changes_of_both_devices() {
     let cluster = Cluster::start(Shape::of(3)).await;
     cluster.all_reach_each_other().await;
     let client = Connector::default().client(cluster.nodes.iter().map(|node| node.client.to_string())).unwrap();
-    assert_eq!(cart::shop(&client).await.unwrap(), ["apples | bread", "apples,bread,cheese"]);
+    assert_eq!(
+        cart::shop(&client).await.unwrap(),
+        ["apples: 2, bread: 1, note: none", "apples: 6, bread: 0, note: ring twice"]
+    );
 }
 
 #[tokio::test]

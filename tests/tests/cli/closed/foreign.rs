@@ -54,5 +54,8 @@ fn python_go_and_grpcurl_need_only_the_folder_of_a_user_even_one_from_before_a_n
 async fn the_example_in_rust_needs_only_the_folder_of_a_user() {
     let up = Up::start(&secured(1, SHOP));
     let client = cart::connect(Vec::new(), Some(up.directory.path().join(".driftkv/users/shop"))).unwrap();
-    assert_eq!(cart::shop(&client).await.unwrap(), ["apples | bread", "apples,bread,cheese"]);
+    assert_eq!(
+        cart::shop(&client).await.unwrap(),
+        ["apples: 2, bread: 1, note: none", "apples: 6, bread: 0, note: ring twice"]
+    );
 }
