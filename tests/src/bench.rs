@@ -4,6 +4,7 @@
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
 //! - `closed`: what TLS and a token cost.
+//! - `maps`: what counters and maps cost.
 //! - `moving`: a partition on its way to another node.
 //! - `reaping`: what is left of many deleted keys, and what their removal costs.
 //! - `usage`: processor time, bytes written and memory of a process.
@@ -16,6 +17,7 @@
 pub mod closed;
 pub mod disk;
 pub mod echo;
+pub mod maps;
 pub mod moving;
 pub mod reaping;
 pub mod report;
