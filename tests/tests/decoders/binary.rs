@@ -1,11 +1,15 @@
-//! Core's own encodings: states, records, contexts, layouts, forwarded puts and their outcomes.
+//! Core's own encodings: states, records, contexts, updates, layouts, forwarded puts and their outcomes.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
-use driftkv_core::causality::{Actor, Context, Dot, Epoch, Kind, Payload, State};
+use driftkv_core::causality::{Actor, Context, Dot, Epoch, Item, Kind, Part, Payload, State, Sum};
 use driftkv_core::id::{ClusterId, Incarnation, Key, RequestId};
 use driftkv_core::layout::Layout;
+use driftkv_core::map::{Update, entries, led_entries};
 use driftkv_core::message::Message;
 use driftkv_core::record::Record;
+use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
 use proptest::prelude::any;
 use proptest::proptest;
@@ -30,6 +34,28 @@ fn state(actors: u64) -> State {
     }
     let covered = Context(state.context().0.into_iter().take(1).map(|(actor, top)| (actor, top - 1)).collect());
     state.cover(&covered);
+    state
+}
+
+/// A state with each kind of payload and gaps between its dots. `inner` is what a leader's map holds.
+fn map(inner: Bytes) -> State {
+    let actor = Actor { incarnation: Incarnation(1), epoch: Epoch { boot: 3, number: 1 } };
+    let sum = |upto, total| Sum { start: Dot { actor, counter: 1 }, upto, total };
+    let item = |part| Kind::Item(Arc::new(Item { name: "name".into(), update_hash: 7, part }));
+    let kinds = [
+        (Kind::Timed(5), Some("value".into())),
+        (item(Part::Field { time: u64::MAX }), Some("field".into())),
+        (item(Part::Tally(sum(4, i64::MAX))), Some(Bytes::new())),
+        (item(Part::Baseline(sum(2, i64::MIN))), Some(Bytes::new())),
+        (item(Part::Doubt { amount: 3, at: Time(9) }), Some(Bytes::new())),
+        (item(Part::Receipt), None),
+        (item(Part::Whole), Some(inner)),
+    ];
+    let mut state = State::default();
+    for ((kind, value), counter) in kinds.into_iter().zip((1..).step_by(2)) {
+        let expires_ms = value.as_ref().map(|_| 1_000);
+        state.add(Dot { actor, counter }, Payload { request: RequestId(counter.into()), value, expires_ms, kind });
+    }
     state
 }
 
@@ -60,6 +86,23 @@ proptest! {
         let read = bounded(|| Record::decode(b"place", bytes.clone()));
         assert!(bytes == whole || read.is_err(), "a changed record was accepted");
         let _ = Record::hash_of(&bytes);
+    }
+
+    #[test]
+    fn maps_and_their_updates(which in any::<Index>(), edits in edits()) {
+        let flat = map(State::default().encode());
+        let states = [flat.encode(), map(flat.encode()).encode()];
+        assert_eq!(State::decode(flat.encode()).as_ref(), Ok(&flat));
+        if let Ok(mut read) = bounded(|| State::decode(apply(&states, which, &edits))) {
+            assert_eq!(State::decode(read.encode()).as_ref(), Ok(&read));
+            bounded(|| (entries(&read, 10), led_entries(&read, 10)));
+            read.merge(&flat);
+            assert_eq!(State::decode(read.encode()), Ok(read));
+        }
+        let bytes = apply(&[1, 12].map(|number| talk::update(number).encode()), which, &edits);
+        if let Ok(update) = bounded(|| Update::decode(bytes.clone())) {
+            assert_eq!(update.encode(), bytes, "retries are compared by these bytes, so an update has one encoding");
+        }
     }
 
     #[test]
@@ -106,6 +149,8 @@ fn nothing_may_follow_an_encoding() {
     let longer = |bytes: Bytes| Bytes::from([&bytes[..], &[0]].concat());
     assert!(State::decode(state(3).encode()).is_ok());
     assert!(State::decode(longer(state(3).encode())).is_err());
+    assert!(State::decode(longer(map(Bytes::new()).encode())).is_err());
+    assert!(Update::decode(longer(talk::update(1).encode())).is_err());
     let token = state(3).context().to_token(ClusterId(9), &key());
     let forged = |token: &Bytes| bound([&token[..token.len() - 8], &[0; 9]].concat());
     assert!(Context::from_token(&token, ClusterId(9), &key()).is_ok());

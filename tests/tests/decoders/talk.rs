@@ -5,10 +5,12 @@ use std::collections::VecDeque;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
+use driftkv_core::chain::LEVEL;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminRequest, Effect, Get, Input, Intent, Put, ReadMode, Request};
 use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use driftkv_core::layout::{Layout, Member, Progress};
+use driftkv_core::map::{Change, Edit, Update};
 use driftkv_core::message::{Candidate, Envelope, Mark, Message, Move, Reap, Refusal};
 use driftkv_core::node::{Node, Settings};
 use driftkv_core::store::MemStore;
@@ -64,7 +66,7 @@ impl Talk {
             self.input(
                 i,
                 if is_up {
-                    Input::LinkUp { peer, process: Process { boot: 1, nonce: 0 }, synced: CommitNo(0), level: 2 }
+                    Input::LinkUp { peer, process: Process { boot: 1, nonce: 0 }, synced: CommitNo(0), level: LEVEL }
                 } else {
                     Input::LinkDown { peer }
                 },
@@ -125,6 +127,7 @@ impl Talk {
                 timeout_ms: 0,
             }),
         };
+        let request = if number % 5 < 2 { for_a_map(request, number) } else { request };
         self.input(node, Input::Client { token: number, at: self.now, request });
     }
 
@@ -151,6 +154,29 @@ impl Talk {
             row: 1,
         };
         self.sent.extend(unsaid().map(envelope));
+    }
+}
+
+/// Each kind of change, for names that take turns.
+pub fn update(number: u64) -> Update {
+    let edits = [Edit::Add(number as i64 - 9), Edit::Put(Bytes::from(format!("field {number}"))), Edit::Remove];
+    let change = |(edit, name): (Edit, u64)| Change { name: format!("name {}", name % 4).into(), edit };
+    if number % 13 == 12 {
+        Update::Clear
+    } else {
+        Update::Changes(edits.into_iter().zip(number..).map(change).collect())
+    }
+}
+
+/// The like of `request` for the map of its key.
+fn for_a_map(request: Request, number: u64) -> Request {
+    let map = |key: &Key| Key::map(key.bucket().clone(), key.key().clone());
+    match request {
+        Request::Get(get) => Request::Get(Get { key: map(&get.key), ..get }),
+        Request::Put(put) => {
+            let value = Some(update(number).encode());
+            Request::Put(Put { key: map(&put.key), value, intent: Intent::Update, ..put })
+        }
     }
 }
 
@@ -225,4 +251,12 @@ fn every_kind_of_message_is_among_the_samples() {
     let name = |message: &Message| format!("{message:?}").split([' ', '(', '{']).next().unwrap().to_owned();
     let names: std::collections::BTreeSet<String> = said().iter().map(name).collect();
     assert_eq!(kinds.len(), 21, "{names:?}");
+    for is_map in [false, true] {
+        assert!(said().iter().any(|it| matches!(it, Message::Replicate(it) if it.key.is_map() == is_map)));
+        let forwards = said().into_iter().filter_map(|it| match it {
+            Message::Forward { put, .. } => driftkv_core::decode_forwarded_put(put).ok(),
+            _ => None,
+        });
+        assert!(forwards.into_iter().any(|put| put.key.is_map() == is_map));
+    }
 }

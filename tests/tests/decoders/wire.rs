@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use driftkv_core::id::Key;
 use driftkv_node::peers::frames::{Assembly, Framer};
-use driftkv_proto::v1;
+use driftkv_proto::v1::{self, change::What};
 use driftkv_wire::{admin, client, from_wire, to_wire};
 use proptest::prelude::any;
 use proptest::proptest;
@@ -35,7 +35,11 @@ fn requests() -> Vec<Bytes> {
         is_retry: true,
         options,
     };
-    vec![get.encode_to_vec().into(), put.encode_to_vec().into()]
+    let kinds = [What::Put(put.value.clone()), What::Add(-5), What::Remove(true)];
+    let changes = kinds.map(|what| v1::Change { name: "name".into(), what: Some(what) }).into();
+    let (key, request_id) = (put.key.clone(), put.request_id.clone());
+    let update = v1::UpdateRequest { key, changes, request_id, options, ttl_ms: Some(5), ..Default::default() };
+    vec![get.encode_to_vec().into(), put.encode_to_vec().into(), update.encode_to_vec().into()]
 }
 
 fn bootstrap() -> Bytes {
@@ -66,6 +70,8 @@ proptest! {
             let _ = v1::GetRequest::decode(bytes.clone()).map(client::get);
             let _ = v1::PutRequest::decode(bytes.clone()).map(client::put);
             let _ = v1::DeleteRequest::decode(bytes.clone()).map(client::delete);
+            let _ = v1::GetRequest::decode(bytes.clone()).map(client::get_map);
+            let _ = v1::UpdateRequest::decode(bytes.clone()).map(client::update);
         });
         let bytes = apply(&[bootstrap()], which, &edits);
         let _ = bounded(|| v1::BootstrapRequest::decode(bytes).map(admin::bootstrap));
@@ -131,4 +137,17 @@ fn keys_longer_than_a_store_takes_are_refused() {
     assert!(stored(longest).len() + 8 < 1 << 16, "there must be room for a hint's target before the key");
     assert!(Key::from_storage_key(&stored(longest)).is_some());
     assert!(Key::from_storage_key(&stored(longest + 1)).is_none());
+}
+
+#[test]
+fn a_map_with_the_longest_bucket_and_key_reaches_its_replicas() {
+    let long = |more: usize| Bytes::from(vec![b'k'; driftkv_core::config::KEY_BYTES_CEILING as usize + more]);
+    let is_taken = |key: &Key| {
+        let fetch = v1::Fetch { bucket: key.bucket().clone(), key: key.key().clone(), ..v1::Fetch::default() };
+        let message = Some(v1::envelope::Message::Fetch(fetch));
+        from_wire(v1::Envelope { message, ..v1::Envelope::default() }).is_ok()
+    };
+    let longest = Key::map(long(0), long(0));
+    assert!(is_taken(&longest) && Key::from_storage_key(&longest.storage_key()) == Some(longest));
+    assert!(!is_taken(&Key::map(long(1), "k")) && !is_taken(&Key::new(long(1), "k")));
 }

@@ -1,6 +1,6 @@
 //! Closed clusters as real processes: who may call what, changes under load, and folders that go wrong.
 
-mod calls;
+pub mod calls;
 mod changes;
 mod folders;
 mod matrix;

@@ -23,7 +23,7 @@ async fn three() -> Cluster {
 }
 
 /// Applies `faults` to all running nodes for the time `lasts`. They may cost requests their quorum.
-async fn inject(cluster: &Cluster, id: &str, lasts: &str, faults: &str) {
+pub async fn inject(cluster: &Cluster, id: &str, lasts: &str, faults: &str) {
     let text = format!("{{id: {id}, for: {lasts}, seed: 7, allowQuorumLoss: true, faults: [{faults}]}}");
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
         apply(cluster, &node.name, &text).await.unwrap();
@@ -49,7 +49,7 @@ async fn counters(cluster: &Cluster, node: usize, id: &str) -> FaultCounters {
 
 /// Waits until every running node reports that the experiment's time is up. Nobody clears the
 /// experiment.
-async fn expired(cluster: &Cluster, id: &str) {
+pub async fn expired(cluster: &Cluster, id: &str) {
     for node in (0..cluster.nodes.len()).filter(|node| cluster.nodes[*node].is_running()) {
         eventually(&format!("{id} has expired at n{node}"), async || {
             let experiment = experiment(cluster, node, id).await;

@@ -16,6 +16,7 @@ mod full_disk;
 mod full_index;
 mod hostile;
 mod judged;
+mod maps;
 mod members;
 mod monitoring;
 mod operator;

@@ -136,7 +136,7 @@ async fn a_node_that_returns_after_it_was_declared_lost_retires() {
 }
 
 /// Copies the directory of a node as it is at one moment, as the snapshot of a volume does.
-fn snapshot(node: &NodeProcess) {
+pub fn snapshot(node: &NodeProcess) {
     let pid = Pid::from_raw(node.pid().try_into().unwrap()).unwrap();
     kill_process(pid, Signal::STOP).unwrap();
     waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
@@ -145,20 +145,8 @@ fn snapshot(node: &NodeProcess) {
     assert!(copied.unwrap().success());
 }
 
-async fn copies_that_were_taken_apart_under_load_have_all_writes_before_the_hold(shape: Shape) {
-    let _alone = crate::HEAVY.lock().await;
-    let mut cluster = strict(shape).await;
-    let load = Load::start(&cluster);
-    load.more(300).await;
-    let promised = load.keys();
-    for node in &cluster.nodes {
-        node.operator().hold(HoldRequest { id: 7, for_ms: 600_000 }).await.unwrap();
-    }
-    for node in &cluster.nodes {
-        snapshot(node);
-        load.more(500).await;
-    }
-    let written = load.finish().await;
+/// Puts the snapshots in the place of the three directories, and makes a cluster of them.
+pub async fn restore_copies(cluster: &mut Cluster) {
     let mut members = Vec::new();
     for node in &mut cluster.nodes {
         node.kill();
@@ -178,6 +166,23 @@ async fn copies_that_were_taken_apart_under_load_have_all_writes_before_the_hold
     let newest = (0..3).max_by_key(|node| members[*node].layout_version).unwrap();
     cluster.nodes[newest].operator().restore(RestoreRequest { members, accept_loss: false }).await.unwrap();
     cluster.all_serve().await;
+}
+
+async fn copies_that_were_taken_apart_under_load_have_all_writes_before_the_hold(shape: Shape) {
+    let _alone = crate::HEAVY.lock().await;
+    let mut cluster = strict(shape).await;
+    let load = Load::start(&cluster);
+    load.more(300).await;
+    let promised = load.keys();
+    for node in &cluster.nodes {
+        node.operator().hold(HoldRequest { id: 7, for_ms: 600_000 }).await.unwrap();
+    }
+    for node in &cluster.nodes {
+        snapshot(node);
+        load.more(500).await;
+    }
+    let written = load.finish().await;
+    restore_copies(&mut cluster).await;
     let found = listed(&cluster.client(0)).await;
     assert!(found.is_superset(&promised) && found.is_subset(&written) && found.len() < written.len());
     cluster.nodes[0].stop();

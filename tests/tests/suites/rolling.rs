@@ -5,6 +5,7 @@
 //! `make test T=rolling`. Both first build that release with `tests/released/build`.
 
 mod formats;
+mod maps;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -23,7 +23,8 @@ use rand::rngs::SmallRng;
 const NODES: usize = 5;
 const WRITERS: u64 = 16;
 
-fn setting(name: &str, or: u64) -> u64 {
+/// The number in the variable `name`, if it is set.
+pub fn setting(name: &str, or: u64) -> u64 {
     std::env::var(name).ok().filter(|text| !text.is_empty()).map_or(or, |text| text.parse().expect("a number"))
 }
 

@@ -77,14 +77,22 @@ fn kv_rows(token: String) -> Vec<Row> {
         let delete = v1::DeleteRequest { bucket: bucket.clone(), key: key.clone(), intent, ..Default::default() };
         let value = Bytes::from("secret-value");
         let put = v1::PutRequest { bucket: bucket.clone(), key: key.clone(), value, intent, ..Default::default() };
+        let changes = vec![v1::Change { name: "secret-name".into(), what: Some(v1::change::What::Add(1)) }];
+        let update = v1::UpdateRequest { bucket: bucket.clone(), key: key.clone(), changes, ..Default::default() };
         let list = v1::ListRequest { bucket, ..Default::default() };
+        let maps = v1::ListRequest { with_maps: true, with_values: true, ..list.clone() };
         let local = v1::ListRequest { this_node_only: true, ..list.clone() };
         rows.extend([
             kv("Get", "", read, get.encode_to_vec()),
             kv("Delete", "", write, delete.encode_to_vec()),
             kv("Put", "", write, put.encode_to_vec()),
+            kv("Update", "", write, update.encode_to_vec()),
+            kv("GetMap", "", read, get.encode_to_vec()),
+            kv("List", "with_maps", read, maps.encode_to_vec()),
             kv("List", "", read, list.encode_to_vec()),
             kv("List", "this_node_only", Needs::ReadAll, local.encode_to_vec()),
+            kv("Session", "update", write, session(Asked::Update(update)).encode_to_vec()),
+            kv("Session", "get_map", read, session(Asked::GetMap(get.clone())).encode_to_vec()),
             kv("Session", "get", read, session(Asked::Get(get)).encode_to_vec()),
             kv("Session", "delete", write, session(Asked::Delete(delete)).encode_to_vec()),
             kv("Session", "put", write, session(Asked::Put(put)).encode_to_vec()),

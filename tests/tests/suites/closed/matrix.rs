@@ -268,13 +268,16 @@ impl Site {
         assert!(has(&["user=\"reader\" token=1", "outcome=\"authenticated\""]), "a user's first call");
         assert!(has(&["user=\"auditor\"", "call=\"List\" bucket=\"*\" outcome=\"allowed\""]), "a listing of all");
         assert!(has(&["user=\"reader\" token=1", "bucket=\"orders-1\" outcome=\"no_right\""]), "a missing right");
+        assert!(!log.contains(char::REPLACEMENT_CHARACTER), "the mark of maps is no part of a bucket's name");
         assert!(has(&["outcome=\"handshake\"", "certificate"]), "a bad certificate");
         assert!(has(&["folder=", "outcome=\"adopted\""]), "a new folder");
         for call in ["Bootstrap", "EditLayout", "Lead", "Meet", "StartAnew", "Hold", "Restore", "Peek", "ApplyFaults"] {
             assert!(has(&["user=\"(admin)\"", &format!("call={call:?} outcome=\"allowed\"")]), "{call}");
         }
         let tokens = ["reader", "writer", "revoked", "admin"].map(|name| self.keyring.token(name));
-        for secret in tokens.iter().map(String::as_str).chain(["secret-key", "secret-value", "PRIVATE KEY"]) {
+        for secret in
+            tokens.iter().map(String::as_str).chain(["secret-key", "secret-name", "secret-value", "PRIVATE KEY"])
+        {
             assert!(!log.contains(secret), "the log has {secret}");
         }
     }

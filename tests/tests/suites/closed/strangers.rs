@@ -1,7 +1,7 @@
 //! What strangers and curious users can still try.
 
 use driftkv_client::v1::{ErrorCode, ListRequest};
-use driftkv_client::{GetOptions, PutOptions};
+use driftkv_client::{GetOptions, MapUpdate, PutOptions};
 use driftkv_operator::spec::SecurityMode::Required;
 use driftkv_proto::security::folder::{CERTIFICATE, KEY};
 use driftkv_proto::security::tls::{self, Tls};
@@ -27,8 +27,15 @@ async fn a_user_cannot_make_up_a_page_token() {
     let shop = keyring.connector("shop").client([cluster.nodes[0].client.to_string()]).unwrap();
     for key in ["a", "b", "c"] {
         shop.put("carts", key, "v", PutOptions::default()).await.unwrap();
+        shop.update_map("carts", key, MapUpdate::new().add("", 1), PutOptions::default()).await.unwrap();
     }
-    let page = |page_token| ListRequest { bucket: "carts".to_owned(), limit: 1, page_token, ..Default::default() };
+    let page = |page_token| ListRequest {
+        bucket: "carts".to_owned(),
+        limit: 1,
+        page_token,
+        with_maps: true,
+        ..Default::default()
+    };
     let (mut next, mut count) = (Default::default(), 0);
     loop {
         let reply = shop.list(page(next)).await.unwrap();
@@ -37,7 +44,7 @@ async fn a_user_cannot_make_up_a_page_token() {
             break;
         }
     }
-    assert_eq!(count, 3);
+    assert_eq!(count, 6);
     let unsigned = cluster.client_of(0).list(page(next.clone())).await.unwrap().next_page_token;
     let mut changed = shop.list(page(next)).await.unwrap().next_page_token.to_vec();
     changed[5] ^= 1;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use driftkv_proto::client::{GetOptions, PutOptions, Session};
+use driftkv_proto::client::{GetOptions, MapUpdate, PutOptions, Session};
 use driftkv_tests::cluster::{Cluster, Shape, eventually, free_address};
 
 use super::collector::{Collector, Span};
@@ -116,6 +116,24 @@ async fn one_trace_follows_a_put_from_its_client_through_the_coordinator_to_each
         before + collector.spans(&trace).len(),
         "a get was reported that had no trace, or one that is not recorded"
     );
+}
+
+#[tokio::test]
+async fn the_calls_for_maps_have_spans_of_their_own() {
+    let (collector, address) = Collector::start().await;
+    let cluster = Cluster::start(shape(3, &address.to_string(), "0")).await;
+    cluster.all_reach_each_other().await;
+    let (trace, span, traceparent) = caller();
+    let client = cluster.client_of(0).traced(&traceparent).unwrap();
+    client.update_map("b", "k", MapUpdate::new().add("", 1), PutOptions::default()).await.unwrap();
+    client.get_map("b", "k", GetOptions::default()).await.unwrap();
+    for (call, question) in [("update", "ask fetch"), ("update", "ask replicate"), ("get_map", "ask fetch")] {
+        eventually(&format!("{call} has {question}"), async || {
+            let spans = collector.spans(&trace);
+            children(&spans, &children(&spans, &span, call).pop()?.id, question).pop().map(drop)
+        })
+        .await;
+    }
 }
 
 /// The nodes record every request whose client does not say anything about traces.
