@@ -63,7 +63,7 @@ async fn the_quorums_of_a_request_come_before_those_of_its_bucket_and_these_befo
 async fn the_time_to_live_of_a_request_comes_before_that_of_its_bucket_and_this_before_the_clusters() {
     for shape in [Shape::of(4), Shape::led(3)] {
         let shape = shape.with("--default-ttl", "20m").with("--bucket", "hour,default-ttl=1h");
-        let cluster = start(shape.with("--bucket", "kept,default-ttl=0s")).await;
+        let cluster = start(shape.with("--bucket", "kept,default-ttl=never")).await;
         let cases = [(BUCKET, None, Some(20)), ("hour", None, Some(60)), ("kept", None, None), ("hour", Some(0), None)];
         for (index, (bucket, asked, expected)) in cases.into_iter().enumerate() {
             for node in 0..cluster.nodes.len() {

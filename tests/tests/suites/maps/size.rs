@@ -12,7 +12,7 @@ use driftkv_node::store::dir::DataDir;
 use driftkv_node::store::disk::{self, Limits};
 use driftkv_node::store::progress::Progress;
 use driftkv_tests::cluster::{Cluster, NodeProcess, SOON, Shape, eventually, within};
-use driftkv_tests::page::Page;
+use driftkv_tests::page;
 use futures_util::future::join_all;
 
 use super::{BUCKET, add, named, read, start, update};
@@ -42,12 +42,9 @@ async fn a_counter_that_pauses_after_many_crashes_is_smaller_than_a_kibibyte() {
     }
     cluster.all_serve().await;
     let after = within(3 * SOON, "the counter is small at all nodes", async || {
-        let mut largest = 0;
-        for (index, node) in cluster.nodes.iter().enumerate() {
-            let combined = Page::fetch(&cluster, index).await.sum("driftkv_events_total", &["tallies_combined"]);
-            largest = (combined > 0.0).then(|| record_bytes(node))?.max(largest);
-        }
-        (largest < BYTES_MAX).then_some(largest)
+        // A copy makes its node stand still, so none is made before there is reason to look.
+        has_combined(&cluster).await.then_some(())?;
+        cluster.nodes.iter().map(record_bytes).max().filter(|bytes| *bytes < BYTES_MAX)
     })
     .await;
     println!("after {increments} increments and {crashes} crashes: {before} bytes, and {after} after a pause");
@@ -85,6 +82,17 @@ async fn increment(session: &Session, client: &Client) {
         let again = PutOptions { is_retry: error.maybe_applied, ..options };
         client.update_map(BUCKET, KEY, add("", 1), again).await.unwrap();
     }
+}
+
+/// Whether a node has combined tallies, and one has dropped their writers.
+async fn has_combined(cluster: &Cluster) -> bool {
+    let (mut has_combined, mut has_dropped) = (false, false);
+    for node in &cluster.nodes {
+        let (_, metrics) = page::get(node.metrics, "/metrics").await.unwrap();
+        has_combined |= metrics.contains("driftkv_events_total{event=\"tallies_combined\"}");
+        has_dropped |= node.status().await.and_then(|status| status.reaping).is_some_and(|it| it.writers_dropped > 0);
+    }
+    has_combined && has_dropped
 }
 
 /// The size of the counter's record, read from a copy of the node's directory.
