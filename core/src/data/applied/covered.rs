@@ -44,6 +44,8 @@ const STEP_MS_MAX: u64 = 1_000;
 /// The time between two steps that delete old notes, and how many groups a step deletes at least.
 const SWEEP_MS: u64 = 100;
 const SWEEP_GROUPS: usize = 16;
+/// How many first attempts are remembered to have no note.
+const UNNOTED_MAX: usize = 65_536;
 
 /// The running generation, as the disk knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -91,6 +93,9 @@ pub(crate) struct Covered {
     swept_at: Time,
     /// The notes written since the last such step.
     added: usize,
+    /// The first attempts of doubts that have no note, with the positions of their keys. A search in vain passes all
+    /// notes of its key, so a busy counter cannot afford one for each doubt in each merge.
+    unnoted: BTreeSet<(u64, RequestId)>,
 }
 
 impl Covered {
@@ -116,6 +121,7 @@ impl Covered {
             sweep: Some(start_of(0)),
             swept_at: now,
             added: 0,
+            unnoted: BTreeSet::new(),
         })
     }
 
@@ -138,11 +144,28 @@ impl Covered {
     pub(crate) fn settle(&mut self, store: &mut dyn Store, key: &Key, state: &mut State) -> Result<u32, StoreError> {
         let mut noted = Vec::new();
         for request in map::doubted(state) {
-            noted.extend(self.find_in(store, key, state, request)?.map(|_| request));
+            if self.is_noted(store, key, request)? {
+                noted.extend(self.find_in(store, key, state, request)?.map(|_| request));
+            }
         }
         let gone = map::settle(state, &noted);
         self.note(store, key, gone.iter().map(|(dot, payload)| (*dot, payload)), state);
         Ok(gone.len() as u32)
+    }
+
+    fn is_noted(&mut self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
+        let name = (position_of(key), request);
+        if self.unnoted.contains(&name) {
+            return Ok(false);
+        }
+        let is_noted = self.find(store, key, request)?.is_some();
+        if !is_noted {
+            if self.unnoted.len() >= UNNOTED_MAX {
+                self.unnoted.clear();
+            }
+            self.unnoted.insert(name);
+        }
+        Ok(is_noted)
     }
 
     /// Notes one put.
@@ -152,6 +175,9 @@ impl Covered {
     }
 
     fn add(&mut self, store: &mut dyn Store, note: Note) {
+        if let Content::Put(put) = &note.content {
+            self.unnoted.remove(&(note.position, put.request));
+        }
         self.generations[0].add(store, note);
         self.added += 1;
     }

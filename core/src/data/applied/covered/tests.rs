@@ -4,7 +4,7 @@ use super::*;
 use crate::base::config::ClusterConfig;
 use crate::base::id::Incarnation;
 use crate::base::store::MemStore;
-use crate::data::causality::{Actor, Epoch};
+use crate::data::causality::{Actor, Epoch, Item, Kind, Part};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -225,4 +225,19 @@ fn the_single_notes_of_earlier_formats_are_found_after_their_conversion() {
     memory.keep(201);
     assert!((1..=201).all(|n| memory.knows(n)) && !memory.knows(202));
     assert_eq!(memory.covered.newest_of(&memory.store, &key()).unwrap(), [put(200)]);
+}
+
+#[test]
+fn a_doubt_is_looked_for_once_and_settled_when_its_note_arrives() {
+    let (mut memory, mut state) = (Memory::new(1_000), State::default());
+    let item = Item { name: Bytes::new(), update_hash: 7, part: Part::Doubt { amount: 1, at: Time(1) } };
+    let (request, kind) = (put(1).request.inverted(), Kind::Item(item.into()));
+    state.add(put(2).dot, Payload { request, value: Some(Bytes::new()), expires_ms: None, kind });
+    let mut settle = |memory: &mut Memory| memory.covered.settle(&mut memory.store, &key(), &mut state).unwrap();
+    assert_eq!(settle(&mut memory), 0);
+    memory.keep(3);
+    assert_eq!(memory.covered.unnoted, [(position_of(&key()), put(1).request)].into());
+    assert_eq!(settle(&mut memory), 0);
+    memory.keep(1);
+    assert_eq!((settle(&mut memory), memory.covered.unnoted.len()), (1, 0));
 }
