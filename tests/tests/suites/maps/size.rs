@@ -21,6 +21,8 @@ use crate::storm::setting;
 
 const KEY: &str = "hits";
 const WORKERS: usize = 24;
+/// So many increments are in doubt after each crash. Every later update carries their doubts, so more would be slow.
+const WORKERS_AT_VICTIM: usize = 2;
 const BYTES_MAX: usize = 1_024;
 
 #[tokio::test]
@@ -62,7 +64,8 @@ async fn count_through_a_crash(cluster: &mut Cluster, share: u64, victim: usize)
     let work = async |worker: usize| {
         while left.get() > 0 {
             left.set(left.get() - 1);
-            let mut open = sessions.iter().cycle().skip(worker).take(3).filter(|session| !session.is_closed());
+            let first = if worker < WORKERS_AT_VICTIM { victim } else { victim + 1 + worker % 2 };
+            let mut open = sessions.iter().cycle().skip(first).take(3).filter(|session| !session.is_closed());
             increment(open.next().expect("only one node is killed"), &client).await;
         }
     };
