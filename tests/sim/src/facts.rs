@@ -302,7 +302,7 @@ impl Facts {
         match sent.put.intent {
             Intent::WithContext => covers(&sent.context, dot) && sent.seen.contains(&other),
             Intent::OverwriteAll => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),
-            Intent::AddSibling | Intent::CreateOnly => false,
+            Intent::AddSibling | Intent::CreateOnly | Intent::Update => false,
         }
     }
 

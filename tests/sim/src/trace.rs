@@ -7,6 +7,7 @@ use driftkv_core::causality::{Actor, Context, Dot, Payload, State};
 use driftkv_core::effect::{Failure, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
+use driftkv_core::map::{Content, Entry};
 use driftkv_core::message::{Message, Move, Replicate};
 use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
@@ -115,8 +116,27 @@ pub fn outcome(outcome: &Result<Reply, Failure>) -> String {
             let again = if *was_applied { ", applied before" } else { "" };
             format!("done by {}+{}, {siblings} siblings{again}", achieved.primaries, achieved.fallbacks)
         }
+        Ok(Reply::Map { entries, achieved, was_applied, .. }) => {
+            let again = if *was_applied { ", applied before" } else { "" };
+            let shown: Vec<String> = entries.iter().map(entry).collect();
+            format!("{{{}}} by {}+{}{again}", shown.join(", "), achieved.primaries, achieved.fallbacks)
+        }
         Err(failure) => format!("{failure}"),
     }
+}
+
+fn entry(entry: &Entry) -> String {
+    match &entry.content {
+        Content::Value(value) => format!("{:?}={}", text(&entry.name), text(value)),
+        Content::Count(sum) => format!("{:?}={}", text(&entry.name), count(*sum)),
+    }
+}
+
+/// A count as the increments that it holds. `#0+#2+#2` has increment 0 once and increment 2 twice.
+fn count(sum: i64) -> String {
+    let times = |digit: u32| (sum.unsigned_abs() >> (2 * digit) & 3) as usize;
+    let parts: Vec<String> = (0..32).flat_map(|digit| vec![format!("#{digit}"); times(digit)]).collect();
+    if parts.is_empty() { "0".to_owned() } else { parts.join("+") }
 }
 
 /// The rows of a layout. `1>4`: n4 joins in place of n1. `4<1`: n1 leaves. `>4`: n4 replaces a lost node.

@@ -209,7 +209,19 @@ impl Clients {
         let value = (!chance(world, if self.shape.tuning.reaps { 45 } else { 20 })).then(|| self.value(world));
         let ttl_ms = (self.shape.tuning.reaps && chance(world, 40)).then(|| world.rng.random_range(1..400));
         let (r, w) = (self.quorum(world), self.quorum(world));
-        let put = Put { key, value, ttl_ms, context: token, intent, request, is_retry: false, r, w, timeout_ms: 0 };
+        let put = Put {
+            key,
+            value,
+            ttl_ms,
+            context: token,
+            intent,
+            request,
+            is_retry: false,
+            is_timed: false,
+            r,
+            w,
+            timeout_ms: 0,
+        };
         let (attempts, refusals, primaries) = (1, 0, 0);
         let sent = Sent { put: put.clone(), context, seen, attempts, refusals, is_acknowledged: false, primaries };
         world.judge.facts.sent.insert(request, sent);

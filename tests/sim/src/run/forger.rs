@@ -46,6 +46,7 @@ impl Forger {
             intent: Intent::WithContext,
             request: RequestId(u128::from(token) << 64),
             is_retry: false,
+            is_timed: false,
             r: 0,
             w: 0,
             timeout_ms: 0,

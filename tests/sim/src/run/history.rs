@@ -124,7 +124,7 @@ impl History {
                     *brought = Some(siblings.iter().map(|sibling| sibling.request).collect());
                 }
             }
-            Ok(Reply::Put { achieved, .. }) => {
+            Ok(Reply::Put { achieved, .. } | Reply::Map { achieved, .. }) => {
                 told.is_sloppy |= told.end.is_none() && !achieved.is_strict;
                 told.end = told.end.or(Some(now));
             }
@@ -242,7 +242,7 @@ fn broken(reads: &Staleness, sessions: &Sessions, promises: &Promises) -> Vec<St
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use driftkv_core::causality::Payload;
+    use driftkv_core::causality::{Kind, Payload};
     use driftkv_core::effect::{Achieved, Get};
 
     use super::*;
@@ -252,7 +252,12 @@ mod tests {
     fn returned(is_retried: bool) -> Vec<String> {
         let mut history = History::new(&ClusterConfig::default());
         let (key, achieved) = (Key::new("b", "k"), Achieved { primaries: 2, fallbacks: 0, is_strict: true });
-        let payload = |request| Payload { request: RequestId(request), value: Some(Bytes::new()), expires_ms: None };
+        let payload = |request| Payload {
+            request: RequestId(request),
+            value: Some(Bytes::new()),
+            expires_ms: None,
+            kind: Kind::Plain,
+        };
         let put = |request, intent| {
             Request::Put(Put {
                 ttl_ms: None,
@@ -262,6 +267,7 @@ mod tests {
                 intent,
                 request: RequestId(request),
                 is_retry: false,
+                is_timed: false,
                 r: 0,
                 w: 0,
                 timeout_ms: 0,

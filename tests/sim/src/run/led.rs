@@ -190,7 +190,19 @@ impl Led {
             // The value may go at any time, because clocks jump. But it goes only once.
             self.begin(&key, world.now, Did::Swap(written, None));
         }
-        let put = Put { key, value, ttl_ms, context, intent, request, is_retry: false, r: 0, w: 0, timeout_ms: 0 };
+        let put = Put {
+            key,
+            value,
+            ttl_ms,
+            context,
+            intent,
+            request,
+            is_retry: false,
+            is_timed: false,
+            r: 0,
+            w: 0,
+            timeout_ms: 0,
+        };
         self.send(world, c, Request::Put(put), Some(place));
     }
 
