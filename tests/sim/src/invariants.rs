@@ -14,6 +14,7 @@ use driftkv_core::store::Space;
 
 use crate::facts::{Facts, state_of};
 use crate::run::FORGED;
+use crate::world::buckets::Terms;
 use crate::world::disk::Write;
 
 mod acknowledged_writes_stay;
@@ -27,6 +28,7 @@ mod honest_quorums;
 mod layouts_are_agreed;
 mod members_keep_the_rules;
 mod monotonic_reads;
+mod names;
 mod nothing_is_revived;
 mod nothing_unsynced_shows;
 mod one_dot_one_value;
@@ -37,112 +39,9 @@ mod refusals_are_true;
 mod retries_are_recognised;
 mod states_only_grow;
 mod unseen_siblings_stay;
-
-/// The name of each invariant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Invariant {
-    /// No acknowledged write is lost (`acknowledged_writes_stay.rs`).
-    AcknowledgedWritesStay,
-    /// No deleted value returns (`deleted_values_stay_away.rs`).
-    DeletedValuesStayAway,
-    /// No sibling disappears that no client has seen (`unseen_siblings_stay.rs`).
-    UnseenSiblingsStay,
-    /// A dot never names two values (`one_dot_one_value.rs`).
-    OneDotOneValue,
-    /// All dots of one request id are one write (`one_request_one_write.rs`).
-    OneRequestOneWrite,
-    /// All owners of a key store the same state once the faults have ended (`run/converge.rs`).
-    ReplicasConverge,
-    /// Every hint reaches its owner and is not deleted before (`hints_go_home.rs`,
-    /// `run/converge.rs`).
-    HintsGoHome,
-    /// A monotonic read returns at least what earlier ones returned (`monotonic_reads.rs`).
-    MonotonicReads,
-    /// The counts of replicas in replies are true (`honest_quorums.rs`).
-    HonestQuorums,
-    /// A forwarded put is never forwarded again (`forwarded_once.rs`).
-    ForwardedOnce,
-    /// A node shows nothing before it is synced (`nothing_unsynced_shows.rs`).
-    NothingUnsyncedShows,
-    /// The state that a node stores for a key only grows (`states_only_grow.rs`).
-    StatesOnlyGrow,
-    /// Every request is answered, or given up at its deadline. No node keeps one forever
-    /// (`run/converge.rs`).
-    EveryRequestEnds,
-    /// A node never halts as rolled back if its disk lost only unsynced data (docs/design.md,
-    /// Identity and the rollback fence).
-    NoFalseFence,
-    /// Clients see what their quorums promise. The judges of real runs decide this
-    /// (`run/history.rs`).
-    PromisesAreKept,
-    /// A retry of an applied put writes nothing, and another put with its request id is refused
-    /// (`retries_are_recognised.rs`).
-    RetriesAreRecognised,
-    /// A context that the store has returned is never refused (docs/design.md, Causality).
-    ContextsStayValid,
-    /// No version names two layouts (`layouts_are_agreed.rs`).
-    OneLayoutAVersion,
-    /// What a member says about a version is on its disk, and a majority has accepted what is adopted
-    /// (`layouts_are_agreed.rs`).
-    VotesAreOnDisk,
-    /// The layout changes only once all members run a release that can read it
-    /// (`layouts_are_agreed.rs`).
-    EveryMemberReadsIt,
-    /// Under a leader, each key is a linearizable register with compare-and-set (`run/led.rs`).
-    Linearizable,
-    /// An eventual read of a follower misses nothing that is older than the answer admits (`run/led.rs`).
-    AgesAreTrue,
-    /// A write stays on as many readers as its client was told, however partitions move (`copies_are_kept.rs`).
-    CopiesAreKept,
-    /// Members that join, leave or are lost do only what they may (`members_keep_the_rules.rs`).
-    MembersKeepTheRules,
-    /// No member stores or shows again what reaped writers had covered (`nothing_is_revived.rs`).
-    NothingIsRevived,
-    /// Members grant and stamp only what they may (`reaping_keeps_the_rules.rs`).
-    ReapingKeepsTheRules,
-    /// All moves end and all lost nodes are removed once the faults have ended, also over slow links
-    /// (`run/converge.rs`).
-    MovesEnd,
-    /// A put that was refused for certain has not written, and never does (`refusals_are_true.rs`).
-    RefusalsAreTrue,
-    /// Invented writers cannot make a record grow without limit (`records_stay_small.rs`).
-    RecordsStaySmall,
-}
-
-impl Invariant {
-    /// All invariants, in order.
-    pub const ALL: [Invariant; 29] = [
-        Invariant::AcknowledgedWritesStay,
-        Invariant::DeletedValuesStayAway,
-        Invariant::UnseenSiblingsStay,
-        Invariant::OneDotOneValue,
-        Invariant::OneRequestOneWrite,
-        Invariant::ReplicasConverge,
-        Invariant::HintsGoHome,
-        Invariant::MonotonicReads,
-        Invariant::HonestQuorums,
-        Invariant::ForwardedOnce,
-        Invariant::NothingUnsyncedShows,
-        Invariant::StatesOnlyGrow,
-        Invariant::EveryRequestEnds,
-        Invariant::NoFalseFence,
-        Invariant::PromisesAreKept,
-        Invariant::RetriesAreRecognised,
-        Invariant::ContextsStayValid,
-        Invariant::OneLayoutAVersion,
-        Invariant::VotesAreOnDisk,
-        Invariant::EveryMemberReadsIt,
-        Invariant::Linearizable,
-        Invariant::AgesAreTrue,
-        Invariant::CopiesAreKept,
-        Invariant::MembersKeepTheRules,
-        Invariant::NothingIsRevived,
-        Invariant::ReapingKeepsTheRules,
-        Invariant::MovesEnd,
-        Invariant::RefusalsAreTrue,
-        Invariant::RecordsStaySmall,
-    ];
-}
+pub mod values;
+pub use names::Invariant;
+use values::{Broken, Values};
 
 /// A violation of an invariant.
 #[derive(Clone, Debug)]
@@ -166,8 +65,10 @@ pub struct Judge {
     /// All violations so far.
     pub breaches: Vec<Breach>,
     only: Option<Invariant>,
-    /// Whether the cluster has a leader. What clients may expect is then judged elsewhere.
-    is_led: bool,
+    /// Whether the rules for puts with contexts apply. Under a leader and with maps, clients may expect other things.
+    judges_puts: bool,
+    /// The oracle for maps and for last write wins, if the run has them and no leader.
+    pub values: Option<Values>,
     /// Whether owners have begun to change. `CopiesAreKept` then takes the place of `HonestQuorums`.
     pub has_moves: bool,
     /// Whether keys are reaped at once. Retries may then run again, and values go without a delete.
@@ -189,7 +90,8 @@ impl Judge {
     /// Checks all invariants, or only one if `only` names it.
     pub fn new(layout: Layout, config: ClusterConfig, only: Option<Invariant>) -> Judge {
         Judge {
-            is_led: layout.leader.is_some(),
+            judges_puts: layout.leader.is_none(),
+            values: None,
             has_moves: false,
             is_reaping: false,
             reaps: Default::default(),
@@ -234,10 +136,24 @@ impl Judge {
         whats.into_iter().for_each(|what| self.breach(invariant, what));
     }
 
-    /// A client sends a request to `node`.
-    pub fn asked(&mut self, node: usize, token: u64, request: &Request) {
+    /// The run has maps, and reaps them after so many milliseconds.
+    pub fn watch_values(&mut self, reap_after_ms: u64) {
+        (self.values, self.judges_puts) = (Some(Values::new(reap_after_ms)), false);
+    }
+
+    fn with_values(&mut self, check: impl FnOnce(&mut Values, &Facts) -> Option<Broken>) {
+        if let Some((invariant, what)) = self.values.as_mut().and_then(|values| check(values, &self.facts)) {
+            self.breach(invariant, what);
+        }
+    }
+
+    /// A client sends a request to `node`, whose settings lead to these terms.
+    pub fn asked(&mut self, node: usize, token: u64, request: &Request, terms: Terms) {
+        if let Some(values) = &mut self.values {
+            values.asked(node, token, request, terms, &self.facts);
+        }
         self.refusals.asked(token, request);
-        if self.is_led {
+        if !self.judges_puts {
             return;
         }
         self.facts.ask(node, token, request);
@@ -251,7 +167,7 @@ impl Judge {
 
     /// A node is about to step these inputs.
     pub fn steps(&mut self, node: usize, inputs: &[Input]) {
-        if self.is_led {
+        if !self.judges_puts {
             return;
         }
         self.quorums.steps(node, inputs, &mut self.facts);
@@ -273,7 +189,8 @@ impl Judge {
         self.all(Invariant::ReapingKeepsTheRules, broken);
         let broken = self.layouts.sends(from, envelope);
         self.all(Invariant::VotesAreOnDisk, broken);
-        if self.is_led {
+        self.with_values(|values, facts| values.sends(message, facts));
+        if !self.judges_puts {
             return;
         }
         self.quorums.sends(from, message);
@@ -301,6 +218,18 @@ impl Judge {
         self.facts.note_state(key, state);
     }
 
+    /// Shows the oracle for maps the writes that a node has committed.
+    pub fn wrote_values(&mut self, node: usize, writes: &[Write]) {
+        for write in writes {
+            self.with_values(|values, facts| values.wrote(node, write, facts));
+        }
+    }
+
+    /// All readers of a map or of a key whose last write wins have come to rest with this state.
+    pub fn value_ended(&mut self, key: &Key, state: &State) {
+        self.with_values(|values, facts| values.ended(key, state, facts));
+    }
+
     /// A node has committed these writes. They are not synced yet.
     pub fn wrote(&mut self, node: usize, writes: &[Write]) {
         for write in writes {
@@ -319,7 +248,7 @@ impl Judge {
             }
             let broken = self.refusals.wrote(write);
             self.all(Invariant::RefusalsAreTrue, broken);
-            if self.is_led {
+            if !self.judges_puts {
                 continue;
             }
             self.all(Invariant::RecordsStaySmall, records_stay_small::check(node, write, &self.facts));
@@ -351,6 +280,7 @@ impl Judge {
 
     /// A node reports an event.
     pub fn observes(&mut self, node: usize, event: Event) {
+        self.values.iter_mut().for_each(|values| values.observes(event));
         self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::observes(node, event, &self.facts));
         let broken = self.layouts.unread(event);
         self.all(Invariant::EveryMemberReadsIt, broken);
@@ -376,7 +306,8 @@ impl Judge {
     pub fn replies(&mut self, node: usize, token: u64, outcome: &Result<Reply, Failure>) {
         let broken = self.refusals.replies(token, outcome);
         self.all(Invariant::RefusalsAreTrue, broken);
-        if self.is_led {
+        self.with_values(|values, facts| values.replies(node, token, outcome, facts));
+        if !self.judges_puts {
             return;
         }
         let broken = self.shown.replies(node, token, outcome, &self.facts, &self.forwards);

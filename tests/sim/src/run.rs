@@ -3,11 +3,12 @@
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
 //! changes of the layout (`operators`) and of the members (`keeper`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
-//! In others, disks are copied (`slips`).
+//! In others, disks are copied (`slips`). Runs with maps have a course of their own (`maps`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
 
+use crate::invariants::values::ValueCounts;
 use crate::invariants::{Breach, Invariant, Judge};
 use crate::trace::Trace;
 use crate::world::{World, layout};
@@ -22,6 +23,7 @@ mod hunt;
 mod keeper;
 mod led;
 mod losses;
+mod maps;
 mod operators;
 mod sequel;
 mod shape;
@@ -33,6 +35,7 @@ use forger::Forger;
 use hunt::Hunt;
 use keeper::Keeper;
 use led::Led;
+pub use maps::scenes;
 use operators::Operators;
 use sequel::Cast;
 use shape::Shape;
@@ -54,11 +57,13 @@ pub enum Mode {
     Reaping,
     /// With copies of disks that run beside their originals, or are put back unnoticed.
     Copies,
+    /// With maps, last write wins and settings of buckets, and with all of the faults above except copies.
+    Maps,
 }
 
 impl Mode {
     /// All of them.
-    pub const ALL: [Mode; 5] = [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping, Mode::Copies];
+    pub const ALL: [Mode; 6] = [Mode::Leaderless, Mode::Leader, Mode::Members, Mode::Reaping, Mode::Copies, Mode::Maps];
 
     /// The value of `MODE` that chooses it.
     pub fn name(self) -> &'static str {
@@ -68,6 +73,7 @@ impl Mode {
             Mode::Members => "members",
             Mode::Reaping => "reaping",
             Mode::Copies => "copies",
+            Mode::Maps => "maps",
         }
     }
 }
@@ -103,6 +109,8 @@ pub struct Counts {
     pub reaped: [usize; 2],
     /// Clusters that were restored from a backup.
     pub restored: usize,
+    /// What happened to maps.
+    pub values: ValueCounts,
 }
 
 impl Counts {
@@ -114,6 +122,7 @@ impl Counts {
         self.returned_by_retry += other.returned_by_retry;
         self.layouts += other.layouts;
         self.restored += other.restored;
+        self.values.add(other.values);
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
         self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
     }
@@ -155,6 +164,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         Mode::Members => Shape::moving(seed),
         Mode::Reaping => Shape::reaping(seed),
         Mode::Copies => Shape::slipping(seed),
+        Mode::Maps => return maps::run(seed, watch),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
     if shape.is_led {
@@ -200,6 +210,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
         restored: world.judge.was_restored().into(),
+        ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
 }

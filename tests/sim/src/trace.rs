@@ -3,16 +3,16 @@
 //! Two runs of the same seed give the same lines, byte for byte.
 
 use bytes::Bytes;
-use driftkv_core::causality::{Actor, Context, Dot, Payload, State};
-use driftkv_core::effect::{Failure, ReadMode, Reply, Request};
+use driftkv_core::causality::{Actor, Context, Dot, Part, Payload, State, Sum};
+use driftkv_core::effect::{Failure, Intent, Put, ReadMode, Reply, Request};
 use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::{Layout, Slot};
-use driftkv_core::map::{Content, Entry};
+use driftkv_core::map::{Change, Content, Edit, Entry, Update};
 use driftkv_core::message::{Message, Move, Replicate};
 use driftkv_core::time::Time;
 use driftkv_core::{decode_forwarded_outcome, decode_forwarded_put};
 
-use crate::world::{CLUSTER, index};
+use crate::world::{CLUSTER, index, is_node};
 
 /// The lines of a run, if a trace is wanted.
 #[derive(Debug, Default)]
@@ -41,8 +41,10 @@ fn text(bytes: &Bytes) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
+/// The number of a put. What a retried update writes has a prime.
 fn put_number(request: RequestId) -> String {
-    format!("p{}", request.0 >> 64)
+    let number = request.0.min(request.inverted().0) >> 64;
+    format!("p{number}{}", if request.0 >> 64 == number { "" } else { "'" })
 }
 
 fn value(value: Option<&Bytes>) -> String {
@@ -50,11 +52,40 @@ fn value(value: Option<&Bytes>) -> String {
 }
 
 fn payload(payload: &Payload) -> String {
-    format!("{}={}", put_number(payload.request), value(payload.value.as_ref()))
+    let sum = |what: &str, sum: Sum| format!("{what} {} of {}..{}", count(sum.total), dot(sum.start), sum.upto);
+    let what = match payload.item().map(|item| item.part) {
+        None | Some(Part::Field { .. }) => value(payload.value.as_ref()),
+        Some(Part::Tally(tally)) => sum("tally", tally),
+        Some(Part::Baseline(seen)) => sum("baseline", seen),
+        Some(Part::Doubt { amount, .. }) => format!("doubt {}", count(amount)),
+        Some(Part::Receipt) => "receipt".to_owned(),
+        Some(Part::Whole) => payload.value.as_ref().map(state_of).unwrap_or_default(),
+    };
+    let name = payload.item().map(|item| format!(" {:?}", text(&item.name))).unwrap_or_default();
+    let time = payload.time().map(|time| format!(" at {time}")).unwrap_or_default();
+    let until = payload.expires_ms.map(|at| format!(" until {at}")).unwrap_or_default();
+    format!("{}{name}={what}{time}{until}", put_number(payload.request))
 }
 
-/// An actor: its node, the boot of its epoch, and the number of its epoch.
+/// What a put writes, or what an update changes.
+fn written(put: &Put) -> String {
+    let change = |Change { name, edit }: &Change| match edit {
+        Edit::Put(value) => format!("put {:?} {}", text(name), text(value)),
+        Edit::Add(amount) => format!("add {:?} {}", text(name), count(*amount)),
+        Edit::Remove => format!("remove {:?}", text(name)),
+    };
+    match put.value.clone().filter(|_| put.intent == Intent::Update).map(Update::decode) {
+        Some(Ok(Update::Changes(changes))) => changes.iter().map(change).collect::<Vec<_>>().join(", "),
+        Some(Ok(Update::Clear)) => "clear".to_owned(),
+        _ => value(put.value.as_ref()),
+    }
+}
+
+/// An actor: its node, the boot of its epoch, and the number of its epoch. That of combined tallies has no node.
 pub fn actor(actor: Actor) -> String {
+    if !is_node(actor.incarnation) {
+        return format!("c{:04x}", actor.incarnation.0 & 0xffff);
+    }
     format!("n{}/{}.{}", index(actor.incarnation), actor.epoch.boot, actor.epoch.number)
 }
 
@@ -99,7 +130,7 @@ pub fn request(request: &Request) -> String {
         Request::Put(put) => {
             let again = if put.is_retry { " again" } else { "" };
             let context = context(&put.context, &put.key);
-            let (number, key, value) = (put_number(put.request), text(put.key.key()), value(put.value.as_ref()));
+            let (number, key, value) = (put_number(put.request), text(put.key.key()), written(put));
             format!("{number}{again}: {key}={value} {:?} {context} r={} w={}", put.intent, put.r, put.w)
         }
     }

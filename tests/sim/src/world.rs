@@ -23,6 +23,7 @@ use crate::invariants::Judge;
 use crate::trace::Trace;
 
 pub mod backups;
+pub mod buckets;
 pub mod copies;
 pub mod disk;
 mod events;
@@ -32,6 +33,7 @@ mod members;
 pub mod network;
 mod planted;
 mod slow_links;
+use buckets::MapTuning;
 use machine::Machine;
 use network::Network;
 use slow_links::SlowLinks;
@@ -72,6 +74,8 @@ pub struct Tuning {
     pub reaps: bool,
     /// How many bytes a second each background stream carries, if that is limited.
     pub bandwidth: Option<u64>,
+    /// What differs if the run has maps.
+    pub maps: Option<MapTuning>,
 }
 
 /// An event that will happen at a certain time.
@@ -114,6 +118,11 @@ pub fn index(incarnation: Incarnation) -> usize {
     incarnation.0 as usize - 1
 }
 
+/// Whether this incarnation belongs to a node. Reaping makes up others for the tallies that it combines.
+pub fn is_node(incarnation: Incarnation) -> bool {
+    (1..=MACHINES_MAX as u64).contains(&incarnation.0)
+}
+
 /// The entry of the node with this index in a layout.
 pub fn member(i: usize) -> Member {
     Member {
@@ -138,6 +147,9 @@ impl World {
     /// Creates a cluster, starts its nodes and sends each the bootstrap.
     pub fn new(seed: u64, config: ClusterConfig, tuning: Tuning, mut judge: Judge, trace: Trace) -> World {
         judge.is_reaping = tuning.reaps;
+        if let Some(maps) = tuning.maps.filter(|_| config.mode == Mode::Leaderless) {
+            judge.watch_values(if tuning.reaps { maps.reap_after_ms } else { u64::MAX });
+        }
         let layout = judge.facts.layout.clone();
         let mut world = World {
             now: Time(1),
@@ -206,6 +218,12 @@ impl World {
             (settings.reap_after_ms, settings.reap_interval_ms, settings.dead_writers_max) = (10, 20, DEAD_WRITERS_MAX);
             // Some nodes have to find most keys on their disks.
             settings.reap_keys_max = if self.seed.is_multiple_of(7) { 4 } else { 1_000 };
+        }
+        if let Some(maps) = self.tuning.maps {
+            (settings.buckets, settings.default_ttl_ms) = (self.buckets(node), maps.cluster_ttl_ms);
+            if self.tuning.reaps {
+                (settings.reap_after_ms, settings.dead_writers_max) = (maps.reap_after_ms, maps.dead_writers_max);
+            }
         }
         settings
     }

@@ -1,5 +1,5 @@
 //! Runs the simulator over many seeds, and checks that it is deterministic.
-use driftkv_sim::run::{Counts, Mode, Watch, check, run};
+use driftkv_sim::run::{Counts, Mode, Watch, check, run, scenes};
 
 fn hold(seeds: impl Iterator<Item = u64>) {
     let broken: Vec<String> = seeds.filter_map(|seed| check(seed, Mode::Leaderless).err()).collect();
@@ -49,6 +49,25 @@ fn three_hundred_seeds_that_reap_revive_nothing() {
 fn three_hundred_seeds_with_copied_disks_harm_no_original_and_lose_no_write() {
     let broken: Vec<String> = (0..300).filter_map(|seed| check(seed, Mode::Copies).err()).collect();
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn five_hundred_seeds_with_maps_keep_their_promises() {
+    let mut all = Counts::default();
+    let broken: Vec<String> =
+        (0..500).filter_map(|seed| check(seed, Mode::Maps).map(|counts| all.add(counts)).err()).collect();
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let v = all.values;
+    let often = [v.contested, v.settled, v.joined, v.baselines_in_use, v.combined, v.repeated_once, v.led];
+    assert!(often.iter().all(|count| *count > 20), "{v}");
+}
+
+#[test]
+fn every_scene_with_maps_ends_well() {
+    for name in scenes::names() {
+        let breaches = scenes::play(name, Watch::default()).map(|outcome| outcome.breaches);
+        assert!(breaches.as_ref().is_some_and(Vec::is_empty), "make sim SCENE={name} TRACE=1: {breaches:?}");
+    }
 }
 
 #[test]

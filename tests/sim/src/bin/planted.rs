@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use driftkv_core::planted::{Bug, plant};
 use driftkv_sim::invariants::Invariant;
-use driftkv_sim::run::{Mode, Watch, check, run};
+use driftkv_sim::run::{Mode, Watch, check, run, scenes};
 use strum::VariantArray;
 
 #[global_allocator]
@@ -132,6 +132,44 @@ const COPYING: [(Bug, Invariant); 4] = [
     (Bug::EpochSurvivesCrash, Invariant::AcknowledgedWritesStay),
 ];
 
+/// The same for the bugs of maps and of last write wins.
+const MAPS: [(Bug, Invariant); 13] = [
+    (Bug::PutDoesNotRead, Invariant::LastWriteWins),
+    (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
+    (Bug::TimedHidesPlain, Invariant::ChangesStay),
+    (Bug::MergeByFloors, Invariant::RemovedForGood),
+    (Bug::MergeKeepsOneField, Invariant::ChangesStay),
+    (Bug::TallyOutlivesEpoch, Invariant::ChangesStay),
+    (Bug::NoBaseline, Invariant::RemovedForGood),
+    (Bug::BaselineCoveredByAnyone, Invariant::RemovedForGood),
+    (Bug::ExpirySlides, Invariant::ExpiriesAreKept),
+    (Bug::RetryJoinsTally, Invariant::CountedOnce),
+    (Bug::TwinDoubtsStay, Invariant::CountedOnce),
+    (Bug::RetryKeepsRequestId, Invariant::ChangesStay),
+    (Bug::CombinedDotPerReader, Invariant::CountedOnce),
+];
+
+/// Those that random runs seldom meet, each with the scene that is written for it.
+const SCRIPTED: [(Bug, Invariant, &str); 17] = [
+    (Bug::TimeOnlyFromClock, Invariant::LastWriteWins, "a_slow_clock_replaces_the_winner"),
+    (Bug::OldReleaseBelowFour, Invariant::ExpiriesAreKept, "a_member_is_one_release_behind"),
+    (Bug::OldReleaseBelowFour, Invariant::ReplicasConverge, "a_member_is_one_release_behind"),
+    (Bug::ContextCoversItems, Invariant::ChangesStay, "a_plain_put_names_a_map"),
+    (Bug::NoReceipt, Invariant::RetriesAreRecognised, "a_remove_is_retried_after_a_put"),
+    (Bug::NotesCancelNothing, Invariant::CountedOnce, "a_retry_crosses_a_long_cut"),
+    (Bug::NoteWithoutItsDot, Invariant::ChangesStay, "a_fallback_is_asked_again_after_its_handoff"),
+    (Bug::HandoffWithoutNotes, Invariant::CountedOnce, "only_a_fallback_has_the_first_attempt"),
+    (Bug::CountLeavesBeforeSync, Invariant::CountedOnce, "a_crash_loses_two_increments"),
+    (Bug::ForeignDoubtsJoin, Invariant::CountedOnce, "two_writers_meet_an_old_doubt"),
+    (Bug::RemoveAndCountTogether, Invariant::ChangesStay, "an_update_removes_and_counts_one_name"),
+    (Bug::GrantWithoutSettling, Invariant::CountedOnce, "a_move_brings_the_note_after_the_doubt"),
+    (Bug::GrantKeepsEpoch, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
+    (Bug::GrantKeepsFallbackEpoch, Invariant::CountedOnce, "a_fallback_counts_between_grant_and_drop"),
+    (Bug::CombinedTallyStartsAnew, Invariant::RemovedForGood, "a_reader_removes_between_grant_and_drop"),
+    (Bug::CombiningForgetsWriters, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
+    (Bug::ForgetsWritersWithDots, Invariant::RemovedForGood, "a_reader_misses_the_end_of_a_baseline"),
+];
+
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
 /// goes on from seed 0, and prints the seed to put here.
 const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
@@ -165,7 +203,8 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
 ];
 
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {
-    REAPING.into_iter().chain(MOVING).chain(COPYING).chain(PLANTED)
+    let scripted = SCRIPTED.map(|(bug, invariant, _)| (bug, invariant));
+    REAPING.into_iter().chain(MOVING).chain(COPYING).chain(PLANTED).chain(MAPS).chain(scripted)
 }
 
 /// All bugs, or those whose names or invariants contain the word in `ONLY`.
@@ -174,10 +213,27 @@ fn chosen() -> Vec<(Bug, Invariant)> {
     all().filter(|pair| format!("{pair:?}").contains(&word)).collect()
 }
 
-/// Plants `bug` and looks for a seed that violates `invariant`. The error says why there is none.
-fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
+/// Plants `bug` and plays a scene, which must violate `invariant`. The error says why it proves nothing.
+fn stage(bug: Bug, invariant: Invariant, scene: &str) -> Result<(String, String), String> {
+    let breach = |only| scenes::play(scene, Watch { only, ..Watch::default() })?.breaches.into_iter().next();
+    plant(Some(bug));
+    let found = breach(Some(invariant));
+    plant(None);
+    match (found, breach(None)) {
+        (_, Some(breach)) => Err(format!("{scene} fails without the bug: {breach}")),
+        (Some(breach), None) => Ok(("a scene".to_owned(), breach.what)),
+        (None, None) => Err(format!("NOT caught in {scene}")),
+    }
+}
+
+/// Plants `bug` and looks for a run that violates `invariant`. The error says why there is none.
+fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
+    if let Some((.., scene)) = SCRIPTED.iter().find(|known| (known.0, known.1) == (bug, invariant)) {
+        return stage(bug, invariant, scene);
+    }
     plant(Some(bug));
     let mode = match invariant {
+        _ if MAPS.contains(&(bug, invariant)) => Mode::Maps,
         _ if REAPING.contains(&(bug, invariant)) => Mode::Reaping,
         _ if COPYING.contains(&(bug, invariant)) => Mode::Copies,
         _ if MOVING.contains(&(bug, invariant)) => Mode::Members,
@@ -194,7 +250,9 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(u64, String), String> {
         .find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
-    check(seed, mode).map(|_| (seed, what)).map_err(|why| format!("seed {seed} fails without the bug: {why}"))
+    check(seed, mode)
+        .map(|_| (format!("seed {seed}"), what))
+        .map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }
 
 /// Takes bugs from the list until none is left. Returns how many were caught.
@@ -206,7 +264,7 @@ fn hunt_all(next: &AtomicUsize) -> usize {
         let (bug, invariant, seconds) = (format!("{bug:?}"), format!("{invariant:?}"), began.elapsed().as_secs_f64());
         caught += usize::from(found.is_ok());
         let line = match found {
-            Ok((seed, what)) => format!("seed {seed:<4} {}", what.chars().take(90).collect::<String>()),
+            Ok((run, what)) => format!("{run:<9} {}", what.chars().take(90).collect::<String>()),
             Err(why) => why,
         };
         println!("{bug:<24} {invariant:<24} {seconds:>5.1} s  {line}");
@@ -215,7 +273,8 @@ fn hunt_all(next: &AtomicUsize) -> usize {
 }
 
 fn main() -> ExitCode {
-    let unproven: Vec<Invariant> = Invariant::ALL.into_iter().filter(|i| !all().any(|(_, by)| by == *i)).collect();
+    let unproven: Vec<Invariant> =
+        Invariant::VARIANTS.iter().copied().filter(|i| !all().any(|(_, by)| by == *i)).collect();
     let unplanted: Vec<Bug> = Bug::VARIANTS.iter().copied().filter(|b| !all().any(|(bug, _)| bug == *b)).collect();
     if !unproven.is_empty() || !unplanted.is_empty() {
         eprintln!("no bug is planted for {unproven:?}, and no invariant is named for {unplanted:?}");

@@ -1,12 +1,14 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
-//! members change, `MODE=reaping` those that reap within a run, and `MODE=copies` those whose disks are copied.
+//! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied, and
+//! `MODE=maps` those with maps. `make sim SCENE=NAME TRACE=1` plays one of the scripts for maps.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use driftkv_sim::run::{Counts, Mode, Watch, check, run};
+use driftkv_sim::invariants::values::ValueCounts;
+use driftkv_sim::run::{Counts, Mode, Outcome, Watch, check, run, scenes};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -59,23 +61,36 @@ fn show(counts: Counts) -> String {
         gone: [left, lost, rolled_back],
         reaped: [removed, thinned],
         restored,
+        values,
     } = counts;
+    if values != ValueCounts::default() {
+        return format!(
+            "{values}\n{layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned"
+        );
+    }
     format!(
         "{puts} puts, {acknowledged} acknowledged; {gets} gets answered; {returned_by_retry} covered values written again by retries; {layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned; {restored} backups restored"
     )
 }
 
-fn replay(seed: u64) -> ExitCode {
-    let outcome = run(seed, Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode() });
+fn report(name: &str, outcome: &Outcome) -> ExitCode {
     outcome.trace.iter().for_each(|line| println!("{line}"));
-    println!("seed {seed}: {}", show(outcome.counts));
+    println!("{name}: {}", show(outcome.counts));
     outcome.breaches.iter().for_each(|breach| println!("BROKEN {breach}"));
     if outcome.breaches.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn main() -> ExitCode {
+    let watch = Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode() };
     if let Some(seed) = number("SEED") {
-        return replay(seed);
+        return report(&format!("seed {seed}"), &run(seed, watch));
+    }
+    if let Some(name) = env::var("SCENE").ok().filter(|name| !name.is_empty()) {
+        let Some(outcome) = scenes::play(&name, watch) else {
+            eprintln!("SCENE={name} is none of {:?}", scenes::names().collect::<Vec<_>>());
+            return ExitCode::from(2);
+        };
+        return report(&name, &outcome);
     }
     let (first, seeds) = (number("FIRST").unwrap_or(0), number("SEEDS").unwrap_or(1_000));
     let (next, began) = (AtomicU64::new(first), Instant::now());

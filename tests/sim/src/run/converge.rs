@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_core::causality::State;
+use driftkv_core::id::Key;
 
 use super::key;
 use crate::invariants::Invariant;
@@ -24,7 +25,17 @@ pub fn converge(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
 }
 
 /// Lets the run go on until everything has converged.
-pub fn settle(world: &mut World, keys: u32, mut hear: impl FnMut(&mut World)) {
+pub fn settle(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
+    settle_keys(world, &(0..keys).map(key).collect::<Vec<_>>(), |_, state| is_ripe(state), hear);
+}
+
+/// The same for any keys. `is_ripe` says whether reaping still has work on a state.
+pub fn settle_keys(
+    world: &mut World,
+    keys: &[Key],
+    is_ripe: impl Fn(&Key, &State) -> bool,
+    mut hear: impl FnMut(&mut World),
+) {
     let until = world.now.plus(if world.has_slow_links() { CONVERGE_SLOW_MS } else { CONVERGE_MS });
     let mut look_at = world.now;
     let mut left = None;
@@ -32,7 +43,7 @@ pub fn settle(world: &mut World, keys: u32, mut hear: impl FnMut(&mut World)) {
         hear(world);
         if world.now >= look_at {
             look_at = world.now.plus(LOOK_INTERVAL_MS);
-            left = unconverged(world, keys);
+            left = unconverged(world, keys, &is_ripe);
             if left.is_none() {
                 break;
             }
@@ -53,30 +64,30 @@ fn fold(world: &World, n: u32) -> State {
 }
 
 /// Whether nothing of a state lives for ever, or too many of its writers have no value.
-fn is_ripe(state: &State) -> bool {
+pub fn is_ripe(state: &State) -> bool {
     let values = || state.dots().filter(|(_, payload)| payload.value.is_some());
     let dead = state.context().0.len() - values().map(|(dot, _)| dot.actor).collect::<BTreeSet<_>>().len();
     dead >= DEAD_WRITERS_MAX || (!state.is_empty() && values().all(|(_, payload)| payload.expires_ms.is_some()))
 }
 
 /// The first thing that has not converged yet, or `None` if everything has.
-fn unconverged(world: &World, keys: u32) -> Option<(Invariant, String)> {
+fn unconverged(world: &World, keys: &[Key], is_ripe: impl Fn(&Key, &State) -> bool) -> Option<(Invariant, String)> {
     if let Some(what) = world.unmoved() {
         return Some((Invariant::MovesEnd, what));
     }
     if let Some(what) = world.unsettled() {
         return Some((Invariant::ReplicasConverge, what));
     }
-    for n in 0..keys {
-        let stored = world.stored(&key(n));
+    for key in keys {
+        let stored = world.stored(key);
         if stored.windows(2).any(|pair| pair[0].1 != pair[1].1) {
             let states: Vec<String> = stored.iter().map(|(node, s)| format!("n{node}: {}", trace::state(s))).collect();
-            return Some((Invariant::ReplicasConverge, format!("{:?} differs: {}", key(n).key(), states.join("; "))));
+            return Some((Invariant::ReplicasConverge, format!("{:?} differs: {}", key.key(), states.join("; "))));
         }
-        if let Some((_, state)) = stored.first().filter(|(_, state)| world.judge.is_reaping && is_ripe(state)) {
+        if let Some((_, state)) = stored.first().filter(|(_, state)| world.judge.is_reaping && is_ripe(key, state)) {
             return Some((
                 Invariant::ReplicasConverge,
-                format!("{:?} is never reaped: {}", key(n).key(), trace::state(state)),
+                format!("{:?} is never reaped: {}", key.key(), trace::state(state)),
             ));
         }
     }

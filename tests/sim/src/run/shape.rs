@@ -7,6 +7,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use super::sequel::Act;
+use crate::world::buckets::MapTuning;
 use crate::world::{PARTITIONS, Tuning};
 
 /// The parameters of a run.
@@ -120,6 +121,35 @@ impl Shape {
         shape
     }
 
+    /// The shape that belongs to this seed in clusters with maps. One in eight has a leader. They are small, because
+    /// the rules of counters need very many seeds.
+    pub fn with_maps(seed: u64) -> Shape {
+        let mut rng = SmallRng::seed_from_u64(seed ^ 0x3a95);
+        let mut shape = if seed % 8 == 7 { Shape::led(seed) } else { Shape::of(seed) };
+        let mut pick = |choices: [u64; 4]| choices[rng.random_range(0..4)];
+        shape.config.limits = Limits { hint_bytes_max: pick([600, 1 << 20, 1 << 20, 1 << 20]), ..Limits::default() };
+        (shape.keys, shape.changes_layout) = (pick([1, 1, 1, 2]) as u32, false);
+        (shape.changes_members, shape.is_thrifty) = (pick([0, 0, 0, 1]) == 1, seed % 5 == 3);
+        shape.has_own_quorums = !shape.is_led && pick([0, 0, 1, u64::from(!shape.changes_members)]) == 1;
+        shape.calm_ms = pick([100, 300, 300, 600]);
+        // The notes that a move brings settle a map only when it is due to be reaped.
+        let reaps = pick([0, u64::from(!shape.is_led), 1, 1]) == 1 || (shape.changes_members && !shape.is_led);
+        let maps = MapTuning {
+            reap_after_ms: pick([20, 60, 250, 700]),
+            dead_writers_max: pick([1, 1, 1, 2]) as usize,
+            ttl_ms: pick([0, 0, 0, 500]),
+            cluster_ttl_ms: pick([0, 0, 0, 900]),
+            // A write with W=1 may be lost with one disk.
+            write_quorum_min: if shape.has_own_quorums { 1 } else { 2 },
+            is_scripted: false,
+        };
+        let (sync_ms, tree_interval_ms) = (pick([4, 4, 12, 40]), pick([40, 40, 100, 200]));
+        let (unknown_writers_max, maps) = (4_096, Some(maps));
+        shape.tuning =
+            Tuning { sync_ms, tree_interval_ms, unknown_writers_max, old_nodes: 0, reaps, bandwidth: None, maps };
+        shape
+    }
+
     /// The shape that belongs to this seed.
     pub fn of(seed: u64) -> Shape {
         let mut rng = SmallRng::seed_from_u64(seed ^ 0x5ea1);
@@ -155,6 +185,7 @@ impl Shape {
                 unknown_writers_max,
                 reaps: false,
                 bandwidth: None,
+                maps: None,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
             is_led: false,

@@ -20,7 +20,7 @@ impl World {
         self.trace.note(self.now, || format!("client {token} asks n{node}: {}", trace::request(&request)));
         let at = self.machines[node].clock.read(self.now);
         self.judge.facts.clocks[node] = at;
-        self.judge.asked(node, token, &request);
+        self.judge.asked(node, token, &request, self.terms(node, &request));
         self.input(node, Input::Client { token, at, request });
     }
 
@@ -92,6 +92,10 @@ impl World {
         self.judge.facts.clocks[node] = now;
         let (effects, commit) = running.run_batch(&mut machine.disk, now, inputs).expect("the store works");
         let boot = machine.boot;
+        if commit > before {
+            // Order: the oracle learns of attempts in the order in which they were made, and messages may skip some.
+            self.judge.wrote_values(node, machine.disk.last_writes());
+        }
         self.effects(node, effects);
         self.judge.stepped();
         if commit > before {
@@ -101,7 +105,9 @@ impl World {
                 self.trace.note(self.now, || trace::layout(&self.judge.facts.layout));
             }
             let delay = self.rng.random_range(1..self.tuning.sync_ms);
-            self.after(delay, Due::Synced { node, boot, commit });
+            if !self.machines[node].is_stalled {
+                self.after(delay, Due::Synced { node, boot, commit });
+            }
         }
     }
 
@@ -158,10 +164,7 @@ impl World {
         if !matches!(envelope.message, Message::Swim(_)) {
             self.trace.note(self.now, || format!("n{from} -> n{to} {}", trace::message(&envelope.message)));
         }
-        let mut delays = self.network.delays(&mut self.rng, to, &envelope.message);
-        if self.tuning.reaps {
-            network::haunt(&mut self.rng, &envelope.message, &mut delays);
-        }
+        let delays = self.delays(to, &envelope.message);
         if delays.is_empty() {
             return;
         }
@@ -171,6 +174,21 @@ impl World {
         for delay in delays {
             self.after(queue_ms + delay, Due::Arrive { from, to, boots, bytes: bytes.clone() });
         }
+    }
+
+    /// The delay of each copy of a message. In a script, nothing is left to chance.
+    fn delays(&mut self, to: usize, message: &Message) -> Vec<u64> {
+        if self.tuning.maps.is_some_and(|maps| maps.is_scripted) {
+            return if self.network.loses(to, message) { Vec::new() } else { vec![1] };
+        }
+        let mut delays = self.network.delays(&mut self.rng, to, message);
+        if self.tuning.reaps {
+            network::haunt(&mut self.rng, message, &mut delays);
+        }
+        if self.tuning.maps.is_some() {
+            network::lose_drops(&mut self.rng, message, &mut delays);
+        }
+        delays
     }
 
     fn arrive(&mut self, from: usize, to: usize, boots: (u32, u32), bytes: Bytes) {

@@ -5,6 +5,7 @@
 use driftkv_core::chain::{LAYOUT_LEVEL, LEVEL};
 use driftkv_core::config::Mode;
 use driftkv_core::effect::Input;
+use driftkv_core::message::Message;
 use driftkv_core::node::Node;
 use rand::RngExt;
 
@@ -20,6 +21,9 @@ impl World {
         }
         if self.machines[node].is_old && self.machines[node].boot > 0 {
             self.machines[node].is_old = self.rng.random_range(0..2) == 0;
+        }
+        if let Some(maps) = self.tuning.maps {
+            self.machines[node].bucket = self.choose_bucket(maps);
         }
         let mut settings = self.settings(node);
         if self.has_wrong_mode(node) {
@@ -46,7 +50,7 @@ impl World {
     /// Crashes a node. A random prefix of its unsynced commits survives.
     pub fn crash(&mut self, node: usize) {
         let unsynced = self.machines[node].disk.unsynced();
-        let keep = self.rng.random_range(0..=unsynced);
+        let keep = if self.machines[node].is_stalled { 0 } else { self.rng.random_range(0..=unsynced) };
         let durable = self.machines[node].crash(keep);
         self.judge.synced(node, &durable);
         self.trace.note(self.now, || format!("n{node} crashes; {keep} of {unsynced} unsynced commits survive"));
@@ -103,6 +107,27 @@ impl World {
         self.machines.iter_mut().for_each(|m| m.clock.go());
     }
 
+    /// Lets all clocks jump to the time of the fastest.
+    pub fn align_clocks(&mut self) {
+        let now = self.now;
+        let fastest = self.machines.iter().map(|machine| machine.clock.read(now)).max().unwrap_or(now);
+        self.machines.iter_mut().for_each(|machine| machine.clock.jump(machine.clock.read(now).until(fastest)));
+        self.trace.note(now, || format!("all clocks show {}", fastest.0));
+    }
+
+    /// Lets no further sync of a node end, so that its next crash loses all that it writes from now on.
+    pub fn stall_disk(&mut self, node: usize) {
+        self.machines[node].is_stalled = true;
+        self.trace.note(self.now, || format!("the disk of n{node} stalls"));
+    }
+
+    /// Restarts a node, whose handshakes then name this level.
+    pub fn restart_at_level(&mut self, node: usize, level: u32) {
+        self.stop(node);
+        self.machines[node].level = Some(level);
+        self.start(node);
+    }
+
     /// Whether a clock has stood still in this run.
     pub fn has_stopped_clock(&self) -> bool {
         self.machines.iter().any(|machine| machine.clock.has_stopped)
@@ -113,6 +138,19 @@ impl World {
         self.network.cut(from, to, cut);
         self.trace.note(self.now, || format!("cut n{from} -> n{to}, {cut:?}"));
         self.relink();
+    }
+
+    /// Cuts all links between a node and the others.
+    pub fn isolate(&mut self, node: usize, cut: Cut) {
+        for other in (0..self.count()).filter(|other| *other != node) {
+            self.cut(node, other, cut);
+            self.cut(other, node, cut);
+        }
+    }
+
+    /// Loses the messages to `node` that pass a test, until the network heals.
+    pub fn lose(&mut self, node: usize, is_lost: fn(&Message) -> bool) {
+        self.network.losses.push((node, is_lost));
     }
 
     /// Sets how many percent of the messages are lost, and how many arrive twice.
@@ -138,7 +176,7 @@ impl World {
     pub(super) fn link_to(&self, to: usize) -> Input {
         let machine = &self.machines[to];
         let process = machine.node.as_ref().expect("only a node that runs answers").process();
-        let level = if machine.is_old { LAYOUT_LEVEL - 1 } else { LEVEL };
+        let level = if machine.is_old { LAYOUT_LEVEL - 1 } else { machine.level.unwrap_or(LEVEL) };
         Input::LinkUp { peer: incarnation(to), process, synced: machine.disk.last_synced(), level }
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use driftkv_core::buckets::Bucket;
 use driftkv_core::effect::{Effect, Input};
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::{Node, Settings};
@@ -65,6 +66,12 @@ pub struct Machine {
     pub is_paused: bool,
     /// Whether the node still runs a release that cannot change the layout.
     pub is_old: bool,
+    /// The level that its handshakes name, if a script has chosen one.
+    pub level: Option<u32>,
+    /// The settings of its bucket, in runs with maps.
+    pub bucket: Bucket,
+    /// Whether no sync of this boot ends any more.
+    pub is_stalled: bool,
     /// Whether the node has said that it may be switched off, or that it must never serve again.
     pub is_spent: bool,
     /// Whether the machine is gone for good.
@@ -114,5 +121,6 @@ impl Machine {
         self.inbox.clear();
         self.links.clear();
         self.untold = None;
+        self.is_stalled = false;
     }
 }

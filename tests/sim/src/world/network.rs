@@ -35,8 +35,12 @@ pub struct Network {
     pub doubling: u32,
     /// The nodes that new layouts reach late.
     pub slow_adopters: BTreeSet<usize>,
+    /// Tests for the messages that never reach a node.
+    pub losses: Vec<Loss>,
     cuts: BTreeMap<(usize, usize), Cut>,
 }
+
+type Loss = (usize, fn(&Message) -> bool);
 
 impl Network {
     /// Cuts one direction of a link.
@@ -57,6 +61,11 @@ impl Network {
     /// Whether messages get through.
     pub fn passes(&self, from: usize, to: usize) -> bool {
         !self.cuts.contains_key(&(from, to))
+    }
+
+    /// Whether a test says that this message is lost.
+    pub fn loses(&self, to: usize, message: &Message) -> bool {
+        self.losses.iter().any(|(node, is_lost)| *node == to && is_lost(message))
     }
 
     /// The delay of each copy of a message to `to`, in milliseconds. Empty if the message is lost.
@@ -80,6 +89,13 @@ pub fn haunt(rng: &mut SmallRng, message: &Message, delays: &mut Vec<u64>) {
         0 if is_question => delays.iter_mut().for_each(|delay| *delay += 100),
         1 if is_question => delays.push(rng.random_range(10..300)),
         _ => {}
+    }
+}
+
+/// Loses many of the orders to reap. Some readers then combine their tallies, while others go on writing.
+pub fn lose_drops(rng: &mut SmallRng, message: &Message, delays: &mut Vec<u64>) {
+    if matches!(message, Message::Reap(Reap::Drop(_))) && rng.random_range(0..3) == 0 {
+        delays.clear();
     }
 }
 

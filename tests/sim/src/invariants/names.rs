@@ -1,0 +1,82 @@
+//! The names of the invariants, each with the file that checks it.
+
+/// The name of each invariant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::VariantArray)]
+pub enum Invariant {
+    /// No acknowledged write is lost (`acknowledged_writes_stay.rs`).
+    AcknowledgedWritesStay,
+    /// No deleted value returns (`deleted_values_stay_away.rs`).
+    DeletedValuesStayAway,
+    /// No sibling disappears that no client has seen (`unseen_siblings_stay.rs`).
+    UnseenSiblingsStay,
+    /// A dot never names two values (`one_dot_one_value.rs`).
+    OneDotOneValue,
+    /// All dots of one request id are one write (`one_request_one_write.rs`).
+    OneRequestOneWrite,
+    /// All owners of a key store the same state once the faults have ended (`run/converge.rs`).
+    ReplicasConverge,
+    /// Every hint reaches its owner and is not deleted before (`hints_go_home.rs`,
+    /// `run/converge.rs`).
+    HintsGoHome,
+    /// A monotonic read returns at least what earlier ones returned (`monotonic_reads.rs`).
+    MonotonicReads,
+    /// The counts of replicas in replies are true (`honest_quorums.rs`).
+    HonestQuorums,
+    /// A forwarded put is never forwarded again (`forwarded_once.rs`).
+    ForwardedOnce,
+    /// A node shows nothing before it is synced (`nothing_unsynced_shows.rs`).
+    NothingUnsyncedShows,
+    /// The state that a node stores for a key only grows (`states_only_grow.rs`).
+    StatesOnlyGrow,
+    /// Every request is answered, or given up at its deadline. No node keeps one forever
+    /// (`run/converge.rs`).
+    EveryRequestEnds,
+    /// A node never halts as rolled back if its disk lost only unsynced data (docs/design.md,
+    /// Identity and the rollback fence).
+    NoFalseFence,
+    /// Clients see what their quorums promise. The judges of real runs decide this
+    /// (`run/history.rs`).
+    PromisesAreKept,
+    /// A retry of an applied put writes nothing, and another put with its request id is refused
+    /// (`retries_are_recognised.rs`).
+    RetriesAreRecognised,
+    /// A context that the store has returned is never refused (docs/design.md, Causality).
+    ContextsStayValid,
+    /// No version names two layouts (`layouts_are_agreed.rs`).
+    OneLayoutAVersion,
+    /// What a member says about a version is on its disk, and a majority has accepted what is adopted
+    /// (`layouts_are_agreed.rs`).
+    VotesAreOnDisk,
+    /// The layout changes only once all members run a release that can read it
+    /// (`layouts_are_agreed.rs`).
+    EveryMemberReadsIt,
+    /// Under a leader, each key is a linearizable register with compare-and-set (`run/led.rs`).
+    Linearizable,
+    /// An eventual read of a follower misses nothing that is older than the answer admits (`run/led.rs`).
+    AgesAreTrue,
+    /// A write stays on as many readers as its client was told, however partitions move (`copies_are_kept.rs`).
+    CopiesAreKept,
+    /// Members that join, leave or are lost do only what they may (`members_keep_the_rules.rs`).
+    MembersKeepTheRules,
+    /// No member stores or shows again what reaped writers had covered (`nothing_is_revived.rs`).
+    NothingIsRevived,
+    /// Members grant and stamp only what they may (`reaping_keeps_the_rules.rs`).
+    ReapingKeepsTheRules,
+    /// All moves end and all lost nodes are removed once the faults have ended, also over slow links
+    /// (`run/converge.rs`).
+    MovesEnd,
+    /// A put that was refused for certain has not written, and never does (`refusals_are_true.rs`).
+    RefusalsAreTrue,
+    /// Invented writers cannot make a record grow without limit (`records_stay_small.rs`).
+    RecordsStaySmall,
+    /// A change of a map, or a sibling, shows until a remove or a put has seen it (`values/shown.rs`).
+    ChangesStay,
+    /// An increment counts no more often than it was written, and once after settling and repair (`values/shown.rs`).
+    CountedOnce,
+    /// What was sent once and seen by a remove never returns (`values/shown.rs`).
+    RemovedForGood,
+    /// Of the values with a time, all nodes show the same one, and a later put wins (`values/shown.rs`).
+    LastWriteWins,
+    /// Values, fields and counters live as long as their requests and buckets say (`values/attempts.rs`).
+    ExpiriesAreKept,
+}

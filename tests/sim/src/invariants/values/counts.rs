@@ -1,0 +1,60 @@
+//! How often the things happened that make maps hard. They show that the runs are not idle.
+
+/// The numbers of a run with maps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ValueCounts {
+    /// Updates and puts that were acknowledged.
+    pub acknowledged: usize,
+    /// Reads that were judged.
+    pub reads: usize,
+    /// Plain reads that had to choose among values with a time.
+    pub contested: usize,
+    /// Retries that found an earlier attempt.
+    pub recognised: usize,
+    /// Doubts that were written.
+    pub doubts: usize,
+    /// Doubts that a replica covered in settling.
+    pub settled: usize,
+    /// Doubts that their writer moved into its tally.
+    pub joined: usize,
+    /// Stored states in which a baseline took away a part of a tally.
+    pub baselines_in_use: usize,
+    /// Records whose tallies were combined.
+    pub combined: usize,
+    /// Increments that were written several times, and count once in the end.
+    pub repeated_once: usize,
+    /// Those that count more often, with one of the excuses that the promise names.
+    pub repeated_excused: usize,
+    /// Operations under a leader whose histories were judged.
+    pub led: usize,
+}
+
+impl ValueCounts {
+    /// Adds the numbers of another run.
+    pub fn add(&mut self, other: ValueCounts) {
+        self.acknowledged += other.acknowledged;
+        self.reads += other.reads;
+        self.contested += other.contested;
+        self.recognised += other.recognised;
+        self.doubts += other.doubts;
+        self.settled += other.settled;
+        self.joined += other.joined;
+        self.baselines_in_use += other.baselines_in_use;
+        self.combined += other.combined;
+        self.repeated_once += other.repeated_once;
+        self.repeated_excused += other.repeated_excused;
+        self.led += other.led;
+    }
+}
+
+impl std::fmt::Display for ValueCounts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let ValueCounts { acknowledged, reads, contested, recognised, doubts, settled, joined, .. } = self;
+        let ValueCounts { baselines_in_use, combined, repeated_once, repeated_excused, led, .. } = self;
+        writeln!(f, "{acknowledged} writes acknowledged; {reads} reads, {contested} of them chose a last write")?;
+        writeln!(f, "{recognised} retries recognised; {doubts} doubts, {settled} settlings, {joined} joined a tally")?;
+        writeln!(f, "{baselines_in_use} states used a baseline; {combined} records had their tallies combined")?;
+        writeln!(f, "of increments that wrote twice, {repeated_once} ended once and {repeated_excused} had an excuse")?;
+        write!(f, "{led} operations under a leader were linearizable")
+    }
+}

@@ -1,0 +1,115 @@
+//! One run with maps and with last write wins. Clients (`clients`), faults and changes of the members act for a short
+//! time. Then everything heals, and reaping has to leave each key tidy.
+//! Without a leader, the oracle in `invariants/values` judges. With one, the history must be linearizable (`led`).
+//! Rules that random runs seldom need have scripts of their own (`scenes`).
+
+use std::collections::BTreeSet;
+
+use driftkv_core::causality::{Part, State};
+use driftkv_core::id::Key;
+use driftkv_core::time::Time;
+
+use super::faults::Faults;
+use super::keeper::Keeper;
+use super::operators::Operators;
+use super::shape::Shape;
+use super::{Counts, Outcome, Watch, converge, gone};
+use crate::invariants::Judge;
+use crate::trace::Trace;
+use crate::world::buckets::BUCKET;
+use crate::world::{World, layout};
+
+mod clients;
+mod led;
+pub mod scenes;
+mod stage;
+use clients::Clients;
+
+/// How long clients and faults are busy.
+const BUSY_MS: u64 = 2_200;
+
+/// The keys of a run: a plain one, and then the maps. The first map has the name of the plain key.
+fn keys(shape: Shape) -> Vec<Key> {
+    let maps = (0..shape.keys).map(|n| Key::map(BUCKET, format!("k{n}")));
+    (!shape.is_led).then(|| Key::new(BUCKET, "k0")).into_iter().chain(maps).collect()
+}
+
+/// Runs `seed` to its end, or to the first violation.
+pub fn run(seed: u64, watch: Watch) -> Outcome {
+    let shape = Shape::with_maps(seed);
+    let mut world = begin(seed, shape, watch);
+    let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
+    let (mut keeper, mut operators) = (Keeper::new(shape), Operators::new(shape));
+    while world.now < Time(BUSY_MS) && world.judge.breaches.is_empty() && world.advance() {
+        clients.hear(&mut world, true);
+        clients.act(&mut world);
+        keeper.act(&mut world);
+        operators.act(&mut world);
+        faults.disturb(&mut world);
+    }
+    faults.recover(&mut world);
+    come_to_rest(&mut world, shape, |world| {
+        clients.hear(world, false);
+        keeper.mend(world);
+    });
+    let led = clients.history.judge(&mut world);
+    let mut outcome = end(world);
+    outcome.counts.values.led = led;
+    outcome
+}
+
+fn begin(seed: u64, shape: Shape, watch: Watch) -> World {
+    let judge = Judge::new(layout(shape.config), shape.config, watch.only);
+    World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced))
+}
+
+/// Waits until all replicas agree and reaping is done, and judges what they hold.
+fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
+    // Nothing is reaped before it has expired by the slowest clock.
+    world.align_clocks();
+    let is_eager = shape.tuning.maps.is_some_and(|tuning| tuning.dead_writers_max == 1) && !shape.is_led;
+    converge::settle_keys(world, &keys(shape), |key, state| is_ripe(key, state, is_eager), hear);
+    for key in keys(shape) {
+        if let Some((_, state)) = world.stored(&key).first().filter(|_| world.judge.breaches.is_empty()) {
+            world.judge.value_ended(&key, state);
+        }
+    }
+}
+
+/// Whether reaping still has work on a state. If it is eager, it goes on until each counter has one tally for each
+/// expiry, and until no baseline, receipt or idle writer is left. Doubts may stay in a counter without a tally.
+fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
+    if !key.is_map() {
+        return converge::is_ripe(state);
+    }
+    let (mut tallies, mut doubts, mut writers) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut lasts, mut is_tidy) = (false, true);
+    for (dot, payload) in state.dots() {
+        let Some(item) = payload.item() else { continue };
+        writers.insert(dot.actor);
+        match item.part {
+            Part::Whole => return false,
+            Part::Baseline(_) | Part::Receipt => is_tidy = false,
+            Part::Tally(_) => is_tidy &= tallies.insert(&item.name),
+            Part::Doubt { .. } => _ = doubts.insert(&item.name),
+            Part::Field { .. } => {}
+        }
+        if payload.expires_ms.is_some() {
+            return true;
+        }
+        lasts |= !matches!(item.part, Part::Baseline(_) | Part::Receipt);
+    }
+    is_tidy &= writers.len() == state.writer_count();
+    !state.is_empty() && (!lasts || !tallies.is_disjoint(&doubts) || (is_eager && !is_tidy))
+}
+
+fn end(world: World) -> Outcome {
+    let counts = Counts {
+        layouts: world.judge.layouts_changed(),
+        gone: gone(&world),
+        reaped: world.judge.reaps.counts,
+        values: world.judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
+        ..Counts::default()
+    };
+    Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
+}

@@ -1,0 +1,251 @@
+//! Scripts for the rules of maps that matter only after several accidents in a row. Each must pass as it is, and
+//! `make planted` shows that it fails without its rule.
+//! Source: docs/design.md, Maps.
+
+use driftkv_core::causality::Kind;
+use driftkv_core::chain::REAP_LEVEL;
+use driftkv_core::effect::{Intent, Put, Reply};
+use driftkv_core::layout::{Duty, Edit, Order};
+use driftkv_core::map::{self, Content};
+use driftkv_core::message::{Message, Move, Reap};
+
+use super::clients::Wish;
+use super::stage::{REAP_AFTER_MS, Set, Stage};
+use crate::invariants::Invariant;
+use crate::run::{Outcome, Watch};
+use crate::world::network::Cut;
+use crate::world::{incarnation, member};
+
+type Scene = (&'static str, Set, fn(&mut Stage));
+
+macro_rules! scenes {
+    ($($name:ident: $set:ident,)*) => {
+        const SCENES: &[Scene] = &[$((stringify!($name), Set::$set, $name)),*];
+    };
+}
+
+scenes! {
+    a_slow_clock_replaces_the_winner: Three,
+    a_member_is_one_release_behind: Three,
+    a_plain_put_names_a_map: Three,
+    a_remove_is_retried_after_a_put: Three,
+    a_retry_crosses_a_long_cut: Three,
+    a_fallback_is_asked_again_after_its_handoff: Four,
+    only_a_fallback_has_the_first_attempt: Four,
+    a_crash_loses_two_increments: Three,
+    two_writers_meet_an_old_doubt: Three,
+    an_update_removes_and_counts_one_name: Hintless,
+    a_move_brings_the_note_after_the_doubt: Hintless,
+    a_reader_counts_between_grant_and_drop: Three,
+    a_reader_removes_between_grant_and_drop: Three,
+    a_fallback_counts_between_grant_and_drop: Four,
+    a_reader_misses_the_end_of_a_baseline: Three,
+}
+
+/// The names of all scenes.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SCENES.iter().map(|(name, ..)| *name)
+}
+
+/// Plays the scene with this name, if there is one.
+pub fn play(name: &str, watch: Watch) -> Option<Outcome> {
+    let (_, set, script) = SCENES.iter().find(|(known, ..)| *known == name)?;
+    let mut stage = Stage::new(*set, watch);
+    script(&mut stage);
+    Some(stage.end())
+}
+
+/// The first value would lose against the second. So it must also lose against the successor of that one.
+fn a_slow_clock_replaces_the_winner(stage: &mut Stage) {
+    stage.world.jump_clock(1, 900);
+    stage.world.jump_clock(2, 600);
+    cut_off(stage, 2);
+    let puts = [(); 3].map(|()| stage.put());
+    [2, 1, 0].into_iter().zip(&puts).for_each(|(node, put)| drop(stage.send(node, put)));
+    stage.heal();
+    let read = stage.read(0, &stage.plain.clone());
+    let wins =
+        matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| &p.value).eq([&puts[2].value]));
+    stage.expect(Invariant::LastWriteWins, wins, "the successor of the winner wins");
+}
+
+/// Such a member reads values that expire, and reaps. It reads neither maps nor times.
+fn a_member_is_one_release_behind(stage: &mut Stage) {
+    stage.world.restart_at_level(2, REAP_LEVEL);
+    stage.wait(300);
+    let (put, update) = (stage.put(), stage.update(&[(0, Wish::Add)]));
+    stage.send(0, &Put { ttl_ms: None, ..put });
+    let read = stage.read(1, &stage.plain.clone());
+    let is_plain =
+        matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| &p.kind).eq([&Kind::Plain]));
+    stage.expect(Invariant::LastWriteWins, is_plain, "the value has no time");
+    let is_refused = matches!(stage.send(0, &update), Some(Err(_)));
+    stage.expect(Invariant::EveryMemberReadsIt, is_refused, "an update is refused");
+    // A round needs the stamps of all members, and the run ends only when the key is reaped.
+    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    stage.send(0, &delete);
+}
+
+fn a_plain_put_names_a_map(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    let put = Put { key: stage.map.clone(), intent: Intent::OverwriteAll, ..stage.put() };
+    stage.send(1, &put);
+}
+
+fn a_remove_is_retried_after_a_put(stage: &mut Stage) {
+    stage.change(0, Wish::Put);
+    let remove = stage.change(0, Wish::Remove);
+    stage.change(1, Wish::Put);
+    stage.retry(0, &remove);
+    let stays = !map::entries(&stage.state(0), 0).is_empty();
+    stage.expect(Invariant::RetriesAreRecognised, stays, "the retry of a remove leaves a newer field");
+}
+
+/// A doubt does not grow old while a member is away, because that may have the first attempt.
+fn a_retry_crosses_a_long_cut(stage: &mut Stage) {
+    cut_off(stage, 0);
+    let first = stage.change(0, Wish::Add);
+    stage.change(0, Wish::Add);
+    stage.retry(1, &first);
+    stage.wait(3 * REAP_AFTER_MS);
+    stage.change(1, Wish::Add);
+    stage.heal();
+    let is_exact =
+        map::entries(&stage.state(1), 0).into_iter().map(|entry| entry.content).eq([Content::Count(1 + 4 + 16)]);
+    stage.expect(Invariant::CountedOnce, is_exact, "each increment counts once");
+}
+
+/// The fallback has a note of the first attempt, but no longer the state that the note speaks of.
+fn a_fallback_is_asked_again_after_its_handoff(stage: &mut Stage) {
+    let (_, fallback) = stage.roles();
+    cut_off(stage, fallback);
+    let first = stage.change(fallback, Wish::Add);
+    stage.change(fallback, Wish::Add);
+    stage.heal();
+    cut_off(stage, fallback);
+    let Some(Ok(Reply::Map { entries, .. })) = stage.retry(fallback, &first) else {
+        return stage.expect(Invariant::EveryRequestEnds, false, "the retry succeeds");
+    };
+    stage.expect(Invariant::ChangesStay, !entries.is_empty(), "the state that confirms an increment has it");
+}
+
+fn only_a_fallback_has_the_first_attempt(stage: &mut Stage) {
+    let ([owner, ..], fallback) = stage.roles();
+    cut_off(stage, fallback);
+    let first = stage.change(fallback, Wish::Add);
+    stage.change(fallback, Wish::Add);
+    stage.retry(owner, &first);
+}
+
+/// If the second one had left, its sum would hold the first one, of which no note is left.
+fn a_crash_loses_two_increments(stage: &mut Stage) {
+    let [first, second] = [(); 2].map(|()| stage.update(&[(0, Wish::Add)]));
+    stage.world.stall_disk(0);
+    [1, 2].into_iter().for_each(|node| stage.world.lose(node, is_state));
+    stage.post(0, &first);
+    stage.wait(10);
+    stage.world.heal();
+    stage.post(0, &second);
+    stage.wait(10);
+    stage.world.crash(0);
+    stage.world.start(0);
+    stage.wait(300);
+    stage.retry(1, &first);
+}
+
+fn two_writers_meet_an_old_doubt(stage: &mut Stage) {
+    let never_arrived = stage.update(&[(0, Wish::Add)]);
+    stage.retry(0, &never_arrived);
+    stage.wait(2 * REAP_AFTER_MS);
+    (0..3).for_each(|node| stage.world.lose(node, is_state));
+    stage.change(0, Wish::Add);
+    stage.change(1, Wish::Add);
+}
+
+/// The retry would remove its own first attempt, and then be cancelled by the note of that.
+fn an_update_removes_and_counts_one_name(stage: &mut Stage) {
+    cut_off(stage, 0);
+    let both = stage.update(&[(0, Wish::Remove), (0, Wish::Add)]);
+    stage.send(0, &both);
+    stage.change(0, Wish::Add);
+    stage.heal();
+    stage.retry(1, &both);
+}
+
+/// The only node with the note leaves and never sees the doubt. Its heir gets the note when no merge is left to do.
+fn a_move_brings_the_note_after_the_doubt(stage: &mut Stage) {
+    cut_off(stage, 2);
+    let first = stage.change(2, Wish::Add);
+    stage.change(2, Wish::Add);
+    stage.heal();
+    stage.world.lose(2, is_state);
+    stage.retry(1, &first);
+    let heir = stage.world.add_machine();
+    stage
+        .world
+        .lose(heir, |message| matches!(message, Message::Move(Move::CopyGive { notes, .. }) if !notes.is_empty()));
+    stage.wait(100);
+    let leaves = Edit { incarnation: incarnation(2), duty: Some(Duty::Leave), ..Edit::default() };
+    stage.world.propose(0, Order { newcomers: vec![member(heir)], edits: vec![leaves], ..Order::default() });
+    stage.wait_until("the move begins", |stage| stage.world.members().contains(&heir));
+    stage.wait(300);
+    // A write brings the doubt to the heir.
+    stage.change(1, Wish::Add);
+    stage.world.heal();
+    stage.world.lose(2, is_state);
+    stage.wait_until("the node has left", |stage| !stage.world.members().contains(&2));
+}
+
+fn a_reader_counts_between_grant_and_drop(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    stage.change(2, Wish::Add);
+    miss_the_round(stage, 2, |stage| stage.has_combined(1));
+    stage.change(2, Wish::Add);
+}
+
+fn a_reader_removes_between_grant_and_drop(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    stage.change(2, Wish::Add);
+    miss_the_round(stage, 2, |stage| stage.has_combined(1));
+    stage.change(2, Wish::Remove);
+}
+
+/// The fallback gets its own tally back in a hint, from a reader that has not combined it yet.
+fn a_fallback_counts_between_grant_and_drop(stage: &mut Stage) {
+    let ([early, other, late], fallback) = stage.roles();
+    cut_off(stage, fallback);
+    stage.change(fallback, Wish::Add);
+    stage.heal();
+    stage.change(early, Wish::Add);
+    miss_the_round(stage, late, |stage| stage.has_combined(early));
+    [early, other].into_iter().for_each(|node| cut_off(stage, node));
+    stage.change(late, Wish::Add);
+    cut_off(stage, fallback);
+    stage.change(fallback, Wish::Add);
+}
+
+/// The baseline must not come back, because the combined tally has subtracted it already.
+fn a_reader_misses_the_end_of_a_baseline(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    cut_off(stage, 0);
+    stage.change(0, Wish::Add);
+    stage.change(1, Wish::Remove);
+    stage.heal();
+    miss_the_round(stage, 2, |stage| stage.has_combined(1));
+}
+
+/// Breaks all links of a node, and lets everybody notice.
+fn cut_off(stage: &mut Stage, node: usize) {
+    stage.world.isolate(node, Cut::Broken);
+    stage.wait(20);
+}
+
+/// `node` grants the next round, but hears nothing of what the others make of it.
+fn miss_the_round(stage: &mut Stage, node: usize, is_over: impl Fn(&Stage) -> bool) {
+    stage.world.lose(node, |message| is_state(message) || matches!(message, Message::Reap(Reap::Drop(_))));
+    stage.wait_until("a round ends", is_over);
+}
+
+fn is_state(message: &Message) -> bool {
+    matches!(message, Message::Replicate(_))
+}

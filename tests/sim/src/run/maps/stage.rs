@@ -1,0 +1,175 @@
+//! The means of a script: real nodes, a network without chance, and requests that are sent one by one. The oracle
+//! watches as in a random run, and the run ends in the same way.
+
+use driftkv_core::causality::State;
+use driftkv_core::config::ClusterConfig;
+use driftkv_core::effect::{Failure, Get, Put, ReadMode, Reply, Request};
+use driftkv_core::id::Key;
+
+use super::clients::{Wish, Writer};
+use super::{begin, come_to_rest, end};
+use crate::invariants::Invariant;
+use crate::run::shape::Shape;
+use crate::run::{Outcome, Watch};
+use crate::world::buckets::{BUCKET, MapTuning};
+use crate::world::{PARTITIONS, Tuning, World, is_node};
+
+/// How long a key must be unchanged before it is reaped.
+pub const REAP_AFTER_MS: u64 = 3_000;
+/// How long the values live whose requests do not say.
+pub const TTL_MS: u64 = 500;
+/// How long a script waits for a condition.
+const PATIENCE_MS: u64 = 30_000;
+
+/// The cluster of a script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Set {
+    /// Three nodes, which all own every key.
+    Three,
+    /// The same without room for hints. No handoff then carries the notes of a coordinator to the others.
+    Hintless,
+    /// Three owners and a fallback.
+    Four,
+}
+
+/// A cluster with one map and one plain key.
+pub struct Stage {
+    pub world: World,
+    pub map: Key,
+    pub plain: Key,
+    shape: Shape,
+    writer: Writer,
+    token: u64,
+}
+
+impl Stage {
+    /// A cluster that serves.
+    pub fn new(set: Set, watch: Watch) -> Stage {
+        let replicas = if set == Set::Four { 4 } else { 3 };
+        let mut config = ClusterConfig { replicas, partitions: PARTITIONS, sloppy: true, ..ClusterConfig::default() };
+        if set == Set::Hintless {
+            config.limits.hint_bytes_max = 1;
+        }
+        let maps = MapTuning {
+            reap_after_ms: REAP_AFTER_MS,
+            dead_writers_max: 1,
+            ttl_ms: 0,
+            cluster_ttl_ms: TTL_MS,
+            write_quorum_min: 1,
+            is_scripted: true,
+        };
+        let usual = Shape::with_maps(0);
+        let tuning = Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: Some(maps), ..usual.tuning };
+        let shape = Shape { config, tuning, keys: 1, ..usual };
+        let (world, map, plain) = (begin(0, shape, watch), Key::map(BUCKET, "k0"), Key::new(BUCKET, "k0"));
+        let mut stage = Stage { world, map, plain, shape, writer: Writer::default(), token: 0 };
+        stage.wait(300);
+        stage
+    }
+
+    /// The owners of the map, and the node that is none.
+    pub fn roles(&self) -> ([usize; 3], usize) {
+        let mut owners: Vec<usize> = self.world.stored(&self.map).into_iter().map(|(node, _)| node).collect();
+        owners.sort_unstable();
+        ([owners[0], owners[1], owners[2]], (0..).find(|node| !owners.contains(node)).unwrap_or(0))
+    }
+
+    /// An update that needs no other node, and whose entries never expire.
+    pub fn update(&mut self, wishes: &[(usize, Wish)]) -> Put {
+        Put { r: 1, w: 1, ttl_ms: Some(0), ..self.writer.update(&self.map, wishes) }
+    }
+
+    /// The same for the plain key.
+    pub fn put(&mut self) -> Put {
+        Put { r: 1, w: 1, ttl_ms: Some(0), ..self.writer.put(&self.plain) }
+    }
+
+    /// Sends a write, and does not wait.
+    pub fn post(&mut self, node: usize, put: &Put) {
+        self.token += 1;
+        self.world.ask(node, self.token, Request::Put(put.clone()));
+    }
+
+    /// Sends a write, and waits for its answer and a little longer.
+    pub fn send(&mut self, node: usize, put: &Put) -> Option<Result<Reply, Failure>> {
+        self.post(node, put);
+        self.answer()
+    }
+
+    /// Sends a write as a retry.
+    pub fn retry(&mut self, node: usize, put: &Put) -> Option<Result<Reply, Failure>> {
+        self.send(node, &Put { is_retry: true, ..put.clone() })
+    }
+
+    /// Has `node` change the first name, which must succeed. Returns the update.
+    pub fn change(&mut self, node: usize, wish: Wish) -> Put {
+        let put = self.update(&[(0, wish)]);
+        let outcome = self.send(node, &put);
+        self.expect(Invariant::EveryRequestEnds, matches!(outcome, Some(Ok(_))), "an update succeeds");
+        put
+    }
+
+    /// Reads all three owners.
+    pub fn read(&mut self, node: usize, key: &Key) -> Option<Result<Reply, Failure>> {
+        self.token += 1;
+        let get = Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 };
+        self.world.ask(node, self.token, Request::Get(get));
+        self.answer()
+    }
+
+    fn answer(&mut self) -> Option<Result<Reply, Failure>> {
+        let token = self.token;
+        self.wait_until("an answer comes", |stage| stage.world.replies.iter().any(|(to, _)| *to == token));
+        self.wait(20);
+        std::mem::take(&mut self.world.replies).into_iter().find(|(to, _)| *to == token).map(|(_, outcome)| outcome)
+    }
+
+    /// Lets so many milliseconds pass.
+    pub fn wait(&mut self, ms: u64) {
+        let until = self.world.now.plus(ms);
+        while self.world.now < until && self.world.advance() {}
+    }
+
+    /// Lets time pass until a condition holds. A script whose condition never holds proves nothing, so it fails.
+    pub fn wait_until(&mut self, what: &str, holds: impl Fn(&Stage) -> bool) {
+        let until = self.world.now.plus(PATIENCE_MS);
+        while !holds(self) && self.world.now < until {
+            self.wait(1);
+        }
+        self.expect(Invariant::EveryRequestEnds, holds(self), what);
+    }
+
+    /// Ends all cuts, and waits until the owners agree on the map and no hint is left.
+    pub fn heal(&mut self) {
+        self.world.heal();
+        self.wait_until("the owners agree", |stage| {
+            stage.world.stored(&stage.map).windows(2).all(|pair| pair[0].1 == pair[1].1)
+                && stage.world.hints().is_empty()
+        });
+        self.wait(300);
+    }
+
+    /// What an owner stores of the map.
+    pub fn state(&self, node: usize) -> State {
+        self.world.stored(&self.map).into_iter().find(|(of, _)| *of == node).map(|(_, state)| state).unwrap_or_default()
+    }
+
+    /// Whether an owner has a tally that reaping has combined.
+    pub fn has_combined(&self, node: usize) -> bool {
+        self.state(node).dots().any(|(dot, _)| !is_node(dot.actor.incarnation))
+    }
+
+    /// Reports a violation unless what the script expects is true.
+    pub fn expect(&mut self, invariant: Invariant, is_true: bool, what: &str) {
+        if !is_true {
+            self.world.judge.breach(invariant, format!("the script expects that {what}"));
+        }
+    }
+
+    /// Ends all faults, lets the cluster come to rest, and judges it.
+    pub fn end(mut self) -> Outcome {
+        self.world.heal();
+        come_to_rest(&mut self.world, self.shape, World::switch_off_spent);
+        end(self.world)
+    }
+}

@@ -1,0 +1,81 @@
+//! The settings of the bucket in runs with maps. Each node has its own, and gets others when it restarts, as if a
+//! rollout never ended.
+
+use driftkv_core::buckets::{Bucket, Buckets, Conflicts};
+use driftkv_core::chain::LEVEL;
+use driftkv_core::config::Mode;
+use driftkv_core::effect::{Intent, Request};
+use rand::RngExt;
+
+use super::World;
+
+/// The bucket of all keys.
+pub const BUCKET: &str = "b";
+
+/// What differs in runs with maps.
+#[derive(Clone, Copy, Debug)]
+pub struct MapTuning {
+    /// How long a key must be unchanged before it is reaped, if the run reaps.
+    pub reap_after_ms: u64,
+    /// How much a round must be able to remove from a key that lives.
+    pub dead_writers_max: usize,
+    /// The default time to live that some nodes give the bucket; 0 if none does.
+    pub ttl_ms: u64,
+    /// The same for all nodes and buckets.
+    pub cluster_ttl_ms: u64,
+    /// The smallest write quorum that a node gives the bucket.
+    pub write_quorum_min: u32,
+    /// Whether a script decides everything. The last write then wins everywhere, and all messages are equally fast.
+    pub is_scripted: bool,
+}
+
+/// What a request comes to under the settings of the node that it is sent to.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// How many replicas it reads.
+    pub r: u32,
+    /// How long its values live; 0 is for ever.
+    pub ttl_ms: u64,
+    /// Whether the last write wins.
+    pub is_timed: bool,
+}
+
+impl World {
+    /// The settings with which a node starts next.
+    pub(super) fn choose_bucket(&mut self, tuning: MapTuning) -> Bucket {
+        let mut bucket = Bucket { name: BUCKET.to_owned(), ..Bucket::default() };
+        bucket.default_ttl_ms =
+            [None, Some(0), Some(tuning.ttl_ms)][self.rng.random_range(0..3)].filter(|_| !tuning.is_scripted);
+        if self.config.mode != Mode::Leaderless {
+            return bucket;
+        }
+        if tuning.is_scripted || self.rng.random_range(0..4) > 0 {
+            bucket.conflicts = Conflicts::LastWriteWins;
+        }
+        if !tuning.is_scripted && self.rng.random_range(0..2) == 0 {
+            bucket.read_quorum = Some(self.rng.random_range(1..3));
+            bucket.write_quorum = Some(self.rng.random_range(tuning.write_quorum_min..4));
+        }
+        bucket
+    }
+
+    pub(super) fn buckets(&self, node: usize) -> Buckets {
+        Buckets::new(vec![self.machines[node].bucket.clone()], &self.config).expect("valid settings")
+    }
+
+    /// The request comes first, then the bucket, then the cluster.
+    pub fn terms(&self, node: usize, request: &Request) -> Terms {
+        let bucket = &self.machines[node].bucket;
+        let (r, ttl_ms, intent) = match request {
+            Request::Get(get) => (get.r, None, None),
+            Request::Put(put) => (put.r, put.ttl_ms, Some(put.intent)),
+        };
+        let of_cluster = self.tuning.maps.map_or(0, |tuning| tuning.cluster_ttl_ms);
+        let knows_times = self.machines.iter().all(|machine| machine.level.is_none_or(|level| level >= LEVEL));
+        Terms {
+            r: if r > 0 { r } else { bucket.read_quorum.unwrap_or(self.config.read_quorum) },
+            ttl_ms: ttl_ms.or(bucket.default_ttl_ms).unwrap_or(of_cluster),
+            is_timed: bucket.conflicts == Conflicts::LastWriteWins && knows_times && intent != Some(Intent::Update),
+        }
+    }
+}
