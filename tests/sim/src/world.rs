@@ -220,6 +220,7 @@ impl World {
             settings.reap_keys_max = if self.seed.is_multiple_of(7) { 4 } else { 1_000 };
         }
         if let Some(maps) = self.tuning.maps {
+            settings.probe_interval_ms = 100;
             (settings.buckets, settings.default_ttl_ms) = (self.buckets(node), maps.cluster_ttl_ms);
             if self.tuning.reaps {
                 (settings.reap_after_ms, settings.dead_writers_max) = (maps.reap_after_ms, maps.dead_writers_max);

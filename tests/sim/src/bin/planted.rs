@@ -133,7 +133,7 @@ const COPYING: [(Bug, Invariant); 4] = [
 ];
 
 /// The same for the bugs of maps and of last write wins.
-const MAPS: [(Bug, Invariant); 13] = [
+const MAPS: [(Bug, Invariant); 12] = [
     (Bug::PutDoesNotRead, Invariant::LastWriteWins),
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
     (Bug::TimedHidesPlain, Invariant::ChangesStay),
@@ -144,19 +144,19 @@ const MAPS: [(Bug, Invariant); 13] = [
     (Bug::BaselineCoveredByAnyone, Invariant::RemovedForGood),
     (Bug::ExpirySlides, Invariant::ExpiriesAreKept),
     (Bug::RetryJoinsTally, Invariant::CountedOnce),
-    (Bug::TwinDoubtsStay, Invariant::CountedOnce),
     (Bug::RetryKeepsRequestId, Invariant::ChangesStay),
     (Bug::CombinedDotPerReader, Invariant::CountedOnce),
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 17] = [
+const SCRIPTED: [(Bug, Invariant, &str); 18] = [
     (Bug::TimeOnlyFromClock, Invariant::LastWriteWins, "a_slow_clock_replaces_the_winner"),
     (Bug::OldReleaseBelowFour, Invariant::ExpiriesAreKept, "a_member_is_one_release_behind"),
     (Bug::OldReleaseBelowFour, Invariant::ReplicasConverge, "a_member_is_one_release_behind"),
     (Bug::ContextCoversItems, Invariant::ChangesStay, "a_plain_put_names_a_map"),
     (Bug::NoReceipt, Invariant::RetriesAreRecognised, "a_remove_is_retried_after_a_put"),
     (Bug::NotesCancelNothing, Invariant::CountedOnce, "a_retry_crosses_a_long_cut"),
+    (Bug::TwinDoubtsStay, Invariant::CountedOnce, "two_retries_miss_each_other"),
     (Bug::NoteWithoutItsDot, Invariant::ChangesStay, "a_fallback_is_asked_again_after_its_handoff"),
     (Bug::HandoffWithoutNotes, Invariant::CountedOnce, "only_a_fallback_has_the_first_attempt"),
     (Bug::CountLeavesBeforeSync, Invariant::CountedOnce, "a_crash_loses_two_increments"),
@@ -186,6 +186,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::ForwardsTwice, Invariant::ForwardedOnce, 456),
     (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 44),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome, 34),
+    (Bug::HoldIgnored, Invariant::CopiesAreKept, 278),
     (Bug::LateHandoffsDropped, Invariant::HintsGoHome, 220),
     (Bug::LatePartsDropped, Invariant::MovesEnd, 84),
     (Bug::LeaderSkipsRewrite, Invariant::Linearizable, 417),

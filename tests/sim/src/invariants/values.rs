@@ -141,8 +141,9 @@ impl Values {
             (_, Err(_)) => None,
             (Some(write), Ok(reply)) => {
                 self.counts.acknowledged += usize::from(story.writes[write].primaries.is_none());
-                let read = if reply.achieved().is_strict { asked.r } else { 0 };
-                story.acknowledged(write, reply.achieved(), &owed(&asked, read, facts))
+                let owed = owed(&asked, if reply.achieved().is_strict { asked.r } else { 0 }, facts);
+                let broken = story.acknowledged(write, reply.achieved(), &owed);
+                broken.or_else(|| check_update(story, write, reply, &owed, facts).filter(|_| is_heard(node, facts)))
             }
             (None, Ok(_)) if !is_heard(node, facts) => None,
             (None, Ok(reply)) => {
@@ -199,6 +200,18 @@ fn check_read(
         }
         Reply::Put { .. } => Some((Invariant::ChangesStay, "a read is answered like a put".to_owned())),
     }
+}
+
+/// The counts in the answer to an update are those of a read that has merged it. A retry finds an attempt that was
+/// acknowledged, if their quorums overlap and it comes in time.
+fn check_update(story: &Story, write: usize, reply: &Reply, owed: &[usize], facts: &Facts) -> Option<Broken> {
+    let (Reply::Map { entries, was_applied, .. }, written) = (reply, &story.writes[write]) else { return None };
+    if owed.contains(&write) && !was_applied && !written.is_late && written.attempts & story.buried == 0 {
+        return Some((Invariant::RetriesAreRecognised, format!("write {} is carried out again", written.number())));
+    }
+    let view = View { least: story.common_to(write), owed: &[write], ..View::of(Attempts::MAX, Time(0), facts) };
+    let mut names = (0..NAMES.len()).filter(|name| written.digit(*name).is_some());
+    names.find_map(|name| story.check_count(name, &Shown::of_map(entries), view))
 }
 
 /// The writes that a read of so many primaries must find. A lost disk may have been the one that both share.

@@ -26,7 +26,7 @@ mod stage;
 use clients::Clients;
 
 /// How long clients and faults are busy.
-const BUSY_MS: u64 = 2_200;
+const BUSY_MS: u64 = 1_700;
 
 /// The keys of a run: a plain one, and then the maps. The first map has the name of the plain key.
 fn keys(shape: Shape) -> Vec<Key> {

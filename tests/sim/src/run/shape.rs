@@ -128,10 +128,13 @@ impl Shape {
         let mut shape = if seed % 8 == 7 { Shape::led(seed) } else { Shape::of(seed) };
         let mut pick = |choices: [u64; 4]| choices[rng.random_range(0..4)];
         shape.config.limits = Limits { hint_bytes_max: pick([600, 1 << 20, 1 << 20, 1 << 20]), ..Limits::default() };
+        if !shape.is_led {
+            shape.config.replicas = pick([3, 4, 4, 5]) as u32;
+        }
         (shape.keys, shape.changes_layout) = (pick([1, 1, 1, 2]) as u32, false);
         (shape.changes_members, shape.is_thrifty) = (pick([0, 0, 0, 1]) == 1, seed % 5 == 3);
         shape.has_own_quorums = !shape.is_led && pick([0, 0, 1, u64::from(!shape.changes_members)]) == 1;
-        shape.calm_ms = pick([100, 300, 300, 600]);
+        shape.calm_ms = pick([80, 200, 200, 500]);
         // The notes that a move brings settle a map only when it is due to be reaped.
         let reaps = pick([0, u64::from(!shape.is_led), 1, 1]) == 1 || (shape.changes_members && !shape.is_led);
         let maps = MapTuning {
@@ -143,7 +146,7 @@ impl Shape {
             write_quorum_min: if shape.has_own_quorums { 1 } else { 2 },
             is_scripted: false,
         };
-        let (sync_ms, tree_interval_ms) = (pick([4, 4, 12, 40]), pick([40, 40, 100, 200]));
+        let (sync_ms, tree_interval_ms) = (pick([4, 4, 12, 40]), pick([40, 80, 80, 160]));
         let (unknown_writers_max, maps) = (4_096, Some(maps));
         shape.tuning =
             Tuning { sync_ms, tree_interval_ms, unknown_writers_max, old_nodes: 0, reaps, bandwidth: None, maps };

@@ -72,7 +72,8 @@ impl World {
     }
 
     fn tick(&mut self, node: usize) {
-        self.after(TICK_MS, Due::Tick { node });
+        // Runs with maps are many, and most of their ticks would find nothing to do.
+        self.after(if self.tuning.maps.is_some() { 2 * TICK_MS } else { TICK_MS }, Due::Tick { node });
         let runs = self.is_up(node) && !self.machines[node].is_paused;
         if runs && !self.machines[node].inbox.iter().any(|i| matches!(i, Input::Tick)) {
             self.input(node, Input::Tick);

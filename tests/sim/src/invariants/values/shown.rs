@@ -114,7 +114,7 @@ impl Story {
         self.which(self.certain_values(0, seen, 0), |attempt| attempt.is_timed).count_ones() > 1
     }
 
-    fn check_count(&self, name: usize, shown: &Shown, view: View<'_>) -> Option<Broken> {
+    pub fn check_count(&self, name: usize, shown: &Shown, view: View<'_>) -> Option<Broken> {
         let (removed, maybe_removed) = (self.removed(name, view.least), self.removed(name, view.most));
         let mut rest = shown.counts[name];
         for (at, write) in self.writes.iter().enumerate() {

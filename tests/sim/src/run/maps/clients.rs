@@ -107,6 +107,8 @@ pub struct Clients {
     writer: Writer,
     next: u64,
     ambush: Option<(Time, usize)>,
+    /// The node that was ambushed last, until the network heals.
+    victim: Option<usize>,
     heal_at: Option<Time>,
 }
 
@@ -119,9 +121,9 @@ impl Clients {
             fields: pick([0, 0, 25, 70]),
             removes: pick([0, 10, 20, 35]),
             mortal: pick([0, 0, 20, 60]),
-            ambushed: pick([0, 10, 20, 40]),
+            ambushed: pick([0, 15, 30, 60]),
             names: pick([1, 1, 2, 3]) as usize,
-            pause_ms: pick([40, 120, 120, 300]).into(),
+            pause_ms: pick([40, 100, 100, 250]).into(),
         };
         Clients {
             history: History::default(),
@@ -132,7 +134,7 @@ impl Clients {
             writer: Writer::default(),
             next: 0,
             ambush: None,
-            heal_at: None,
+            victim: None, heal_at: None,
         }
     }
 
@@ -181,7 +183,8 @@ impl Clients {
 
     fn send(&mut self, world: &mut World, c: usize, request: Request, sends: u32) {
         self.next += 1;
-        let node = world.any_node();
+        // A node that is cut off covers its own increments with later ones, so that only its notes know of them.
+        let node = self.victim.filter(|_| sends == 1 && chance(world, 40)).unwrap_or_else(|| world.any_node());
         let patience_ms = world.rng.random_range(if self.shape.is_impatient { 10..150 } else { 100..500 });
         if matches!(request, Request::Put(_)) && self.heal_at.is_none() && chance(world, self.mix.ambushed) {
             self.ambush.get_or_insert((world.now.plus(world.rng.random_range(0..25)), node));
@@ -197,6 +200,7 @@ impl Clients {
     fn spring_ambush(&mut self, world: &mut World) {
         if self.heal_at.take_if(|at| *at <= world.now).is_some() {
             world.heal();
+self.victim = None;
         }
         let Some((_, node)) = self.ambush.take_if(|(at, _)| *at <= world.now) else { return };
         match world.rng.random_range(0..4) {
@@ -206,6 +210,7 @@ impl Clients {
             }
             roll => world.isolate(node, if roll == 1 { Cut::Silent } else { Cut::Broken }),
         }
+self.victim = Some(node);
         self.heal_at = Some(world.now.plus(world.rng.random_range(30..500)));
     }
 

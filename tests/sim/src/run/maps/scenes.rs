@@ -32,6 +32,7 @@ scenes! {
     a_retry_crosses_a_long_cut: Three,
     a_fallback_is_asked_again_after_its_handoff: Four,
     only_a_fallback_has_the_first_attempt: Four,
+    two_retries_miss_each_other: Three,
     a_crash_loses_two_increments: Three,
     two_writers_meet_an_old_doubt: Three,
     an_update_removes_and_counts_one_name: Hintless,
@@ -135,6 +136,13 @@ fn only_a_fallback_has_the_first_attempt(stage: &mut Stage) {
     let first = stage.change(fallback, Wish::Add);
     stage.change(fallback, Wish::Add);
     stage.retry(owner, &first);
+}
+
+fn two_retries_miss_each_other(stage: &mut Stage) {
+    let never_arrived = stage.update(&[(0, Wish::Add)]);
+    cut_off(stage, 0);
+    stage.retry(0, &never_arrived);
+    stage.retry(1, &never_arrived);
 }
 
 /// If the second one had left, its sum would hold the first one, of which no note is left.
