@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use driftkv_core::causality::State;
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminReply, Event, Failure, Input, Reply, Request};
-use driftkv_core::id::Key;
+use driftkv_core::id::{Key, RequestId};
 use driftkv_core::layout::Layout;
 use driftkv_core::message::{Envelope, Message};
 use driftkv_core::store::Space;
@@ -341,6 +341,11 @@ impl Judge {
             // A put that succeeded may be repeated, and these attempts are not counted.
             Err(failure) => sent.refusals += u32::from(!failure.maybe_applied() && !sent.is_acknowledged),
         }
+    }
+
+    /// Whether any disk has had a write of this request.
+    pub fn has_written(&self, request: RequestId) -> bool {
+        self.refusals.has_written(request)
     }
 
     /// How many changes of the layout reached a disk.

@@ -49,6 +49,11 @@ impl Refusals {
         state.dots().find_map(|(_, payload)| self.lie(payload.request))
     }
 
+    /// Whether any disk has had a write of this request.
+    pub fn has_written(&self, request: RequestId) -> bool {
+        self.written.contains(&request)
+    }
+
     fn lie(&self, request: RequestId) -> Option<String> {
         let failure = self.refused.get(&request).filter(|_| self.written.contains(&request))?;
         Some(format!("put {} has written, and was refused for certain: {failure}", request.0 >> 64))

@@ -134,19 +134,20 @@ impl Clients {
             writer: Writer::default(),
             next: 0,
             ambush: None,
-            victim: None, heal_at: None,
+            victim: None,
+            heal_at: None,
         }
     }
 
     /// Takes the answers. Now and then a client misses a success, and retries as after a failure.
     pub fn hear(&mut self, world: &mut World, may_retry: bool) {
         for (token, outcome) in std::mem::take(&mut world.replies) {
+            if let Ok(reply) = &outcome {
+                self.history.heard(token, reply, world.now);
+            }
             let is_his = |client: &Client| client.doing.as_ref().is_some_and(|(known, ..)| *known == token);
             let Some(c) = self.clients.iter().position(is_his) else { continue };
             let is_heard = outcome.is_ok() && !chance(world, 5);
-            if let (true, Ok(reply)) = (is_heard, &outcome) {
-                self.history.heard(token, reply, world.now);
-            }
             self.go_on(world, c, may_retry && !is_heard);
         }
     }
@@ -200,7 +201,7 @@ impl Clients {
     fn spring_ambush(&mut self, world: &mut World) {
         if self.heal_at.take_if(|at| *at <= world.now).is_some() {
             world.heal();
-self.victim = None;
+            self.victim = None;
         }
         let Some((_, node)) = self.ambush.take_if(|(at, _)| *at <= world.now) else { return };
         match world.rng.random_range(0..4) {
@@ -210,7 +211,7 @@ self.victim = None;
             }
             roll => world.isolate(node, if roll == 1 { Cut::Silent } else { Cut::Broken }),
         }
-self.victim = Some(node);
+        self.victim = Some(node);
         self.heal_at = Some(world.now.plus(world.rng.random_range(30..500)));
     }
 

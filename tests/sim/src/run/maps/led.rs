@@ -1,6 +1,8 @@
 //! Under a leader, the history of each map must be linearizable, and the counts in replies exact.
 //! An entry that has a time to live may go at any moment, because clocks jump. But it goes whole, and only once.
-//! Invariant: nothing here looks at a node, a disk or a message.
+//!
+//! Each update of unknown outcome doubles the search. So answers count even if their client has given up, and updates
+//! that no disk ever had are left out. Both only make the check stricter.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -14,6 +16,9 @@ use crate::invariants::Invariant;
 use crate::invariants::values::{Act, NAMES, acts_of, amount};
 use crate::world::World;
 use crate::world::buckets::Terms;
+
+/// The search gives up after so many states, and the run fails.
+const STATES_MAX: usize = 1 << 20;
 
 /// A map as one client would see it alone. Each field and each counter says whether it expires.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -119,7 +124,7 @@ impl History {
         let operations = self.operations.entry(key).or_default();
         let (operation, reply) = (&mut operations[at], Model::of(entries));
         let counted = operation.request.map(|_| operation.adds().map(|(name, _)| name).collect());
-        operation.end = Some(now);
+        operation.end.get_or_insert(now);
         if *was_applied {
             let (acts, is_mortal) = (Vec::new(), BTreeSet::from([false]));
             operations.push(Operation { start, end: Some(now), request: None, acts, is_mortal, reply, counted });
@@ -131,11 +136,18 @@ impl History {
     /// Reports each map whose history has no order. Returns how many operations were answered.
     pub fn judge(&self, world: &mut World) -> usize {
         for (key, all) in &self.operations {
-            let mut history: Vec<&Operation> = all.iter().filter(|operation| matters(operation, all)).collect();
+            let mut history: Vec<&Operation> = all
+                .iter()
+                .filter(|operation| {
+                    operation.end.is_some() || operation.request.is_some_and(|id| world.judge.has_written(id))
+                })
+                .collect();
             history.sort_by_key(|operation| operation.end.is_none());
-            if !has_order(&history, 0, &Model::default(), &mut HashSet::new()) {
+            let mut seen = HashSet::new();
+            if !has_order(&history, 0, &Model::default(), &mut seen) {
+                let verdict = if seen.len() < STATES_MAX { "is not linearizable" } else { "is too hard to judge" };
                 let lines: Vec<String> = history.iter().map(|operation| format!("\n  {operation:?}")).collect();
-                let what = format!("{:?} is not linearizable:{}", key.key(), lines.concat());
+                let what = format!("{:?} {verdict}:{}", key.key(), lines.concat());
                 world.judge.breach(Invariant::Linearizable, what);
             }
         }
@@ -143,22 +155,19 @@ impl History {
     }
 }
 
-/// An operation of unknown outcome can be left out if it only reads, or only adds what no reply has shown.
-fn matters(operation: &Operation, all: &[Operation]) -> bool {
-    let is_shown = |(name, digit): (usize, u32)| {
-        all.iter().any(|other| other.reply.counts[name].is_some_and(|(count, _)| count / amount(name, digit) % 4 != 0))
-    };
-    operation.end.is_some() || operation.adds().count() < operation.acts.len() || operation.adds().any(is_shown)
-}
-
 /// Whether the operations that are not in `done` have an order from this map on.
 fn has_order(history: &[&Operation], done: u128, model: &Model, seen: &mut HashSet<(u128, Model)>) -> bool {
     let left = || history.iter().enumerate().filter(|(i, _)| done >> i & 1 == 0);
     let Some(first_end) = left().filter_map(|(_, operation)| operation.end).min() else { return true };
-    if !seen.insert((done, model.clone())) {
+    if seen.len() >= STATES_MAX || !seen.insert((done, model.clone())) {
         return false;
     }
-    let goes_on = left().filter(|(_, operation)| operation.start <= first_end).any(|(i, operation)| {
+    let ready = || left().filter(|(_, operation)| operation.start <= first_end);
+    // A read changes nothing, so no order is lost if it comes as early as it can.
+    if let Some((i, _)) = ready().find(|(_, operation)| operation.acts.is_empty() && operation.fits(model)) {
+        return has_order(history, done | 1 << i, model, seen);
+    }
+    let goes_on = ready().any(|(i, operation)| {
         operation.is_mortal.iter().any(|is_mortal| {
             let next = model.clone().after(&operation.acts, *is_mortal);
             let is_useful = operation.end.is_some() || next != *model;
