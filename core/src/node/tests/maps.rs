@@ -113,3 +113,20 @@ fn beside_a_member_without_maps_nothing_is_written_that_it_cannot_read() {
     let live = state.live(0);
     assert_eq!((state.encode()[0], live.len(), live[0].expires_ms), (1, 1, Some(5_001)));
 }
+
+#[test]
+fn a_leader_that_has_restarted_recognises_an_increment_that_comes_after_its_retry() {
+    let mode = crate::base::config::Mode::Leader;
+    let mut net = Net::new(3, ClusterConfig { mode, partitions: 16, ..ClusterConfig::default() });
+    net.pass(1_000);
+    net.put(0, 1, Put { is_retry: true, ..update(Edit::Add(1), 1) });
+    net.put(0, 2, update(Edit::Add(10), 2));
+    net.restart(0, net.stores[0].clone());
+    net.pass(1_000);
+    for (token, put) in [(3, update(Edit::Add(100), 3)), (4, update(Edit::Add(1), 1))] {
+        net.put(0, token, put);
+        net.pass(100);
+    }
+    let Ok(Reply::Map { entries, was_applied, .. }) = &net.replies[&4] else { panic!("{:?}", net.replies[&4]) };
+    assert_eq!((&entries[0].content, *was_applied), (&Content::Count(111), true));
+}

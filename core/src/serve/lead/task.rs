@@ -2,6 +2,7 @@
 //! Follows ABD (JACM 1995) for reads.
 //!
 //! - A put of a key that this leader wrote last begins with the decision, because nobody can know more.
+//!   An update always reads, because it must not count twice.
 //! - Reads, refusals and recognised retries show a winner. A majority must hold it before they are
 //!   answered. That also holds before a put replaces it, because the put notes it as done.
 //!
@@ -113,6 +114,8 @@ impl Node {
         if let What::Put(put, expected) = &task.what
             && (self.lead.own.contains(&task.key) || planted(Bug::LeaderTrustsItsDisk))
             && !put.is_retry
+            // A first attempt may come after its retry. If another boot or leader took that, only a majority knows.
+            && put.intent != Intent::Update
             && (*expected == Expected::Anything || self.tombstone_for(&local.record.state).is_none())
             && !self.minting.recent.contains(put.request)
             && refusal(put, *expected, &local.record.state).is_none()
