@@ -201,6 +201,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised, 307),
     (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 43),
     (Bug::StrangersPileUp, Invariant::RecordsStaySmall, 26),
+    (Bug::TallyOutlivesEpoch, Invariant::ChangesStay, 99),
 ];
 
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {
