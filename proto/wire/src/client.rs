@@ -135,7 +135,10 @@ pub fn session(request: Option<SessionRequest>) -> Result<Request, Invalid> {
         Some(SessionRequest::Delete(request)) => delete(request).map(Request::Put),
         Some(SessionRequest::Update(request)) => update(request).map(Request::Put),
         Some(SessionRequest::GetMap(request)) => get_map(request).map(Request::Get),
-        None => Err(Invalid::new("request", "none is set, or this version does not know the kind")),
+        None => Err(Invalid::new(
+            "request",
+            "neither a get, a put, a delete, an update nor a get_map is set, or this version does not know the kind",
+        )),
     }
 }
 
