@@ -23,7 +23,7 @@ async fn three() -> Cluster {
 }
 
 /// Applies `faults` to all running nodes for the time `lasts`. They may cost requests their quorum.
-async fn inject(cluster: &Cluster, id: &str, lasts: &str, faults: &str) {
+pub async fn inject(cluster: &Cluster, id: &str, lasts: &str, faults: &str) {
     let text = format!("{{id: {id}, for: {lasts}, seed: 7, allowQuorumLoss: true, faults: [{faults}]}}");
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
         apply(cluster, &node.name, &text).await.unwrap();
@@ -49,7 +49,7 @@ async fn counters(cluster: &Cluster, node: usize, id: &str) -> FaultCounters {
 
 /// Waits until every running node reports that the experiment's time is up. Nobody clears the
 /// experiment.
-async fn expired(cluster: &Cluster, id: &str) {
+pub async fn expired(cluster: &Cluster, id: &str) {
     for node in (0..cluster.nodes.len()).filter(|node| cluster.nodes[*node].is_running()) {
         eventually(&format!("{id} has expired at n{node}"), async || {
             let experiment = experiment(cluster, node, id).await;
@@ -79,6 +79,18 @@ async fn under<T>(
         }
     }
     panic!("{name} always ended before the measurement");
+}
+
+/// Compares times that were measured one after the other. Other programs may have disturbed one of them, so a
+/// comparison that fails is measured again. A fault that has the wrong effect fails each time.
+/// `compare` gets a name for its keys and plans.
+async fn undisturbed(name: &str, compare: impl AsyncFn(&str) -> bool) {
+    for round in 0..6 {
+        if compare(&format!("{name}{round}")).await {
+            return;
+        }
+    }
+    panic!("{name}: none of the times above is as it should be");
 }
 
 fn w(w: u32) -> PutOptions {
