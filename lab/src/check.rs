@@ -5,6 +5,7 @@
 //! - `writes`: what the histories say was written.
 //! - `final_read`: what is there now.
 //! - `judge`: what is missing.
+//! - `maps`: all three for counters and members.
 //! - `coverage`: the same question about a single replica.
 //!
 //! Invariants:
@@ -25,11 +26,13 @@ use driftkv_proto::error::KvError;
 use driftkv_proto::v1::ReadMode;
 use serde::Serialize;
 
-use driftkv_judge::history::ReadError;
+use driftkv_judge::history::{FinalRead, ReadError};
+use driftkv_judge::run_verdict::MapRun;
 
 mod coverage;
 mod final_read;
 mod judge;
+mod maps;
 mod writes;
 
 pub use coverage::Coverage;
@@ -72,6 +75,9 @@ pub struct WriteAudit {
     pub wrong_count: u64,
     /// The wrong values.
     pub wrong: Vec<Place>,
+    /// What the maps of the runs held when they were last read.
+    #[serde(skip)]
+    pub maps: FinalRead,
 }
 
 /// A value of a key, and what is wrong with it.
@@ -79,7 +85,7 @@ pub struct WriteAudit {
 pub struct Place {
     /// The key, in the bucket of its run.
     pub key: String,
-    /// `RUN/ID`.
+    /// `RUN/ID`, or a name in a map.
     pub value_id: String,
     /// What is wrong with it.
     pub why: String,
@@ -178,5 +184,11 @@ pub async fn acknowledged(runs: &[PathBuf], reading: &Reading) -> Result<WriteAu
     }
     let (verdict, _) = judge::judge(&written, written.keys.keys(), &found);
     let late_count = at_first.saturating_sub(verdict.lost_count + verdict.unjudged_count);
-    Ok(WriteAudit { late_count, late_ms, unfinished_runs: written.unfinished, ..verdict })
+    let mut audit = WriteAudit { late_count, late_ms, unfinished_runs: written.unfinished, ..verdict };
+    for run in runs {
+        if let Some(run) = MapRun::read(run)? {
+            maps::add(&mut audit, &run, reading).await?;
+        }
+    }
+    Ok(audit)
 }

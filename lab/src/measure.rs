@@ -5,15 +5,15 @@
 //! - `quantile`, `latency`, `availability`: what the operations show
 //! - `consistency`: the findings of the judges as metrics
 //! - `leaders`: what a store with leaders cost its clients
+//! - `maps`: what reads and retries did to counters and members
 //! - `sides`: the nodes on each side of a partition
 //! - `figures`: the figures of the run
 //!
 //! docs/measurements.md explains the metrics.
 //! Invariants: a metric that was not measured is absent. Bands of faults come from evidence, never
 //! from a plan. The same files give the same numbers.
-//! Not here: writes that last-writer-wins would lose (`discarded`, `inverted`), because this store
-//! keeps siblings and no write wins over a concurrent one. Convergence and visibility are in
-//! `convergence` and `visibility`, because a history does not show them.
+//! Not here: convergence and visibility (`convergence`, `visibility`), because a history does not
+//! show them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -34,6 +34,7 @@ mod consistency;
 mod figures;
 mod latency;
 mod leaders;
+mod maps;
 mod quantile;
 mod sample;
 mod sides;
@@ -150,6 +151,7 @@ impl Run<'_> {
         availability::metrics(&self.samples, self.setting, &self.periods, &self.sides, &mut metrics);
         consistency::metrics(self, &mut metrics);
         leaders::metrics(self, &mut metrics);
+        maps::metrics(self, &mut metrics);
         metrics
     }
 

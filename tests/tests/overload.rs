@@ -33,7 +33,7 @@ fn plan(seed: u64, pace: Pace) -> Plan {
     // There are so many keys that two writes hardly ever meet on one.
     let workload = Workload {
         keys: 10_000_000,
-        mix: Mix { get: 0, put: 1, delete: 0, rmw: 0 },
+        mix: Mix { get: 0, put: 1, delete: 0, rmw: 0, ..Mix::default() },
         writes: Writes::Blind,
         value_bytes: 256,
         workers: WORKERS,

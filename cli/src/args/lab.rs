@@ -279,7 +279,7 @@ pub struct AskArgs {
     )]
     pub distribution: Option<Distribution>,
     /// Shares of get, put, delete and rmw (read-modify-write), or one of YCSB's workloads a, b, c,
-    /// d, f [default: get=50,put=50]
+    /// d, f. With shares of count, add or remove, the keys are maps [default: get=50,put=50]
     #[arg(long, value_name = "SHARES")]
     pub mix: Option<Mix>,
     /// Size of a value, such as 100 or 4KiB. It is at least 56 bytes, because each value names its
@@ -313,6 +313,9 @@ pub enum Writes {
     Overwrite,
     /// Replace nothing, so that every put adds a sibling
     Blind,
+    /// Keep the members of add and remove in a plain value instead of a map, and replace its
+    /// siblings by their union
+    Union,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

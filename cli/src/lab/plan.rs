@@ -115,6 +115,7 @@ impl From<lab::Writes> for Writes {
             lab::Writes::Context => Self::Context,
             lab::Writes::Overwrite => Self::Overwrite,
             lab::Writes::Blind => Self::Blind,
+            lab::Writes::Union => Self::Union,
         }
     }
 }

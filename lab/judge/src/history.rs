@@ -15,12 +15,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 mod lines;
+mod maps;
 mod parallel;
 mod reader;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use lines::{Line, Lines};
+pub(crate) use maps::final_read;
+pub use maps::{Change, Entries, FINAL, FinalRead, INCREMENTS_MAX};
 pub(crate) use parallel::read_all;
 pub(crate) use reader::parse;
 pub use reader::{ReadError, Reader};
@@ -65,7 +68,27 @@ impl Header {
 
     /// Whether the plan had deletes in its mix.
     pub fn has_deletes(&self) -> bool {
-        self.plan.pointer("/workload/mix/delete").and_then(Value::as_u64).is_some_and(|share| share > 0)
+        self.has("delete")
+    }
+
+    /// Whether the plan had removes in its mix.
+    pub fn has_removes(&self) -> bool {
+        self.has("remove")
+    }
+
+    /// Whether the keys are maps, with counters and members.
+    pub fn has_maps(&self) -> bool {
+        ["count", "add", "remove"].into_iter().any(|op| self.has(op))
+    }
+
+    /// Whether the load client kept the members in plain values and merged them itself. The store
+    /// promises nothing about such members.
+    pub fn is_by_union(&self) -> bool {
+        self.plan.pointer("/workload/writes").and_then(Value::as_str) == Some("union")
+    }
+
+    fn has(&self, op: &str) -> bool {
+        self.plan.pointer(&format!("/workload/mix/{op}")).and_then(Value::as_u64).is_some_and(|share| share > 0)
     }
 
     /// Whether the bucket is named after the run, so that nobody else writes to it.
@@ -123,6 +146,12 @@ pub enum Op {
     RmwGet,
     /// The write of a read-modify-write.
     RmwPut,
+    /// An increment of a counter in a map.
+    Count,
+    /// The addition of a member to a map.
+    Add,
+    /// The removal of a member or a counter from a map.
+    Remove,
 }
 
 /// One request.
@@ -182,6 +211,12 @@ pub struct Record {
     pub replicas: Option<Replicas>,
     /// The live siblings that a read returned.
     pub returned: Vec<Returned>,
+    /// What a `count`, `add` or `remove` changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change: Option<Change>,
+    /// What the read of a map returned, or the count that an increment returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entries: Option<Entries>,
     /// The context of the answer, in base64url. Empty if the store wants the client to read before
     /// it writes; `None` without an answer.
     pub ctx_out: Option<String>,

@@ -17,6 +17,7 @@
 //! - `promise`, `unknown`, `excuses`: what answers promise, and what explains a broken promise.
 //! - `staleness`, `sessions`, `siblings`: what reads miss, and what they return too much.
 //! - `leaders`: stores that have them.
+//! - `maps`: counters and members.
 //! - `parts`: shares work among all cores.
 
 pub mod account;
@@ -28,6 +29,7 @@ mod inclusion;
 pub mod just_in_time;
 pub mod leaders;
 pub mod linearizable;
+pub mod maps;
 mod parts;
 pub mod promise;
 pub mod search;

@@ -14,6 +14,7 @@
 //! - `company`: other runs that deleted at the same time.
 //! - `measures`: the judges' findings as counts, rates and examples.
 //! - `leaders`: stores that have them.
+//! - `maps`: runs whose keys are maps.
 //! - `witnesses`: the operations that show a finding.
 //! - `asked`: which node was asked.
 //! - `findings`: what the laboratory draws.
@@ -25,6 +26,7 @@ mod conditions;
 mod findings;
 mod judge;
 mod leaders;
+mod maps;
 mod measures;
 mod promises;
 mod properties;
@@ -39,6 +41,7 @@ pub use conditions::Conditions;
 pub use findings::{Findings, Nearby};
 pub use judge::{Left, RunVerdict, judge, judge_beside, judge_with};
 pub use leaders::Leaders;
+pub use maps::{End, MapRun, MapVerdict, Twice};
 pub use measures::wilson;
 pub use measures::{Distance, Example, Spread, StaleReads, Values};
 pub use promises::{Promises, Quorums};

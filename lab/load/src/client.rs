@@ -25,6 +25,7 @@ mod freshness;
 mod health;
 mod latency;
 mod link;
+mod maps;
 mod meter;
 mod open;
 mod perform;
@@ -42,6 +43,7 @@ pub use summary::{LoadSummary, OnProgress, Progress};
 
 use freshness::Freshness;
 pub use link::Link;
+pub use maps::{entries, union};
 use meter::Meter;
 
 /// How long to wait for the first connection to any node.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 mod arrivals;
 mod keys;
 mod mix;
+mod names;
 mod print;
 mod random;
 mod request;
@@ -27,6 +28,7 @@ mod zipf;
 pub use arrivals::Arrivals;
 pub use keys::Distribution;
 pub use mix::{Action, Mix};
+pub use names::{Change, Name};
 pub(crate) use print::in_order;
 pub use print::{Fingerprint, lines};
 pub use random::Random;
@@ -103,6 +105,9 @@ pub enum Writes {
     Overwrite,
     /// Replaces nothing, so every put adds a sibling.
     Blind,
+    /// Keeps the members of `add` and `remove` in a plain value instead of a map. Each of them reads the
+    /// value, takes the union of its siblings, and replaces them.
+    Union,
 }
 
 /// How an operation gets its node.
@@ -266,12 +271,21 @@ impl Workload {
             return Err(PlanError::new("bucket", "it needs a name"));
         }
         self.mix.check()?;
+        if self.writes == Writes::Union && (!self.mix.has_maps() || self.mix.count > 0) {
+            return Err(PlanError::new("writes", "a union has only members, so its mix is like get=2,add=2,remove=1"));
+        }
         self.distribution.check(self.keys)
     }
 
     /// The name of the key with this index.
     pub fn key(&self, index: u64) -> String {
         format!("{}{index:010}", self.key_prefix)
+    }
+
+    /// The key with this index in the store. Each run has maps of its own, because nobody could tell
+    /// the increments of two runs apart.
+    pub fn key_of_run(&self, run: u64, index: u64) -> String {
+        if self.mix.has_maps() { format!("{run:016x}/{}", self.key(index)) } else { self.key(index) }
     }
 }
 

@@ -27,8 +27,8 @@ pub fn better(name: &str) -> Better {
         ["convergence", .., "converged", "share"] | ["visibility", "at_0", ..] => Better::Higher,
         // These count opportunities, or which mechanism did the work.
         ["staleness", "reads"] | ["visibility", "samples"] | ["written", ..] => Better::Neither,
-        ["leaders", "failovers", ..] => Better::Neither,
-        ["leaders", ..] => Better::Lower,
+        ["leaders", "failovers", ..] | ["maps", "retried", ..] => Better::Neither,
+        ["leaders" | "maps", ..] => Better::Lower,
         ["convergence", "by", ..] | ["convergence", "live", "by", ..] => Better::Neither,
         ["availability" | "latency" | "service" | "errors" | "staleness" | "values" | "conflicts" | "siblings", ..] => {
             Better::Lower
@@ -88,6 +88,7 @@ mod tests {
         let expected = [
             "throughput.offered_per_s",
             "staleness.reads",
+            "maps.retried.count",
             "written.{acknowledged,unknown}.count",
             "convergence.by.{hints,read_repair,anti_entropy}.share",
             "convergence.live.by.{hints,read_repair,anti_entropy}.share",

@@ -6,7 +6,7 @@
 
 use std::str::FromStr;
 
-use driftkv_load::plan::{Distribution, Mix, Shape};
+use driftkv_load::plan::{Action, Distribution, Mix, Shape};
 use driftkv_typed::{duration, size};
 use serde_json::{Map, Value, json};
 
@@ -124,9 +124,9 @@ fn is_same(a: &Value, b: &Value) -> bool {
         text.parse().ok()
     }
     // Only proportions count, so twice as much of everything is the same mix.
-    fn shares(text: &str) -> Option<[f64; 4]> {
-        let Mix { get, put, delete, rmw } = word(text)?;
-        let parts = [get, put, delete, rmw].map(f64::from);
+    fn shares(text: &str) -> Option<[f64; Action::ALL.len()]> {
+        let mix: Mix = word(text)?;
+        let parts = Action::ALL.map(|action| f64::from(mix.share(action)));
         Some(parts.map(|part| part / parts.iter().sum::<f64>()))
     }
     match (a, b) {

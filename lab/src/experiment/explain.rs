@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use driftkv_load::plan::Action;
 use serde_json::Value;
 
 use super::grid::Slice;
@@ -115,7 +116,7 @@ fn cluster(spec: &Spec) -> String {
 
 fn mix(spec: &Spec) -> String {
     let mix = spec.workload.mix;
-    let shares = [("get", mix.get), ("put", mix.put), ("delete", mix.delete), ("rmw", mix.rmw)];
+    let shares = Action::ALL.map(|action| (action.name(), mix.share(action)));
     let shares: Vec<String> =
         shares.iter().filter(|(_, share)| *share > 0).map(|(name, share)| format!("{name}={share}")).collect();
     shares.join(",")

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use driftkv_client::Connector;
+use driftkv_judge::history;
 use driftkv_load::client::{self, LoadError, LoadSummary, OnProgress, Options, Progress};
 use driftkv_load::faults::{FaultRecord, nanos};
 use driftkv_load::plan::Plan;
@@ -100,8 +101,12 @@ struct Clients {
 pub async fn perform<T: Target>(spec: &Spec, target: &T, mut setting: Setting<'_>) -> Result<Performed, PerformError> {
     let name = format!("{:016x}", setting.run);
     let mut plan = schedule::plan(spec, setting.seed);
-    // Cells share clusters, so each run needs a bucket of its own.
-    plan.workload.bucket = format!("lab-{name}");
+    // Cells share clusters, so each run needs a bucket of its own, or keys of its own. Maps always are.
+    match spec.workload.bucket {
+        None => plan.workload.bucket = format!("lab-{name}"),
+        Some(_) if plan.workload.mix.has_maps() => {}
+        Some(_) => plan.workload.key_prefix.insert_str(0, &format!("{name}/")),
+    }
     let windows =
         schedule::windows(spec, setting.seed, &name).map_err(|refused| PerformError::Settings(refused.why))?;
     let endpoints = target.nodes().iter().filter_map(|node| node.client.clone()).collect();
@@ -236,7 +241,7 @@ async fn afterwards<T: Target>(
     if let Some(wanted) = &measure.convergence {
         (setting.say)("the load is over: watching the replicas agree");
         if wanted.read_all {
-            performed.trouble.extend(aftermath::read_all(&performed.plan, clients, replicas).await);
+            performed.trouble.extend(aftermath::read_all(&performed.plan, setting.run, clients, replicas).await);
         }
         let polls = aftermath::watch(target, replicas as usize, started, healed, wanted.deadline).await;
         let told = polls.iter().flat_map(|poll| &poll.per_replica_digest).flat_map(|(_, digests)| digests);
@@ -258,6 +263,9 @@ async fn afterwards<T: Target>(
         match check::acknowledged(&[setting.dir.path().to_owned()], &reading).await {
             Ok(verdict) => {
                 setting.dir.write_json("written.json", &verdict)?;
+                if performed.plan.workload.mix.has_maps() {
+                    setting.dir.write_json(history::FINAL, &verdict.maps)?;
+                }
                 performed.written = Some(verdict);
             }
             Err(CheckError::Unreadable { key, error }) => {

@@ -101,8 +101,7 @@ impl RunRecord {
         let mut promises: Vec<Promise> = measured.verdict.properties.iter().filter_map(Promise::from_judged).collect();
         if let Some(written) = &performed.written {
             let promise = add_written(written, &mut metrics);
-            // Where nobody votes for leaders, writes may be lost, and the experiment shows how many.
-            promises.extend((!schedule::is_unsafe(&cell.spec)).then_some(promise));
+            promises.extend((!schedule::may_lose_writes(&cell.spec)).then_some(promise));
         }
         if let Some(convergence) = &performed.convergence {
             let found = convergence::measure(convergence);

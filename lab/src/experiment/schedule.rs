@@ -72,7 +72,7 @@ pub fn plan(spec: &Spec, seed: u64) -> Plan {
     Plan {
         seed,
         workload: Workload {
-            bucket: format!("lab-{}", spec.name),
+            bucket: workload.bucket.clone().unwrap_or_else(|| format!("lab-{}", spec.name)),
             keys: workload.keys,
             key_prefix: "key-".to_owned(),
             distribution: workload.distribution,
@@ -136,7 +136,24 @@ fn fault_at(text: &str, place: (u64, u64)) -> Vec<String> {
 /// N, R and W of the requests. Missing settings have the defaults of a KVCluster.
 pub fn quorums(spec: &Spec) -> Quorums {
     let [n, r, w] = own_quorums(spec);
+    let of_bucket = |name| number(bucket(spec)?, name);
+    let (r, w) = (of_bucket("readQuorum").unwrap_or(r), of_bucket("writeQuorum").unwrap_or(w));
     Quorums { n, r: spec.request.r.unwrap_or(r), w: spec.request.w.unwrap_or(w) }
+}
+
+/// The settings that the cluster declares for the bucket of the load.
+fn bucket(spec: &Spec) -> Option<&Map<String, Value>> {
+    let name = spec.workload.bucket.as_deref()?;
+    let mut buckets = spec.cluster.get("buckets")?.as_array()?.iter().filter_map(Value::as_object);
+    buckets.find(|bucket| bucket.get("name").and_then(Value::as_str) == Some(name))
+}
+
+/// Whether acknowledged writes may be lost by design, so that an experiment only shows how many are. That
+/// is so if nobody votes for leaders, or if the last write wins.
+pub fn may_lose_writes(spec: &Spec) -> bool {
+    let conflicts = bucket(spec).and_then(|bucket| bucket.get("conflicts")?.as_str());
+    let has_values = !spec.workload.mix.has_maps() || spec.workload.writes == Writes::Union;
+    is_unsafe(spec) || (conflicts == Some("LastWriteWins") && has_values)
 }
 
 /// N, R and W of the cluster, whatever the requests ask for.
@@ -155,7 +172,7 @@ fn has_leader(spec: &Spec) -> bool {
 }
 
 /// Whether nobody votes for leaders in the cluster, so that it promises nothing.
-pub fn is_unsafe(spec: &Spec) -> bool {
+fn is_unsafe(spec: &Spec) -> bool {
     spec.cluster.get("unsafeLeadership").and_then(Value::as_bool) == Some(true)
 }
 
@@ -223,6 +240,10 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refused> {
         let why =
             "blind writes make siblings, which a cluster with a leader does not have; use `context` or `overwrite`";
         return Err(Refused::at(at, format!("{at}: {why}")));
+    }
+    if let (Some(name), None, false) = (&spec.workload.bucket, bucket(spec), spec.cluster.contains_key("endpoints")) {
+        let at = "workload.bucket";
+        return Err(Refused::at(at, format!("{at}: `cluster.buckets` does not declare `{name}`")));
     }
     let quorums = quorums(spec);
     for (name, count) in [("r", quorums.r), ("w", quorums.w)] {
@@ -296,6 +317,7 @@ fn check_live(spec: &Spec, live: &LiveSpec) -> Result<(), String> {
         ));
     }
     match spec.workload.mix.share(Action::Delete) {
+        _ if spec.workload.mix.has_maps() => Err("it watches plain values, but the mix has maps".to_owned()),
         0 => Ok(()),
         _ => Err("the mix has deletes, which leave no value that shows what a replica holds".to_owned()),
     }

@@ -63,12 +63,14 @@ pub struct Spec {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct WorkloadSpec {
+    /// A bucket that the cluster declares, for its settings. By default each run has a bucket of its own.
+    pub bucket: Option<String>,
     /// Number of keys.
     pub keys: u64,
     /// How often each key is used.
     #[serde(deserialize_with = "word")]
     pub distribution: Distribution,
-    /// The shares of get, put, delete and rmw (read-modify-write).
+    /// The shares of get, put, delete and rmw (read-modify-write), or of get, count, add and remove.
     #[serde(deserialize_with = "word")]
     pub mix: Mix,
     /// Which existing values a put replaces.
@@ -239,6 +241,9 @@ pub struct RowSpec {
     pub ask: String,
     /// The measurement that answers it.
     pub show: String,
+    /// Whether the answers are also drawn as bars, above the table.
+    #[serde(default, deserialize_with = "or_default")]
+    pub draw: bool,
 }
 
 /// An axis of a slice.
@@ -296,6 +301,7 @@ pub enum Keep {
 impl Default for WorkloadSpec {
     fn default() -> Self {
         Self {
+            bucket: None,
             keys: 100,
             distribution: Distribution::Uniform,
             mix: Mix::gets_and_puts(1, 1),

@@ -22,6 +22,7 @@ pub(super) fn all(run: &Run<'_>) -> Vec<Figure> {
         distribution::percentiles(run),
         distribution::cumulative(run),
         staleness::over_time(run),
+        staleness::twice(run),
         staleness::ages(run),
         staleness::versions(run),
         staleness::gamma(run),

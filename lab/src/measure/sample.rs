@@ -92,7 +92,7 @@ impl Samples {
             leaders::note(&mut self.terms, term, record.recv_ns);
         }
         let is_read = matches!(record.op, Op::Get | Op::RmwGet);
-        if is_read && sample.is_ok() {
+        if is_read && sample.is_ok() && record.entries.is_none() {
             let count = u16::try_from(record.returned.len()).unwrap_or(u16::MAX);
             self.brought.push((record.recv_ns, count));
         }
@@ -114,6 +114,9 @@ impl Samples {
             Op::Put => Action::Put,
             Op::Delete => Action::Delete,
             Op::RmwGet | Op::RmwPut => Action::Rmw,
+            Op::Count => Action::Count,
+            Op::Add => Action::Add,
+            Op::Remove => Action::Remove,
         };
         let error = record.error.as_deref().unwrap_or_default();
         Sample {

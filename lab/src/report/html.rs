@@ -131,17 +131,7 @@ fn push_first_page(page: &mut String, report: &Report, limits: &Limits) {
         words(&report.question),
         list(&report.answers)
     );
-    for SideBySide { table, leaders } in &report.side_by_side {
-        let _ = write!(
-            page,
-            "<section>\n<h2>{}</h2>\n<p class=\"says\">{}</p>\n{}",
-            words(&table.title),
-            words(&table.says),
-            Rows { caption: "", head: &table.head, rows: &table.rows, most: limits.rows }.html()
-        );
-        leaders.iter().for_each(|figure| push_figure(page, figure, limits));
-        *page += "</section>\n";
-    }
+    report.side_by_side.iter().for_each(|compared| push_side_by_side(page, compared, limits));
     if !report.expectations.is_empty() {
         *page += "<section id=\"expectations\">\n<h2>Expected and measured</h2>\n";
         *page += &expectations(&report.expectations, limits.rows);
@@ -165,6 +155,30 @@ fn push_first_page(page: &mut String, report: &Report, limits: &Limits) {
             list(&report.caveats)
         );
     }
+}
+
+fn push_side_by_side(page: &mut String, SideBySide { table, bars, leaders }: &SideBySide, limits: &Limits) {
+    let _ = writeln!(page, "<section>\n<h2>{}</h2>", words(&table.title));
+    let mut rows = table.rows.as_slice();
+    if let Some(bars) = bars {
+        // The bars are low, so that they and the words below them fit on the first screen.
+        let _ = writeln!(
+            page,
+            "<div class=\"scroll compared\">{}",
+            svg::drawn(bars, Detail { bars_height: 170.0, ..limits.detail })
+        );
+        // A first row without a question says what each column stands for. It belongs under its bars.
+        if let Some((about, others)) = rows.split_first().filter(|(row, _)| row.first().is_some_and(String::is_empty)) {
+            let columns: String = about.iter().skip(1).map(|text| format!("<p>{}</p>", words(text))).collect();
+            let _ = writeln!(page, "<div class=\"about\">{columns}</div>");
+            rows = others;
+        }
+        *page += "</div>\n";
+    }
+    let _ = writeln!(page, "<p class=\"says\">{}</p>", words(&table.says));
+    *page += &Rows { caption: "", head: &table.head, rows, most: limits.rows }.html();
+    leaders.iter().for_each(|figure| push_figure(page, figure, limits));
+    *page += "</section>\n";
 }
 
 fn expectations(expectations: &[Expectation], most: usize) -> String {

@@ -42,6 +42,9 @@ pub struct Report {
 pub struct SideBySide {
     /// Has a column for each cluster.
     pub table: Table,
+    /// Its most important rows as bars, if the experiment asks for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bars: Option<Figure>,
     /// Who led, if any cluster has a leader.
     pub leaders: Option<Figure>,
 }

@@ -40,15 +40,17 @@ pub(super) struct Detail {
     pub(super) column: f64,
     /// The most dots, cells, spans or operations that are drawn.
     pub(super) parts_max: usize,
+    /// The height in pixels of a plot with bars.
+    pub(super) bars_height: f64,
 }
 
 impl Detail {
     /// As much detail as a reader can see.
-    pub(super) const FULL: Self = Self { column: 1.0, parts_max: 4_000 };
+    pub(super) const FULL: Self = Self { column: 1.0, parts_max: 4_000, bars_height: 280.0 };
 
     /// Half the detail.
     pub(super) fn coarser(self) -> Self {
-        Self { column: self.column * 2.0, parts_max: self.parts_max / 2 }
+        Self { column: self.column * 2.0, parts_max: self.parts_max / 2, ..self }
     }
 }
 

@@ -11,7 +11,7 @@ use foldhash::{HashSet, HashSetExt};
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
-use super::{END, FILE, Header, Line, Lines, Op, Record, Status, VERSION};
+use super::{Change, END, FILE, Header, Line, Lines, Op, Record, Status, VERSION};
 use crate::import;
 
 /// The name of a history that somebody has compressed.
@@ -268,6 +268,12 @@ fn record(line: &[u8]) -> Result<Record, String> {
         }
         _ if record.sent_ns.is_some_and(|sent| record.recv_ns < sent) => {
             Err("it was answered before it was sent: recv_ns is below sent_ns".to_owned())
+        }
+        _ if record.change.is_some() != matches!(record.op, Op::Count | Op::Add | Op::Remove) => {
+            Err("a count, add or remove must have a change, and no other operation may".to_owned())
+        }
+        _ if record.op == Op::Count && record.change.as_ref().and_then(Change::digit).is_none() => {
+            Err("the amount of a count must be a power of 4, from 1 to 4^25".to_owned())
         }
         _ => Ok(record),
     }

@@ -141,6 +141,11 @@ fn answer_of(record: &Record) -> Answer {
 
 impl Run {
     fn add(&mut self, line: u64, record: &Record) {
+        if record.change.is_some() || record.entries.is_some() {
+            // Maps have judges of their own, which read the records themselves.
+            self.left_out += u64::from(record.status == Status::Fail);
+            return;
+        }
         let is_write = matches!(record.op, Op::Put | Op::Delete | Op::RmwPut);
         let is_nothing = record.status == Status::Fail || (!is_write && record.status != Status::Ok);
         if let (true, Some(id)) = (is_write, &record.value_id) {

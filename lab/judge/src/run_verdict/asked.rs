@@ -62,7 +62,8 @@ impl Asked {
             &mut verdict.stale_by_causes.examples,
         ];
         let of_leaders = verdict.leaders.as_mut().map(|leaders| &mut leaders.examples);
-        for example in told.into_iter().chain(of_leaders).flatten().chain(&mut verdict.distance.worst) {
+        let of_maps = verdict.maps.as_mut().map(|maps| &mut maps.examples);
+        for example in told.into_iter().chain(of_leaders).chain(of_maps).flatten().chain(&mut verdict.distance.worst) {
             example.operations.iter_mut().for_each(|shown| self.tell(shown));
         }
     }

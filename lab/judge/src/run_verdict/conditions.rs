@@ -36,6 +36,9 @@ impl Conditions {
         let (quorum, asked) = if is_read { (&mut self.r, record.r) } else { (&mut self.w, record.w) };
         *quorum = quorum.iter().copied().chain(asked).min();
         quorums.note(line, !is_read, asked, is_sloppy);
+        if record.op == Op::Remove {
+            quorums.note_remove(record.r);
+        }
         if record.ctx_in.as_ref().is_some_and(|context| context.intent == Intent::OverwriteAll) {
             quorums.note_overwrite(record.r);
         }

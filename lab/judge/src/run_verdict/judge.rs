@@ -13,15 +13,17 @@ use super::asked::Asked;
 use super::company::history_of;
 use super::findings::{self, Findings};
 use super::leaders::{self, Leaders};
+use super::maps::{self, MapVerdict, OfMaps};
 use super::measures::{Distance, Example, StaleReads, Values};
 use super::register::{as_register, is_register};
 use super::witnesses::Witnesses;
 use super::{Conditions, Judged, Promises, Property, Quorums};
 use crate::Verdict;
-use crate::history::{ReadError, Record};
+use crate::history::{ReadError, Record, final_read};
 use crate::import::{self, RunHistory};
 use crate::judges::account::{Account, Did, Key, Names, Seen, Value};
 use crate::judges::linearizable::{self, Choice, Model, Report};
+use crate::judges::maps::Maps;
 use crate::judges::promise::{Always, Promise};
 use crate::judges::sessions::{self, Guarantee, Sessions};
 use crate::judges::siblings;
@@ -70,6 +72,9 @@ pub struct RunVerdict {
     /// The verdict on the leaders. `None` if the history has no terms and no samples.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leaders: Option<Leaders>,
+    /// What was found about maps. If the keys are maps, the fields about values are empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maps: Option<MapVerdict>,
 }
 
 /// What was not judged.
@@ -140,7 +145,7 @@ fn read_and_judge(
     let path = history_of(directory);
     let mut conditions = Conditions::default();
     let (mut doubtful, mut known) = (HashSet::new(), judges::leaders::Leaders::default());
-    let (mut asked, mut quorums) = (Asked::default(), Quorums::default());
+    let (mut asked, mut quorums, mut maps) = (Asked::default(), Quorums::default(), Maps::default());
     let mut history = import::read_run(&path, |line, record| {
         conditions.add(line, record, &mut quorums);
         if record.attempts > 1 {
@@ -151,6 +156,7 @@ fn read_and_judge(
             quorums.note_leader();
         }
         asked.note(line, record);
+        maps.add(line, record);
         look(line, record);
     })?;
     if is_beside_deletes {
@@ -161,7 +167,19 @@ fn read_and_judge(
     let leaders = leaders::told(&history.imported.account, &known, has_samples);
     let promises = quorums.promises(conditions.n, conditions.read_mode != "eventual");
     let terms = Terms { conditions, promises, expected };
+    let header = &history.header;
+    let gaps = maps::gaps(header, history.is_unfinished);
+    let of_maps = match header.has_maps() {
+        true => Some(maps::judge(&maps, header, gaps, final_read(&path)?.as_ref(), &terms, budget)),
+        false => None,
+    };
     let (mut verdict, mut findings) = judged(history, terms, &doubtful, leaders, budget, choice);
+    if let Some(OfMaps { verdict: maps, properties, operations, keys }) = of_maps {
+        let worst = properties.iter().map(Judged::verdict).max().unwrap_or_default();
+        // The harm that an old leader does is judged by values, of which this run has none.
+        verdict =
+            RunVerdict { verdict: worst, properties, operations, keys, maps: Some(maps), leaders: None, ..verdict };
+    }
     asked.tell_all(&mut verdict);
     let around = findings.nearby.iter_mut().flat_map(|nearby| &mut nearby.operations);
     around.for_each(|near| asked.tell(&mut near.shown));
@@ -169,20 +187,26 @@ fn read_and_judge(
 }
 
 /// What a run promised, and what somebody expects of it.
-struct Terms<'a> {
+pub(super) struct Terms<'a> {
     conditions: Conditions,
-    promises: Promises,
-    expected: Option<&'a [Property]>,
+    pub(super) promises: Promises,
+    pub(super) expected: Option<&'a [Property]>,
 }
 
 impl Terms<'_> {
     /// What counts as broken.
-    fn promise(&self) -> &dyn Promise {
+    pub(super) fn promise(&self) -> &dyn Promise {
         if self.expected.is_some() { &Always } else { &self.promises }
     }
 
     /// The verdict on `property`. `violations` are all violations, and those of a promise.
-    fn judged(&self, property: Property, opportunities: u64, violations: [u64; 2], unknown_keys: u64) -> Judged {
+    pub(super) fn judged(
+        &self,
+        property: Property,
+        opportunities: u64,
+        violations: [u64; 2],
+        unknown_keys: u64,
+    ) -> Judged {
         let is_expected = match self.expected {
             Some(expected) => Some(property == Property::Written || expected.contains(&property)),
             None => self.promises.of(property),
@@ -232,6 +256,7 @@ fn judged(
     let mut properties =
         properties(&terms, &staleness, (&values, keys_with_strangers), &sessions, &linearizability, &left_out);
     properties.extend(one_leader(&terms, leaders.as_ref(), &left_out));
+    properties.extend(of_maps_alone(&terms));
     if operations == 0 {
         // Nothing was done, so no promise was kept.
         let untold = |judged: &Judged| Judged { is_expected: judged.is_expected, ..Judged::untold(judged.property) };
@@ -257,6 +282,7 @@ fn judged(
         siblings_leniently,
         distance,
         leaders,
+        maps: None,
     };
     let nearby = findings::nearby(&verdict, &judged);
     (verdict, Findings { header, real_time: staleness.real_time, false_siblings, nearby })
@@ -353,8 +379,8 @@ fn properties(
                 .map(|count| count as u64);
                 (valid + invalid + unknown, [invalid; 2], unknown + left.keys_of_others)
             }
-            // Only some runs have it.
-            Property::OneLeader => return None,
+            // Only some runs have them.
+            Property::OneLeader | Property::Revived | Property::Once => return None,
         })
     };
     let judged = |property| {
@@ -371,6 +397,13 @@ fn shows_strangers(key: &Key) -> bool {
         Did::Read(Seen::Many(values)) => values.iter().any(is_strange),
         _ => false,
     })
+}
+
+/// The expected properties that only maps have. They are unknown of values.
+fn of_maps_alone(terms: &Terms<'_>) -> Vec<Judged> {
+    let expected = [Property::Revived, Property::Once].into_iter();
+    let expected = expected.filter(|property| terms.expected.is_some_and(|expected| expected.contains(property)));
+    expected.map(|property| Judged { is_expected: Some(true), ..Judged::untold(property) }).collect()
 }
 
 /// The verdict on leaders. `None` if nothing is known about leaders and nobody expects a verdict.

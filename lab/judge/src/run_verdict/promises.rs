@@ -33,6 +33,8 @@ pub struct Quorums {
     overwrites: Option<u32>,
     /// Whether the history does not tell this of some of them.
     has_untold_overwrites: bool,
+    /// Whether those writes are removes of maps. Their answers say if their read was sloppy.
+    has_removes: bool,
     /// Whether a leader gave an answer.
     has_leader: bool,
 }
@@ -62,6 +64,12 @@ impl Quorums {
     pub fn note_overwrite(&mut self, read_from: Option<u32>) {
         self.has_untold_overwrites |= read_from.is_none();
         self.overwrites = self.overwrites.into_iter().chain(read_from).min();
+    }
+
+    /// The same for a remove, which takes what its coordinator reads.
+    pub fn note_remove(&mut self, read_from: Option<u32>) {
+        self.has_removes = true;
+        self.note_overwrite(read_from);
     }
 
     /// Notes that a leader gave an answer.
@@ -94,7 +102,7 @@ impl Quorums {
             _ => true,
         };
         // A sloppy overwrite may miss writes, and its answer does not say so if it wrote to owners.
-        let finds_everything = overwrites_overlap && !self.has_sloppy;
+        let finds_everything = overwrites_overlap && (self.has_removes || !self.has_sloppy);
         let has_majorities = writes.keys().next().is_none_or(|least| *least >= majority);
         Promises { quorums: self, is_monotonic, read_min, overlap, least, finds_everything, has_majorities }
     }
@@ -133,7 +141,8 @@ impl Promises {
     /// Whether `property` is promised; `None` if the history does not tell.
     pub fn of(&self, property: Property) -> Option<bool> {
         match property {
-            Property::Written => Some(true),
+            Property::Written | Property::Once => Some(true),
+            Property::Revived => self.overlap.map(|overlap| overlap && self.finds_everything),
             // A store that names terms promises what they are for.
             Property::OneLeader => Some(self.has_majorities),
             Property::Fresh | Property::ReadYourWrites => self.overlap,
@@ -145,6 +154,11 @@ impl Promises {
                 Some(self.quorums.has_leader && self.has_majorities && self.is_monotonic && self.has_reads_by_owners())
             }
         }
+    }
+
+    /// Whether a leader gave an answer.
+    pub(super) fn has_leader(&self) -> bool {
+        self.quorums.has_leader
     }
 
     fn has_reads_by_owners(&self) -> bool {

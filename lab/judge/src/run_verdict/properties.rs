@@ -32,11 +32,15 @@ pub enum Property {
     /// In a store with leaders, a term has at most one leader, and an older leader does no harm.
     #[serde(alias = "one-leader")]
     OneLeader,
+    /// What a remove must have seen of a map does not return.
+    Revived,
+    /// In the end, no increment of a map's counter counts twice.
+    Once,
 }
 
 impl Property {
     /// All properties, in the order in which reports show them.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Written,
         Self::Fresh,
         Self::ReadYourWrites,
@@ -46,6 +50,8 @@ impl Property {
         Self::WritesFollowReads,
         Self::Linearizable,
         Self::OneLeader,
+        Self::Revived,
+        Self::Once,
     ];
 
     /// The name in reports and options.
@@ -60,6 +66,8 @@ impl Property {
             Self::WritesFollowReads => "writes-follow-reads",
             Self::Linearizable => "linearizable",
             Self::OneLeader => "one-leader",
+            Self::Revived => "revived",
+            Self::Once => "once",
         }
     }
 
@@ -78,6 +86,8 @@ impl Property {
             Self::OneLeader => {
                 "of a store with leaders: a term has one, and an older leader harms nobody; unknown of a history without terms"
             }
+            Self::Revived => "what a remove must have seen of a map does not return",
+            Self::Once => "the final read of a map counts no increment twice",
         }
     }
 }

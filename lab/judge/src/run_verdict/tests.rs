@@ -3,6 +3,7 @@
 
 mod company;
 mod leaders;
+mod maps;
 
 use std::fs;
 use std::path::Path;

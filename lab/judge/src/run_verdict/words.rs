@@ -3,7 +3,9 @@
 
 use std::fmt::{self, Write as _};
 
-use super::{Distance, Example, Judged, Leaders, Property, RunVerdict, Spread, StaleReads, Values};
+use super::{
+    Distance, End, Example, Judged, Leaders, MapVerdict, Property, RunVerdict, Spread, StaleReads, Twice, Values,
+};
 use crate::Verdict;
 use crate::judges::linearizable::{Finding, Report, Shown};
 
@@ -17,7 +19,11 @@ impl fmt::Display for RunVerdict {
         self.left(out)?;
         writeln!(out)?;
         for judged in &self.properties {
-            writeln!(out, "{}", line(judged))?;
+            writeln!(out, "{}", line(judged, self.maps.is_some()))?;
+        }
+        if let Some(found) = &self.maps {
+            maps(out, found)?;
+            return self.witnesses(out);
         }
         writeln!(out)?;
         stale(out, "stale in real time", &self.stale_in_real_time)?;
@@ -93,6 +99,7 @@ impl RunVerdict {
         let stale = kinds.into_iter().find(|examples| !examples.is_empty()).into_iter().flatten();
         let told = self.value_examples.iter().chain(stale).chain(&self.session_examples);
         let told = told.chain(self.leaders.iter().flat_map(|told| &told.examples)).chain(&self.distance.worst);
+        let told = told.chain(self.maps.iter().flat_map(|maps| &maps.examples));
         let told = told.map(|shown| (shown.property, example(shown)));
         let findings = [&self.registers, &self.siblings].into_iter().flat_map(|report| &report.findings);
         let findings = findings.map(|found| (Property::Linearizable, finding(found)));
@@ -160,21 +167,27 @@ impl RunVerdict {
     }
 }
 
-fn line(judged: &Judged) -> String {
+fn line(judged: &Judged, has_maps: bool) -> String {
     let outcome = judged.outcome.word();
+    let is_untold = judged.outcome == Verdict::Unknown && judged.unknown_keys == 0;
+    let unknown = |why: &str| format!("{:<20} unknown   {why}", judged.property.name());
     let what = match judged.property {
+        Property::Revived | Property::Once if !has_maps => return unknown("the history has no maps"),
+        Property::Once if is_untold => return unknown("the run has no final read of counters"),
+        _ if has_maps && is_untold => return unknown("these maps have nothing to judge it by"),
+        Property::Once => "increments",
+        Property::Linearizable if has_maps => "counters",
         Property::Linearizable => "keys",
         Property::MonotonicWrites | Property::WritesFollowReads => "chances",
-        Property::OneLeader if judged.outcome == Verdict::Unknown && judged.unknown_keys == 0 => {
-            return format!("{:<20} unknown   the history has no terms", judged.property.name());
-        }
+        Property::OneLeader if is_untold => return unknown("the history has no terms"),
         Property::OneLeader => "answers",
         _ => "reads",
     };
     let mut text =
         format!("{:<20} {outcome:<9} {} of {} {what}", judged.property.name(), judged.violations, judged.opportunities);
     if judged.unknown_keys > 0 {
-        let _ = write!(text, ", {} keys not judged", judged.unknown_keys);
+        let what = if what == "counters" { what } else { "keys" };
+        let _ = write!(text, ", {} {what} not judged", judged.unknown_keys);
     }
     if judged.excused > 0 {
         let _ = write!(text, "; {} more where an answer promised nothing", judged.excused);
@@ -245,6 +258,24 @@ fn distance(out: &mut fmt::Formatter<'_>, distance: &Distance) -> fmt::Result {
         distance.keys,
         spread(delta, ms),
     )
+}
+
+fn maps(out: &mut fmt::Formatter<'_>, found: &MapVerdict) -> fmt::Result {
+    writeln!(out)?;
+    if let Some(Twice { retried, increments, reads, for_ns, .. }) = &found.twice {
+        writeln!(
+            out,
+            "counted twice: {increments} of {retried} retried increments, by {reads} of {} reads",
+            found.reads
+        )?;
+        for_ns.iter().try_for_each(|time| writeln!(out, "  for how long: {}", spread(*time, ms)))?;
+    }
+    match found.end {
+        Some(End { lost, back, twice }) => {
+            writeln!(out, "final read: {lost} changes lost, {back} back after a remove, {twice} counted twice")
+        }
+        None => writeln!(out, "final read: none"),
+    }
 }
 
 fn leaders(out: &mut fmt::Formatter<'_>, told: &Leaders) -> fmt::Result {

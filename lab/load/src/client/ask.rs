@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use driftkv_client::{GetOptions, PutOptions, Session};
+use driftkv_client::{GetOptions, MapUpdate, PutOptions, Session};
 use driftkv_judge::history::Op;
 use driftkv_proto::error::KvError;
 
@@ -51,13 +51,13 @@ impl Run {
         let patience = if request.retry.is_zero() { request.timeout } else { Duration::ZERO };
         let (link, session) = match connected(self.link(planned, earlier as usize), patience).await {
             Ok(both) => both,
-            Err(error) => return Attempt { sent: None, result: Err(Failed::not_connected(&error)) },
+            Err(error) => return Attempt { sent: None, result: Err(Failed::without_stream(&error)) },
         };
         let sent = Instant::now();
         let result = call.send(&session, is_in_doubt).await;
         let result = result.map_err(|error| {
             link.look_after(&session);
-            Failed::from_error(&error, matches!(call, Call::Write { .. }))
+            Failed::from_error(&error, matches!(call, Call::Write { .. } | Call::Update { .. }))
         });
         Attempt { sent: Some(sent), result }
     }
@@ -84,6 +84,17 @@ pub(super) enum Call<'a> {
         value: Option<Bytes>,
         options: PutOptions,
     },
+    GetMap {
+        bucket: &'a str,
+        key: &'a Bytes,
+        options: GetOptions,
+    },
+    Update {
+        bucket: &'a str,
+        key: &'a Bytes,
+        update: MapUpdate,
+        options: PutOptions,
+    },
 }
 
 impl Call<'_> {
@@ -100,6 +111,13 @@ impl Call<'_> {
                     None => session.delete(bucket, (*key).clone(), options).await,
                 }
                 .map(Answer::from)
+            }
+            Call::GetMap { bucket, key, options } => {
+                session.get_map(bucket, (*key).clone(), options.clone()).await.map(Answer::from)
+            }
+            Call::Update { bucket, key, update, options } => {
+                let options = PutOptions { is_retry, ..options.clone() };
+                session.update_map(bucket, (*key).clone(), update.clone(), options).await.map(Answer::from)
             }
         }
     }

@@ -7,6 +7,7 @@ use driftkv_proto::error::KvError;
 use driftkv_proto::v1::ErrorCode;
 use tonic::Code;
 
+use super::link::is_shut_out;
 use driftkv_judge::history::{Replicas, Status};
 
 const MESSAGE_CHARS_MAX: usize = 300;
@@ -35,9 +36,13 @@ pub(super) struct Failed {
 pub(super) const NOT_SENT: Failed = Failed::unsent("not_sent");
 
 impl Failed {
-    /// The failure of an operation that found no connection.
-    pub(super) fn not_connected(why: &KvError) -> Self {
-        Self { message: words(why), is_retriable: true, ..Self::unsent("not_connected") }
+    /// The failure of an operation that found no stream, because there is no connection or because the
+    /// node refuses the credentials.
+    pub(super) fn without_stream(why: &KvError) -> Self {
+        match is_shut_out(why) {
+            true => Self::from_error(why, false),
+            false => Self { message: words(why), is_retriable: true, ..Self::unsent("not_connected") },
+        }
     }
 
     const fn unsent(name: &'static str) -> Self {

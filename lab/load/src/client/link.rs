@@ -1,11 +1,12 @@
 //! Keeps one stream to one node open for all workers, and reconnects with back-off when it ends.
 //! Not here: the operations that were under way when the stream ended (`ask`).
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driftkv_client::{Connector, Session};
 use driftkv_proto::error::KvError;
+use driftkv_proto::v1::ErrorCode;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -18,9 +19,12 @@ const BACK_OFF_MAX: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub struct Link {
     shared: Arc<Shared>,
-    current: watch::Receiver<Option<Session>>,
+    current: watch::Receiver<Current>,
     keeper: JoinHandle<()>,
 }
+
+/// The stream, or why the last attempt to connect failed. `None` while the first attempt goes on.
+type Current = Option<Result<Session, KvError>>;
 
 #[derive(Debug)]
 struct Shared {
@@ -28,15 +32,12 @@ struct Shared {
     endpoint: String,
     in_flight: usize,
     lost: Notify,
-    /// Why the last attempt to connect failed.
-    failure: Mutex<Option<KvError>>,
 }
 
 impl Link {
     /// Starts to connect to `endpoint` in the background.
     pub fn open(connector: Connector, endpoint: String, in_flight: usize) -> Self {
-        let shared =
-            Arc::new(Shared { connector, endpoint, in_flight, lost: Notify::new(), failure: Mutex::default() });
+        let shared = Arc::new(Shared { connector, endpoint, in_flight, lost: Notify::new() });
         let (sender, current) = watch::channel(None);
         let keeper = tokio::spawn(keep(Arc::clone(&shared), sender));
         Self { shared, current, keeper }
@@ -44,18 +45,23 @@ impl Link {
 
     /// Returns the stream, and waits for it if there is none yet.
     ///
-    /// Errors: there is no connection by `deadline`. Nothing was sent.
+    /// Errors: there is no connection by `deadline`, or the node refuses the credentials. Nothing was
+    /// sent.
     pub async fn session(&self, deadline: Instant) -> Result<Session, KvError> {
-        if let Some(session) = &*self.current.borrow() {
+        if let Some(Ok(session)) = &*self.current.borrow() {
             return Ok(session.clone());
         }
         let mut current = self.current.clone();
-        let found = timeout_at(deadline, current.wait_for(Option::is_some)).await;
-        let found = found.ok().and_then(Result::ok).and_then(|session| session.clone());
-        found.ok_or_else(|| {
-            let failure = self.shared.failure.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            failure.unwrap_or_else(|| KvError::no_answer(Code::Unavailable, "no connection in time", false))
-        })
+        // A refusal counts only when it is new. Otherwise a closed loop would fail as fast as it can.
+        current.mark_unchanged();
+        let is_decided =
+            |current: &Current| current.as_ref().is_some_and(|opened| opened.as_ref().err().is_none_or(is_shut_out));
+        let mut is_over = matches!(&*current.borrow(), Some(Ok(_)));
+        while !is_over && matches!(timeout_at(deadline, current.changed()).await, Ok(Ok(()))) {
+            is_over = is_decided(&current.borrow());
+        }
+        let found = current.borrow().clone();
+        found.unwrap_or_else(|| Err(KvError::no_answer(Code::Unavailable, "no connection in time", false)))
     }
 
     /// Reports that an operation failed on `session`. If the stream has ended, the link reconnects.
@@ -72,7 +78,12 @@ impl Drop for Link {
     }
 }
 
-async fn keep(link: Arc<Shared>, current: watch::Sender<Option<Session>>) {
+/// Whether a node has answered that it does not accept the credentials. Waiting does not change that.
+pub(super) fn is_shut_out(error: &KvError) -> bool {
+    matches!(error.code, ErrorCode::Unauthenticated | ErrorCode::PermissionDenied)
+}
+
+async fn keep(link: Arc<Shared>, current: watch::Sender<Current>) {
     let mut back_off = BACK_OFF_FIRST;
     loop {
         let opened = link.connector.session(&link.endpoint, link.in_flight).await;
@@ -80,13 +91,13 @@ async fn keep(link: Arc<Shared>, current: watch::Sender<Option<Session>>) {
         match opened.map(|session| session.with_ttl(Duration::ZERO)) {
             Ok(session) => {
                 back_off = BACK_OFF_FIRST;
-                current.send_replace(Some(session.clone()));
+                current.send_replace(Some(Ok(session.clone())));
                 while !session.is_closed() {
                     link.lost.notified().await;
                 }
                 current.send_replace(None);
             }
-            Err(error) => *link.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error),
+            Err(error) => drop(current.send_replace(Some(Err(error)))),
         }
         // This pause also follows a stream that was open, because a node may accept and end streams
         // again and again.

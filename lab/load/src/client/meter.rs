@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The counts and latencies of a run, or of a part of it.
 #[derive(Clone, Debug)]
 pub struct Stats {
-    ops: [OpStats; 4],
+    ops: [OpStats; Action::ALL.len()],
     errors: BTreeMap<&'static str, Errors>,
     retried: BTreeMap<&'static str, Errors>,
     lag: Latency,
@@ -84,7 +84,7 @@ impl Stats {
         let op =
             || OpStats { response: Latency::new(longest), service: Latency::new(longest), ok: 0, fail: 0, info: 0 };
         Self {
-            ops: [op(), op(), op(), op()],
+            ops: Action::ALL.map(|_| op()),
             errors: BTreeMap::new(),
             retried: BTreeMap::new(),
             lag: Latency::new(Duration::from_secs(1)),
@@ -97,12 +97,15 @@ impl Stats {
 
     /// The statistics of one kind of operation.
     pub fn op(&self, action: Action) -> &OpStats {
-        let [get, put, delete, rmw] = &self.ops;
+        let [get, put, delete, rmw, count, add, remove] = &self.ops;
         match action {
             Action::Get => get,
             Action::Put => put,
             Action::Delete => delete,
             Action::Rmw => rmw,
+            Action::Count => count,
+            Action::Add => add,
+            Action::Remove => remove,
         }
     }
 
@@ -203,12 +206,15 @@ impl Stats {
     }
 
     fn record(&mut self, sample: &Sample, timeout: Duration) {
-        let [get, put, delete, rmw] = &mut self.ops;
+        let [get, put, delete, rmw, count, add, remove] = &mut self.ops;
         let op = match sample.action {
             Action::Get => get,
             Action::Put => put,
             Action::Delete => delete,
             Action::Rmw => rmw,
+            Action::Count => count,
+            Action::Add => add,
+            Action::Remove => remove,
         };
         op.record(sample, timeout);
         self.reads += u64::from(sample.is_stale.is_some());

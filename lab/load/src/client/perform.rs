@@ -6,13 +6,14 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use driftkv_client::{GetOptions, PutOptions};
-use driftkv_judge::history::Op;
-use driftkv_proto::v1::{Achieved, Answerer, GetReply, Intent, PutReply, Sibling};
+use driftkv_judge::history::{Entries, Op};
+use driftkv_proto::v1::{Achieved, Answerer, GetReply, Intent, MapReply, PutReply, Sibling};
 
 use super::Run;
 use super::ask::Call;
 use super::failure::{Failed, NOT_SENT};
 use super::freshness::Before;
+use super::maps::entries;
 use super::meter::Sample;
 use super::open::Due;
 use super::sessions::Seen;
@@ -46,19 +47,43 @@ pub(super) struct Answer {
     pub(super) context: Bytes,
     pub(super) achieved: Option<Achieved>,
     pub(super) siblings: Vec<Sibling>,
+    /// What it showed of a map.
+    pub(super) entries: Option<Entries>,
     /// Who answered; `None` if the cluster has no leader.
     pub(super) by: Option<Answerer>,
 }
 
 impl From<GetReply> for Answer {
     fn from(reply: GetReply) -> Self {
-        Self { context: reply.context, achieved: reply.achieved, siblings: reply.siblings, by: reply.by }
+        Self { context: reply.context, achieved: reply.achieved, siblings: reply.siblings, entries: None, by: reply.by }
     }
 }
 
 impl From<PutReply> for Answer {
     fn from(reply: PutReply) -> Self {
-        Self { context: reply.context, achieved: reply.achieved, siblings: Vec::new(), by: reply.by }
+        Self { context: reply.context, achieved: reply.achieved, siblings: Vec::new(), entries: None, by: reply.by }
+    }
+}
+
+impl From<MapReply> for Answer {
+    fn from(reply: MapReply) -> Self {
+        let entries = Some(entries(&reply.entries));
+        Self { context: Bytes::new(), achieved: reply.achieved, siblings: Vec::new(), entries, by: reply.by }
+    }
+}
+
+/// The first request of an operation.
+impl From<Action> for Op {
+    fn from(action: Action) -> Self {
+        match action {
+            Action::Get => Op::Get,
+            Action::Put => Op::Put,
+            Action::Delete => Op::Delete,
+            Action::Rmw => Op::RmwGet,
+            Action::Count => Op::Count,
+            Action::Add => Op::Add,
+            Action::Remove => Op::Remove,
+        }
     }
 }
 
@@ -66,8 +91,10 @@ impl Run {
     /// Sends `op` and records the outcome. `due` is its place in the schedule of an open loop.
     pub(super) async fn perform(&self, op: &PlannedOp, due: Option<Due>) {
         let begun = Instant::now();
-        let key = Bytes::from(self.plan.workload.key(op.key));
+        let key = Bytes::from(self.plan.workload.key_of_run(self.options.run, op.key));
         let mut last = match op.action {
+            Action::Get if self.plan.workload.mix.has_maps() => self.on_map(op, &key).await,
+            Action::Count | Action::Add | Action::Remove => self.on_map(op, &key).await,
             Action::Get => self.read(op, Op::Get, &key).await,
             Action::Put => self.write(op, Op::Put, &key).await,
             Action::Delete => self.write(op, Op::Delete, &key).await,
@@ -93,14 +120,9 @@ impl Run {
 
     /// Records that `op` was due but never sent.
     pub(super) fn give_up(&self, op: &PlannedOp, due: Due, ended: Instant) {
-        let kind = match op.action {
-            Action::Get => Op::Get,
-            Action::Put => Op::Put,
-            Action::Delete => Op::Delete,
-            Action::Rmw => Op::RmwGet,
-        };
         let (sent, retried, basis, is_stale) = (None, None, None, None);
-        let step = Step { op: kind, sent, ended, attempts: 0, retried, basis, is_stale, result: Err(NOT_SENT) };
+        let step =
+            Step { op: op.action.into(), sent, ended, attempts: 0, retried, basis, is_stale, result: Err(NOT_SENT) };
         self.meter.record(op.id.worker, &sample(op, Some(due), None, &step), self.plan.request.timeout);
         if let Some(history) = &self.history {
             history.push_blocking(self.record(op, Some(due), &step));
@@ -114,9 +136,7 @@ impl Run {
     }
 
     async fn read(&self, op: &PlannedOp, kind: Op, key: &Bytes) -> Step {
-        let request = &self.plan.request;
-        let options = GetOptions { mode: request.read_mode.into(), r: request.r, timeout: Some(request.timeout) };
-        let call = Call::Get { bucket: &self.plan.workload.bucket, key, options };
+        let call = Call::Get { bucket: &self.plan.workload.bucket, key, options: self.get_options() };
         let before = self.freshness.as_ref().and_then(|freshness| freshness.reading(op.key));
         let mut step = self.request(op, kind, None, &call).await;
         if let Ok(answer) = &step.result {
@@ -162,7 +182,12 @@ impl Run {
         }
     }
 
-    fn put_options(&self, op: &PlannedOp, basis: &Basis) -> PutOptions {
+    pub(super) fn get_options(&self) -> GetOptions {
+        let request = &self.plan.request;
+        GetOptions { mode: request.read_mode.into(), r: request.r, timeout: Some(request.timeout) }
+    }
+
+    pub(super) fn put_options(&self, op: &PlannedOp, basis: &Basis) -> PutOptions {
         PutOptions {
             context: basis.seen.as_ref().map(|seen| seen.context.clone()).unwrap_or_default(),
             intent: basis.intent,

@@ -16,7 +16,7 @@ use driftkv_judge::history::Status;
 impl Run {
     /// The line of the history for `step` of `op`.
     pub(super) fn record(&self, op: &PlannedOp, due: Option<Due>, step: &Step) -> Record {
-        let is_write = matches!(step.op, Op::Put | Op::Delete | Op::RmwPut);
+        let is_write = !matches!(step.op, Op::Get | Op::RmwGet);
         let (answer, failed) = (step.result.as_ref().ok(), step.result.as_ref().err());
         let achieved = answer.and_then(|answer| answer.achieved);
         let replicas = achieved.map(|got| Replicas { primaries: got.primaries, fallbacks: got.fallbacks });
@@ -32,7 +32,7 @@ impl Run {
             session: op.session,
             seq: op.seq,
             op: step.op,
-            key: self.plan.workload.key(op.key),
+            key: self.plan.workload.key_of_run(self.options.run, op.key),
             value_id: is_write.then(|| op.id.to_string()),
             ctx_in: step.basis.as_ref().map(|basis| self.context_in(basis)),
             target: self.targets.get(op.target).cloned().unwrap_or_default(),
@@ -50,6 +50,10 @@ impl Run {
             age_ms: by.filter(|_| !told.strict).and_then(|by| by.age_ms),
             replicas: replicas.or(failed.and_then(|failed| failed.replicas)),
             returned: returned.map(|sibling| self.returned(sibling)).collect(),
+            change: op.change.map(Into::into),
+            entries: answer
+                .filter(|_| matches!(step.op, Op::Get | Op::Count))
+                .and_then(|answer| answer.entries.clone()),
             ctx_out: answer.map(|answer| URL_SAFE_NO_PAD.encode(&answer.context)),
             degraded: achieved.map(|got| !got.strict),
             truncated: false,

@@ -101,6 +101,25 @@ async fn a_store_that_refuses_as_overloaded_is_saturated_though_it_answers_at_on
     assert_eq!(outcome.stats.errors().get("overloaded").unwrap().count, 100);
 }
 
+/// The timeout is an hour, so the test would not end if an operation waited for it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_token_is_revoked_operations_fail_as_unauthenticated_without_waiting_for_their_timeout() {
+    let fake = Fake::start().await;
+    let mut plan = plan(Pace::Closed { until: Until::Ops(32) });
+    plan.request.timeout = Duration::from_secs(3_600);
+    let (on_start, started) = tokio::sync::oneshot::channel();
+    fake.stand_still(true);
+    let revoke = async {
+        started.await.unwrap();
+        fake.refuse(ErrorCode::Unauthenticated, "the token was revoked");
+        fake.stand_still(false);
+    };
+    let run = load(&plan, &fake, Options { on_start: Some(on_start), ..Options::default() });
+    let (outcome, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(120), run), revoke);
+    let errors = outcome.unwrap().stats.errors().clone();
+    assert_eq!(errors.get("unauthenticated").map(|errors| errors.count), Some(32), "{errors:?}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_keeps_up_is_not_called_saturated() {
     let fake = Fake::start().await;
@@ -132,7 +151,7 @@ async fn a_stop_ends_either_loop_in_order_with_what_was_measured() {
 async fn a_closed_loop_asks_exactly_what_was_planned() {
     let fake = Fake::start().await;
     let mut plan = plan(Pace::Closed { until: Until::Ops(1_000) });
-    plan.workload.mix = Mix { get: 1, put: 1, delete: 1, rmw: 1 };
+    plan.workload.mix = Mix { get: 1, put: 1, delete: 1, rmw: 1, ..Mix::default() };
     let outcome = load(&plan, &fake, Options::default()).await;
     assert_eq!((outcome.stats.ok(), outcome.stats.ended()), (1_000, 1_000));
     let rmws = outcome.stats.op(crate::plan::Action::Rmw).ok;
@@ -163,7 +182,7 @@ async fn a_run_with_a_directory_keeps_every_request_every_second_and_its_plan() 
     let (fake, home) = (Fake::start().await, tempfile::TempDir::new().unwrap());
     let dir = RunDir::create(&home.path().join("runs/1")).unwrap();
     let mut plan = open(200.0, 2, 50);
-    plan.workload.mix = Mix { get: 1, put: 1, delete: 1, rmw: 1 };
+    plan.workload.mix = Mix { get: 1, put: 1, delete: 1, rmw: 1, ..Mix::default() };
     let outcome = load(&plan, &fake, Options { out: Some(dir.clone()), run: 9, ..Options::default() }).await;
     assert_eq!(outcome.stats.ok(), 400, "{:?}", outcome.stats.errors());
 
@@ -215,7 +234,7 @@ async fn the_stale_share_that_is_told_meanwhile_is_the_one_that_is_judged_afterw
     let (fake, home) = (Fake::start_stale().await, tempfile::TempDir::new().unwrap());
     let dir = RunDir::create(&home.path().join("run")).unwrap();
     let mut plan = plan(Pace::Closed { until: Until::Ops(8_000) });
-    plan.workload.mix = Mix { get: 5, put: 4, delete: 0, rmw: 1 };
+    plan.workload.mix = Mix { get: 5, put: 4, delete: 0, rmw: 1, ..Mix::default() };
     plan.workload.writes = Writes::Overwrite;
     let told = Arc::new(Mutex::new((0, 0)));
     let sum = Arc::clone(&told);

@@ -2,6 +2,7 @@
 //! asked the same.
 //! If time decides how many operations a run has, the first thousand of each worker stand for all.
 
+use driftkv_judge::history;
 use serde_json::json;
 
 use super::value::{FNV_START, fnv};
@@ -21,11 +22,14 @@ pub fn lines(plan: &Plan, targets: usize) -> impl Iterator<Item = String> {
     };
     let line = move |(intended_ns, op): (Option<u64>, PlannedOp)| {
         let writes = matches!(op.action, Action::Put | Action::Rmw);
-        json!({
+        let mut line = json!({
             "seq": op.seq, "intended_ns": intended_ns, "worker": op.id.worker, "session": op.session, "op": op.action.name(),
             "key": workload.key(op.key), "value_id": writes.then(|| op.id.to_string()), "target": op.target,
-        })
-        .to_string()
+        });
+        if let (Some(change), Some(fields)) = (op.change, line.as_object_mut()) {
+            fields.insert("change".to_owned(), json!(history::Change::from(change)));
+        }
+        line.to_string()
     };
     std::iter::once(json!(plan).to_string()).chain(times.zip(in_order(plan, targets)).map(line))
 }

@@ -2,6 +2,7 @@
 
 use super::keys::Chooser;
 use super::mix::{Action, Mix};
+use super::names::{Change, Names};
 use super::random::Random;
 use super::{Routing, ValueId, Workload};
 
@@ -20,6 +21,8 @@ pub struct PlannedOp {
     pub action: Action,
     /// The index of its key.
     pub key: u64,
+    /// What a `count`, `add` or `remove` changes.
+    pub change: Option<Change>,
 }
 
 /// The endless sequence of a worker's operations.
@@ -34,6 +37,7 @@ pub struct Stream {
     routing: Routing,
     random: Random,
     keys: Chooser,
+    names: Names,
     counter: u64,
 }
 
@@ -49,6 +53,7 @@ impl Stream {
             routing: workload.routing,
             random: Random::new(seed, u64::from(worker)),
             keys: Chooser::new(workload.distribution, workload.keys, worker, workload.workers),
+            names: Names::default(),
             counter: 0,
         }
     }
@@ -56,12 +61,13 @@ impl Stream {
     /// The next operation.
     pub fn next_op(&mut self) -> PlannedOp {
         let action = self.mix.draw(&mut self.random);
-        let key = self.keys.next(&mut self.random, action == Action::Put);
+        let key = self.keys.next(&mut self.random, matches!(action, Action::Put | Action::Count | Action::Add));
         let key = if self.own_keys { self.keys.own(key) } else { key };
         let id = ValueId { worker: self.worker, counter: self.counter };
         let seq = id.seq(self.workers);
         self.counter += 1;
-        PlannedOp { seq, id, session: self.session(), target: self.target(), action, key }
+        let change = self.names.next(action, key, id, self.workers);
+        PlannedOp { seq, id, session: self.session(), target: self.target(), action, key, change }
     }
 
     fn session(&mut self) -> u32 {

@@ -233,7 +233,10 @@ fn a_plan_that_cannot_be_run_is_refused_with_the_field() {
     };
     assert_eq!(wrong(|plan| plan.workload.keys = 0), "keys");
     assert_eq!(wrong(|plan| plan.workload.workers = 0), "workers");
-    assert_eq!(wrong(|plan| plan.workload.mix = super::Mix { get: 0, put: 0, delete: 0, rmw: 0 }), "mix");
+    assert_eq!(
+        wrong(|plan| plan.workload.mix = super::Mix { get: 0, put: 0, delete: 0, rmw: 0, ..super::Mix::default() }),
+        "mix"
+    );
     assert_eq!(
         wrong(|plan| plan.workload.distribution = Distribution::Zipf { theta: -1.0, scrambled: false }),
         "distribution"
@@ -260,7 +263,7 @@ fn a_plan_that_cannot_be_run_is_refused_with_the_field() {
 #[test]
 fn the_mix_has_its_shares() {
     let mut plan = plan(1, Distribution::Uniform, 100);
-    plan.workload.mix = super::Mix { get: 90, put: 5, delete: 1, rmw: 4 };
+    plan.workload.mix = super::Mix { get: 90, put: 5, delete: 1, rmw: 4, ..super::Mix::default() };
     let mut stream = plan.stream(0, 3);
     let gets = (0..100_000).filter(|_| stream.next_op().action == Action::Get).count();
     assert!((89_500..90_500).contains(&gets), "{gets}");

@@ -70,7 +70,7 @@ impl FromStr for Mix {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let of = |get, put, rmw| Ok(Mix { get, put, delete: 0, rmw });
+        let of = |get, put, rmw| Ok(Mix { get, put, rmw, ..Mix::default() });
         match text {
             "a" => return of(50, 50, 0),
             "b" | "d" => return of(95, 5, 0),
@@ -79,7 +79,7 @@ impl FromStr for Mix {
             "f" => return of(50, 0, 50),
             _ => {}
         }
-        let mut mix = Mix { get: 0, put: 0, delete: 0, rmw: 0 };
+        let mut mix = Mix::default();
         for part in text.split(',') {
             let (name, share) = part.split_once('=').ok_or(MIXES)?;
             let slot = match name {
@@ -87,6 +87,9 @@ impl FromStr for Mix {
                 "put" => &mut mix.put,
                 "delete" => &mut mix.delete,
                 "rmw" => &mut mix.rmw,
+                "count" => &mut mix.count,
+                "add" => &mut mix.add,
+                "remove" => &mut mix.remove,
                 _ => return Err(MIXES.to_owned()),
             };
             if *slot != 0 {
@@ -98,7 +101,8 @@ impl FromStr for Mix {
     }
 }
 
-const MIXES: &str = "a mix is shares such as get=90,put=8,delete=1,rmw=1, or a, b, c, d or f of YCSB";
+const MIXES: &str =
+    "a mix is shares such as get=90,put=8,delete=1,rmw=1 or get=5,count=3,add=1,remove=1, or a, b, c, d or f of YCSB";
 
 /// The shape of arrivals without their rate. On the command line it is `constant`, `poisson`,
 /// `step:FROM:TO:STEPS`, `ramp:FROM:TO` or `burst:SIZE`.
@@ -173,7 +177,8 @@ mod tests {
 
     #[test]
     fn mixes_are_shares_or_letters_of_ycsb() {
-        assert_eq!("get=1,rmw=3".parse(), Ok(Mix { get: 1, put: 0, delete: 0, rmw: 3 }));
+        assert_eq!("get=1,rmw=3".parse(), Ok(Mix { get: 1, rmw: 3, ..Mix::default() }));
+        assert_eq!("count=1,add=2,remove=3".parse(), Ok(Mix { count: 1, add: 2, remove: 3, ..Mix::default() }));
         assert_eq!("b".parse(), Ok(Mix::gets_and_puts(95, 5)));
         for wrong in ["", "get", "get=x", "get=1,get=2", "scan=1", "e", "g"] {
             assert!(wrong.parse::<Mix>().is_err(), "{wrong}");

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use driftkv_client::{GetOptions, NodeState};
 use driftkv_load::faults::nanos;
-use driftkv_load::plan::Plan;
+use driftkv_load::plan::{Plan, Writes};
 use driftkv_load::target::Target;
 use driftkv_proto::v1::ReadMode;
 
@@ -110,15 +110,20 @@ async fn owes_hints<T: Target>(target: &T) -> bool {
 }
 
 /// Reads every key of `plan` once from all `n` replicas. Returns why a key could not be read.
-pub(super) async fn read_all(plan: &Plan, clients: &Clients, n: u32) -> Option<String> {
+pub(super) async fn read_all(plan: &Plan, run: u64, clients: &Clients, n: u32) -> Option<String> {
     let client = match clients.connector.client(&clients.endpoints) {
         Ok(client) => client,
         Err(error) => return Some(format!("keys were not read at R=N: {error}")),
     };
     let options = GetOptions { mode: ReadMode::Eventual, r: n, timeout: Some(READ_MAX) };
     for index in 0..plan.workload.keys {
-        let key = plan.workload.key(index);
-        if let Err(error) = client.get(&plan.workload.bucket, key.clone(), options.clone()).await {
+        let key = plan.workload.key_of_run(run, index);
+        let bucket = &plan.workload.bucket;
+        let read = match plan.workload.mix.has_maps() && plan.workload.writes != Writes::Union {
+            true => client.get_map(bucket, key.clone(), options.clone()).await.map(drop),
+            false => client.get(bucket, key.clone(), options.clone()).await.map(drop),
+        };
+        if let Err(error) = read {
             return Some(format!("key {key} was not read at R=N: {error}"));
         }
     }

@@ -31,6 +31,14 @@ pub(super) fn check(spec: &Spec, grid: &Grid) -> Result<(), Refused> {
                 measured(name, &cells).map_err(|why| Refused::at(&format!("{at}.{number}"), format!("{at}: {why}")))?;
             }
         }
+        let mut units = slice.table.iter().filter(|row| row.draw).map(|row| metrics::unit_word(&row.show));
+        if units.next().is_some_and(|first| units.any(|unit| unit != first)) {
+            let at = format!("grid.{index}.table");
+            return Err(Refused::at(
+                &at,
+                format!("{at}: the rows with `draw` share an axis, so they need the same unit"),
+            ));
+        }
         if !slice.table.is_empty() && slice.axes.len() != 1 {
             let at = format!("grid.{index}.table");
             return Err(Refused::at(
@@ -106,6 +114,9 @@ fn not_asked(name: &str, spec: &Spec) -> Option<String> {
         ("convergence", _) => lacks(measure.convergence.is_some(), "`measure.convergence`"),
         ("visibility", _) => lacks(measure.visibility.is_some(), "`measure.visibility`"),
         ("written" | "lost" | "late" | "wrong", _) => lacks(measure.lost_writes.is_some(), "`measure.lostWrites`"),
+        ("maps", "final") => lacks(spec.workload.mix.has_maps(), "`count`, `add` or `remove` in `workload.mix`")
+            .or_else(|| lacks(measure.lost_writes.is_some(), "`measure.lostWrites`")),
+        ("maps", _) => lacks(spec.workload.mix.count > 0, "`count` in `workload.mix`"),
         ("throughput", "offered_per_s") => lacks(!is_closed, "a `load.rate`"),
         ("latency" | "service" | "availability", kind) => {
             let kind = Action::ALL.into_iter().find(|action| action.name() == kind)?;

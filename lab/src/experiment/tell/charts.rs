@@ -1,5 +1,5 @@
 //! Draws the slices of a grid. One axis gives lines with intervals, two axes give a heat map with
-//! numbers. Each figure shows one metric, so none needs a second y axis.
+//! numbers. Each figure shows one unit, so none needs a second y axis.
 
 use super::Pooled;
 use crate::experiment::grid::Slice;
@@ -12,6 +12,30 @@ use crate::report::{Axis, Figure, Kind, Scale};
 pub(super) fn all(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Vec<Figure> {
     let slices = experiment.grid.slices.iter();
     slices.flat_map(|slice| slice.spec.charts.iter().filter_map(|metric| chart(slice, metric, pooled))).collect()
+}
+
+/// The rows of the slice's table that ask to be drawn, as bars. `None` if there are none.
+pub(super) fn of_rows(slice: &Slice, pooled: &[Pooled<'_>]) -> Option<Figure> {
+    let rows = || slice.spec.table.iter().filter(|row| row.draw);
+    let unit = unit_word(&rows().next()?.show);
+    let series = rows().map(|row| {
+        let points = slice.places.iter().enumerate().filter_map(|(index, (_, cell))| {
+            let metric = pooled.get(*cell)?.metrics.get(&row.show)?;
+            let y = Some(metric.value * scale(&row.show));
+            Some(Point { x: index as f64, y, is_at_least: metric.is_at_least, ..Point::default() })
+        });
+        Series { name: row.ask.clone(), points: points.collect(), style: Style::Line }
+    });
+    let axis = |label: &str| Axis { label: label.to_owned(), scale: Scale::Linear };
+    Some(Figure {
+        id: format!("{}-bars", slice.spec.name),
+        title: slice.spec.title.clone(),
+        says: "Over all repetitions.".to_owned(),
+        x: axis(""),
+        y: axis(unit),
+        bands: Vec::new(),
+        kind: Kind::Bars { categories: slice.labels.first()?.clone(), series: series.collect() },
+    })
 }
 
 /// Draws one metric of a slice. Returns `None` if no cell measured it.

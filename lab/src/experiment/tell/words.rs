@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use driftkv_judge::Verdict;
 use driftkv_typed::shell::quoted;
 
-use super::{Pooled, leaders};
+use super::{Pooled, charts, leaders};
 use crate::experiment::explain::{axes, trouble};
 use crate::experiment::grid::Slice;
 use crate::experiment::read::Experiment;
@@ -13,10 +13,14 @@ use crate::experiment::record::About;
 use crate::experiment::schedule;
 use crate::experiment::spec::{RowSpec, Spec};
 use crate::metrics::Metric;
-use crate::report::model::{Expectation, SideBySide, Table};
+use crate::report::model::{Expectation, Kind, SideBySide, Table};
 
 /// Measurements that page one shows if they exist, each with its description.
-const HEADLINES: [(&str, &str); 15] = [
+const HEADLINES: [(&str, &str); 19] = [
+    ("maps.retried.count", "increments that were retried"),
+    ("maps.twice.count", "of these, counted twice by some read"),
+    ("maps.twice.max_s", "longest time for which reads counted one twice"),
+    ("maps.final.twice.count", "still counted twice at the end"),
     ("staleness.rate", "stale reads"),
     ("staleness.age.p99_ms", "99 % of the stale reads were no older than"),
     ("availability.ratio", "requests answered in time"),
@@ -71,15 +75,25 @@ pub(super) fn answers(
     let mut answers = vec![first];
     match pooled {
         [only] => answers.extend(of_one(only, expectations)),
-        _ if has_table => answers.extend(side_by_side(experiment, pooled).iter().filter_map(last_row)),
+        _ if has_table => answers.extend(side_by_side(experiment, pooled).iter().flat_map(main_rows)),
         many => answers.extend(extremes(many)),
     }
     answers
 }
 
-/// The last row of a table as a sentence. The other rows lead up to it.
-fn last_row(SideBySide { table, .. }: &SideBySide) -> Option<String> {
-    let (ask, cells) = table.rows.last()?.split_first()?;
+/// The rows of a table that are drawn, or else its last row, as sentences. The other rows lead up to them.
+fn main_rows(SideBySide { table, bars, .. }: &SideBySide) -> Vec<String> {
+    match bars.as_ref().map(|bars| &bars.kind) {
+        Some(Kind::Bars { series, .. }) => {
+            let drawn = table.rows.iter().filter(|row| series.iter().any(|one| row.first() == Some(&one.name)));
+            drawn.filter_map(|row| sentence(table, row)).collect()
+        }
+        _ => table.rows.last().and_then(|row| sentence(table, row)).into_iter().collect(),
+    }
+}
+
+fn sentence(table: &Table, row: &[String]) -> Option<String> {
+    let (ask, cells) = row.split_first()?;
     let cells: Vec<String> =
         table.head.iter().skip(1).zip(cells).map(|(label, cell)| format!("{label} {cell}")).collect();
     Some(format!("{ask}: {}.", cells.join(", ")))
@@ -108,7 +122,7 @@ pub(super) fn side_by_side(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Ve
             head: std::iter::once(String::new()).chain(labels).collect(),
             rows: about(slice).into_iter().chain(slice.spec.table.iter().map(row)).collect(),
         };
-        SideBySide { table, leaders: leaders::figure(slice, pooled) }
+        SideBySide { table, bars: charts::of_rows(slice, pooled), leaders: leaders::figure(slice, pooled) }
     };
     slices.map(table).collect()
 }

@@ -1,4 +1,5 @@
-//! Stale reads over time, by age and by versions, and the Gamma of each key.
+//! Stale reads over time, by age and by versions, the Gamma of each key, and reads that count an
+//! increment twice.
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,18 @@ pub(super) fn over_time(run: &Run<'_>) -> Option<Figure> {
                 Bars are 95 % intervals (Wilson).";
     let lines = vec![series("stale reads", Style::Line, points.collect())];
     time_figure(run, "stale-over-time", "Stale reads over time", says, axis("stale reads", Scale::Share), lines)
+}
+
+/// The reads that counted an increment twice, second by second. `None` if no read did.
+pub(super) fn twice(run: &Run<'_>) -> Option<Figure> {
+    let starts = &run.verdict.maps.as_ref()?.twice.as_ref().filter(|twice| twice.reads > 0)?.reads_at;
+    let second = |ns: u64| ns / 1_000_000_000;
+    let mut buckets: BTreeMap<u64, u64> = (0..second(run.samples.end_ns)).map(|second| (second, 0)).collect();
+    starts.iter().for_each(|start| *buckets.entry(second(start.unsigned_abs())).or_default() += 1);
+    let points = buckets.into_iter().map(|(second, reads)| point(middle(second), reads as f64));
+    let says = "A retry that cannot find its first attempt counts beside it, until the nodes have compared them. These reads showed both, by the second in which they began.";
+    let lines = vec![series("reads that counted twice", Style::Line, points.collect())];
+    time_figure(run, "twice-over-time", "Reads that counted twice", says, axis("reads", Scale::Linear), lines)
 }
 
 /// Stale reads by their age.

@@ -12,7 +12,6 @@ use super::ruler::{Base, Ruler, number};
 use super::{Detail, frame};
 use crate::report::model::{Figure, Point, Scale, Series};
 
-const HEIGHT: f64 = 280.0;
 const NAME_MAX: f64 = 170.0;
 
 /// Draws the whole plot and returns its height.
@@ -24,8 +23,9 @@ pub(super) fn draw(
     detail: Detail,
 ) -> f64 {
     legend::define_patterns(canvas);
+    let height = detail.bars_height;
     let heights = || series.iter().flat_map(|of| &of.points).flat_map(|point| [point.y, point.lo, point.hi]).flatten();
-    let left = frame::gutter(&Ruler::new(figure.y.scale, Base::Zero, heights(), (HEIGHT, 0.0)));
+    let left = frame::gutter(&Ruler::new(figure.y.scale, Base::Zero, heights(), (height, 0.0)));
     let mut top = frame::draw_y_label(canvas, &figure.y.label);
     if series.len() > 1 || series.iter().any(|of| !of.name.is_empty()) {
         let entry = |(index, of): (usize, &'_ Series)| (of.name.clone(), Sample::Fill { index });
@@ -34,8 +34,8 @@ pub(super) fn draw(
         top = legend::draw(canvas, &entries, top);
     }
     top += 16.0;
-    let ruler = Ruler::new(figure.y.scale, Base::Zero, heights(), (top + HEIGHT, top));
-    let plot = Place { x: left, y: top, width: WIDTH - frame::RIGHT - left, height: HEIGHT };
+    let ruler = Ruler::new(figure.y.scale, Base::Zero, heights(), (top + height, top));
+    let plot = Place { x: left, y: top, width: WIDTH - frame::RIGHT - left, height };
     frame::draw_y(canvas, &ruler, plot);
     let group = plot.width / categories.len().max(1) as f64;
     let bar = (group * 0.78 / series.len().max(1) as f64).min(70.0);

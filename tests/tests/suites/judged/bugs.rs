@@ -15,8 +15,8 @@ use super::trial::{clear, inject, monotonic, plan, trial};
 const FOUND_WITHIN: Duration = Duration::from_secs(60);
 /// Number of operations in one trial. The next trial has another seed.
 const OPS: u64 = 600;
-const PLAIN: Mix = Mix { get: 5, put: 3, delete: 0, rmw: 2 };
-const WITH_DELETES: Mix = Mix { get: 5, put: 3, delete: 1, rmw: 2 };
+const PLAIN: Mix = Mix { get: 5, put: 3, delete: 0, rmw: 2, count: 0, add: 0, remove: 0 };
+const WITH_DELETES: Mix = Mix { get: 5, put: 3, delete: 1, rmw: 2, count: 0, add: 0, remove: 0 };
 
 /// One finding that revealed a bug.
 struct Found {

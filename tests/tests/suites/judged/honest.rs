@@ -33,7 +33,7 @@ pub fn runs() -> u64 {
 /// The plan of a run. Runs differ in deletes, routing, retries, what puts replace, and how reads
 /// read.
 pub fn plan_of(number: u64) -> Plan {
-    let mix = Mix { get: 5, put: 3, delete: u32::from(!number.is_multiple_of(3)), rmw: 2 };
+    let mix = Mix { get: 5, put: 3, delete: u32::from(!number.is_multiple_of(3)), rmw: 2, ..Mix::default() };
     let mut plan = plan(&format!("honest-{number}"), 1_000 + number, mix, Until::After(LASTS));
     plan.workload.routing = if number.is_multiple_of(2) { Routing::Random } else { Routing::Sticky };
     plan.workload.writes = if number % 7 == 6 { Writes::Overwrite } else { Writes::Context };

@@ -60,7 +60,8 @@ impl Fake {
         self.stands_still.send_replace(stands_still);
     }
 
-    /// From now on, answers every request with this error.
+    /// From now on, answers every request with this error. `Unauthenticated` ends all streams and refuses
+    /// new ones, as a node does for a revoked token.
     pub fn refuse(&self, code: v1::ErrorCode, message: &str) {
         let code = code.into();
         self.refusal.set(v1::Error { code, message: message.to_owned(), ..v1::Error::default() }).unwrap();
@@ -90,6 +91,11 @@ impl Fake {
         while let Ok(Some(SessionRequest { id, request: Some(request), .. })) = requests.message().await {
             self.requests.fetch_add(1, Ordering::Relaxed);
             stands_still.wait_for(|stands_still| !stands_still).await.unwrap();
+            if let Some(refusal) = self.refusal.get().filter(|refusal| refusal.code() == v1::ErrorCode::Unauthenticated)
+            {
+                let _ = replies.send(Err(driftkv_proto::error::to_status(refusal))).await;
+                return;
+            }
             let achieved = Some(v1::Achieved { primaries: 2, fallbacks: 0, strict: true, ..Default::default() });
             let context = Bytes::from_static(b"context");
             let reply = match request {
@@ -148,6 +154,9 @@ impl Kv for Fake {
         &self,
         requests: Request<Streaming<SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
+        if let Some(refusal) = self.refusal.get().filter(|refusal| refusal.code() == v1::ErrorCode::Unauthenticated) {
+            return Err(driftkv_proto::error::to_status(refusal));
+        }
         let (replies, stream) = mpsc::channel(16);
         tokio::spawn(self.clone().talk(requests.into_inner(), replies));
         Ok(Response::new(ReceiverStream::new(stream)))

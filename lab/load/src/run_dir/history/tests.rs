@@ -48,6 +48,8 @@ fn record(seq: u64) -> Record {
         term: None,
         replicas: Some(Replicas { primaries: 2, fallbacks: 0 }),
         returned: vec![Returned { value_id: "0.0".to_owned(), dot: None, request_id: None }],
+        change: None,
+        entries: None,
         ctx_out: Some("Ag".to_owned()),
         degraded: Some(false),
         truncated: false,
