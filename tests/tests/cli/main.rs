@@ -20,6 +20,7 @@ mod idle;
 mod interrupted;
 mod job;
 mod joining;
+mod lab_maps;
 mod load;
 mod load_faults;
 mod look;

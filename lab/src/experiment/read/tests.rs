@@ -56,7 +56,7 @@ fn all_shipped_experiments_are_read_and_explained_long_and_quick() {
         }
         count += 1;
     }
-    assert_eq!(count, 13);
+    assert_eq!(count, 16);
 }
 
 #[test]
@@ -81,6 +81,8 @@ fn what_is_wrong_is_told_with_its_place() {
         ("name: small", "name: Small", Some((1, 7)), "lower case"),
         ("name: cut", "name: calm", Some((6, 9)), "twice"),
         ("kind: partition", "kind: partitions", Some((9, 19)), "phase `cut`"),
+        ("phases:", "workload: {bucket: b}\nphases:", Some((4, 20)), "does not declare `b`"),
+        ("phases:", "workload: {mix: 'put=1,add=1'}\nphases:", Some((4, 17)), "use a load for each"),
         ("phases:", "request: {r: 4}\nphases:", Some((4, 14)), "request.r: 4"),
         ("phases:", "load: {arrivals: poisson}\nphases:", Some((4, 7)), "load: these arrivals need rate"),
         ("phases:", "load: {rate: 5, arrivals: \"ramp:1:5\"}\nphases:", Some((4, 7)), "leave out rate"),
