@@ -11,7 +11,7 @@ use super::Output;
 /// The flags that say who is read for a listing.
 #[derive(Debug, ClapArgs)]
 pub struct ListArgs {
-    /// Replicas that must answer for each key [default: the cluster's R]
+    /// Replicas that must answer for each key [default: the R of the bucket or the cluster]
     #[arg(short, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub r: Option<u32>,
     /// Read only the partitions on the disk of the node with this name. That works although the

@@ -55,6 +55,11 @@ pub async fn run(
         Purpose::Delete(part) if !options.is_retry => in_vain(&endpoints.connect()?, &key, part, &options).await,
         _ => None,
     };
+    let (in_vain, has_others) = in_vain.map_or((None, false), |(words, has_others)| (Some(words), has_others));
+    if has_others {
+        // The update could take entries that were not meant, such as a field with the empty name.
+        return tell(&key, args.key.output, &purpose, &MapReply::default(), in_vain);
+    }
     let mut advice = kv::how_to_repeat(&options);
     if matches!(purpose, Purpose::Count(_)) {
         advice = format!("{advice}\n{SOON}");
@@ -67,15 +72,17 @@ pub async fn run(
     tell(&key, args.key.output, &purpose, &reply, in_vain)
 }
 
-/// What to say if a short look finds nothing to delete. A person who has misspelt the key should hear of it.
-async fn in_vain(client: &Client, key: &Key, part: &Part, write: &PutOptions) -> Option<String> {
+/// What to say if a short look finds nothing to delete, and whether the map has other entries. A person who has
+/// misspelt the key should hear of it.
+async fn in_vain(client: &Client, key: &Key, part: &Part, write: &PutOptions) -> Option<(String, bool)> {
     let options = GetOptions { mode: ReadMode::Monotonic, r: write.r, timeout: write.timeout };
     let entries = other::entries(client, key, &options).await.ok()?;
     if entries.iter().any(|entry| part.has(entry)) {
         return None;
     }
     let hint = other::instead_of_entries(client, key, &entries, "delete", &options).await;
-    Some(format!("{}\n{hint}", Paint::stderr().yellow(&format!("nothing to delete: {}", part.absent(key)))))
+    let words = Paint::stderr().yellow(&format!("nothing to delete: {}", part.absent(key)));
+    Some((format!("{words}\n{hint}"), !entries.is_empty()))
 }
 
 fn tell(

@@ -424,14 +424,14 @@ impl ReadMode {
 }
 /// What a put does with what is already there. In a cluster with a leader there are no siblings. A put with a
 /// context then is an exact compare-and-set, CREATE_ONLY is exact, and all others replace the value.
-/// In a bucket where the last write wins, every put but CREATE_ONLY also replaces what R replicas show.
+/// In a bucket where the last write wins, WITH_CONTEXT also replaces what R replicas show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Intent {
-    /// Replaces what the context covers. Without a context this is the same as ADD_SIBLING. With a leader, it
+    /// Replaces what the context covers. Without a context that is nothing. With a leader, it
     /// is refused (CONFLICT) unless the key still has the value that the context was read with.
     WithContext = 0,
-    /// Replaces nothing.
+    /// Replaces nothing, in any bucket.
     AddSibling = 1,
     /// Refused if R replicas show a live value. Without a leader this is no consensus: two such puts may both
     /// succeed.

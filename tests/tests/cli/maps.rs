@@ -104,6 +104,9 @@ fn sets(up: &Up) {
     let members = run(up, "set get -b b tags -o json").ended(0).json();
     assert_eq!(members["entries"][2], json!({"nameBase64": "/wo=", "value": ""}));
     run(up, "set get tags").ended(3);
+    up.driftkv(&["set", "add", "empty", ""]).ended(0);
+    run(up, &format!("counter delete empty {PATIENT}")).ended(0).told(&["nothing to delete"]);
+    run(up, "set get empty").ended(0);
     run(up, "set delete -b b tags").ended(0);
     run(up, "set get -b b tags").ended(3).told(&["has no members"]);
 }

@@ -122,7 +122,9 @@ impl Target<'_> {
         let client = self.client.with_ttl(time_left(expires_at_ms).unwrap_or(Duration::from_millis(1)));
         let request_id = id.map(|id| Bytes::copy_from_slice(&id.to_be_bytes()));
         let options = PutOptions { request_id, is_retry: id.is_some(), timeout: TIMEOUT, ..PutOptions::default() };
-        client.update_map(&self.key.bucket, self.key.bytes.clone(), changes, options).await
+        let outcome = client.update_map(&self.key.bucket, self.key.bytes.clone(), changes, options).await;
+        // The client takes any refusal of a retry for uncertain, but this one is only marked as such.
+        outcome.map_err(|error| KvError { maybe_applied: error.maybe_applied && error.is_retriable(), ..error })
     }
 }
 

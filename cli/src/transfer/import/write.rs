@@ -77,9 +77,10 @@ pub async fn write(client: &Client, record: Record, overwrites: bool) -> Result<
     };
     for (written, (value, at_ms)) in values.into_iter().enumerate() {
         let client = client.with_ttl(time_left(at_ms).unwrap_or(Duration::from_millis(1)));
-        // Only the first put has a context, so the others become its siblings.
+        // Only the first put may replace anything. The others must say so, because the last write may win.
+        let intent = if replaces && written == 0 { Intent::WithContext } else { Intent::AddSibling };
         let context = std::mem::take(&mut context);
-        let options = PutOptions { context, intent: Intent::WithContext, timeout: TIMEOUT, ..PutOptions::default() };
+        let options = PutOptions { context, intent, timeout: TIMEOUT, ..PutOptions::default() };
         if let Err(error) = client.put(&key.bucket, key.bytes.clone(), value, options).await {
             return refused(error, written, "values");
         }

@@ -84,6 +84,8 @@ fn a_slow_clock_loses_no_later_write_and_old_siblings_stay_until_the_next_put() 
     net.put(0, 4, put_of("early", 4));
     net.put(1, 5, put_of("late", 5));
     assert_eq!(net.get(2, 6, false).0, [value("late")]);
+    net.put(2, 7, Put { intent: Intent::AddSibling, ..put_of("beside", 7) });
+    assert_eq!(net.get(2, 8, false).0, [value("late"), value("beside")]);
 }
 
 #[test]

@@ -31,8 +31,9 @@ impl Request {
         *r = bucket.read_quorum.filter(|_| *r == 0).unwrap_or(*r);
         if let Request::Put(put) = self {
             put.w = bucket.write_quorum.filter(|_| put.w == 0).unwrap_or(put.w);
-            put.is_timed =
-                bucket.conflicts == Conflicts::LastWriteWins && put.value.is_some() && put.intent != Intent::Update;
+            // A put that asks for a sibling gets one. So an import can restore siblings, and replaces nothing.
+            let may_replace = put.value.is_some() && !matches!(put.intent, Intent::AddSibling | Intent::Update);
+            put.is_timed = bucket.conflicts == Conflicts::LastWriteWins && may_replace;
         }
     }
 

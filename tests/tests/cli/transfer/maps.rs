@@ -29,6 +29,27 @@ fn maps_are_listed_exported_imported_and_deleted_with_their_bucket() {
     }
 }
 
+#[test]
+fn an_import_replaces_nothing_unasked_where_the_last_write_wins() {
+    let up = single("  buckets: [{name: b, conflicts: LastWriteWins}]\n");
+    let values = |key: &str| {
+        let siblings = run(&up, &format!("get -b b {key} -o json")).ended(0).json()["siblings"].clone();
+        let mut values: Vec<String> =
+            siblings.as_array().unwrap().iter().map(|it| it["value"].as_str().unwrap().to_owned()).collect();
+        values.sort();
+        values.join(" ")
+    };
+    let file = r#"{"bucket":"b","key":"one","value":"old"}
+{"bucket":"b","key":"two","siblings":[{"value":"1"},{"value":"2"}]}"#;
+    run(&up, "put -b b one new").ended(0);
+    import(&up, file, &[]).ended(0).told(&["stay as siblings"]);
+    import(&up, file, &[]).ended(0).shows(&["0 written, 2 there before"]);
+    assert_eq!([values("one"), values("two")], ["new old", "1 2"]);
+    import(&up, file, &["--overwrite"]).ended(0);
+    run(&up, "put -b b two 3").ended(0);
+    assert_eq!([values("one"), values("two")], ["old", "3"]);
+}
+
 fn repeated(up: &Up) {
     import(up, MIXED, &[]).ended(0).shows(&["3 keys: 3 written"]);
     for flags in [&[][..], &["--overwrite"]] {
