@@ -14,7 +14,7 @@ use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{Intent, ReadMode};
 
-use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, PutArgs, PutIntent, WriteArgs};
+use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, Output, PutArgs, PutIntent, WriteArgs};
 use crate::context::{announce, is_stdin};
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
@@ -96,7 +96,7 @@ pub async fn delete(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Fail
     // hear of it.
     let (looker, look) =
         (endpoints.connect()?, GetOptions { mode: ReadMode::Monotonic, r: options.r, timeout: options.timeout });
-    let is_plain = intent == Intent::OverwriteAll && !options.is_retry;
+    let is_plain = intent == Intent::OverwriteAll && !options.is_retry && args.key.output == Output::Text;
     let was_missing = is_plain && other::has_value(&looker, &key, &look).await == Some(false);
     let reply = unless_interrupted(delete, &how_to_repeat(&options)).await?.map_err(|error| {
         match write_failure(&error, &options) {
