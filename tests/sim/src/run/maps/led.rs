@@ -51,6 +51,17 @@ impl Model {
         self
     }
 
+    /// This map, and then those in which more and more entries have expired.
+    fn with_all_decays(&self) -> Vec<Model> {
+        let (mut all, mut done) = (vec![self.clone()], 0);
+        while let Some(model) = all.get(done) {
+            let new: Vec<Model> = model.decays().filter(|decayed| !all.contains(decayed)).collect();
+            all.extend(new);
+            done += 1;
+        }
+        all
+    }
+
     /// The maps in which one more entry has expired.
     fn decays(&self) -> impl Iterator<Item = Model> {
         (0..NAMES.len()).flat_map(|name| {
@@ -142,7 +153,8 @@ impl History {
                     operation.end.is_some() || operation.request.is_some_and(|id| world.judge.has_written(id))
                 })
                 .collect();
-            history.sort_by_key(|operation| operation.end.is_none());
+            // A leader answers in the order in which it works, so the search tries that order first.
+            history.sort_by_key(|operation| (operation.end.is_none(), operation.end));
             let mut seen = HashSet::new();
             if !has_order(&history, 0, &Model::default(), &mut seen) {
                 let verdict = if seen.len() < STATES_MAX { "is not linearizable" } else { "is too hard to judge" };
@@ -167,14 +179,16 @@ fn has_order(history: &[&Operation], done: u128, model: &Model, seen: &mut HashS
     if let Some((i, _)) = ready().find(|(_, operation)| operation.acts.is_empty() && operation.fits(model)) {
         return has_order(history, done | 1 << i, model, seen);
     }
-    let goes_on = ready().any(|(i, operation)| {
-        operation.is_mortal.iter().any(|is_mortal| {
-            let next = model.clone().after(&operation.acts, *is_mortal);
-            let is_useful = operation.end.is_some() || next != *model;
-            is_useful && operation.fits(&next) && has_order(history, done | 1 << i, &next, seen)
+    let befores = model.with_all_decays();
+    ready().any(|(i, operation)| {
+        befores.iter().any(|before| {
+            operation.is_mortal.iter().any(|is_mortal| {
+                let next = before.clone().after(&operation.acts, *is_mortal);
+                let is_useful = operation.end.is_some() || next != *before;
+                is_useful && operation.fits(&next) && has_order(history, done | 1 << i, &next, seen)
+            })
         })
-    });
-    goes_on || model.decays().any(|next| has_order(history, done, &next, seen))
+    })
 }
 
 #[cfg(test)]
