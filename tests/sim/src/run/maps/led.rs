@@ -156,7 +156,11 @@ impl History {
             // A leader answers in the order in which it works, so the search tries that order first.
             history.sort_by_key(|operation| (operation.end.is_none(), operation.end));
             let mut seen = HashSet::new();
-            if !has_order(&history, 0, &Model::default(), &mut seen) {
+            let is_found = |width| {
+                seen.clear();
+                has_order(&history, width, 0, &Model::default(), &mut seen)
+            };
+            if ![2, 4, 8, usize::MAX].into_iter().any(is_found) {
                 let verdict = if seen.len() < STATES_MAX { "is not linearizable" } else { "is too hard to judge" };
                 let lines: Vec<String> = history.iter().map(|operation| format!("\n  {operation:?}")).collect();
                 let what = format!("{:?} {verdict}:{}", key.key(), lines.concat());
@@ -167,8 +171,15 @@ impl History {
     }
 }
 
-/// Whether the operations that are not in `done` have an order from this map on.
-fn has_order(history: &[&Operation], done: u128, model: &Model, seen: &mut HashSet<(u128, Model)>) -> bool {
+/// Whether the operations that are not in `done` have an order from this map on. Of those that were answered, only the
+/// first `width` may come next. A narrow search is quick, and mostly enough.
+fn has_order(
+    history: &[&Operation],
+    width: usize,
+    done: u128,
+    model: &Model,
+    seen: &mut HashSet<(u128, Model)>,
+) -> bool {
     let left = || history.iter().enumerate().filter(|(i, _)| done >> i & 1 == 0);
     let Some(first_end) = left().filter_map(|(_, operation)| operation.end).min() else { return true };
     if seen.len() >= STATES_MAX || !seen.insert((done, model.clone())) {
@@ -177,15 +188,16 @@ fn has_order(history: &[&Operation], done: u128, model: &Model, seen: &mut HashS
     let ready = || left().filter(|(_, operation)| operation.start <= first_end);
     // A read changes nothing, so no order is lost if it comes as early as it can.
     if let Some((i, _)) = ready().find(|(_, operation)| operation.acts.is_empty() && operation.fits(model)) {
-        return has_order(history, done | 1 << i, model, seen);
+        return has_order(history, width, done | 1 << i, model, seen);
     }
     let befores = model.with_all_decays();
-    ready().any(|(i, operation)| {
+    let near = ready().enumerate().filter(|(place, (_, operation))| *place < width || operation.end.is_none());
+    near.map(|(_, next)| next).any(|(i, operation)| {
         befores.iter().any(|before| {
             operation.is_mortal.iter().any(|is_mortal| {
                 let next = before.clone().after(&operation.acts, *is_mortal);
                 let is_useful = operation.end.is_some() || next != *before;
-                is_useful && operation.fits(&next) && has_order(history, done | 1 << i, &next, seen)
+                is_useful && operation.fits(&next) && has_order(history, width, done | 1 << i, &next, seen)
             })
         })
     })
@@ -205,7 +217,7 @@ mod tests {
     }
 
     fn is_linearizable(history: &[Operation]) -> bool {
-        has_order(&history.iter().collect::<Vec<_>>(), 0, &Model::default(), &mut HashSet::new())
+        has_order(&history.iter().collect::<Vec<_>>(), usize::MAX, 0, &Model::default(), &mut HashSet::new())
     }
 
     #[test]
