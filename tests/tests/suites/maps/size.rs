@@ -70,7 +70,10 @@ async fn count_through_a_crash(cluster: &mut Cluster, share: u64, victim: usize)
         }
     };
     let crash = async {
-        eventually("half of the increments are sent", async || (left.get() <= share / 2).then_some(())).await;
+        while left.get() > share / 2 {
+            let before = left.get();
+            eventually("more increments are sent", async || (left.get() < before).then_some(())).await;
+        }
         cluster.nodes[victim].kill();
         cluster.nodes[victim].start();
     };
