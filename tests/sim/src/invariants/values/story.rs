@@ -21,7 +21,7 @@ use crate::world::buckets::Terms;
 
 /// The names that updates use. The value of a plain key stands under the first one.
 pub const NAMES: [&str; 3] = ["", "a", "b"];
-/// The most writes of a key, and how often each may be sent. Their attempts then fit into [`Attempts`].
+/// The most writes of a key, and how often each may be sent. Their attempts then fit into `Attempts`.
 pub const WRITES_MAX: usize = 40;
 /// See [`WRITES_MAX`].
 pub const SENDS_MAX: u32 = 3;
