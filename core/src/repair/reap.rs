@@ -220,6 +220,7 @@ impl Node {
     /// doubled or missed: anti-entropy gives the dead writers back, and they are reaped again.
     fn drop_dead_writers(&mut self, store: &mut dyn Store, keys: Vec<Candidate>) -> Result<(), StoreError> {
         for Candidate { key, hash, expires_ms } in keys {
+            self.reaping.grants.end_pauses(&key, self.shared.now());
             let may_drop =
                 self.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
             let Some(stored) = self.stored(store, &key)?.filter(|stored| may_drop && stored.hash == hash) else {

@@ -71,6 +71,11 @@ fn every_scene_with_maps_ends_well() {
 }
 
 #[test]
+fn repairs_that_cross_each_drop_do_not_put_reaping_off_for_longer_and_longer() {
+    assert_eq!(check(52_392, Mode::Maps).err(), None);
+}
+
+#[test]
 fn a_stand_in_may_confirm_the_retry_of_a_put_whose_writer_was_reaped() {
     assert_eq!(check(1243, Mode::Reaping).err(), None);
 }

@@ -48,8 +48,16 @@ pub(super) struct Grants {
     /// The mark at the start. Nothing is known of the grants up to it.
     since: Mark,
     last: BTreeMap<u16, Mark>,
-    /// The keys of which a hint or repair was refused: since when and for how long they are not granted.
-    paused: BTreeMap<u16, (Time, u64)>,
+    /// The keys of which a hint or repair was refused, and which are therefore not granted for a while.
+    paused: BTreeMap<u16, Pause>,
+}
+
+#[derive(Debug)]
+struct Pause {
+    since: Time,
+    for_ms: u64,
+    /// The key that has caused it.
+    position: u128,
 }
 
 impl Grants {
@@ -59,7 +67,7 @@ impl Grants {
 
     /// Whether `key` must not be granted, because a hint or repair of it is expected.
     pub(super) fn is_paused(&self, key: &Key, now: Time) -> bool {
-        self.paused.get(&entry_of(key)).is_some_and(|(since, for_ms)| since.until(now) < *for_ms)
+        self.paused.get(&entry_of(key)).is_some_and(|pause| pause.since.until(now) < pause.for_ms)
     }
 
     /// A hint or repair of `key` was refused. While refusals go on, each pause is twice as long as the last. One
@@ -69,9 +77,18 @@ impl Grants {
             return;
         }
         let most_ms = least_ms.saturating_mul(STRETCH_MAX);
-        let last = self.paused.get(&entry_of(key)).filter(|(since, for_ms)| since.plus(*for_ms).until(now) < most_ms);
-        let for_ms = last.map_or(least_ms, |(_, for_ms)| *for_ms).saturating_mul(2).min(most_ms);
-        self.paused.insert(entry_of(key), (now, for_ms));
+        let last = self.paused.get(&entry_of(key)).filter(|last| last.since.plus(last.for_ms).until(now) < most_ms);
+        let for_ms = last.map_or(least_ms, |last| last.for_ms).saturating_mul(2).min(most_ms);
+        self.paused.insert(entry_of(key), Pause { since: now, for_ms, position: key.position() });
+    }
+
+    /// All members have granted `key`, so no hint or repair of it is expected, and its next pause may be short again.
+    /// Otherwise the repairs that cross each drop would keep the key from being reaped for longer and longer.
+    pub(super) fn end_pauses(&mut self, key: &Key, now: Time) {
+        let is_own = self.paused.get(&entry_of(key)).is_some_and(|pause| pause.position == key.position());
+        if is_own && !self.is_paused(key, now) {
+            self.paused.remove(&entry_of(key));
+        }
     }
 
     /// The oldest stamp that is safe for `key`.
