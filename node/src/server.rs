@@ -347,7 +347,10 @@ impl Services {
             self.closing.subscribe(),
         ));
         self.kv.send_replace(Some(
-            KvApi::new(handle.clone(), config.cluster).with_buckets(config.buckets.clone()).into_service(),
+            KvApi::new(handle.clone(), config.cluster)
+                .with_buckets(config.buckets.clone())
+                .with_name(&config.name)
+                .into_service(),
         ));
         self.admin.send_replace(Some(AdminApi::new(handle.clone(), faults, config, identity).into_service()));
     }

@@ -59,7 +59,7 @@ impl Node {
                     siblings: siblings.into_iter().collect(),
                     context,
                     achieved: None,
-                    by: None,
+                    ..GetReply::default()
                 })
             }
             _ => session_reply::Reply::Put(PutReply::default()),
@@ -89,6 +89,13 @@ impl Kv for Node {
 
     async fn get_map(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
         Err(Status::unimplemented("probes speak sessions"))
+    }
+
+    async fn get_ring(
+        &self,
+        _: Request<driftkv_proto::v1::RingRequest>,
+    ) -> Result<Response<driftkv_proto::v1::RingReply>, Status> {
+        Err(Status::unimplemented("this server has no ring"))
     }
 
     async fn list(

@@ -5,6 +5,7 @@
 
 mod changes;
 mod oversize;
+mod ring;
 mod service;
 mod session;
 #[cfg(test)]
@@ -52,6 +53,7 @@ pub struct KvApi {
     handle: Handle,
     cluster: ClusterConfig,
     buckets: Buckets,
+    name: Arc<str>,
     pages: Arc<Semaphore>,
 }
 
@@ -63,12 +65,18 @@ impl KvApi {
     /// session goes on.
     /// gRPC itself refuses larger requests, which ends the call or the session (`oversize`).
     pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
-        KvApi { handle, cluster, buckets: Buckets::default(), pages: Arc::new(Semaphore::new(PAGES_MAX as usize)) }
+        let pages = Arc::new(Semaphore::new(PAGES_MAX as usize));
+        KvApi { handle, cluster, buckets: Buckets::default(), name: Arc::default(), pages }
     }
 
     /// The same service on a node with these buckets. Replies and listings need their quorums.
     pub fn with_buckets(self, buckets: Buckets) -> KvApi {
         KvApi { buckets, ..self }
+    }
+
+    /// The same service on the node with this name, by which clients tell whom an address has reached.
+    pub fn with_name(self, name: &str) -> KvApi {
+        KvApi { name: name.into(), ..self }
     }
 
     /// The largest message that gRPC accepts.
@@ -145,6 +153,19 @@ impl Kv for KvApi {
         match self.ask("GetMap", get, &metadata, &mut extensions).await? {
             Wire::Map(reply) => read(reply, reply_bytes_max, &extensions),
             _ => Err(wrong_kind()),
+        }
+    }
+
+    async fn get_ring(&self, _: tonic::Request<v1::RingRequest>) -> Result<Response<v1::RingReply>, Status> {
+        match self.handle.admin(AdminRequest::GetLayout).await {
+            Some(AdminReply::Layout(Some(layout))) => Ok(Response::new(ring::ring(&layout, &self.name))),
+            Some(AdminReply::Layout(None)) => Err(refused(v1::Error {
+                code: v1::ErrorCode::NotReady.into(),
+                message: "this node has no layout yet".to_owned(),
+                ..v1::Error::default()
+            })),
+            Some(_) => Err(wrong_kind()),
+            None => Err(status::failed(&Failure::ShuttingDown { maybe_applied: false })),
         }
     }
 

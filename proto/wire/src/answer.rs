@@ -62,7 +62,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             };
             let siblings = siblings.into_iter().map(sibling).collect();
             let achieved = Some(achieved_to_wire(achieved, quorum));
-            sendable(v1::GetReply { siblings, context, achieved, by: by.map(|by| answerer(*by)) })
+            sendable(v1::GetReply { siblings, context, achieved, by: by.map(|by| answerer(*by)), layout_version: 0 })
         }
         Reply::Put { context, siblings, achieved, was_applied, by } => Wire::Put(v1::PutReply {
             context,
@@ -71,6 +71,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
             by: by.map(|by| answerer(*by)),
+            layout_version: 0,
         }),
         Reply::Map { entries, achieved, was_applied, by } => Wire::Map(v1::MapReply {
             entries: entries.into_iter().map(entry).collect(),
@@ -78,6 +79,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             by: by.map(|by| answerer(*by)),
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
+            layout_version: 0,
         }),
     }
 }

@@ -100,6 +100,13 @@ impl Kv for Front {
         self.map(Asked::GetMap(request.into_inner())).await
     }
 
+    async fn get_ring(
+        &self,
+        _: Request<driftkv_proto::v1::RingRequest>,
+    ) -> Result<Response<driftkv_proto::v1::RingReply>, Status> {
+        Err(Status::unimplemented("this server has no ring"))
+    }
+
     async fn list(
         &self,
         _: tonic::Request<driftkv_proto::v1::ListRequest>,

@@ -109,7 +109,7 @@ fn replies_keep_siblings_contexts_and_counts() {
             siblings: vec![sibling],
             context: "c".into(),
             achieved: achieved_wire,
-            by: None,
+            ..Default::default()
         })
     );
     let put = Reply::Put { context: "d".into(), siblings: 4, achieved, was_applied: true, by: None };
@@ -121,7 +121,7 @@ fn replies_keep_siblings_contexts_and_counts() {
             achieved: achieved_wire,
             was_applied: true,
             request_id: request_id_bytes(RequestId(9)),
-            by: None,
+            ..Default::default()
         })
     );
 }

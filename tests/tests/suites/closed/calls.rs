@@ -99,6 +99,7 @@ fn kv_rows(token: String) -> Vec<Row> {
         ]);
     }
     let all = v1::ListRequest { all_buckets: true, ..Default::default() };
+    rows.push(kv("GetRing", "", Needs::Identity, Vec::new()));
     rows.push(kv("List", "all_buckets", Needs::ReadAll, all.encode_to_vec()));
     rows.push(kv(
         "Session",

@@ -104,7 +104,7 @@ impl Fake {
                     siblings: self.siblings(&get.key),
                     context,
                     achieved,
-                    by: None,
+                    ..GetReply::default()
                 }),
                 session_request::Request::Put(put) => {
                     self.keep(put);
@@ -141,6 +141,13 @@ impl Kv for Fake {
 
     async fn get_map(&self, _: Request<v1::GetRequest>) -> Result<Response<v1::MapReply>, Status> {
         Err(Status::unimplemented("the load client speaks sessions"))
+    }
+
+    async fn get_ring(
+        &self,
+        _: Request<driftkv_proto::v1::RingRequest>,
+    ) -> Result<Response<driftkv_proto::v1::RingReply>, Status> {
+        Err(Status::unimplemented("this server has no ring"))
     }
 
     async fn list(
