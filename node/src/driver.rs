@@ -14,7 +14,7 @@
 //! Not here: the streams between nodes (`peers`) and what clients see (`api`).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Reply, Request};
@@ -207,6 +207,7 @@ pub struct Handle {
     jobs: mpsc::Sender<Job>,
     serving: watch::Receiver<bool>,
     used: Arc<AtomicUsize>,
+    layout_version: Arc<AtomicU64>,
     turning: Turning,
     syncing: Turning,
     volume: Volume,
@@ -217,6 +218,7 @@ pub struct Handle {
 pub struct Inbox {
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
+    layout_version: Arc<AtomicU64>,
     turning: Turning,
     syncing: Turning,
     volume: Volume,
@@ -232,13 +234,14 @@ impl Handle {
             jobs,
             serving,
             used: Arc::default(),
+            layout_version: Arc::default(),
             turning: Turning::default(),
             syncing: Turning::default(),
             volume: Volume::default(),
             metrics: Metrics::default(),
         };
-        let Handle { turning, syncing, volume, metrics, .. } = handle.clone();
-        (handle, Inbox { jobs: inbox, serving: state, turning, syncing, volume, metrics })
+        let Handle { layout_version, turning, syncing, volume, metrics, .. } = handle.clone();
+        (handle, Inbox { jobs: inbox, serving: state, layout_version, turning, syncing, volume, metrics })
     }
 
     /// Hands over a client's request without waiting.
@@ -292,6 +295,11 @@ impl Handle {
     /// The metrics that this node records.
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    /// The version of the layout that the node goes by, or 0 without one.
+    pub fn layout_version(&self) -> u64 {
+        self.layout_version.load(Ordering::Relaxed)
     }
 
     /// How many jobs wait for the engine.

@@ -106,7 +106,8 @@ impl KvApi {
         *timeout_ms = deadline::timeout_ms(*timeout_ms, metadata);
         let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
         let request = pass(extensions).permit(call, request).map_err(refused)?;
-        wire(self.handle.client(request, caller(metadata)).await, id, quorum)
+        let outcome = self.handle.client(request, caller(metadata)).await;
+        wire(outcome, id, quorum, self.handle.layout_version())
     }
 }
 
@@ -213,9 +214,9 @@ fn refused(error: v1::Error) -> Status {
     status::status(&error, None)
 }
 
-fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum) -> Result<Wire, Status> {
+fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum, layout_version: u64) -> Result<Wire, Status> {
     let reply = outcome.map_err(|failure: Failure| status::failed(&failure))?;
-    match answer::reply(reply, request, quorum) {
+    match answer::reply(reply, request, quorum, layout_version) {
         Wire::Error(error) => Err(status::status(&error, None)),
         reply => Ok(reply),
     }

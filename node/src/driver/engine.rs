@@ -6,6 +6,8 @@
 //! Durability).
 
 use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{AdminReply, Effect, Failure, Input};
@@ -84,6 +86,7 @@ pub struct Engine {
     clock: Clock,
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
+    layout_version: Arc<AtomicU64>,
     turning: Turning,
     volume: Volume,
     index_bytes_max: u64,
@@ -117,7 +120,7 @@ impl Engine {
     /// Errors: the store failed, and nothing was served.
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
         let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max } = parts;
-        let Inbox { jobs, serving, turning, syncing, volume, metrics } = inbox;
+        let Inbox { jobs, serving, layout_version, turning, syncing, volume, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(turning.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
@@ -132,6 +135,7 @@ impl Engine {
             clock,
             jobs,
             serving,
+            layout_version,
             turning,
             volume,
             index_bytes_max,
@@ -338,6 +342,8 @@ impl Engine {
     }
 
     fn deliver(&mut self, effects: Vec<Effect>) {
+        // Order: this comes before the replies, which would otherwise name the version before their own.
+        self.layout_version.store(self.node.layout().map_or(0, |layout| layout.version), Ordering::Relaxed);
         let now = Instant::now();
         for effect in effects {
             match effect {

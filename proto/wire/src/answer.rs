@@ -51,8 +51,8 @@ impl Quorum {
 
 /// A successful answer, or an error if that answer is too large to send.
 ///
-/// `request` is the id of the put or update that is answered.
-pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
+/// `request` is the id of the put or update that is answered. `layout_version` is that of this node.
+pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum, layout_version: u64) -> Wire {
     match reply {
         Reply::Get { siblings, context, achieved, by } => {
             let sibling = |p: driftkv_core::causality::Payload| v1::Sibling {
@@ -62,7 +62,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             };
             let siblings = siblings.into_iter().map(sibling).collect();
             let achieved = Some(achieved_to_wire(achieved, quorum));
-            sendable(v1::GetReply { siblings, context, achieved, by: by.map(|by| answerer(*by)), layout_version: 0 })
+            sendable(v1::GetReply { siblings, context, achieved, by: by.map(|by| answerer(*by)), layout_version })
         }
         Reply::Put { context, siblings, achieved, was_applied, by } => Wire::Put(v1::PutReply {
             context,
@@ -71,7 +71,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
             by: by.map(|by| answerer(*by)),
-            layout_version: 0,
+            layout_version,
         }),
         Reply::Map { entries, achieved, was_applied, by } => Wire::Map(v1::MapReply {
             entries: entries.into_iter().map(entry).collect(),
@@ -79,7 +79,7 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum) -> Wire {
             by: by.map(|by| answerer(*by)),
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
-            layout_version: 0,
+            layout_version,
         }),
     }
 }

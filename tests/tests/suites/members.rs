@@ -3,6 +3,7 @@
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=members`.
 
 pub mod load;
+mod ring;
 
 use std::collections::BTreeSet;
 use std::fs;

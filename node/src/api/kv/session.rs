@@ -168,7 +168,9 @@ impl Session {
     fn answer(&mut self, slot: u64, outcome: Outcome) -> Option<SessionReply> {
         let Caller { id, put, quorum, reply_bytes_max } = self.waiting.leave(slot)?;
         let reply = match outcome {
-            Ok(reply) => SessionReply { id, reply: Some(answer::reply(reply, put, quorum)) },
+            Ok(reply) => {
+                SessionReply { id, reply: Some(answer::reply(reply, put, quorum, self.handle.layout_version())) }
+            }
             Err(failure) => return Some(failed(id, &failure)),
         };
         if put.is_none() {

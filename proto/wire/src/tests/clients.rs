@@ -104,23 +104,25 @@ fn replies_keep_siblings_contexts_and_counts() {
     let achieved_wire = Some(v1::Achieved { primaries: 1, fallbacks: 2, strict: false, replicas: 3, needed: 1 });
     let sibling = v1::Sibling { value: "v".into(), request_id: request_id_bytes(RequestId(7)), expires_at_ms: 0 };
     assert_eq!(
-        answer::reply(get, None, quorum),
+        answer::reply(get, None, quorum, 7),
         v1::session_reply::Reply::Get(v1::GetReply {
             siblings: vec![sibling],
             context: "c".into(),
             achieved: achieved_wire,
+            layout_version: 7,
             ..Default::default()
         })
     );
     let put = Reply::Put { context: "d".into(), siblings: 4, achieved, was_applied: true, by: None };
     assert_eq!(
-        answer::reply(put, Some(RequestId(9)), quorum),
+        answer::reply(put, Some(RequestId(9)), quorum, 7),
         v1::session_reply::Reply::Put(v1::PutReply {
             context: "d".into(),
             siblings: 4,
             achieved: achieved_wire,
             was_applied: true,
             request_id: request_id_bytes(RequestId(9)),
+            layout_version: 7,
             ..Default::default()
         })
     );
