@@ -173,6 +173,24 @@ spec:
                   By default most gets ask only R, which costs less.
                 nullable: true
                 type: boolean
+              httpHosts:
+                description: |-
+                  More host names by which callers without a token may send HTTP requests, at most 32.
+                  IP addresses, names without dots and the names of the Services always work.
+                  A change replaces the pods one by one.
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      httpHosts must be host names in small letters, such as kv.example.com, or IP
+                      addresses
+                    rule: >-
+                      isIP(self) ||
+                      self.matches('^([*][.])?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?[.])*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$')
+                maxItems: 32
+                type: array
               image:
                 description: |-
                   The container image of the nodes, such as registry.example/driftkv:1.2.3.

@@ -77,12 +77,12 @@ impl Key {
 
     /// `bucket`, and `key` or `keyBase64`, for programs.
     pub fn json(&self) -> Map<String, Value> {
-        let key = match std::str::from_utf8(&self.bytes) {
-            Ok(text) => ("key", text.to_owned()),
-            Err(_) => ("keyBase64", token::of_bytes(&self.bytes)),
-        };
-        let fields = [("bucket", self.bucket.clone()), key];
-        fields.into_iter().map(|(field, value)| (field.to_owned(), value.into())).collect()
+        driftkv_json::fields(&self.for_programs())
+    }
+
+    /// The key as a part of a reply for programs.
+    pub fn for_programs(&self) -> driftkv_json::Key {
+        driftkv_json::Key::new(&self.bucket, &self.bytes)
     }
 }
 

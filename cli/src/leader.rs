@@ -86,14 +86,6 @@ pub fn answered(by: &Answerer) -> String {
     if by.is_unsafe { format!("{words}\n{UNSAFE}") } else { words }
 }
 
-/// The same for programs.
-pub fn answerer_json(by: Option<&Answerer>) -> Value {
-    let Some(by) = by else { return Value::Null };
-    json!({
-        "node": by.node, "term": by.term, "isLeader": by.is_leader, "isUnsafe": by.is_unsafe, "ageMs": by.age_ms,
-    })
-}
-
 /// The word for a mode.
 pub fn mode(mode: Mode) -> &'static str {
     match mode {

@@ -3,7 +3,7 @@
 //! stderr.
 
 use driftkv_proto::v1;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::args::Output;
 use crate::error::Failure;
@@ -188,31 +188,7 @@ pub fn achieved(achieved: v1::Achieved, verb: &str) -> String {
 }
 
 fn get_json(key: &Key, reply: &v1::GetReply) -> Value {
-    let siblings: Vec<Value> = reply.siblings.iter().map(sibling_json).collect();
-    with_key(
-        key,
-        [
-            ("siblings", siblings.into()),
-            ("context", token::of_read_context(&reply.context).into()),
-            ("achieved", achieved_json(reply.achieved.unwrap_or_default())),
-            ("by", leader::answerer_json(reply.by.as_ref())),
-        ],
-    )
-}
-
-fn with_key<const N: usize>(key: &Key, fields: [(&str, Value); N]) -> Value {
-    let mut object: Map<String, Value> = key.json();
-    object.extend(fields.map(|(name, value)| (name.to_owned(), value)));
-    object.into()
-}
-
-fn sibling_json(sibling: &v1::Sibling) -> Value {
-    let request_id = token::of_request_id(&sibling.request_id);
-    let fields = match std::str::from_utf8(&sibling.value) {
-        Ok(text) => json!({ "value": text, "requestId": request_id }),
-        Err(_) => json!({ "valueBase64": token::of_bytes(&sibling.value), "requestId": request_id }),
-    };
-    with_expiry(fields, sibling.expires_at_ms)
+    json!(driftkv_json::Read::new(key.for_programs(), reply))
 }
 
 /// Adds to the fields of a value when it expires, unless that is 0.
@@ -224,22 +200,7 @@ pub fn with_expiry(mut fields: Value, expires_at_ms: u64) -> Value {
 }
 
 fn put_json(key: &Key, reply: &v1::PutReply) -> Value {
-    with_key(
-        key,
-        [
-            ("context", token::of_context(&reply.context).into()),
-            ("siblingCount", reply.siblings.into()),
-            ("achieved", achieved_json(reply.achieved.unwrap_or_default())),
-            ("by", leader::answerer_json(reply.by.as_ref())),
-            ("wasApplied", reply.was_applied.into()),
-            ("requestId", token::of_request_id(&reply.request_id).into()),
-        ],
-    )
-}
-
-/// Who took part in a request, for programs.
-pub fn achieved_json(achieved: v1::Achieved) -> Value {
-    json!({ "primaries": achieved.primaries, "fallbacks": achieved.fallbacks, "strict": achieved.strict })
+    json!(driftkv_json::Written::new(key.for_programs(), reply))
 }
 
 #[cfg(test)]

@@ -116,7 +116,7 @@ pub fn for_programs(output: Output, value: &serde_json::Value) -> Result<String,
             // JSON is YAML too, and it can escape every character.
             if json(&yaml) == yaml { Ok(yaml) } else { for_programs(Output::Json, value) }
         }
-        Output::Json | Output::Text => Ok(json(&format!("{value:#}\n")).into_owned()),
+        Output::Json | Output::Text => Ok(driftkv_json::text(value)),
     }
 }
 

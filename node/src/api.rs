@@ -1,5 +1,5 @@
 //! The services of a node: `Kv` for clients, `Peer` for other nodes, `Admin` for operators, health
-//! and reflection beside `Kv` and `Admin`, and metrics over HTTP.
+//! and reflection beside `Kv` and `Admin`, the HTTP door to `Kv`, and metrics.
 //! A request is converted (`driftkv_wire`) and handed to the engine (`driver`). The answer goes back as
 //! a reply, or as an error with all its numbers.
 //! Not here: what a request does, which core decides, and which port has which service (`server`).
@@ -7,6 +7,7 @@
 pub mod admin;
 pub mod arriving;
 mod deadline;
+pub mod door;
 pub mod guard;
 pub mod health;
 pub mod kv;

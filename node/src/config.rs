@@ -77,6 +77,8 @@ pub struct Config {
     pub advertise_peer: Option<String>,
     /// The `host:port` under which operators reach it. `None` leaves it to the bootstrap.
     pub advertise_admin: Option<String>,
+    /// More names by which callers without a token may send HTTP requests.
+    pub http_hosts: Vec<String>,
     /// A file with one token a line. A caller of the admin port must send one of them. With `None`,
     /// anyone may call.
     pub admin_token_file: Option<PathBuf>,

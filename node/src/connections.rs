@@ -26,6 +26,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
+use crate::api::door;
 use crate::security::{PortKind, Security};
 pub use connection::{ConnectInfo, Connection};
 use greeting::{Greeter, Newcomer};
@@ -147,7 +148,7 @@ impl Door {
         }
         self.is_full = true;
         if let Ok(permit) = Arc::clone(&self.refused).try_acquire_owned() {
-            tokio::spawn(refuse(stream, connections_max, self.greeter.security.is_some(), permit));
+            tokio::spawn(refuse(stream, connections_max, self.greeter.security.is_some(), self.greeter.port, permit));
         }
     }
 }
@@ -199,16 +200,24 @@ impl Silent {
     }
 }
 
-/// Tells a client why it is not served, with an HTTP/2 frame (RFC 9113, 6.8). Then waits a moment
-/// so that the client can read it.
-async fn refuse(mut stream: TcpStream, connections_max: usize, offers_tls: bool, _permit: OwnedSemaphorePermit) {
+/// Tells a client why it is not served, with an HTTP/2 frame (RFC 9113, 6.8) or a response of HTTP/1. Then waits a
+/// moment so that the client can read it.
+async fn refuse(
+    mut stream: TcpStream,
+    connections_max: usize,
+    offers_tls: bool,
+    port: PortKind,
+    _permit: OwnedSemaphorePermit,
+) {
     let words = format!("no room: {connections_max} connections are open, as many as the limit on open files allows");
     let told = async {
         if offers_tls && greeting::speaks_tls(&stream).await? {
             // Clear text would make the caller believe that this node is open.
             return Ok(());
         }
-        stream.write_all(&go_away(&words)).await?;
+        let is_http1 = port == PortKind::Client
+            && matches!(timeout(REFUSED_PATIENCE / 2, greeting::greeted_in_clear(&stream)).await, Ok(Ok(false)));
+        stream.write_all(&if is_http1 { door::no_room(&words) } else { go_away(&words) }).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
         // message.

@@ -12,9 +12,9 @@
 //! Not here: what the services do (`api`) and how the streams between nodes work (`peers`).
 
 mod contradictions;
+mod listen;
 mod opening;
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
@@ -28,13 +28,10 @@ use tokio::net::TcpListener;
 use tokio::runtime::RuntimeFlavor;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
-use tonic::body::Body;
-use tonic::codegen::{Service, http};
-use tonic::transport::Server;
 
 use crate::api::admin::{AdminApi, Gate, Guarded};
 use crate::api::arriving::Bounded;
-use crate::api::guard::Guard;
+use crate::api::door::Door;
 use crate::api::health::Health;
 use crate::api::kv::{KvApi, KvService};
 use crate::api::late::Late;
@@ -53,18 +50,12 @@ use crate::store::dir::DirError;
 use crate::store::progress::Progress;
 use crate::store::restore::Lineage;
 use crate::traces::{self, Exporter, Spans};
+use listen::listen;
 
-/// How many bytes may be on their way before the other side has read them.
-const WINDOW_BYTES: u32 = 8 << 20;
 /// How long the requests in flight may take to finish after a stop was asked for.
 const STOP_PATIENCE: Duration = Duration::from_secs(8);
 /// How long the streams may take to close after the engine has ended.
 const STREAMS_PATIENCE: Duration = Duration::from_millis(500);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// How many calls one connection may have open at a time. A session allows as many requests in
-/// flight.
-const STREAMS_MAX: u32 = 1_024;
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a node did not start or did not stop in order.
 #[derive(Debug, thiserror::Error)]
@@ -294,8 +285,9 @@ impl Services {
         let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
         let opening = watch::Sender::new(opening::under_way(&Progress::default()));
         let ((kv, late_kv), (admin, late_admin)) = (Late::new(opening.subscribe()), Late::new(opening.subscribe()));
-        let clients = Port::new(late_kv, health.service(), described(kv_server::SERVICE_NAME)?);
+        let clients = Port::new(late_kv.clone(), health.service(), described(kv_server::SERVICE_NAME)?);
         let clients = Bounded::new(clients, KvApi::new(handle.clone(), config.cluster).request_bytes_max());
+        let door = Door::new(config, handle.clone(), late_kv, clients.uploads(), security.clone());
         // On a closed node, the guard of the port checks the admin token.
         let guarded = Guarded::new(late_admin, if security.is_some() { Gate::new(None) } else { gate });
         let operators = Port::new(guarded, health.service(), described(admin_server::SERVICE_NAME)?);
@@ -303,14 +295,14 @@ impl Services {
         tasks.spawn(listen(
             ports.client,
             ports.clients_max,
-            clients,
+            (clients, Some(door)),
             (security.clone(), PortKind::Client),
             closed.clone(),
         ));
         tasks.spawn(listen(
             ports.admin,
             connections::OTHERS_MAX,
-            operators,
+            (operators, None),
             (security.clone(), PortKind::Admin),
             closed.clone(),
         ));
@@ -342,7 +334,7 @@ impl Services {
         self.tasks.spawn(listen(
             port,
             connections::OTHERS_MAX,
-            peer,
+            (peer, None),
             (identity.security.clone(), PortKind::Peer),
             self.closing.subscribe(),
         ));
@@ -361,32 +353,4 @@ impl Services {
         let _ = tokio::time::timeout(STREAMS_PATIENCE, async { while self.tasks.join_next().await.is_some() {} }).await;
         self.tasks.shutdown().await;
     }
-}
-
-/// Accepts up to `connections_max` connections at a time until `closed`. Then it waits for the open
-/// ones to end.
-async fn listen<S>(
-    listener: TcpListener,
-    connections_max: usize,
-    service: S,
-    (security, port): (Option<Security>, PortKind),
-    mut closed: watch::Receiver<bool>,
-) -> Result<(), ServeError>
-where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible> + Clone + Send + 'static,
-    S::Future: Send + 'static,
-{
-    let incoming = connections::accept(listener, connections_max, security.clone(), port);
-    let closing = async move {
-        let _ = closed.wait_for(|closed| *closed).await;
-    };
-    Server::builder()
-        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
-        .max_concurrent_streams(STREAMS_MAX)
-        .initial_stream_window_size(WINDOW_BYTES)
-        .initial_connection_window_size(WINDOW_BYTES)
-        .serve_with_incoming_shutdown(Guard::new(service, security, port), incoming, closing)
-        .await
-        .map_err(|error| ServeError::Serve(error.to_string()))
 }

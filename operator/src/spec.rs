@@ -233,6 +233,12 @@ pub struct KVClusterSpec {
     /// Without it, the cluster is open to anyone who reaches it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecuritySpec>,
+    /// More host names by which callers without a token may send HTTP requests, at most 32.
+    /// IP addresses, names without dots and the names of the Services always work.
+    /// A change replaces the pods one by one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "security::http_hosts"))]
+    pub http_hosts: Vec<String>,
     /// Limits on the sizes of keys, values and hints, and on the use of the disk.
     #[serde(default)]
     pub limits: LimitsSpec,

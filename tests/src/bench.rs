@@ -4,6 +4,7 @@
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
 //! - `closed`: what TLS and a token cost.
+//! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
 //! - `moving`: a partition on its way to another node.
 //! - `reaping`: what is left of many deleted keys, and what their removal costs.
@@ -17,6 +18,7 @@
 pub mod closed;
 pub mod disk;
 pub mod echo;
+pub mod http;
 pub mod maps;
 pub mod moving;
 pub mod reaping;

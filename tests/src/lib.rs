@@ -5,6 +5,7 @@
 //! - `ports` gives a test ports that no other test has.
 //! - `skip` reports a test that lacks what it needs.
 //! - `page` reads a node's metrics.
+//! - `http` calls the HTTP door.
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.
 //! - `small_disk` gives a test a file system that it may fill up.
@@ -14,6 +15,7 @@
 pub mod bench;
 pub mod binaries;
 pub mod cluster;
+pub mod http;
 pub mod page;
 pub mod ports;
 pub mod processors;

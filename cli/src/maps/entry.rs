@@ -3,9 +3,7 @@
 use bytes::Bytes;
 use driftkv_proto::v1::Entry;
 use driftkv_proto::v1::entry::What;
-use serde_json::{Map, Value};
-
-use crate::{show, token};
+use serde_json::Value;
 
 /// The bytes of a field. `None` for a counter.
 pub fn value(entry: &Entry) -> Option<&Bytes> {
@@ -30,12 +28,5 @@ pub fn kind(entry: &Entry) -> &'static str {
 
 /// `name` with `value` or `count`, and `expiresAtMs` if it expires. What is not text is in base64.
 pub fn json(entry: &Entry) -> Value {
-    let text = |field: &str, bytes: &Bytes| match std::str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => (field.to_owned(), text.into()),
-        _ => (format!("{field}Base64"), token::of_bytes(bytes).into()),
-    };
-    let mut fields = Map::from_iter([text("name", &entry.name)]);
-    fields.extend(value(entry).map(|value| text("value", value)));
-    fields.extend(count(entry).map(|count| ("count".to_owned(), count.into())));
-    show::with_expiry(fields.into(), entry.expires_at_ms)
+    driftkv_json::fields(&driftkv_json::Entry::new(entry)).into()
 }

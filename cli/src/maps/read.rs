@@ -5,7 +5,6 @@ use std::io::IsTerminal;
 
 use bytes::Bytes;
 use driftkv_proto::v1::{Entry, MapReply};
-use serde_json::{Map, Value};
 
 use super::{entry, other};
 use crate::args::{GetArgs, Output};
@@ -37,7 +36,7 @@ pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(
     reply.entries = chosen;
     match output {
         Output::Json | Output::Yaml => {
-            let mut fields = json(&key, &reply);
+            let mut fields = driftkv_json::fields(&driftkv_json::MapRead::new(key.for_programs(), &reply));
             if matches!(part, Part::Counter) {
                 fields.insert("count".to_owned(), reply.count("").into());
             }
@@ -52,15 +51,6 @@ pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(
         return Err(Failure::new(Exit::NotFound, format!("not found: {}", part.absent(&key))).hint(hint));
     }
     Ok(())
-}
-
-/// The fields that the answers to reads and updates share.
-pub fn json(key: &Key, reply: &MapReply) -> Map<String, Value> {
-    let mut fields = key.json();
-    fields.insert("entries".to_owned(), reply.entries.iter().map(entry::json).collect());
-    fields.insert("achieved".to_owned(), show::achieved_json(reply.achieved.unwrap_or_default()));
-    fields.insert("by".to_owned(), leader::answerer_json(reply.by.as_ref()));
-    fields
 }
 
 impl Part {

@@ -15,7 +15,7 @@ use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::key::Key;
 use crate::style::{self, Paint};
-use crate::{kv, show, token};
+use crate::{kv, show};
 
 /// Follows the advice to repeat an increment with its request id.
 const SOON: &str = "Do that within the cluster's `reapAfter`, which is 2m by default. Later, or without that id, \
@@ -102,10 +102,8 @@ fn tell(
         let expiries: String = reply.entries.iter().map(|entry| read::expires(Paint::stderr(), entry)).collect();
         in_vain.or_else(|| Some(expiries + &show::stored(reply.achieved, reply.was_applied, done)))
     } else {
-        let mut fields = read::json(key, reply);
+        let mut fields = driftkv_json::fields(&driftkv_json::MapWritten::new(key.for_programs(), reply));
         fields.extend(count.map(|count| ("count".to_owned(), count.into())));
-        fields.insert("wasApplied".to_owned(), reply.was_applied.into());
-        fields.insert("requestId".to_owned(), token::of_request_id(&reply.request_id).into());
         style::print_value(output, &fields.into())?;
         in_vain
     };

@@ -3,11 +3,11 @@
 //! Invariant: what is written here has no such character but line breaks of ours.
 //! Not here: the quoting of a shell (`driftkv_typed::shell`).
 
-use std::borrow::Cow;
 use std::fmt::Write as _;
 
+pub use driftkv_json::printable as json;
 pub use driftkv_typed::shell::one_line;
-use driftkv_typed::shell::{is_command, quoted as shell};
+use driftkv_typed::shell::quoted as shell;
 
 use super::{bytes as size, count};
 
@@ -73,17 +73,6 @@ pub fn hex(bytes: &[u8]) -> String {
         let _ = write!(out, "{byte:02x}");
         out
     })
-}
-
-/// JSON that means the same as `text`, and that a terminal only shows. The usual writer of JSON
-/// escapes no more than the first 32 characters.
-pub fn json(text: &str) -> Cow<'_, str> {
-    let is_escaped = |c: char| is_command(c) && c != '\n';
-    let character = |c: char| if is_escaped(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
-    match text.contains(is_escaped) {
-        true => text.chars().map(character).collect::<String>().into(),
-        false => text.into(),
-    }
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ mod commands;
 mod grpc;
 mod kvcluster;
 mod markdown;
+mod openapi;
 mod schema;
 mod versions;
 
@@ -72,4 +73,9 @@ fn the_reference_of_the_chart_is_that_of_its_values() {
 #[test]
 fn the_reference_of_the_contract_is_that_of_the_proto_files() {
     keep("docs/reference/grpc.md", &grpc::page());
+}
+
+#[test]
+fn the_openapi_document_is_that_of_the_routes_and_types() {
+    keep("docs/reference/openapi.json", &openapi::document());
 }

@@ -2,7 +2,7 @@
 //!
 //! gRPC would collect each message by itself, for as long as its sender likes. Here the bytes wait
 //! instead, and gRPC sees only whole messages. The request of a unary call is whole when its sender
-//! has ended it.
+//! has ended it, and so is the body of a request to the HTTP door.
 //! Invariants: while a request waits for more bytes, those it has belong to the port's `Room`. So
 //! they can be freed although nobody reads the call. A request that is dropped has had no effect.
 //! Not here: which request is dropped (`room`), and replies that nobody reads (`replies`).
@@ -47,6 +47,28 @@ impl<S> Bounded<S> {
     pub fn new(service: S, message_bytes_max: usize) -> Bounded<S> {
         Bounded { service, room: Room::new(ROOM_BYTES_MIN.max(2 * message_bytes_max)), message_bytes_max }
     }
+
+    /// The same room and limit for plain HTTP.
+    pub fn uploads(&self) -> Uploads {
+        Uploads { room: self.room.clone(), bytes_max: self.message_bytes_max }
+    }
+}
+
+/// Collects the bodies of plain HTTP.
+pub struct Uploads {
+    room: Room,
+    bytes_max: usize,
+}
+
+impl Uploads {
+    /// The whole of `body`. The code of the error is `OutOfRange` if it is too large.
+    pub async fn collect(&self, body: Body) -> Result<Bytes, Status> {
+        if body.size_hint().lower() > self.bytes_max as u64 {
+            return Err(too_large());
+        }
+        let mut arriving = Arriving::new(body, self.room.clone(), self.bytes_max, Framing::Plain);
+        Ok(std::future::poll_fn(|cx| arriving.poll_whole(cx)).await?.unwrap_or_default())
+    }
 }
 
 impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S> {
@@ -63,17 +85,18 @@ impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S
         let is_health = health::is_health(request.uri().path());
         let message_bytes_max = if is_health { health::REQUEST_BYTES_MAX } else { self.message_bytes_max };
         let room = self.room.clone();
-        let arriving = |body| Arriving {
-            body: Some(body),
-            room,
-            message_bytes_max,
-            is_stream,
-            part: BytesMut::new(),
-            ticket: None,
-            silence: None,
-        };
+        let framing = if is_stream { Framing::Messages } else { Framing::OneMessage };
+        let arriving = |body| Arriving::new(body, room, message_bytes_max, framing);
         self.service.call(request.map(|body| Body::new(arriving(body))))
     }
+}
+
+/// What a body consists of.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Framing {
+    OneMessage,
+    Messages,
+    Plain,
 }
 
 /// The body of one call.
@@ -82,7 +105,7 @@ struct Arriving {
     body: Option<Body>,
     room: Room,
     message_bytes_max: usize,
-    is_stream: bool,
+    framing: Framing,
     /// The bytes that were not handed on yet. They begin with a message.
     part: BytesMut,
     /// The place of `part` in the room, while it waits there.
@@ -91,6 +114,11 @@ struct Arriving {
 }
 
 impl Arriving {
+    fn new(body: Body, room: Room, message_bytes_max: usize, framing: Framing) -> Arriving {
+        let (body, part) = (Some(body), BytesMut::new());
+        Arriving { body, room, message_bytes_max, framing, part, ticket: None, silence: None }
+    }
+
     /// The next bytes for gRPC, or `None` at the end of the call.
     fn poll_whole(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         let waited = self.ticket.take();
@@ -117,11 +145,14 @@ impl Arriving {
 
     /// Takes more bytes. Returns those that gRPC can have now.
     fn add(&mut self, data: Bytes) -> Result<Option<Bytes>, Status> {
-        if self.is_stream && self.part.is_empty() && self.measure(&data) == Some(data.len()) {
+        if self.framing == Framing::Messages && self.part.is_empty() && self.measure(&data) == Some(data.len()) {
             return Ok(Some(data).filter(|data| !data.is_empty()));
         }
         // The bytes are copied, because each small piece would keep a large buffer of the connection alive.
         self.part.extend_from_slice(&data);
+        if self.framing == Framing::Plain {
+            return if self.part.len() > self.message_bytes_max { Err(too_large()) } else { Ok(None) };
+        }
         match self.measure(&self.part) {
             None => {
                 // gRPC refuses a message by its prefix, in its own words.
@@ -129,7 +160,7 @@ impl Arriving {
                 Ok(None)
             }
             Some(0) => Ok(None),
-            Some(whole) if self.is_stream => {
+            Some(whole) if self.framing == Framing::Messages => {
                 let rest = BytesMut::from(self.part.split_at(whole).1);
                 Ok(Some(std::mem::replace(&mut self.part, rest).freeze().slice(..whole)))
             }
@@ -156,7 +187,7 @@ impl Arriving {
     /// Leaves the part in the room until more comes. It has `grown` since it `waited` there. This is
     /// ready if the sender has been silent for too long.
     fn wait(&mut self, waited: Option<Ticket>, grown: usize, cx: &mut Context<'_>) -> Poll<Status> {
-        if self.is_stream && self.part.is_empty() {
+        if self.framing == Framing::Messages && self.part.is_empty() {
             // A stream may rest between its messages.
             return Poll::Pending;
         }
@@ -199,6 +230,10 @@ impl Drop for Arriving {
 pub(super) fn length(bytes: &[u8]) -> Option<usize> {
     let [_, length @ ..] = *bytes.first_chunk::<PREFIX_BYTES>()?;
     Some(u32::from_be_bytes(length) as usize)
+}
+
+fn too_large() -> Status {
+    Status::out_of_range("the body is too large")
 }
 
 fn crowded_out() -> Status {

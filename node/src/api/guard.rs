@@ -45,8 +45,10 @@ impl<S> Guard<S> {
         let Some(visitor) = request.extensions().get::<ConnectInfo>().map(|info| Arc::clone(&info.visitor)) else {
             return Err(Status::internal("a call has no connection; this is a bug in driftkv"));
         };
-        let call = request.uri().path().rsplit('/').next().unwrap_or_default();
-        let token = request.headers().get(http::header::AUTHORIZATION).map(|said| bearer(said.as_bytes()));
+        // The path of a request that was meant for the HTTP door ends with a key, which no log may have.
+        let path = request.uri().path();
+        let call = if path.starts_with("/v1/") { "HTTP" } else { path.rsplit('/').next().unwrap_or_default() };
+        let token = token(request.headers());
         let pass =
             Pass::new(security, visitor, self.port, call, token).map_err(|error| status::status(&error, None))?;
         if self.port == PortKind::Admin && !LOOKS.contains(&call) {
@@ -92,7 +94,12 @@ fn refuse(refusal: Status) -> BoxFuture<Response, Infallible> {
     Box::pin(std::future::ready(Ok(refusal.into_http())))
 }
 
-/// The token in the header `authorization`. The name of the scheme may have any case (RFC 9110, 11.1).
+/// The token in the header `authorization`.
+pub(super) fn token(headers: &http::HeaderMap) -> Option<&[u8]> {
+    headers.get(http::header::AUTHORIZATION).map(|said| bearer(said.as_bytes()))
+}
+
+/// The name of the scheme may have any case (RFC 9110, 11.1).
 fn bearer(said: &[u8]) -> &[u8] {
     match said.split_at_checked(7) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case(b"Bearer ") => token.trim_ascii(),

@@ -35,6 +35,7 @@ use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::page::Page;
 use driftkv_wire::traceparent::{self, Caller};
+pub(super) use oversize::too_large;
 pub use service::KvService;
 
 /// How many bytes a request may have besides its bucket, key and value, for the context, ids and
@@ -248,7 +249,8 @@ fn held<T: Message>(reply: T, connection: Option<&ConnectInfo>) -> Result<Respon
     Ok(response)
 }
 
-fn unread() -> Status {
+/// The refusal of a reply for which its connection has no room.
+pub(super) fn unread() -> Status {
     status::overloaded(format!("this connection has left {} MiB of replies unread", UNSENT_BYTES_MAX >> 20))
 }
 

@@ -11,6 +11,7 @@ use driftkv_core::effect::Failure;
 use driftkv_proto::Opening;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
@@ -33,6 +34,17 @@ impl<S> Late<S> {
     pub fn new(opening: watch::Receiver<Opening>) -> (watch::Sender<Option<S>>, Late<S>) {
         let (sender, service) = watch::channel(None);
         (sender, Late { service, opening, waits_until: Instant::now() + PATIENCE })
+    }
+}
+
+impl<S: Clone> Late<S> {
+    /// The service, or the refusal of a call that comes too early.
+    pub async fn service(&self) -> Result<S, Status> {
+        if self.service.borrow().is_none() {
+            let _ = timeout_at(self.waits_until, self.service.clone().wait_for(Option::is_some)).await;
+        }
+        let service = self.service.borrow().clone();
+        service.ok_or_else(|| status::failed(&Failure::NotReady(self.opening.borrow().to_string())))
     }
 }
 
@@ -62,13 +74,12 @@ where
         if let Some(mut service) = self.service.borrow().clone() {
             return Box::pin(service.call(request));
         }
-        let mut late = self.clone();
+        let late = self.clone();
         Box::pin(async move {
-            let _ = timeout_at(late.waits_until, late.service.wait_for(Option::is_some)).await;
-            let Some(mut service) = late.service.borrow().clone() else {
-                return Ok(status::failed(&Failure::NotReady(late.opening.borrow().to_string())).into_http());
-            };
-            service.call(request).await
+            match late.service().await {
+                Ok(mut service) => service.call(request).await,
+                Err(refusal) => Ok(refusal.into_http()),
+            }
         })
     }
 }

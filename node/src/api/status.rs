@@ -61,7 +61,7 @@ pub fn status(error: &v1::Error, field: Option<(&str, String)>) -> Status {
 }
 
 /// The reason in ErrorInfo, such as `QUORUM_NOT_REACHED`.
-fn reason(code: ErrorCode) -> &'static str {
+pub fn reason(code: ErrorCode) -> &'static str {
     let name = code.as_str_name();
     name.strip_prefix("ERROR_CODE_").unwrap_or(name)
 }

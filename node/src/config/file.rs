@@ -59,6 +59,7 @@ settings! {
     advertise_client: String,
     advertise_peer: String,
     advertise_admin: String,
+    http_hosts: Vec<String>,
     admin_token_file: PathBuf,
     security_dir: PathBuf,
     mode: Mode,

@@ -97,7 +97,7 @@ pub struct Flags {
           value_parser = size::parse::<u64>)]
     pub disk_bytes_reserved: Option<u64>,
 
-    /// Address for clients: Kv, health, reflection
+    /// Address for clients: Kv, health, reflection, and plain HTTP
     #[arg(long, env = "DRIFTKV_LISTEN_CLIENT", help_heading = ADDRESSES, value_name = "IP:PORT",
           default_value_t = every_address(CLIENT_PORT))]
     pub listen_client: SocketAddr,
@@ -127,6 +127,11 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_ADVERTISE_ADMIN", help_heading = ADDRESSES,
           value_name = "HOST:PORT")]
     pub advertise_admin: Option<String>,
+    /// More host names by which callers without a token may send HTTP requests, such as kv.example.com or
+    /// *.example.com, separated by commas. IP addresses, names without dots and the addresses of the members
+    /// always work. Other names are refused, because foreign web pages use them
+    #[arg(long, env = "DRIFTKV_HTTP_HOSTS", help_heading = ADDRESSES, value_name = "NAMES", value_delimiter = ',')]
+    pub http_hosts: Vec<String>,
     /// File with one token a line. Admin then answers only callers that send one of them
     /// (`authorization: Bearer TOKEN`). The file is read again when it changes. Without this
     /// setting, anyone who reaches the admin port may use it

@@ -2,7 +2,7 @@
 //! Invariant: every broken rule is reported, not just the first. Each sentence begins with the flag
 //! to change.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 
 use driftkv_core::buckets::{Bucket, BucketError, Buckets};
@@ -56,6 +56,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         advertise_client: flags.advertise_client,
         advertise_peer: flags.advertise_peer,
         advertise_admin: flags.advertise_admin,
+        http_hosts: flags.http_hosts,
         admin_token_file: flags.admin_token_file,
         security_dir: flags.security_dir,
         cluster,
@@ -147,6 +148,16 @@ impl Problems {
         self.address("--advertise-client", flags.advertise_client.as_deref());
         self.address("--advertise-peer", flags.advertise_peer.as_deref());
         self.address("--advertise-admin", flags.advertise_admin.as_deref());
+        let is_label = |label: &str| {
+            !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        };
+        for host in &flags.http_hosts {
+            if !host.strip_prefix("*.").unwrap_or(host).split('.').all(is_label) && host.parse::<IpAddr>().is_err() {
+                self.add(format!(
+                    "--http-hosts has {host:?}; allowed are names without a port, such as kv.example.com or *.example.com"
+                ));
+            }
+        }
     }
 
     fn buckets(&mut self, flags: &Flags, cluster: &ClusterConfig) -> Buckets {

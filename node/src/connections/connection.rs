@@ -34,6 +34,7 @@ pub struct Connection {
     /// the sender sees that.
     cut: Option<mpsc::Receiver<()>>,
     is_cut: bool,
+    pub(super) is_http1: bool,
 }
 
 #[derive(Debug)]
@@ -42,7 +43,7 @@ pub(super) enum Stream {
     /// `unread`: what we have read of it, and the server has not.
     Tls {
         stream: Box<TlsStream<TcpStream>>,
-        unread: &'static [u8],
+        unread: Vec<u8>,
     },
 }
 
@@ -62,7 +63,12 @@ impl Connection {
     /// A message to the sender cuts the connection, and dropping the sender does not.
     pub(super) fn new(stream: Stream, visitor: Arc<Visitor>, permit: OwnedSemaphorePermit) -> (Self, mpsc::Sender<()>) {
         let (sender, cut) = mpsc::channel(1);
-        (Connection { stream, visitor, _permit: permit, cut: Some(cut), is_cut: false }, sender)
+        (Connection { stream, visitor, _permit: permit, cut: Some(cut), is_cut: false, is_http1: false }, sender)
+    }
+
+    /// Whether it came to the client port, and did not greet as HTTP/2 does.
+    pub fn is_http1(&self) -> bool {
+        self.is_http1
     }
 
     fn check_cut(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
@@ -96,8 +102,11 @@ impl AsyncRead for Connection {
         self.check_cut(cx)?;
         match &mut self.stream {
             Stream::Clear(stream) => Pin::new(stream).poll_read(cx, buf),
-            Stream::Tls { stream, unread: [] } => Pin::new(stream).poll_read(cx, buf),
-            Stream::Tls { unread, .. } => Pin::new(unread).poll_read(cx, buf),
+            Stream::Tls { stream, unread } if unread.is_empty() => Pin::new(stream).poll_read(cx, buf),
+            Stream::Tls { unread, .. } => {
+                buf.put_slice(unread.drain(..unread.len().min(buf.remaining())).as_slice());
+                Poll::Ready(Ok(()))
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The life of a connection from its acceptance until it has earned its place: the TLS handshake, the greeting of
-//! HTTP/2, and on a closed node the first call that is accepted.
+//! HTTP/2, and on a closed node the first call that is accepted. HTTP/1 has no greeting, so there the
+//! head of the first request earns the place.
 //!
 //! Invariants: the first byte tells TLS from clear text. Handshake and greeting together take at most 10 seconds.
 //! A peer's connection ends 10 seconds after the node has ceased to trust it.
@@ -59,17 +60,22 @@ impl Greeter {
             greeted = timeout(SILENCE_MAX, self.greeted(stream, address)) => greeted,
             _ = &mut evicted => return,
         };
-        let Ok(Ok(stream)) = greeted else { return };
+        let Ok(Ok((stream, is_http2))) = greeted else { return };
+        let is_http1 = !is_http2 && self.port == PortKind::Client;
         let (chain, visitor) = (stream.chain(), Arc::new(Visitor::new(address, stream.has_tls())));
-        let (connection, cut) = Connection::new(stream, Arc::clone(&visitor), permit);
+        let (mut connection, cut) = Connection::new(stream, Arc::clone(&visitor), permit);
+        connection.is_http1 = is_http1;
         // This runs in a task of its own, because the server may be slow to take the connection,
         // and an eviction waits for the task that we are in. The receiver is gone only when the
         // server ends.
         tokio::spawn(async move { self.to.send(Ok(connection)).await });
-        let Some(security) = self.security else { return };
-        if self.port == PortKind::Peer && (visitor.has_tls || !security.is_required()) {
+        let is_required = self.security.as_ref().is_some_and(Security::is_required);
+        if let Some(security) = self.security
+            && self.port == PortKind::Peer
+            && (visitor.has_tls || !is_required)
+        {
             tokio::spawn(cut_when_distrusted(security, chain, cut));
-        } else if security.is_required() {
+        } else if is_required || is_http1 {
             tokio::select! {
                 biased;
                 () = visitor.accepted.notified() => {}
@@ -82,10 +88,11 @@ impl Greeter {
         }
     }
 
-    async fn greeted(&self, stream: TcpStream, address: SocketAddr) -> io::Result<Stream> {
+    /// The stream, and whether it has greeted as HTTP/2 does.
+    async fn greeted(&self, stream: TcpStream, address: SocketAddr) -> io::Result<(Stream, bool)> {
         let security = match &self.security {
             Some(security) if speaks_tls(&stream).await? => security,
-            _ => return greeted_in_clear(&stream).await.map(|()| Stream::Clear(stream)),
+            _ => return greeted_in_clear(&stream).await.map(|is_http2| (Stream::Clear(stream), is_http2)),
         };
         let shaken = TlsAcceptor::from(security.server_config(self.port)).accept(stream).await;
         let mut stream = shaken.inspect_err(|error| {
@@ -93,12 +100,15 @@ impl Greeter {
                 security.refuse_handshake(&Visitor::new(address, true), &why.to_string());
             }
         })?;
-        let mut said = [0; GREETING.len()];
-        stream.read_exact(&mut said).await?;
-        if said != *GREETING {
+        let mut said = Vec::with_capacity(GREETING.len());
+        while said.len() < GREETING.len() && GREETING.starts_with(&said) {
+            said.push(stream.read_u8().await?);
+        }
+        let is_http2 = said == GREETING;
+        if !is_http2 && self.port != PortKind::Client {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        Ok(Stream::Tls { stream: Box::new(stream), unread: GREETING })
+        Ok((Stream::Tls { stream: Box::new(stream), unread: said }, is_http2))
     }
 }
 
@@ -108,8 +118,8 @@ pub(super) async fn speaks_tls(stream: &TcpStream) -> io::Result<bool> {
     Ok(first == [HANDSHAKE])
 }
 
-/// Waits for a whole greeting or for anything else, which the server then refuses.
-async fn greeted_in_clear(stream: &TcpStream) -> io::Result<()> {
+/// Waits for a whole greeting or for anything else. Returns whether it was the greeting.
+pub(super) async fn greeted_in_clear(stream: &TcpStream) -> io::Result<bool> {
     let mut bytes = [0; GREETING.len()];
     loop {
         // The bytes are only peeked at, because the server must read them. A socket may be reported
@@ -119,7 +129,7 @@ async fn greeted_in_clear(stream: &TcpStream) -> io::Result<()> {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         if count == GREETING.len() || !GREETING.starts_with(bytes.get(..count).unwrap_or_default()) {
-            return Ok(());
+            return Ok(bytes == *GREETING);
         }
         sleep(GREETING_POLL).await;
     }

@@ -43,15 +43,16 @@ impl Trust {
         if let Err(error) = members.verify_in_its_time(&own.cert) {
             return Err(format!("{CERTIFICATE} is not one that {CA} has given to nodes ({error})"));
         }
-        let config = |verifier, external| {
-            server_config(verifier, Shown { own: Arc::clone(&own), external }).map_err(|error| error.to_string())
+        let config = |verifier, external, protocols: &[&[u8]]| {
+            server_config(verifier, Shown { own: Arc::clone(&own), external }, protocols)
+                .map_err(|error| error.to_string())
         };
         Ok(Trust {
             validity_ms,
             dialling: Tls::new(roots, Some(Arc::clone(&own))).map_err(|error| error.to_string())?,
-            for_clients: config(WebPkiClientVerifier::no_client_auth(), external)?,
-            for_admins: config(WebPkiClientVerifier::no_client_auth(), None)?,
-            for_peers: config(members.clone(), None)?,
+            for_clients: config(WebPkiClientVerifier::no_client_auth(), external, &[ALPN, b"http/1.1"])?,
+            for_admins: config(WebPkiClientVerifier::no_client_auth(), None, &[ALPN])?,
+            for_peers: config(members.clone(), None, &[ALPN])?,
             members,
         })
     }
@@ -70,11 +71,15 @@ impl Trust {
     }
 }
 
-fn server_config(verifier: Arc<dyn ClientCertVerifier>, shown: Shown) -> Result<Arc<ServerConfig>, Error> {
+fn server_config(
+    verifier: Arc<dyn ClientCertVerifier>,
+    shown: Shown,
+    protocols: &[&[u8]],
+) -> Result<Arc<ServerConfig>, Error> {
     let builder = ServerConfig::builder_with_provider(tls::provider());
     let builder = builder.with_protocol_versions(&[&rustls::version::TLS13])?.with_client_cert_verifier(verifier);
     let mut config = builder.with_cert_resolver(Arc::new(shown));
-    config.alpn_protocols = vec![ALPN.to_vec()];
+    config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
     // A resumed session would skip the check against the CAs of the moment.
     (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
     Ok(Arc::new(config))

@@ -50,6 +50,7 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
     problems.storage(spec);
     problems.backups(spec.backups.as_ref());
     problems.security(spec.security.as_ref());
+    problems.hosts("spec.httpHosts", &spec.http_hosts);
     problems.reserved(spec.limits.disk_bytes_reserved);
     problems.zones(&spec.zones);
     let image = "a reference such as registry.example/driftkv:1.2.3, without spaces, 1 to 1024 characters";
@@ -154,12 +155,16 @@ impl Problems {
             self.check(seen.insert(&user.name), || format!("spec.security.users has {:?} twice", user.name));
             self.user(user);
         }
-        self.count("spec.security.names", names.len(), TEXTS_MAX);
-        let allowed = "a host name in small letters, such as kv.example.com or *.example.com, or an IP address";
-        names.iter().for_each(|name| self.text("spec.security.names", Some(name), NAME_MAX, is_host, allowed));
+        self.hosts("spec.security.names", names);
         self.check(*ca_generation > 0, || "spec.security.caGeneration is 0; allowed is 1 or more".to_owned());
         let allowed = "the name of a Secret (a-z and 0-9, with - and . only in between)";
         self.text("spec.security.externalSecret", external_secret.as_deref(), NAME_MAX, is_domain, allowed);
+    }
+
+    fn hosts(&mut self, field: &str, names: &[String]) {
+        self.count(field, names.len(), TEXTS_MAX);
+        let allowed = "a host name in small letters, such as kv.example.com or *.example.com, or an IP address";
+        names.iter().for_each(|name| self.text(field, Some(name), NAME_MAX, is_host, allowed));
     }
 
     fn user(&mut self, UserSpec { name, read, write, tokens }: &UserSpec) {

@@ -121,8 +121,18 @@ fn buckets(_: &mut SchemaGenerator) -> Schema {
 
 #[cfg(feature = "crd")]
 fn hosts(_: &mut SchemaGenerator) -> Schema {
+    hosts_in("security.names")
+}
+
+#[cfg(feature = "crd")]
+pub(super) fn http_hosts(_: &mut SchemaGenerator) -> Schema {
+    hosts_in("httpHosts")
+}
+
+#[cfg(feature = "crd")]
+fn hosts_in(field: &str) -> Schema {
     let rule = "isIP(self) || self.matches('^([*][.])?([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?[.])*[a-z]([-a-z0-9]{0,61}[a-z0-9])?$')";
-    texts(253, rule, "security.names must be host names in small letters, such as kv.example.com, or IP addresses")
+    texts(253, rule, &format!("{field} must be host names in small letters, such as kv.example.com, or IP addresses"))
 }
 
 /// The schema of at most 32 texts that each obey `rule`.

@@ -23,6 +23,8 @@ pub struct Report {
     pub led: Vec<Run>,
     /// What TLS and a token cost.
     pub closed: super::closed::Costs,
+    /// What a get over HTTP costs.
+    pub http: super::http::HttpCosts,
     /// What counters and maps cost.
     pub maps: super::maps::MapCosts,
     /// Idle nodes after the loops, with the data of those.

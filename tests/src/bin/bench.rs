@@ -5,6 +5,7 @@
 //! `BENCH_MOVE_MIB` is the size of the partition that moves (1024). `ONLY=move` measures nothing else.
 //! `ONLY=reap` deletes `BENCH_KEYS` keys instead, and waits for some minutes until they are gone.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
+//! `ONLY=http` measures only what a get over HTTP costs.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use std::time::Duration;
 use driftkv_tests::bench::closed::costs;
 use driftkv_tests::bench::disk::syncs_per_second;
 use driftkv_tests::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
+use driftkv_tests::bench::http::http_costs;
 use driftkv_tests::bench::maps::map_costs;
 use driftkv_tests::bench::moving::moved;
 use driftkv_tests::bench::reaping::reaped;
@@ -99,6 +101,8 @@ async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Resu
     let led = led_loops(keys, time).await;
     let closed = costs(keys, VALUE_BYTES, time).await;
     println!("\n{closed}\n");
+    let http = http_costs(VALUE_BYTES, time).await;
+    println!("{http}\n");
     let maps = map_costs(keys, time).await;
     println!("{maps}\n");
     let after = calibrate(CALIBRATED_IN_FLIGHT, VALUE_BYTES, echo_time).await;
@@ -107,7 +111,7 @@ async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Resu
     println!("{}\n\n{}", full_lines(&full), calibration.lines());
     let moved = moved(move_mib).await;
     println!("{moved}\n");
-    Ok(Report { moved, calibration, idle: at_first, runs, led, closed, maps, idle_with_data, full })
+    Ok(Report { moved, calibration, idle: at_first, runs, led, closed, http, maps, idle_with_data, full })
 }
 
 fn save(report: &Report) -> Result<PathBuf, Failure> {
@@ -137,6 +141,10 @@ async fn main() -> Result<(), Failure> {
     }
     if env::var("ONLY").is_ok_and(|part| part == "closed") {
         println!("{}", costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
+    if env::var("ONLY").is_ok_and(|part| part == "http") {
+        println!("{}", http_costs(VALUE_BYTES, Duration::from_secs(seconds)).await);
         return Ok(());
     }
     if env::var("ONLY").is_ok_and(|part| part == "maps") {

@@ -4,6 +4,7 @@ pub mod calls;
 mod changes;
 mod folders;
 mod matrix;
+mod routes;
 mod strangers;
 
 use driftkv_operator::spec::{SecurityMode, SecuritySpec, UserSpec};

@@ -15,6 +15,7 @@ mod faults;
 mod full_disk;
 mod full_index;
 mod hostile;
+mod http;
 mod judged;
 mod maps;
 mod members;

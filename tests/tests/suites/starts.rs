@@ -10,6 +10,7 @@ use driftkv_proto::Opening;
 use driftkv_proto::client::admin;
 use driftkv_proto::v1::StatusRequest;
 use driftkv_tests::cluster::{Cluster, NodeProcess, Shape, eventually};
+use driftkv_tests::http::{Http, VERSIONS};
 use driftkv_tests::page::get;
 
 /// Starts the node so that its opening waits. Returns what the pipe must be fed.
@@ -35,6 +36,11 @@ async fn a_node_that_opens_its_data_is_alive_and_not_ready_and_serves_afterwards
     let node = &cluster.nodes[0];
     assert_eq!(get(node.metrics, "/livez").await.unwrap().0, 200);
     assert_eq!(get(node.metrics, "/readyz").await.unwrap().0, 503);
+    for version in VERSIONS {
+        let early = Http::open(node.client, version).await.send("PUT /v1/buckets/b/keys/k", &[], "v").await;
+        assert!(early.problem(503, "NOT_READY").contains("still starting: "), "{early:?}");
+        assert_eq!((early.header("retry-after"), &early.json()["maybeApplied"]), (Some("1"), &false.into()));
+    }
     cluster.client(0).put("b", "k", "v", Default::default()).await.expect("the client turns to another node");
     eventually("the progress is logged", async || node.log().contains("still starting: ").then_some(())).await;
     fs::write(node.data.join("incarnation"), incarnation).unwrap();

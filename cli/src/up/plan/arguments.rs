@@ -50,6 +50,9 @@ pub fn arguments(spec: &KVClusterSpec, node: &NodePlan) -> Vec<OsString> {
     for (name, duration) in [("--default-ttl", &spec.default_ttl), ("--reap-after", &spec.reap_after)] {
         duration.iter().for_each(|duration| flag(name, duration));
     }
+    if !spec.http_hosts.is_empty() {
+        flag("--http-hosts", &spec.http_hosts.join(","));
+    }
     flag("--sloppy", &spec.sloppy.to_string());
     for bucket in &spec.buckets {
         let settings: String = bucket.node_settings().map(|(name, value)| format!(",{name}={value}")).collect();

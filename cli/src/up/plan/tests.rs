@@ -37,6 +37,17 @@ fn the_nodes_get_the_flag_to_ask_all_owners_only_if_the_manifest_says_so() {
 }
 
 #[test]
+fn the_nodes_get_hosts_for_http_only_if_the_manifest_has_some() {
+    let hosts = |line: &str| {
+        let text = LOCAL.replace("  limits:\n", &format!("{line}  limits:\n"));
+        let plan = Plan::new(&manifest(&text, "local.yaml").unwrap(), Path::new("/data"), 7400).unwrap();
+        plan.nodes.first().unwrap().arguments.iter().skip_while(|word| *word != "--http-hosts").nth(1).cloned()
+    };
+    assert_eq!(hosts(""), None);
+    assert_eq!(hosts("  httpHosts: [kv.example.com, '*.test']\n"), Some("kv.example.com,*.test".into()));
+}
+
+#[test]
 fn the_space_to_keep_free_reaches_the_nodes() {
     let text = LOCAL.replace("  limits:\n", "  limits:\n    diskBytesReserved: 5000\n");
     let plan = Plan::new(&manifest(&text, "local.yaml").unwrap(), Path::new("/data"), 7400).unwrap();

@@ -39,8 +39,8 @@ struct Call {
 impl Call {
     fn new(room: &Room, is_stream: bool) -> Call {
         let (client, sent) = mpsc::unbounded_channel();
-        let (body, room, part) = (Some(Body::new(Sent(sent))), room.clone(), BytesMut::new());
-        let body = Arriving { body, room, message_bytes_max: 2 * MIB, is_stream, part, ticket: None, silence: None };
+        let framing = if is_stream { Framing::Messages } else { Framing::OneMessage };
+        let body = Arriving::new(Body::new(Sent(sent)), room.clone(), 2 * MIB, framing);
         Call { client: Some(client), body }
     }
 

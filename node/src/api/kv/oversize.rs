@@ -55,9 +55,11 @@ where
 
 /// The same refusal, in our words if it is gRPC's for a message above its limit.
 pub fn explained(refusal: Status, limits: Limits) -> Status {
-    if !is_from_grpc(&refusal) {
-        return refusal;
-    }
+    if is_from_grpc(&refusal) { too_large(limits) } else { refusal }
+}
+
+/// The refusal of a request that is too large to be read.
+pub fn too_large(limits: Limits) -> Status {
     let Limits { key_bytes_max, value_bytes_max, .. } = limits;
     let message = format!(
         "the request is far above the limits: this cluster takes values of at most {value_bytes_max} bytes, and keys of at most {key_bytes_max}; a whole map counts as a value"

@@ -35,6 +35,11 @@ impl KvService {
         KvService { generated: Explained::new(generated, api.cluster.limits), api }
     }
 
+    /// What serves the calls.
+    pub fn into_api(self) -> KvApi {
+        self.api
+    }
+
     fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
         let pass = super::pass(request.extensions_mut());
         let requests = Requests::new(request.into_body(), self.api.request_bytes_max());

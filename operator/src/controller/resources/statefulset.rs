@@ -188,7 +188,7 @@ fn container(cluster: &KVCluster, names: &Names, image: &str, has_folder: bool) 
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/usr/local/bin/driftkv-node".to_owned()]),
-        env: Some(environment(names).into_iter().chain(restore(cluster, names)).collect()),
+        env: Some(environment(names).into_iter().chain(restore(cluster, names)).chain(http_hosts(cluster)).collect()),
         ports: Some(PORTS.map(port).into()),
         resources: cluster.spec.resources.as_ref().map(Into::into),
         volume_mounts: Some(mounts.into_iter().chain(folder).collect()),
@@ -243,6 +243,12 @@ fn environment(names: &Names) -> Vec<EnvVar> {
 fn restore(cluster: &KVCluster, names: &Names) -> Option<EnvVar> {
     let value = format!("{}.{}.{}", names.namespace, names.cluster, cluster.spec.restore_from.as_ref()?);
     Some(EnvVar { name: "DRIFTKV_RESTORE".to_owned(), value: Some(value), value_from: None })
+}
+
+/// This setting is not in the file, because an older image would refuse the unknown key.
+fn http_hosts(cluster: &KVCluster) -> Option<EnvVar> {
+    let value = Some(cluster.spec.http_hosts.join(",")).filter(|hosts| !hosts.is_empty())?;
+    Some(EnvVar { name: "DRIFTKV_HTTP_HOSTS".to_owned(), value: Some(value), value_from: None })
 }
 
 fn probe(port: i32, service: &str, period: i32, timeout: i32, failures: i32) -> Probe {

@@ -75,6 +75,16 @@ fn only_a_spec_that_lets_gets_ask_all_has_the_line_that_older_images_refuse() {
 }
 
 #[test]
+fn hosts_for_http_become_a_variable_which_older_images_ignore() {
+    let (usual, named) = (json!({"replicas": 3}), json!({"replicas": 3, "httpHosts": ["kv.example.com", "*.test"]}));
+    assert_eq!(config_text(&cluster(named.clone()).spec), config_text(&cluster(usual).spec));
+    let objects = objects(named);
+    let variables = &body(&objects, Kind::StatefulSet)["spec"]["template"]["spec"]["containers"][0]["env"];
+    let hosts = json!({"name": "DRIFTKV_HTTP_HOSTS", "value": "kv.example.com,*.test"});
+    assert!(variables.as_array().unwrap().contains(&hosts), "{variables}");
+}
+
+#[test]
 fn buckets_and_the_limit_of_names_change_the_file_only_if_they_change_what_nodes_do() {
     let text =
         |buckets, limits| config_text(&cluster(json!({"replicas": 3, "buckets": buckets, "limits": limits})).spec);

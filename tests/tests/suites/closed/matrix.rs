@@ -12,6 +12,7 @@ use driftkv_proto::security::tls::{self, Tls};
 use driftkv_proto::v1::{BootstrapRequest, DigestsReply, DigestsRequest, ErrorCode};
 use driftkv_tests::cluster::keyring::{Keyring, now};
 use driftkv_tests::cluster::{Cluster, eventually};
+use driftkv_tests::http::{Http, VERSIONS, Version};
 use driftkv_tests::page::{self, Page};
 use rcgen::{CertificateParams, DistinguishedName, DnType, Issuer, KeyPair};
 use rustls::sign::CertifiedKey;
@@ -19,6 +20,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use super::calls::{self, Needs, Row, SESSION};
+use super::routes::routes;
 use super::{DAY, one_node, user};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -71,25 +73,23 @@ enum Outcome {
 }
 
 /// The rules of docs/security.md, written down a second time.
-fn expected(mode: SecurityMode, port: Port, (wire, token): (Wire, Token), row: &Row) -> Outcome {
-    let is_here = match row.needs {
+fn expected(mode: SecurityMode, port: Port, (wire, token): (Wire, Token), needs: Needs, is_kv: bool) -> Outcome {
+    let is_here = match needs {
         Needs::Membership => port == Port::Peer,
         Needs::Admin => port == Port::Admin,
-        Needs::Nothing | Needs::Identity if row.path != SESSION => port != Port::Peer,
+        Needs::Nothing | Needs::Identity if !is_kv => port != Port::Peer,
         _ => port == Port::Client,
     };
     let served = if is_here { Outcome::Served } else { Outcome::NotHere };
     let is_valid = !matches!(token, None | Some("unknown" | "revoked"));
     match (mode, port, wire) {
-        (Disabled, Port::Admin, Wire::Clear) if row.needs == Needs::Admin && token != Some("admin") => {
-            Outcome::Refused("")
-        }
+        (Disabled, Port::Admin, Wire::Clear) if needs == Needs::Admin && token != Some("admin") => Outcome::Refused(""),
         (Disabled, _, Wire::Clear) => served,
         (Disabled, ..) => Outcome::NoConnection,
         (Required, Port::Peer, Wire::Clear) => Outcome::Refused("clear_text"),
         (_, Port::Peer, Wire::Clear | Wire::Member) => served,
         (_, Port::Peer, _) => Outcome::NoConnection,
-        _ if row.needs == Needs::Nothing => served,
+        _ if needs == Needs::Nothing => served,
         (Required, _, Wire::Clear) => Outcome::Refused("clear_text"),
         _ if token == Some("admin") => served,
         (_, Port::Client, Wire::Clear) if token.is_some() => Outcome::Refused("clear_text"),
@@ -98,7 +98,7 @@ fn expected(mode: SecurityMode, port: Port, (wire, token): (Wire, Token), row: &
         _ if !is_valid => Outcome::Refused("unknown_token"),
         (_, Port::Admin, _) => Outcome::Refused("no_right"),
         _ if !is_here => served,
-        _ => match (token.unwrap(), row.needs) {
+        _ => match (token.unwrap(), needs) {
             (_, Needs::Identity)
             | ("auditor", Needs::Read(_) | Needs::ReadAll)
             | ("reader" | "writer", Needs::Read("orders-1"))
@@ -159,16 +159,19 @@ impl Site {
 
     fn channel(&self, port: Port, wire: Wire) -> Channel {
         let node = &self.cluster.nodes[0];
-        let address = [node.client, node.peer, node.admin][port as usize];
+        calls::channel([node.client, node.peer, node.admin][port as usize], self.tls(wire))
+    }
+
+    fn tls(&self, wire: Wire) -> Option<Tls> {
         let shown = match wire {
-            Wire::Clear => return calls::channel(address, None),
+            Wire::Clear => return None,
             Wire::Tls => None,
             Wire::Member => Some(identity(&self.keyring.keys)),
             Wire::Foreign => Some(identity(&Keyring::new(SecuritySpec::default()).keys)),
             Wire::Expired => Some(Arc::clone(&self.expired)),
             Wire::Misnamed => Some(self.misnamed()),
         };
-        calls::channel(address, Some(Tls::new(tls::roots(&self.keyring.keys.ca_pem()).unwrap(), shown).unwrap()))
+        Some(Tls::new(tls::roots(&self.keyring.keys.ca_pem()).unwrap(), shown).unwrap())
     }
 
     fn token(&self, token: Token) -> Option<String> {
@@ -190,7 +193,8 @@ impl Site {
         // A session goes on with the token that it has, or with that of the administrator.
         let again = token.clone().unwrap_or_else(|| self.keyring.admin_token.clone());
         let rows = calls::rows(self.cluster.bootstrap_request().await, again);
-        let outcomes = rows.iter().map(|row| (row, expected(self.mode, port, caller, row)));
+        let is_kv = |row: &Row| row.path.starts_with("/driftkv.v1.Kv/");
+        let outcomes = rows.iter().map(|row| (row, expected(self.mode, port, caller, row.needs, is_kv(row))));
         let (served, others): (Vec<_>, Vec<_>) = outcomes.partition(|(_, outcome)| *outcome == Outcome::Served);
         let (digests, counted) = (self.digests().await, self.refusals().await);
         for (row, outcome) in others.iter().chain(&served) {
@@ -251,6 +255,61 @@ impl Site {
         }
     }
 
+    /// `None`: the handshake has failed.
+    async fn door(&self, wire: Wire, version: Version) -> Option<Http> {
+        let address = self.cluster.nodes[0].client;
+        let Some(tls) = self.tls(wire) else { return Some(Http::open(address, version).await) };
+        Some(Http::over(tls.connect(&address.to_string()).await.ok()?, version).await)
+    }
+
+    /// Every route of the HTTP door. The refused ones come first, and must change nothing.
+    async fn try_door(&self, caller: (Wire, Token), version: Version) {
+        let bearer = self.token(caller.1).map(|token| format!("Bearer {token}"));
+        let headers: Vec<_> = bearer.iter().map(|bearer| ("authorization", bearer.as_str())).collect();
+        let (digests, counted) = (self.digests().await, self.refusals().await);
+        let Some(mut http) = self.door(caller.0, version).await else {
+            return assert_eq!(expected(self.mode, Port::Client, caller, Needs::Identity, true), Outcome::NoConnection);
+        };
+        let (mut served, mut refused) = (Vec::new(), 0.0);
+        for route in routes() {
+            let cell = format!("{:?} {version:?} {caller:?} {}", self.mode, route.line);
+            let (status, code) = match expected(self.mode, Port::Client, caller, route.needs, true) {
+                Outcome::Served => {
+                    served.push((route, cell));
+                    continue;
+                }
+                Outcome::Refused("no_right") => (403, "PERMISSION_DENIED"),
+                Outcome::Refused(_) => (401, "UNAUTHENTICATED"),
+                outcome => panic!("{cell}: it has a connection, but {outcome:?} is expected"),
+            };
+            let answer = http.send(&route.line, &headers, route.body).await;
+            // A refusal that leaves a body unread may end a connection of HTTP/1.
+            if version == Version::HTTP_11 && !route.body.is_empty() {
+                http = self.door(caller.0, version).await.unwrap();
+            }
+            assert_eq!((answer.status, answer.header("retry-after")), (status, None), "{cell}");
+            assert_eq!(answer.header("www-authenticate").is_some(), status == 401, "{cell}");
+            if !route.line.starts_with("HEAD") {
+                answer.problem(status, code);
+            }
+            refused += 1.0;
+        }
+        assert_eq!(self.digests().await, digests, "a refusal has changed data: {version:?} {caller:?}");
+        assert_eq!(self.refusals().await - counted, refused, "{version:?} {caller:?}");
+        for (route, cell) in served {
+            assert_eq!(http.send(&route.line, &headers, route.body).await.status, route.served, "{cell}");
+        }
+    }
+
+    /// No other port has the door, and none logs the key of a request that was meant for it.
+    async fn try_door_elsewhere(&self) {
+        for address in [self.cluster.nodes[0].peer, self.cluster.nodes[0].admin] {
+            let mut http = Http::open(address, Version::HTTP_2).await;
+            let answer = http.send("GET /v1/buckets/default/keys/secret-key", &[], "").await;
+            assert!(answer.body.is_empty() && matches!(answer.header("grpc-status"), Some("12" | "16")), "{answer:?}");
+        }
+    }
+
     /// The HTTP port answers anyone, so it must show nothing about users or data.
     async fn try_http(&self) {
         let address = self.cluster.nodes[0].metrics;
@@ -285,9 +344,15 @@ impl Site {
 
 async fn matrix(mode: SecurityMode) {
     let mut site = Site::new(mode).await;
+    site.try_door_elsewhere().await;
     for port in [Port::Client, Port::Peer, Port::Admin] {
         for caller in CALLERS {
             site.try_all(port, caller).await;
+        }
+    }
+    for version in VERSIONS {
+        for caller in CALLERS {
+            site.try_door(caller, version).await;
         }
     }
     site.try_http().await;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use driftkv_proto::client::{GetOptions, MapUpdate, PutOptions, Session};
 use driftkv_tests::cluster::{Cluster, Shape, eventually, free_address};
+use driftkv_tests::http::{Http, VERSIONS};
 
 use super::collector::{Collector, Span};
 
@@ -71,6 +72,19 @@ fn check_put(spans: &[Span], span: &Span, replicas: usize) {
         nodes.insert(replica.node.clone());
     }
     assert_eq!((asked.len(), nodes.len()), (replicas, replicas + 1), "each replica must be another node: {nodes:?}");
+}
+
+#[tokio::test]
+async fn a_put_over_http_goes_on_with_the_trace_of_its_caller() {
+    let (collector, address) = Collector::start().await;
+    let cluster = Cluster::start(shape(3, &address.to_string(), "0")).await;
+    cluster.all_reach_each_other().await;
+    for version in VERSIONS {
+        let ((trace, span, traceparent), mut http) = (caller(), Http::open(cluster.nodes[0].client, version).await);
+        http.send("PUT /v1/buckets/b/keys/k", &[("traceparent", &traceparent)], "v").await.is(204);
+        let put = async || children(&collector.spans(&trace), &span, "put").first().map(|put| put.kind);
+        assert_eq!(eventually("the put is reported below its caller", put).await, SERVER);
+    }
 }
 
 #[tokio::test]

@@ -1,0 +1,131 @@
+//! A refusal as `application/problem+json` (RFC 9457).
+//! Invariant: an error of gRPC keeps its code, its numbers and `maybe_applied`. It gets `Retry-After` exactly if our
+//! own clients would try again.
+
+use axum::http::header::{RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use driftkv_proto::error::{KvError, from_status};
+use driftkv_proto::v1::{self, ErrorCode};
+use tonic::Status;
+
+use super::reply;
+use crate::api::status;
+
+/// The words of gRPC in the sentences of core, and what the same thing is called here.
+const WORDS: [(&str, &str); 6] = [
+    ("page_token:", "pageToken:"),
+    ("ttl_ms:", "ttl:"),
+    ("max_age_ms", "maxAge"),
+    ("create_only refuses", "If-None-Match: * refuses"),
+    ("or INTENT_OVERWRITE_ALL to", "or no Driftkv-Context to"),
+    (
+        "this request id wrote another value; a new put needs a new id",
+        "this Idempotency-Key wrote something else; a new write needs a new one",
+    ),
+];
+
+/// Why a request is refused.
+#[derive(Debug)]
+pub struct Problem {
+    status: StatusCode,
+    code: &'static str,
+    detail: String,
+    maybe_applied: bool,
+    is_retriable: bool,
+    /// How many replicas were needed, and how many took part.
+    quorum: Option<(u32, u32)>,
+}
+
+impl Problem {
+    /// A refusal that has had no effect, and that a retry would meet again.
+    pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
+        Problem { status, code, detail: detail.into(), maybe_applied: false, is_retriable: false, quorum: None }
+    }
+
+    /// The refusal of a request that its sender must correct.
+    pub fn invalid(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::BAD_REQUEST, "INVALID_ARGUMENT", detail)
+    }
+
+    /// The same refusal for a write with `If-Match`.
+    pub fn of_match(self) -> Problem {
+        let is_mismatch = matches!(self.code, "CONFLICT" | "BAD_CONTEXT");
+        Problem { status: if is_mismatch { StatusCode::PRECONDITION_FAILED } else { self.status }, ..self }
+    }
+
+    /// The body of the response.
+    pub fn text(&self) -> String {
+        let problem = driftkv_json::Problem {
+            title: self.status.canonical_reason().unwrap_or_default(),
+            status: self.status.as_u16(),
+            code: self.code,
+            detail: self.detail.clone(),
+            maybe_applied: self.maybe_applied,
+            needed: self.quorum.map(|(needed, _)| needed),
+            got: self.quorum.map(|(_, got)| got),
+        };
+        driftkv_json::text(&driftkv_json::fields(&problem).into())
+    }
+}
+
+impl From<KvError> for Problem {
+    fn from(error: KvError) -> Problem {
+        Problem {
+            status: http_status(&error),
+            code: if error.code == ErrorCode::Unspecified { "INTERNAL" } else { status::reason(error.code) },
+            detail: WORDS.iter().fold(error.to_string(), |detail, (theirs, ours)| detail.replace(theirs, ours)),
+            maybe_applied: error.maybe_applied,
+            is_retriable: error.is_retriable(),
+            quorum: (error.needed > 0).then_some((error.needed, error.got)),
+        }
+    }
+}
+
+impl From<v1::Error> for Problem {
+    fn from(error: v1::Error) -> Problem {
+        KvError::from(error).into()
+    }
+}
+
+impl From<Status> for Problem {
+    fn from(status: Status) -> Problem {
+        from_status(&status, true).into()
+    }
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let mut response = reply::with_body(self.status, "application/problem+json", self.text().into());
+        if self.is_retriable {
+            response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        if self.status == StatusCode::UNAUTHORIZED {
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"driftkv\""));
+        }
+        response
+    }
+}
+
+fn http_status(error: &KvError) -> StatusCode {
+    let is_in_path = || ["the key has", "the bucket has"].iter().any(|start| error.message.starts_with(start));
+    match error.code {
+        ErrorCode::InvalidArgument | ErrorCode::BadContext => StatusCode::BAD_REQUEST,
+        ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
+        ErrorCode::PermissionDenied => StatusCode::FORBIDDEN,
+        ErrorCode::Conflict | ErrorCode::TooManySiblings => StatusCode::CONFLICT,
+        ErrorCode::AlreadyExists => StatusCode::PRECONDITION_FAILED,
+        ErrorCode::TooLarge if is_in_path() => StatusCode::URI_TOO_LONG,
+        ErrorCode::TooLarge | ErrorCode::ReplyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+        ErrorCode::RequestIdReused => StatusCode::UNPROCESSABLE_ENTITY,
+        ErrorCode::Unspecified => StatusCode::INTERNAL_SERVER_ERROR,
+        ErrorCode::QuorumNotReached
+        | ErrorCode::Overloaded
+        | ErrorCode::NotReady
+        | ErrorCode::NotResponsible
+        | ErrorCode::ShuttingDown
+        | ErrorCode::TooOld => StatusCode::SERVICE_UNAVAILABLE,
+        ErrorCode::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        ErrorCode::DiskFull => StatusCode::INSUFFICIENT_STORAGE,
+    }
+}

@@ -1,0 +1,70 @@
+//! Serves the connections of one port: HTTP/2 through the server of gRPC, and HTTP/1 through the door.
+//! Not here: which connections are let in (`connections`).
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio_stream::StreamExt;
+use tonic::body::Body;
+use tonic::codegen::{Service, http};
+use tonic::transport::Server;
+
+use super::ServeError;
+use crate::api::door::{Door, Fork};
+use crate::api::guard::Guard;
+use crate::connections;
+use crate::security::{PortKind, Security};
+
+/// How many bytes may be on their way before the other side has read them.
+const WINDOW_BYTES: u32 = 8 << 20;
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// How many calls one connection may have open at a time. A session allows as many requests in
+/// flight.
+const STREAMS_MAX: u32 = 1_024;
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Accepts up to `connections_max` connections at a time until `closed`. Then it waits for the open
+/// ones to end.
+pub(super) async fn listen<S>(
+    listener: TcpListener,
+    connections_max: usize,
+    (service, door): (S, Option<Door>),
+    (security, port): (Option<Security>, PortKind),
+    closed: watch::Receiver<bool>,
+) -> Result<(), ServeError>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible> + Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
+    let mut server = Server::builder()
+        .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .max_concurrent_streams(STREAMS_MAX)
+        .initial_stream_window_size(WINDOW_BYTES)
+        .initial_connection_window_size(WINDOW_BYTES);
+    if let Some(door) = &door {
+        server = server.http2_max_header_list_size(u32::try_from(door.head_bytes_max()).ok());
+    }
+    let service = Fork::new(Guard::new(service, security.clone(), port), door.clone());
+    let (mut http1, mut closing) = (JoinSet::new(), closed.clone());
+    let http2 = connections::accept(listener, connections_max, security, port).filter_map(|accepted| {
+        while http1.try_join_next().is_some() {}
+        match (accepted, &door) {
+            (Ok(connection), Some(door)) if connection.is_http1() => {
+                http1.spawn(door.clone().serve_http1(connection, closed.clone()));
+                None
+            }
+            (accepted, _) => Some(accepted),
+        }
+    });
+    let closing = async move {
+        let _ = closing.wait_for(|closed| *closed).await;
+    };
+    let served = server.serve_with_incoming_shutdown(service, http2, closing).await;
+    served.map_err(|error| ServeError::Serve(error.to_string()))?;
+    while http1.join_next().await.is_some() {}
+    Ok(())
+}

@@ -1,0 +1,45 @@
+"""Runs schemathesis on an open cluster and on a closed one with a leader. `openapi` starts it."""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from harness import COMMAND_SECONDS_MAX, OPEN, USER, claimed_ports, cluster, environment, manifest
+
+LED = "{replicas: 3, mode: Leader, security: {mode: Required, users: [{name: shop, write: ['*']}]}}"
+
+
+def check(spec: str, phases: str, folder: Path) -> int:
+    with claimed_ports() as port, cluster(manifest(spec), folder, port):
+        words = [
+            str(Path(sys.executable).with_name("schemathesis")),
+            f"--config-file={Path(__file__).with_name('schemathesis.toml').resolve()}",
+            "run",
+            f"--phases={phases}",
+            f"--seed={os.environ.get('SEED', '1')}",
+            f"--max-examples={os.environ.get('EXAMPLES', '40')}",
+            "--generation-database=none",
+            "--suppress-health-check=all",
+            "--max-redirects=0",
+        ]
+        user, scheme = folder / USER, "http"
+        if user.exists():
+            token, scheme = (user / "token").read_text().strip(), "https"
+            words += [f"--tls-verify={user / 'ca.crt'}", f"--header=Authorization: Bearer {token}"]
+        words.append(f"{scheme}://localhost:{port}/v1/openapi.json")
+        done = subprocess.run(words, cwd=folder, env=environment(), timeout=COMMAND_SECONDS_MAX)
+        return done.returncode
+
+
+def main() -> int:
+    codes = []
+    for spec, phases in [(OPEN, "examples,coverage,fuzzing"), (LED, "examples,fuzzing")]:
+        with tempfile.TemporaryDirectory() as folder:
+            codes.append(check(spec, phases, Path(folder)))
+    return int(any(codes))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,64 @@
+//! What keeps foreign web pages out. All names here are only sent as `Host` to a node on loopback.
+
+use driftkv_operator::spec::{SecurityMode, SecuritySpec};
+use driftkv_proto::v1::{EditLayoutRequest, MemberEdit};
+use driftkv_tests::cluster::keyring::Keyring;
+use driftkv_tests::cluster::{Cluster, eventually};
+use driftkv_tests::http::{Http, VERSIONS};
+
+use super::{User, one_node};
+
+#[tokio::test]
+async fn a_request_of_a_web_page_is_refused() {
+    let keyring = Keyring::new(SecuritySpec { mode: SecurityMode::Optional, ..SecuritySpec::default() });
+    for shape in [one_node(), keyring.close(one_node())] {
+        let mut user = User::of(shape).await;
+        for origin in ["https://page.example", "null", "http://localhost"] {
+            for line in ["PUT keys/k", "OPTIONS keys/k", "POST /driftkv.v1.Kv/Put"] {
+                let refusal = user.send(line, &[("origin", origin)], "").await;
+                refusal.problem(403, "FOREIGN_ORIGIN");
+                assert!(!refusal.headers.keys().any(|name| name.as_str().starts_with("access-control")));
+            }
+        }
+        for _ in VERSIONS {
+            user.send("PUT keys/k", &[("host", "page.example:7400")], "v").await.problem(403, "FOREIGN_HOST");
+        }
+        let made_up = user.send("PUT keys/k", &[("host", "page.example"), ("authorization", "Bearer any")], "v").await;
+        assert!([401, 403].contains(&made_up.status), "{made_up:?}");
+        user.read("keys/k", &[]).await.problem(404, "NOT_FOUND");
+    }
+}
+
+#[tokio::test]
+async fn a_node_takes_the_names_of_its_services_and_configured_ones() {
+    let names = driftkv_operator::controller::names::Names { cluster: "my-kv".into(), namespace: "db".into() };
+    let shape = one_node().with("--advertise-client", &names.address("my-kv-0", 7400));
+    let cluster = Cluster::launch(shape.with_variable("DRIFTKV_HTTP_HOSTS", "Kv.example.com,*.kv.test"));
+    cluster.nodes[0].member().await;
+    let own = names.hosts().into_iter().map(|host| host.replace('*', "my-kv-2"));
+    let others =
+        ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]", "kv", "KV.example.com.:443", "a.kv.test", "my-kv-nodes.db"];
+    let own: Vec<String> = own.chain(others.map(String::from)).collect();
+    for version in VERSIONS {
+        let mut http = Http::open(cluster.nodes[0].client, version).await;
+        for host in &own {
+            assert_eq!(http.send("GET /v1/openapi.json", &[("host", host)], "").await.status, 200, "{host}");
+        }
+        for host in ["my-kv.db.svc.page.example", "my-kv.other.svc", "kv.test", "a.b.kv.test", "127.0.0.1.page.example"]
+        {
+            http.send("GET /v1/openapi.json", &[("host", host)], "").await.problem(403, "FOREIGN_HOST");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_node_takes_the_client_addresses_in_its_layout() {
+    let mut user = User::of(one_node()).await;
+    let host = [("host", "n0.kv.test")];
+    user.send("GET keys", &host, "").await.problem(403, "FOREIGN_HOST");
+    let incarnation = user.cluster.nodes[0].member().await.incarnation;
+    let edit = MemberEdit { incarnation, client_address: Some("n0.kv.test:7400".into()), ..MemberEdit::default() };
+    user.cluster.change(EditLayoutRequest { edits: vec![edit], ..EditLayoutRequest::default() }).await;
+    eventually("the name is known", async || (user.send("GET keys", &host, "").await.status == 200).then_some(()))
+        .await;
+}
