@@ -6,13 +6,18 @@ import sys
 import tempfile
 from pathlib import Path
 
-from harness import COMMAND_SECONDS_MAX, OPEN, USER, claimed_ports, cluster, environment, manifest
+from harness import COMMAND_SECONDS_MAX, OPEN, USER, claimed_ports, cluster, environment
 
-LED = "{replicas: 3, mode: Leader, security: {mode: Required, users: [{name: shop, write: ['*']}]}}"
+LED = """
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata: {name: demo}
+spec: {replicas: 3, mode: Leader, security: {mode: Required, users: [{name: shop, write: ["*"]}]}}
+"""
 
 
-def check(spec: str, phases: str, folder: Path) -> int:
-    with claimed_ports() as port, cluster(manifest(spec), folder, port):
+def check(manifest: str, phases: str, folder: Path) -> int:
+    with claimed_ports() as port, cluster(manifest, folder, port):
         words = [
             str(Path(sys.executable).with_name("schemathesis")),
             f"--config-file={Path(__file__).with_name('schemathesis.toml').resolve()}",
@@ -35,9 +40,9 @@ def check(spec: str, phases: str, folder: Path) -> int:
 
 def main() -> int:
     codes = []
-    for spec, phases in [(OPEN, "examples,coverage,fuzzing"), (LED, "examples,fuzzing")]:
+    for manifest, phases in [(OPEN, "examples,coverage,fuzzing"), (LED, "examples,fuzzing")]:
         with tempfile.TemporaryDirectory() as folder:
-            codes.append(check(spec, phases, Path(folder)))
+            codes.append(check(manifest, phases, Path(folder)))
     return int(any(codes))
 
 
