@@ -9,9 +9,9 @@
 //!
 //! Invariants: no attempt begins after the deadline. The `maybe_applied` of an error speaks for all
 //! attempts, not only for the last.
-//! Not here: choosing the coordinator by key (any node forwards), and resolving siblings, which is
-//! up to the caller.
+//! Not here: choosing the coordinator by key, and resolving siblings (`driftkv_client::Bucket`).
 
+mod attempts;
 mod caller;
 mod connector;
 mod credentials;
@@ -27,15 +27,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use crate::error::{KvError, from_status};
-use crate::v1::{ErrorCode, GetReply, GetRequest, ListReply, ListRequest, PutReply};
+use crate::v1::{ErrorCode, GetReply, GetRequest, ListReply, ListRequest, PutReply, RingReply, RingRequest};
 use connector::KvAs;
-use retry::Route;
 
+pub use attempts::Attempts;
 pub use caller::{Caller, TERM_METADATA};
 pub use connector::{AdminAs, Connector, admin, admin_as};
 pub use credentials::Credentials;
@@ -45,8 +45,6 @@ pub use session::Session;
 
 /// How long all attempts to get one page of a listing may take.
 const LIST_TIMEOUT: Duration = Duration::from_secs(15);
-/// No further attempt begins with less time than this.
-const ATTEMPT_LEAST: Duration = Duration::from_millis(5);
 
 /// Sends each request to one node, and to other nodes while that may help. Clones share their
 /// connections.
@@ -62,6 +60,8 @@ pub struct Client {
     max_age_ms: u32,
     /// How long the values of puts live; `None` is the default of the bucket or of the cluster.
     ttl_ms: Option<u64>,
+    /// Whether a request ends with its first attempt.
+    is_once: bool,
 }
 
 #[derive(Debug)]
@@ -96,6 +96,7 @@ impl Client {
             reply_bytes_max: 0,
             max_age_ms: 0,
             ttl_ms: None,
+            is_once: false,
         })
     }
 
@@ -126,6 +127,11 @@ impl Client {
         Self { ttl_ms: Some(options::ttl_ms(ttl)), ..self.clone() }
     }
 
+    /// The same client, but it repeats no request, like a [`Session`]. The caller decides about retries.
+    pub fn once(&self) -> Self {
+        Self { is_once: true, ..self.clone() }
+    }
+
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(traceparent) = &self.traceparent {
@@ -144,7 +150,7 @@ impl Client {
                 self.request(GetRequest { reply_bytes_max: self.reply_bytes_max, max_age_ms: self.max_age_ms, ..get });
             async move { kv.get(request).await }
         };
-        self.attempts(Write::No, options.timeout, None, call).await
+        self.attempts(self.reading(&options), call).await
     }
 
     /// Writes one value. Returns after W replicas have it on disk.
@@ -167,7 +173,7 @@ impl Client {
             let request = self.request(request);
             async move { kv.put(request).await }
         };
-        self.attempts(Write::new(options.is_retry), options.timeout, None, call).await
+        self.attempts(self.writing(&options), call).await
     }
 
     /// Writes a tombstone over what the context of `options` covers. `Intent::OverwriteAll` deletes whatever the
@@ -183,7 +189,7 @@ impl Client {
             let request = self.request(request);
             async move { kv.delete(request).await }
         };
-        self.attempts(Write::new(options.is_retry), options.timeout, None, call).await
+        self.attempts(self.writing(&options), call).await
     }
 
     /// Returns one page of keys. Pass its `next_page_token` with the next request, until that is empty.
@@ -195,109 +201,64 @@ impl Client {
             async move { kv.list(request).await }
         };
         let patience = request.page_token.is_empty().then_some(TIMEOUT_DEFAULT);
-        let mut reply = self.attempts(Write::No, Some(LIST_TIMEOUT), patience, call).await?;
+        let attempts = Attempts::of_read(LIST_TIMEOUT, self.nodes.len()).with_patience(patience);
+        let mut reply = self.attempts(attempts, call).await?;
         // A node that does not know the field `prefix` returns all keys.
         reply.keys.retain(|listed| listed.key.starts_with(&request.prefix));
         Ok(reply)
     }
 
-    /// `limit`: the time for all attempts. `patience`: after this time, only silent nodes get the rest of it.
-    async fn attempts<T, F, Call>(
-        &self,
-        mut write: Write,
-        limit: Option<Duration>,
-        patience: Option<Duration>,
-        call: F,
-    ) -> Result<T, KvError>
+    /// Says which nodes own which keys.
+    ///
+    /// Errors: a node of a release without this call gives the gRPC code `Unimplemented`.
+    pub async fn ring(&self, timeout: Duration) -> Result<RingReply, KvError> {
+        let call = |mut kv: KvAs, _| async move { kv.get_ring(RingRequest {}).await };
+        self.attempts(Attempts::of_read(timeout, self.nodes.len()), call).await
+    }
+
+    fn reading(&self, options: &GetOptions) -> Attempts {
+        Attempts::of_read(options.timeout.unwrap_or(TIMEOUT_DEFAULT), self.nodes.len())
+    }
+
+    fn writing(&self, options: &PutOptions) -> Attempts {
+        Attempts::of_write(options.timeout.unwrap_or(TIMEOUT_DEFAULT), self.nodes.len(), options.is_retry)
+    }
+
+    async fn attempts<T, F, Call>(&self, attempts: Attempts, call: F) -> Result<T, KvError>
     where
         F: Fn(KvAs, Attempt) -> Call,
         Call: Future<Output = Result<Response<T>, Status>>,
     {
-        let began = Instant::now();
-        let deadline = began + limit.unwrap_or(TIMEOUT_DEFAULT);
-        let mut route = Route::new(self.preferred.load(Ordering::Relaxed), self.nodes.len());
+        let mut attempts = attempts.beginning_at(self.preferred.load(Ordering::Relaxed));
         loop {
-            let Some(node) = self.nodes.get(route.index()) else {
+            let Some(node) = self.nodes.get(attempts.index()) else {
                 return Err(KvError::invalid_argument("no endpoint was given"));
             };
-            let wait = route.attempt_timeout(deadline.saturating_duration_since(Instant::now()));
-            let attempt = Attempt { is_retry: write.is_in_doubt(), timeout_ms: options::node_timeout_ms(wait) };
-            let outcome = timeout(wait, call(node.kv.clone(), attempt)).await;
-            let is_silent = outcome.is_err();
-            let error = match outcome {
+            let wait = attempts.timeout();
+            let attempt = Attempt { is_retry: attempts.is_retry(), timeout_ms: options::node_timeout_ms(wait) };
+            let error = match timeout(wait, call(node.kv.clone(), attempt)).await {
                 Ok(Ok(reply)) => {
-                    self.preferred.store(route.index(), Ordering::Relaxed);
+                    self.preferred.store(attempts.index(), Ordering::Relaxed);
                     return Ok(reply.into_inner());
                 }
-                Ok(Err(status)) => node.error(&status, write),
-                Err(_) => {
-                    let message = format!("{} was silent for {} ms", node.address, wait.as_millis());
-                    KvError::no_answer(Code::DeadlineExceeded, message, write.is_write())
-                }
+                Ok(Err(status)) => node.error(&status, attempts.is_write()),
+                Err(_) => KvError::silence(&node.address, wait, attempts.is_write()),
             };
-            let error = write.after_failure(error);
-            let pause = route.after_failure(is_silent, rand::random());
-            // If every node is too old for a read or lacks the call, waiting hardly helps.
-            let is_hopeless = error.code == ErrorCode::TooOld
-                || error.grpc == Code::Unimplemented
-                || (!is_silent && patience.is_some_and(|time| began.elapsed() >= time));
-            let is_final = !error.is_retriable() || (is_hopeless && route.has_asked_all());
-            if is_final || Instant::now() + pause + ATTEMPT_LEAST >= deadline {
-                return Err(error);
+            if self.is_once {
+                return Err(attempts.with_doubt(error));
             }
-            sleep(pause).await;
-            // The pause may have taken longer. The error of this attempt says more than that no
-            // time was left for another.
-            if Instant::now() + ATTEMPT_LEAST >= deadline {
-                return Err(error);
-            }
+            attempts.after_failure(error).await?;
         }
     }
 }
 
 impl Node {
-    fn error(&self, status: &Status, write: Write) -> KvError {
-        let error = from_status(status, write.is_write() && !connector::was_never_sent(status));
+    fn error(&self, status: &Status, is_write: bool) -> KvError {
+        let error = from_status(status, is_write && !connector::was_never_sent(status));
         if error.code == ErrorCode::Unspecified {
             let message = format!("{}: {}", self.address, error.message);
             return KvError { message, ..error };
         }
         error
-    }
-}
-
-/// Whether a request writes, and if so, whether an earlier attempt may have been applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Write {
-    No,
-    Certain,
-    /// The caller says that the request was sent before.
-    Repeated,
-    /// An attempt of this call has an unknown outcome.
-    InDoubt,
-}
-
-impl Write {
-    fn new(is_retry: bool) -> Self {
-        if is_retry { Self::Repeated } else { Self::Certain }
-    }
-
-    fn is_write(self) -> bool {
-        self != Self::No
-    }
-
-    fn is_in_doubt(self) -> bool {
-        matches!(self, Self::Repeated | Self::InDoubt)
-    }
-
-    /// Remembers whether this attempt may have been applied, and returns its error with the doubt
-    /// of all attempts.
-    fn after_failure(&mut self, error: KvError) -> KvError {
-        if error.maybe_applied && self.is_write() {
-            *self = Self::InDoubt;
-        }
-        // What was sent before was then another put, so it leaves no doubt about this one.
-        let is_another = error.code == ErrorCode::RequestIdReused && *self == Self::Repeated;
-        KvError { maybe_applied: self.is_in_doubt() && !is_another, ..error }
     }
 }

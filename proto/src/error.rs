@@ -7,6 +7,8 @@
 //! Invariant: `maybe_applied` is never false for a put that could still become visible.
 //! Not here: deciding what failed (`core`), retrying (`client`).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use prost::Message;
 use tonic::{
@@ -51,6 +53,17 @@ impl KvError {
     pub fn no_answer(grpc: Code, message: impl Into<String>, maybe_applied: bool) -> Self {
         let error = v1::Error { message: message.into(), maybe_applied, ..v1::Error::default() };
         Self { grpc, ..Self::from(error) }
+    }
+
+    /// The error of an attempt for which the node at `address` had `time`, and said nothing.
+    pub fn silence(address: &str, time: Duration, maybe_applied: bool) -> Self {
+        let message = format!("{address} was silent for {} ms", time.as_millis());
+        Self::no_answer(Code::DeadlineExceeded, message, maybe_applied)
+    }
+
+    /// Whether the time ran out before any node had answered.
+    pub fn is_silence(&self) -> bool {
+        self.code == ErrorCode::Unspecified && self.grpc == Code::DeadlineExceeded
     }
 
     /// An error for a request that was refused on this side and never left.

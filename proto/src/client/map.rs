@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 
 use super::connector::KvAs;
 use super::options::check_size;
-use super::{Attempt, Client, GetOptions, PutOptions, Write};
+use super::{Attempt, Client, GetOptions, PutOptions};
 use crate::error::{KvError, to_status};
 use crate::v1::{self, Change, ErrorCode, GetRequest, Intent, MapReply, UpdateRequest, change, entry};
 
@@ -131,7 +131,7 @@ impl Client {
             let request = self.request(UpdateRequest { is_retry, options: options.wire(timeout_ms), ..update.clone() });
             async move { kv.update(request).await.map_err(explain_unary) }
         };
-        self.attempts(Write::new(options.is_retry), options.timeout, None, call).await
+        self.attempts(self.writing(&options), call).await
     }
 
     /// Returns the fields and counters of a map, in the order of their names. A map that does not
@@ -145,7 +145,7 @@ impl Client {
                 self.request(GetRequest { reply_bytes_max: self.reply_bytes_max, max_age_ms: self.max_age_ms, ..get });
             async move { kv.get_map(request).await.map_err(explain_unary) }
         };
-        self.attempts(Write::No, options.timeout, None, call).await
+        self.attempts(self.reading(&options), call).await
     }
 }
 

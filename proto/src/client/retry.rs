@@ -31,6 +31,11 @@ impl Route {
         self.index
     }
 
+    /// How many nodes there are.
+    pub(super) fn count(&self) -> usize {
+        self.count
+    }
+
     /// Notes a failed attempt and chooses the next node. Returns how long to pause first. `u`: a
     /// uniform random number in [0, 1).
     pub(super) fn after_failure(&mut self, is_silent: bool, u: f64) -> Duration {

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use tokio::net::TcpListener;
 use tonic::{Code, Status};
 
-use super::{Client, Connector, GetOptions, MapUpdate, PutOptions};
-use crate::error::to_status;
+use super::{Attempts, Client, Connector, GetOptions, MapUpdate, PutOptions};
+use crate::error::{KvError, to_status};
 use crate::v1::{self, ErrorCode, GetReply, PutReply};
 use fake::{Fake, Seen};
 
@@ -18,7 +18,7 @@ fn refusal(code: ErrorCode, maybe_applied: bool) -> Status {
     to_status(&v1::Error { code: code.into(), maybe_applied, ..v1::Error::default() })
 }
 
-async fn put(client: &Client) -> Result<PutReply, crate::error::KvError> {
+async fn put(client: &Client) -> Result<PutReply, KvError> {
     client.put("default", "key", "value", PutOptions::default()).await
 }
 
@@ -148,6 +148,31 @@ async fn a_silent_node_costs_no_more_than_the_deadline_and_leaves_a_put_in_doubt
     assert_eq!((error.grpc, error.maybe_applied), (Code::DeadlineExceeded, true), "{error}");
     let error = client.get("default", "key", GetOptions { timeout, ..GetOptions::default() }).await.unwrap_err();
     assert_eq!((error.grpc, error.maybe_applied), (Code::DeadlineExceeded, false), "{error}");
+}
+
+#[tokio::test]
+async fn an_attempt_without_an_answer_hides_no_earlier_error() {
+    let silence = || KvError::silence("n0", Duration::from_millis(7), true);
+    let refused = || KvError::no_answer(Code::Unavailable, "connection refused", false);
+    let full = || KvError::from(v1::Error { code: ErrorCode::DiskFull.into(), ..v1::Error::default() });
+    for (first, last) in [(full(), silence()), (refused(), silence()), (full(), refused())] {
+        let mut attempts = Attempts::of_write(Duration::from_secs(1), 2, false);
+        let (expected, mut error) = (KvError { maybe_applied: last.maybe_applied, ..first.clone() }, first);
+        let reported = loop {
+            match attempts.after_failure(error).await {
+                Ok(()) => error = last.clone(),
+                Err(reported) => break reported,
+            }
+        };
+        assert_eq!(reported, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_asks_once_repeats_nothing() {
+    let fake = Fake::start(vec![Err(Status::unavailable("cut"))]).await;
+    let error = put(&Connector::default().client([fake.address()]).unwrap().once()).await.unwrap_err();
+    assert_eq!((error.maybe_applied, fake.seen().len()), (true, 1));
 }
 
 #[tokio::test]

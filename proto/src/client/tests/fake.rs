@@ -132,6 +132,10 @@ impl kv_server::Kv for Fake {
         self.scripted().map(|()| Response::new(v1::MapReply::default()))
     }
 
+    async fn get_ring(&self, _: Request<v1::RingRequest>) -> Result<Response<v1::RingReply>, Status> {
+        Err(Status::unimplemented("this server has no ring"))
+    }
+
     async fn list(
         &self,
         _: tonic::Request<crate::v1::ListRequest>,
