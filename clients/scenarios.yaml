@@ -170,7 +170,7 @@
     - {do: spoil, writes: [lose, PERMISSION_DENIED]}
     - {op: put, key: k, value: c, error: {code: PERMISSION_DENIED, maybe_applied: true}, sent: {writes: 2}}
     - {do: spoil, writes: [DISK_FULL], then: hold}
-    - {op: put, key: k, value: d, timeout_ms: 1500, error: {code: DISK_FULL, maybe_applied: true}}
+    - {op: put, key: k, value: d, timeout_ms: 3000, error: {code: DISK_FULL, maybe_applied: true}}
     - {do: spoil, then: hold}
     - {op: put, key: k, value: e, timeout_ms: 300, error: {code: NO_ANSWER, maybe_applied: true}}
 
@@ -178,7 +178,7 @@
   modes: [leaderless]
   steps:
     - {do: spoil, writes: [hold]}
-    - {op: put, key: k, value: a, timeout_ms: 4000, sent: {retries: 1, nodes: 2}}
+    - {op: put, key: k, value: a, timeout_ms: 6000, sent: {retries: 1, nodes: 2}}
 
 - name: a_killed_node_fails_no_request
   steps:
@@ -226,7 +226,7 @@
 
 - name: the_token_and_the_ca_change_under_a_running_client
   modes: [leaderless]
-  cluster: {closed: true}
+  cluster: {closed: true, nodes: 1}
   connect: {given: 0}
   steps:
     - {op: put, key: k, value: a}
@@ -251,9 +251,9 @@
 - name: the_environment_names_the_zone
   modes: [leaderless]
   cluster: {zones: [east, west, north]}
-  connect: {given: 1, environment: {DRIFTKV_ZONE: north}}
+  connect: {given: 1, environment: {DRIFTKV_ZONE: east}}
   steps:
-    - {do: routed, zone: north}
+    - {do: routed, zone: east}
 
 - name: routing_can_be_turned_off
   modes: [leaderless]

@@ -1,16 +1,21 @@
 //! The Rust client of driftkv. This is the only crate whose API is kept for other programs.
 //!
 //! ```no_run
-//! use driftkv_client::{Connector, GetOptions, KvError, MapUpdate, PutOptions};
-//!
-//! # async fn example() -> Result<(), KvError> {
-//! let client = Connector::default().client(["127.0.0.1:7400", "127.0.0.1:7410"])?;
-//! let change = MapUpdate::new().add("apples", 2).put("note", "ring twice");
-//! client.update_map("carts", "ada", change, PutOptions::default()).await?;
-//! let cart = client.get_map("carts", "ada", GetOptions::default()).await?;
-//! assert_eq!(cart.count("apples"), 2);
+//! # async fn example() -> Result<(), driftkv_client::Error> {
+//! let carts = driftkv_client::connect("localhost:7400")?.bucket("carts");
+//! carts.map("ada").add("apples", 2).await?;
+//! carts.put("note", "ring twice").await?;
+//! assert_eq!(carts.map("ada").get().await?.count("apples"), 2);
 //! # Ok(()) }
 //! ```
+//!
+//! - [`connect`] and [`ConnectOptions`] return a [`Cluster`], which sends each request to an owner of its key.
+//! - A [`Bucket`] reads, replaces, updates and lists values. It retries where that is safe.
+//! - A [`Map`], a [`Counter`] and a [`Set`] merge concurrent changes by themselves.
+//! - An [`Error`] says whether a failed write may have been applied all the same.
+//!
+//! Below these handles are the calls of the contract, for programs that choose nodes, contexts and
+//! request ids themselves.
 //!
 //! - A [`Connector`] says how nodes are reached, and makes clients.
 //! - [`Credentials`] let a connector into a closed cluster. They come from the folder of a user.
@@ -24,7 +29,8 @@
 //! - A [`Session`] has many requests in flight on one stream, and repeats none.
 //! - [`update`] reads a plain value, lets you merge its siblings, and writes the result in their
 //!   place. A put without a context adds a sibling, unless the last write wins in its bucket.
-//! - A [`KvError`] says whether a failed write may have been applied all the same.
+//! - A [`Destination`] finds the owners of a key in what [`Client::ring`] returns.
+//! - A [`KvError`] is the error of all these calls.
 //!
 //! All of `driftkv_proto::client` is here under the same names, and that path keeps working.
 //!
@@ -32,14 +38,23 @@
 //! any release, as is usual with protobuf. Build them with `..Default::default()`, and give each
 //! `match` on them a last arm.
 
+mod bucket;
+mod cluster;
+mod error;
+mod nodes;
+mod ring;
 mod update;
 
+pub use bucket::{Bucket, Counter, Listing, Map, MapContent, Set, Ttl};
 pub use bytes::Bytes;
+pub use cluster::{Cluster, ConnectOptions, connect};
 pub use driftkv_proto::client::{
-    AdminAs, Caller, Client, Connector, Credentials, GetOptions, MapUpdate, PutOptions, Session, TERM_METADATA,
-    TIMEOUT_DEFAULT, admin, admin_as,
+    AdminAs, Attempts, Caller, Client, Connector, Credentials, GetOptions, MapUpdate, PutOptions, Session,
+    TERM_METADATA, TIMEOUT_DEFAULT, admin, admin_as,
 };
 pub use driftkv_proto::error::KvError;
 pub use driftkv_proto::{ADMIN_PORT, BUCKET_DEFAULT, CLIENT_PORT, NodeState, REQUEST_ID_BYTES, v1};
+pub use error::{BoxError, Error};
+pub use ring::Destination;
 pub use tonic::Code;
 pub use update::{UpdateOptions, update};

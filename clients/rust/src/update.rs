@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 use crate::v1::{ErrorCode, GetReply, Intent, PutReply, ReadMode};
 use crate::{Bytes, Client, GetOptions, KvError, PutOptions, TIMEOUT_DEFAULT};
 
-const PAUSE_FIRST: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+pub(crate) const PAUSE_FIRST: Duration = Duration::from_millis(10);
+pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Options of an [`update`].
 #[derive(Clone, Copy, Debug)]
@@ -98,7 +98,7 @@ fn replacing(read: GetReply) -> PutOptions {
 }
 
 /// Whether another write came first, and ours was certainly not applied.
-fn is_outrun(error: &KvError) -> bool {
+pub(crate) fn is_outrun(error: &KvError) -> bool {
     matches!(error.code, ErrorCode::Conflict | ErrorCode::AlreadyExists) && !error.maybe_applied
 }
 

@@ -1,0 +1,153 @@
+//! The nodes that a cluster's handles can reach, and the way of a request through them.
+//!
+//! Invariants: no request waits for the ring. A node's own address gets requests only while it is
+//! well, which only its answer to `GetRing` can make it (`keeper`). The given addresses are always
+//! among the candidates.
+//! Not here: the rules of retries (`Attempts`), and which nodes own a key (`ring`).
+
+mod keeper;
+mod node;
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::v1::{Answerer, ErrorCode, RingReply};
+use crate::{Attempts, Connector, Destination, KvError};
+pub(crate) use node::Node;
+
+/// How many other nodes stand behind the owners and the given addresses.
+const RESERVES_MAX: usize = 2;
+
+/// What the handles of one cluster share. Dropping it ends the tasks in the background.
+#[derive(Debug)]
+pub(crate) struct Nodes {
+    known: Arc<Known>,
+    zone: Option<String>,
+    has_leader: AtomicBool,
+    _keeper: JoinSet<()>,
+}
+
+/// What the requests share with the keeper of the ring.
+#[derive(Debug)]
+struct Known {
+    connector: Connector,
+    given: Vec<Arc<Node>>,
+    view: RwLock<View>,
+    /// The highest version of the layout that a reply has named.
+    version_heard: AtomicU64,
+    outdated: Notify,
+}
+
+/// A ring, which is empty at first.
+#[derive(Debug, Default)]
+struct View {
+    ring: RingReply,
+    /// For each node of the ring. `None` if it has no valid address.
+    own: Vec<Option<Arc<Node>>>,
+}
+
+/// What a request is, as far as its attempts care.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Errand {
+    /// `None` if any node will do.
+    pub(crate) destination: Option<Destination>,
+    pub(crate) is_write: bool,
+    pub(crate) timeout: Duration,
+}
+
+/// One attempt of a request.
+pub(crate) struct Attempt {
+    pub(crate) node: Arc<Node>,
+    pub(crate) timeout: Duration,
+    pub(crate) is_retry: bool,
+}
+
+impl Nodes {
+    pub(crate) fn new(
+        connector: Connector,
+        addresses: Vec<String>,
+        zone: Option<String>,
+        is_routing: bool,
+    ) -> Result<Self, KvError> {
+        let given = addresses.into_iter().map(|address| Node::given(&connector, address)).collect::<Result<_, _>>()?;
+        let (view, version_heard, outdated) = Default::default();
+        let (known, mut keeper) = (Arc::new(Known { connector, given, view, version_heard, outdated }), JoinSet::new());
+        if is_routing {
+            keeper.spawn(keeper::keep(Arc::clone(&known)));
+        }
+        Ok(Self { known, zone, has_leader: AtomicBool::new(false), _keeper: keeper })
+    }
+
+    /// Makes attempts with `call` until one succeeds or no further one can help.
+    pub(crate) async fn send<T, Call>(&self, errand: Errand, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
+    where
+        Call: Future<Output = Result<T, KvError>>,
+    {
+        if errand.timeout.is_zero() {
+            return Err(KvError::no_answer(crate::Code::DeadlineExceeded, "no time was left for the request", false));
+        }
+        let candidates = self.candidates(errand.destination);
+        let mut attempts = match errand.is_write {
+            true => Attempts::of_write(errand.timeout, candidates.len(), false),
+            false => Attempts::of_read(errand.timeout, candidates.len()),
+        };
+        while let Some(node) = candidates.get(attempts.index()) {
+            let time = attempts.timeout();
+            let attempt = Attempt { node: Arc::clone(node), timeout: time, is_retry: attempts.is_retry() };
+            let error = match timeout(time, call(attempt)).await {
+                Ok(Ok(reply)) => {
+                    node.has_answered();
+                    return Ok(reply);
+                }
+                Ok(Err(error)) => error,
+                Err(_) => KvError::silence(&node.address, time, errand.is_write),
+            };
+            if speaks_against_the_node(&error) {
+                node.has_failed();
+                self.known.outdated.notify_one();
+            }
+            attempts.after_failure(error).await?;
+        }
+        Err(KvError::invalid_argument("no address was given"))
+    }
+
+    /// The nodes to ask, in order and each address once.
+    fn candidates(&self, destination: Option<Destination>) -> Vec<Arc<Node>> {
+        let view = self.known.view.read().unwrap_or_else(PoisonError::into_inner);
+        let best = destination.map(|to| to.nodes(&view.ring, self.zone.as_deref())).unwrap_or_default();
+        let owners = best.iter().filter_map(|index| view.own.get(*index)?.as_ref());
+        let others = view.own.iter().enumerate().filter(|(index, _)| !best.contains(index));
+        let reserves = others.filter_map(|(_, node)| node.as_ref().filter(|node| node.is_well())).take(RESERVES_MAX);
+        let well = owners.chain(&self.known.given).filter(|node| node.is_well()).chain(reserves);
+        let mut candidates: Vec<Arc<Node>> = Vec::new();
+        for node in well.chain(&self.known.given) {
+            if candidates.iter().all(|earlier| earlier.address != node.address) {
+                candidates.push(Arc::clone(node));
+            }
+        }
+        candidates
+    }
+
+    /// Notes what a reply says about the cluster.
+    pub(crate) fn learn(&self, layout_version: u64, by: Option<&Answerer>) {
+        self.has_leader.store(by.is_some(), Ordering::Relaxed);
+        if self.known.version_heard.fetch_max(layout_version, Ordering::Relaxed) < layout_version {
+            self.known.outdated.notify_one();
+        }
+    }
+
+    /// Whether the last reply came from a cluster with a leader.
+    pub(crate) fn has_leader(&self) -> bool {
+        self.has_leader.load(Ordering::Relaxed)
+    }
+}
+
+/// Whether the next requests should avoid the node. An owner that is overloaded or full has to take them anyway.
+fn speaks_against_the_node(error: &KvError) -> bool {
+    error.is_retriable() && !matches!(error.code, ErrorCode::Overloaded | ErrorCode::DiskFull | ErrorCode::TooOld)
+}
