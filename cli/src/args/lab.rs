@@ -324,6 +324,8 @@ pub enum Routing {
     Sticky,
     /// The plan draws a node for each operation
     Random,
+    /// Each operation goes to an owner of its key, or to the leader
+    Ring,
 }
 
 /// The pace of a plan.

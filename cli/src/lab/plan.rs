@@ -125,6 +125,7 @@ impl From<lab::Routing> for Routing {
         match routing {
             lab::Routing::Sticky => Self::Sticky,
             lab::Routing::Random => Self::Random,
+            lab::Routing::Ring => Self::Ring,
         }
     }
 }

@@ -15,7 +15,7 @@ use driftkv_judge::history;
 use driftkv_proto::error::KvError;
 use tokio::sync::oneshot;
 
-use crate::plan::{Filler, Pace, Plan, PlanError};
+use crate::plan::{Filler, Pace, Plan, PlanError, Routing};
 use crate::run_dir::{FileError, HdrLogs, RunDir, Writer, Written};
 
 mod ask;
@@ -30,6 +30,7 @@ mod meter;
 mod open;
 mod perform;
 mod record;
+mod routing;
 mod sessions;
 mod summary;
 #[cfg(test)]
@@ -45,6 +46,7 @@ use freshness::Freshness;
 pub use link::Link;
 pub use maps::{entries, union};
 use meter::Meter;
+use routing::Router;
 
 /// How long to wait for the first connection to any node.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
@@ -114,6 +116,8 @@ struct Run {
     started: Instant,
     targets: Vec<String>,
     links: Vec<Link>,
+    /// `None` unless the plan routes by the ring.
+    router: Option<Router>,
     history: Option<Writer>,
     sessions: Sessions,
     filler: Filler,
@@ -139,6 +143,13 @@ pub async fn run(plan: &Plan, endpoints: &[String], mut options: Options) -> Res
     plan.check()?;
     let mut run = Run::new(plan, endpoints, &mut options)?;
     run.wait_for_a_link(endpoints).await?;
+    if plan.workload.routing == Routing::Ring {
+        let router = run.router.insert(Router::start(&options.connector, endpoints).await);
+        if !router.has_ring() {
+            let why = "no node has sent its ring; the routing `ring` needs a formed cluster of this release";
+            return Err(LoadError::Options(why.to_owned()));
+        }
+    }
     let logs = options.out.as_ref().map(|out| run.keep(out)).transpose()?;
     run.started = Instant::now();
     // The receiver may be gone, and then nobody needs the time.
@@ -196,6 +207,7 @@ impl Run {
             started: Instant::now(),
             targets: endpoints.to_vec(),
             history: None,
+            router: None,
             links: links.map(|endpoint| Link::open(options.connector.clone(), endpoint.clone(), in_flight)).collect(),
             sessions,
             filler: Filler::new(options.run, plan.seed, plan.workload.value_bytes),

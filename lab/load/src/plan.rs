@@ -119,6 +119,8 @@ pub enum Routing {
     Sticky,
     /// Each operation goes to a random node.
     Random,
+    /// Each operation goes to an owner of its key, or to the leader. While none answers, it is as `Sticky`.
+    Ring,
 }
 
 /// When operations are sent.

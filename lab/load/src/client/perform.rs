@@ -5,7 +5,7 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use driftkv_client::{GetOptions, PutOptions};
+use driftkv_client::{Destination, GetOptions, PutOptions};
 use driftkv_judge::history::{Entries, Op};
 use driftkv_proto::v1::{Achieved, Answerer, GetReply, Intent, MapReply, PutReply, Sibling};
 
@@ -92,6 +92,8 @@ impl Run {
     pub(super) async fn perform(&self, op: &PlannedOp, due: Option<Due>) {
         let begun = Instant::now();
         let key = Bytes::from(self.plan.workload.key_of_run(self.options.run, op.key));
+        let routed = self.target_by_ring(&key).map(|target| PlannedOp { target, ..*op });
+        let op = routed.as_ref().unwrap_or(op);
         let mut last = match op.action {
             Action::Get if self.plan.workload.mix.has_maps() => self.on_map(op, &key).await,
             Action::Count | Action::Add | Action::Remove => self.on_map(op, &key).await,
@@ -116,6 +118,14 @@ impl Run {
         }
         self.meter.record(op.id.worker, &sample, self.plan.request.timeout);
         self.note(op, due, &last).await;
+    }
+
+    /// The endpoint of an owner of `key` or of the leader, if the plan asks for that and one answers.
+    fn target_by_ring(&self, key: &[u8]) -> Option<usize> {
+        let (router, workload) = (self.router.as_ref()?, &self.plan.workload);
+        let is_map = workload.mix.has_maps() && workload.writes != Writes::Union;
+        let of = if is_map { Destination::of_map } else { Destination::of_value };
+        router.target(of(&workload.bucket, key))
     }
 
     /// Records that `op` was due but never sent.

@@ -81,7 +81,7 @@ impl Stream {
 
     fn target(&mut self) -> usize {
         match self.routing {
-            Routing::Sticky => (u64::from(self.worker) % self.targets) as usize,
+            Routing::Sticky | Routing::Ring => (u64::from(self.worker) % self.targets) as usize,
             Routing::Random => self.random.below(self.targets) as usize,
         }
     }
