@@ -5,6 +5,7 @@
 //! - `rest`: a cluster at rest, and one that holds many keys.
 //! - `closed`: what TLS and a token cost.
 //! - `maps`: what counters and maps cost.
+//! - `clients`: each client beside its bare stub.
 //! - `moving`: a partition on its way to another node.
 //! - `reaping`: what is left of many deleted keys, and what their removal costs.
 //! - `usage`: processor time, bytes written and memory of a process.
@@ -14,6 +15,7 @@
 //!
 //! `bin/bench.rs` runs them in order.
 
+pub mod clients;
 pub mod closed;
 pub mod disk;
 pub mod echo;

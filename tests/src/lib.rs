@@ -2,6 +2,7 @@
 //!
 //! - `cluster` starts, kills, stops and restarts nodes on loopback.
 //! - `binaries` finds the programs that were built.
+//! - `drivers` uses the clients of all languages alike.
 //! - `ports` gives a test ports that no other test has.
 //! - `skip` reports a test that lacks what it needs.
 //! - `page` reads a node's metrics.
@@ -14,6 +15,7 @@
 pub mod bench;
 pub mod binaries;
 pub mod cluster;
+pub mod drivers;
 pub mod page;
 pub mod ports;
 pub mod processors;

@@ -25,6 +25,8 @@ pub struct Report {
     pub closed: super::closed::Costs,
     /// What counters and maps cost.
     pub maps: super::maps::MapCosts,
+    /// Each client beside its bare stub.
+    pub clients: super::clients::Rates,
     /// Idle nodes after the loops, with the data of those.
     pub idle_with_data: Idle,
     /// Nodes that hold many small records.

@@ -4,12 +4,14 @@
 //! (100000), and `BENCH_FULL_KEYS` the number of keys in the full cluster (1000000).
 //! `BENCH_MOVE_MIB` is the size of the partition that moves (1024). `ONLY=move` measures nothing else.
 //! `ONLY=reap` deletes `BENCH_KEYS` keys instead, and waits for some minutes until they are gone.
+//! `ONLY=clients` measures only the clients that `DRIFTKV_DRIVERS` names.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use driftkv_tests::bench::clients::rates;
 use driftkv_tests::bench::closed::costs;
 use driftkv_tests::bench::disk::syncs_per_second;
 use driftkv_tests::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
@@ -20,6 +22,7 @@ use driftkv_tests::bench::report::{HEADER, Machine, Report, full_lines, idle_lin
 use driftkv_tests::bench::rest::{full, idle};
 use driftkv_tests::bench::runs::{Answers, Bench, Kind, Run};
 use driftkv_tests::cluster::{Cluster, Shape};
+use driftkv_tests::drivers::rust;
 
 const IN_FLIGHT: [u32; 3] = [1, 64, 256];
 const LED_IN_FLIGHT: [u32; 2] = [1, 64];
@@ -105,9 +108,11 @@ async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Resu
     let calibration = Machine::new([before, after], fdatasyncs, CALIBRATED_IN_FLIGHT, VALUE_BYTES);
     let full = full(cluster().await, full_keys, FULL_VALUE_BYTES).await;
     println!("{}\n\n{}", full_lines(&full), calibration.lines());
+    let clients = rates(VALUE_BYTES, time).await;
+    println!("{clients}\n");
     let moved = moved(move_mib).await;
     println!("{moved}\n");
-    Ok(Report { moved, calibration, idle: at_first, runs, led, closed, maps, idle_with_data, full })
+    Ok(Report { moved, calibration, idle: at_first, runs, led, closed, maps, clients, idle_with_data, full })
 }
 
 fn save(report: &Report) -> Result<PathBuf, Failure> {
@@ -125,12 +130,20 @@ async fn main() -> Result<(), Failure> {
     if arguments.next().as_deref() == Some(ECHO_ARGUMENT) {
         return serve(arguments.next().ok_or("the echo needs an address")?.parse()?).await;
     }
+    if env::args().nth(1).as_deref() == Some(rust::ARGUMENT) {
+        rust::serve().await;
+        return Ok(());
+    }
     let move_mib = number("BENCH_MOVE_MIB", 1_024)?;
     if env::var("ONLY").is_ok_and(|part| part == "move") {
         println!("{}", moved(move_mib).await);
         return Ok(());
     }
     let (seconds, keys) = (number("BENCH_SECONDS", 10)?, number("BENCH_KEYS", 100_000)?);
+    if env::var("ONLY").is_ok_and(|part| part == "clients") {
+        println!("{}", rates(VALUE_BYTES, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
     if env::var("ONLY").is_ok_and(|part| part == "reap") {
         println!("{}", reaped(&cluster().await, keys, Duration::from_secs(seconds)).await);
         return Ok(());

@@ -6,11 +6,11 @@
 
 mod browser;
 mod chart;
-mod clients;
 mod closed;
 mod cluster;
 mod config;
 mod connections;
+mod crates;
 mod faults;
 mod full_disk;
 mod full_index;
