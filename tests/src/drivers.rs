@@ -44,6 +44,25 @@ impl Program {
         named.as_deref().unwrap_or("rust").split(';').map(str::trim).filter(|it| !it.is_empty()).map(program).collect()
     }
 
+    /// The drivers that `DRIFTKV_DRIVERS` names, or else all that start on this machine.
+    pub fn installed() -> Vec<Program> {
+        let mut programs = Program::all();
+        if std::env::var("DRIFTKV_DRIVERS").is_ok_and(|text| !text.trim().is_empty()) {
+            return programs;
+        }
+        for (name, folder, argument) in
+            [("python", "python", "blocking"), ("asyncio", "python", "asyncio"), ("go", "go", "")]
+        {
+            let command = format!("'{}/../clients/{folder}/driver' {argument}", env!("CARGO_MANIFEST_DIR"));
+            // A driver installs and builds what it needs at its first start.
+            let first = Command::new("/bin/sh").args(["-c", &command]).stdin(Stdio::null()).status();
+            if first.is_ok_and(|status| status.success()) {
+                programs.push(Program { name: name.to_owned(), command: Some(command) });
+            }
+        }
+        programs
+    }
+
     /// Starts the driver with these further variables in its environment.
     pub fn start(&self, environment: &[(String, String)]) -> Driver {
         let (program, arguments) = match &self.command {

@@ -37,14 +37,19 @@ impl Page {
     /// The sum of all samples of metric `name` whose labels contain each of `labels`. Panics if
     /// there is none.
     pub fn sum(&self, name: &str, labels: &[&str]) -> f64 {
+        let samples = self.samples(name, labels);
+        assert!(!samples.is_empty(), "{name} {labels:?} is not in\n{}", self.0);
+        samples.iter().sum()
+    }
+
+    /// The values of these samples. An event that has never happened has none.
+    pub fn samples(&self, name: &str, labels: &[&str]) -> Vec<f64> {
         let samples = self.0.lines().filter_map(|line| {
             let (sample, value) = line.rsplit_once(' ')?;
             let (found, rest) = sample.split_once('{').unwrap_or((sample, ""));
             (found == name && labels.iter().all(|label| rest.contains(label)))
                 .then(|| value.parse::<f64>().expect("a sample is a number"))
         });
-        let samples: Vec<f64> = samples.collect();
-        assert!(!samples.is_empty(), "{name} {labels:?} is not in\n{}", self.0);
-        samples.iter().sum()
+        samples.collect()
     }
 }

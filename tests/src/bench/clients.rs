@@ -1,5 +1,5 @@
 //! The requests a second of each client, beside those of its bare generated stub. The two take turns on one
-//! cluster, so that both meet the same machine. `DRIFTKV_DRIVERS` names the clients (clients/README.md).
+//! cluster, so that both meet the same machine. `DRIFTKV_DRIVERS` can choose the clients (clients/README.md).
 
 use std::fmt;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::drivers::{Driver, Program};
 const CALLERS: u32 = 16;
 const KEYS: u32 = 1_000;
 const ROUNDS: u32 = 5;
-const LANGUAGES: [&str; 3] = ["rust", "python", "go"];
+const CLIENTS: [&str; 4] = ["rust", "python", "asyncio", "go"];
 
 /// The rates of all clients.
 #[derive(Clone, Debug, Serialize)]
@@ -36,7 +36,7 @@ struct Rate {
 
 /// Each client and each stub gets half of `time` for puts, and the other half for gets.
 pub async fn rates(value_bytes: usize, time: Duration) -> Rates {
-    let (cluster, programs) = (Cluster::start(Shape::of(3)).await, Program::all());
+    let (programs, cluster) = (Program::installed(), Cluster::start(Shape::of(3)).await);
     cluster.all_reach_each_other().await;
     let addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.client.to_string()));
     let value = "v".repeat(value_bytes);
@@ -51,7 +51,7 @@ pub async fn rates(value_bytes: usize, time: Duration) -> Rates {
             rates.push(compare(&mut driver, &program.name, kind, &value, time / 2 / ROUNDS).await);
         }
     }
-    let skipped = LANGUAGES.into_iter().filter(|name| programs.iter().all(|program| program.name != *name)).collect();
+    let skipped = CLIENTS.into_iter().filter(|name| programs.iter().all(|program| program.name != *name)).collect();
     Rates { rates, skipped }
 }
 

@@ -4,7 +4,7 @@
 //! (100000), and `BENCH_FULL_KEYS` the number of keys in the full cluster (1000000).
 //! `BENCH_MOVE_MIB` is the size of the partition that moves (1024). `ONLY=move` measures nothing else.
 //! `ONLY=reap` deletes `BENCH_KEYS` keys instead, and waits for some minutes until they are gone.
-//! `ONLY=clients` measures only the clients that `DRIFTKV_DRIVERS` names.
+//! `ONLY=clients` measures only the clients, each beside its bare stub.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
 use std::env;
 use std::fs;

@@ -23,7 +23,8 @@ async fn direct(nodes: usize, closed: bool) -> Stage {
 async fn forwarded(cluster: &Cluster) -> f64 {
     let mut sum = 0.0;
     for node in 0..cluster.nodes.len() {
-        sum += Page::fetch(cluster, node).await.sum("driftkv_events_total", &["puts_forwarded"]);
+        sum +=
+            Page::fetch(cluster, node).await.samples("driftkv_events_total", &["puts_forwarded"]).iter().sum::<f64>();
     }
     sum
 }
