@@ -27,6 +27,8 @@ pub struct Report {
     pub http: super::http::HttpCosts,
     /// What counters and maps cost.
     pub maps: super::maps::MapCosts,
+    /// Each client beside its bare stub.
+    pub clients: super::clients::Rates,
     /// Idle nodes after the loops, with the data of those.
     pub idle_with_data: Idle,
     /// Nodes that hold many small records.
