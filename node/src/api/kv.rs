@@ -35,6 +35,7 @@ use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::page::Page;
 use driftkv_wire::traceparent::{self, Caller};
+pub(super) use oversize::too_large;
 pub use service::KvService;
 
 /// How many bytes a request may have besides its bucket, key and value, for the context, ids and
@@ -106,7 +107,8 @@ impl KvApi {
         *timeout_ms = deadline::timeout_ms(*timeout_ms, metadata);
         let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
         let request = pass(extensions).permit(call, request).map_err(refused)?;
-        wire(self.handle.client(request, caller(metadata)).await, id, quorum)
+        let outcome = self.handle.client(request, caller(metadata)).await;
+        wire(outcome, id, quorum, self.handle.layout_version())
     }
 }
 
@@ -213,9 +215,9 @@ fn refused(error: v1::Error) -> Status {
     status::status(&error, None)
 }
 
-fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum) -> Result<Wire, Status> {
+fn wire(outcome: Outcome, request: Option<RequestId>, quorum: Quorum, layout_version: u64) -> Result<Wire, Status> {
     let reply = outcome.map_err(|failure: Failure| status::failed(&failure))?;
-    match answer::reply(reply, request, quorum) {
+    match answer::reply(reply, request, quorum, layout_version) {
         Wire::Error(error) => Err(status::status(&error, None)),
         reply => Ok(reply),
     }
@@ -247,7 +249,8 @@ fn held<T: Message>(reply: T, connection: Option<&ConnectInfo>) -> Result<Respon
     Ok(response)
 }
 
-fn unread() -> Status {
+/// The refusal of a reply for which its connection has no room.
+pub(super) fn unread() -> Status {
     status::overloaded(format!("this connection has left {} MiB of replies unread", UNSENT_BYTES_MAX >> 20))
 }
 

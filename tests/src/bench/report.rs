@@ -23,8 +23,12 @@ pub struct Report {
     pub led: Vec<Run>,
     /// What TLS and a token cost.
     pub closed: super::closed::Costs,
+    /// What a get over HTTP costs.
+    pub http: super::http::HttpCosts,
     /// What counters and maps cost.
     pub maps: super::maps::MapCosts,
+    /// Each client beside its bare stub.
+    pub clients: super::clients::Rates,
     /// Idle nodes after the loops, with the data of those.
     pub idle_with_data: Idle,
     /// Nodes that hold many small records.

@@ -6,15 +6,16 @@
 
 mod browser;
 mod chart;
-mod clients;
 mod closed;
 mod cluster;
 mod config;
 mod connections;
+mod crates;
 mod faults;
 mod full_disk;
 mod full_index;
 mod hostile;
+mod http;
 mod judged;
 mod maps;
 mod members;
