@@ -194,7 +194,7 @@
   steps:
     - {do: routed}
     - {do: cut, key: k}
-    - {op: put, key: k, value: a}
+    - {op: put, key: k, value: a, timeout_ms: 12000}
     - {op: get, key: k, mode: monotonic, ok: a}
 
 - name: a_cluster_that_is_down_is_no_error_until_a_call
