@@ -1,0 +1,1 @@
+"""The blocking flavour. The package `driftkv` exports its names."""

@@ -1,0 +1,128 @@
+"""Where to try a request again, how long to wait before, and when to give up.
+
+The first retry goes to the same node, because a retried write is cheapest at its first
+coordinator. A node that is silent or does not serve is left at once.
+
+Invariants: no attempt begins after the deadline. A write keeps its request id, and says `is_retry`
+once an outcome is unknown. The `maybe_applied` of an error speaks for all attempts.
+"""
+
+from __future__ import annotations
+
+import random
+from typing import Any, Union
+
+from driftkv import _errors as errors
+from driftkv import _kv as kv
+from driftkv._cluster import LOG, Cluster, Scope
+from driftkv._status import Failure
+from driftkv._steps import Call, Metadata, Pause, Steps
+
+_PAUSE_FIRST = 0.01
+_PAUSE_MAX = 0.5
+# No attempt is made shorter than this to leave time for another.
+_ATTEMPT_MIN = 0.25
+# No further attempt begins with less time than this.
+ATTEMPT_LEAST = 0.005
+_NOT_SERVING = (errors.NotReady, errors.ShuttingDown, errors.DeadlineExceeded)
+_UNWELL = (*_NOT_SERVING, errors.NoAnswer, errors.NotResponsible, errors.QuorumNotReached)
+_WRITES = (kv.PutRequest, kv.DeleteRequest, kv.UpdateRequest)
+# This one leaves the application's sequence of random numbers alone, and differs after a fork.
+_RANDOM = random.SystemRandom()
+
+Request = Union[kv.GetRequest, kv.PutRequest, kv.DeleteRequest, kv.UpdateRequest, kv.ListRequest]
+
+
+def pause(failures: int) -> float:
+    """Between half and all of a time that doubles, so that clients do not return together."""
+    longest = min(_PAUSE_FIRST * (1 << min(failures - 1, 16)), _PAUSE_MAX)
+    return _RANDOM.uniform(longest / 2, longest)
+
+
+def attempt_timeout(left: float, route: tuple[str, ...]) -> float:
+    """Half of the time if there are other nodes, so that a silent one does not use up all."""
+    return left if len(route) == 1 else min(max(left / 2, _ATTEMPT_MIN), left)
+
+
+def node_timeout_ms(wait: float) -> int:
+    """A little less than we wait, so that the node's account of what was missing is in time."""
+    return max(int((wait - min(wait / 10, 0.05)) * 1000), 1)
+
+
+class Attempts:
+    """The failures of one request so far."""
+
+    def __init__(self, cluster: Cluster, request: Request, route: tuple[str, ...]) -> None:
+        self._cluster = cluster
+        self._request = request
+        self._route = route
+        self._moves = 0
+        self._is_in_doubt = False
+        self._told: Failure | None = None
+        self.count = 0
+
+    @property
+    def address(self) -> str:
+        """The node to ask now."""
+        return self._route[self._moves % len(self._route)]
+
+    def after(self, failure: Failure, metadata: Metadata) -> bool:
+        """Notes a failed attempt, prepares the next, and says whether that may help."""
+        cluster, kind = self._cluster, failure.kind
+        LOG.debug("an attempt at %s has failed: %s", self.address, failure.message)
+        self.count += 1
+        if failure.maybe_applied and isinstance(self._request, _WRITES):
+            self._is_in_doubt = self._request.is_retry = True
+        # What a node has said tells more than a later silence.
+        if kind is not errors.NoAnswer or self._told is None or self._told.kind is kind:
+            self._told = failure
+        if kind in _UNWELL:
+            cluster.router.on_failure(self.address, cluster.clock())
+        if self.count > 1 or failure.is_silent or failure.is_unconnected or kind in _NOT_SERVING:
+            self._moves += 1
+        if kind is errors.Unauthenticated:
+            return cluster.has_new_token(metadata)
+        if kind is errors.Unsupported:
+            return self._moves < len(self._route)
+        return issubclass(kind, errors.Unavailable)
+
+    def error(self) -> errors.Error:
+        told = self._told or Failure(errors.NoAnswer, "the time was over before the request left")
+        return told.error(self._is_in_doubt)
+
+
+def send(
+    scope: Scope,
+    method: str,
+    request: Request,
+    route: tuple[str, ...],
+    deadline: float | None = None,
+) -> Steps[Any]:
+    """Returns the reply to one request, after as many attempts as help and fit."""
+    cluster, router = scope.cluster, scope.cluster.router
+    now, traceparent = cluster.clock(), scope.settings.trace()
+    if deadline is None:
+        deadline = now + scope.settings.timeout
+    attempts = Attempts(cluster, request, route)
+    while now < deadline:
+        if now >= router.due_at:
+            yield from cluster.start_chores()
+        wait = attempt_timeout(deadline - now, route)
+        if not isinstance(request, kv.ListRequest):
+            request.options.timeout_ms = node_timeout_ms(wait)
+        ca, metadata = cluster.access(now)
+        if traceparent:
+            metadata += (("traceparent", traceparent),)
+        outcome = yield Call(attempts.address, ca, method, request, wait, metadata)
+        if not isinstance(outcome, Failure):
+            if method != "List" and outcome.layout_version > router.version_heard:
+                router.on_version(outcome.layout_version)
+            return outcome
+        if not attempts.after(outcome, metadata):
+            break
+        seconds = pause(attempts.count)
+        if cluster.clock() + seconds + ATTEMPT_LEAST >= deadline:
+            break
+        yield Pause(seconds)
+        now = cluster.clock()
+    raise attempts.error()
