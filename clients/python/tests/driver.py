@@ -43,7 +43,8 @@ class Driver:
     async def perform(self, order: Order) -> object:
         op = order["op"]
         if op == "connect":
-            return await self.connect(order)
+            await self.connect(order)
+            return None
         bucket = self.client.bucket(
             order["bucket"],
             r=order.get("r"),
@@ -145,7 +146,9 @@ async def on_values(bucket: Any, order: Order) -> object:
         return seen
     if op in ("keys", "items"):
         listing = getattr(bucket, op)(order.get("prefix", ""))
-        found = [one async for one in listing] if inspect.isasyncgen(listing) else list(listing)
+        found: Any = (
+            [one async for one in listing] if inspect.isasyncgen(listing) else list(listing)
+        )
         return found if op == "keys" else dict(found)
     if op == "get_many":
         return await each(order["keys"], lambda: bucket.get_many(order["keys"]))
