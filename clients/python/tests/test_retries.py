@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pickle
+from typing import Any
 
 import pytest
 from grpc import StatusCode
@@ -76,7 +77,8 @@ def test_a_call_that_no_node_knows_ends_when_all_were_asked() -> None:
 
 def test_every_code_of_the_contract_has_its_error_and_only_passing_ones_are_retried() -> None:
     retried = set()
-    for value in list(kv.DESCRIPTOR.enum_types_by_name["ErrorCode"].values)[1:]:
+    codes: Any = kv.DESCRIPTOR.enum_types_by_name["ErrorCode"]
+    for value in list(codes.values)[1:]:
         trailers = [(TRAILER, kv.Error(code=value.number, needed=2, got=1).SerializeToString())]
         failure = from_status("a:1", StatusCode.UNKNOWN, "", trailers)
         assert (f"ERROR_CODE_{failure.kind.code}", failure.needed, failure.got) == (

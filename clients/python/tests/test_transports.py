@@ -23,11 +23,15 @@ from driftkv._status import Failure
 from driftkv._steps import Call
 
 
-def start(node: Node, program: str) -> subprocess.Popen[str]:
+def start(node: Node, program: str, **variables: str) -> subprocess.Popen[str]:
     prelude = (
         f"import asyncio, driftkv, os\nNODE = dict(address={node.address!r}, timeout={PATIENCE})\n"
     )
-    environment = {**os.environ, "PYTHONPATH": str(Path(driftkv.__file__).parent.parent)}
+    environment = {
+        **os.environ,
+        **variables,
+        "PYTHONPATH": str(Path(driftkv.__file__).parent.parent),
+    }
     command = [sys.executable, "-c", prelude + inspect.cleandoc(program)]
     pipe = subprocess.PIPE
     return subprocess.Popen(command, env=environment, stdout=pipe, stderr=pipe, text=True)
@@ -165,14 +169,36 @@ def test_ctrl_c_interrupts_a_call_and_leaves_the_client_usable(node: Node, call:
     assert finish(process) == ("b'k'\n", "", 0)
 
 
-def test_parent_and_child_both_use_a_client_after_a_fork(node: Node) -> None:
+def test_parent_and_child_both_use_a_client_that_was_made_before_the_fork(node: Node) -> None:
     program = """
         bucket = driftkv.connect(**NODE).bucket()
-        bucket.get('k')
         if os.fork() == 0:
-            print(bucket.get('child'), bucket.get_many(['k']))
+            print(bucket.get('child'))
         else:
             print(os.wait()[1], bucket.get('parent'))
     """
     output, errors, status = finish(start(node, program))
-    assert (output, status) == ("b'child' {'k': b'k'}\n0 b'parent'\n", 0), errors
+    assert (output, status) == ("b'child'\n0 b'parent'\n", 0), errors
+
+
+def test_a_fork_after_a_call_is_refused_with_advice_that_works(node: Node, tmp_path: Path) -> None:
+    (tmp_path / "work.py").write_text(
+        f"import driftkv\nbucket = driftkv.connect({node.address!r}, timeout={PATIENCE}).bucket()\n"
+        "def get(key): return bucket.get(key)\n"
+    )
+    # The handlers that gRPC itself runs at a fork are not under test.
+    program = f"""
+        import multiprocessing, sys
+        sys.path.append({str(tmp_path)!r})
+        import work
+        work.get('k')
+        for method in ('fork', 'spawn'):
+            with multiprocessing.get_context(method).Pool(1) as pool:
+                try:
+                    print(pool.apply(work.get, [method]))
+                except RuntimeError as error:
+                    print(str(error).split()[-1])
+        print(work.get('parent'))
+    """
+    output, errors, status = finish(start(node, program, GRPC_ENABLE_FORK_SUPPORT="0"))
+    assert (output, status) == ("'spawn'\nb'spawn'\nb'parent'\n", 0), errors

@@ -1,4 +1,4 @@
-"""Everything that a call raises, apart from `TypeError` and the errors of its callbacks.
+"""Everything that a call raises, apart from the errors of its callbacks and of its misuse.
 
 Invariant: `maybe_applied` is never false for a write that could still become visible.
 Not here: how the answers of nodes become errors (`_status`), and retries (`_retry`).

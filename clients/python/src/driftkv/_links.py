@@ -6,6 +6,7 @@ Chores do not count as users, so closing a connection ends them.
 
 from __future__ import annotations
 
+import os
 import threading
 import time
 from collections.abc import Callable, Container
@@ -47,12 +48,28 @@ _OPTIONS: list[tuple[str, Any]] = [
 _TLS_OPTIONS = [*_OPTIONS, ("grpc.ssl_target_name_override", "node.driftkv.internal")]
 # An address that refuses connections is dialled at most this often.
 _DIAL_EVERY = 0.1
+# The id of the process that has opened a link, which a fork passes on.
+_OPENED_IN: set[int] = set()
+
+
+def is_forked() -> bool:
+    """Whether this process has inherited a running gRPC. It would then hang now and then."""
+    return bool(_OPENED_IN) and os.getpid() not in _OPENED_IN
+
+
+def refuse_if_forked() -> None:
+    if is_forked():
+        raise RuntimeError(
+            "this process was forked after a call of driftkv, and gRPC would hang now and then; "
+            "fork before the first call, or give multiprocessing the start method 'spawn'"
+        )
 
 
 class Link(Generic[Channel]):
     """One channel and its calls. `flavour` is the module `grpc` or `grpc.aio`."""
 
     def __init__(self, flavour: Any, address: str, ca: bytes | None) -> None:
+        _OPENED_IN.add(os.getpid())
         self.address = address
         self.ca = ca
         self.opened_at = time.monotonic()

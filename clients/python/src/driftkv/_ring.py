@@ -179,10 +179,6 @@ class Router:
                 member.pause = min(member.pause * 2, _PAUSE_MAX)
             self._changed()
 
-    def after_fork(self) -> None:
-        """The thread that held the lock does not exist in the child."""
-        self._lock = threading.Lock()
-
     def _adopt(self, reply: kv.RingReply) -> None:
         if self._ring is not None and self._ring.reply.cluster_id != reply.cluster_id:
             self.version_heard = 0

@@ -1,15 +1,13 @@
 """Runs the steps of calls on the caller's thread, and chores on threads of their own.
 
-gRPC survives neither a fork nor the end of the interpreter while a thread is inside it. So all
-transports end their chores and close their idle connections before these. They connect again when
-they are next used.
+The interpreter must not end while one of our threads is inside gRPC. So all transports end their
+chores before that. They still serve the calls of later exit handlers.
 """
 
 from __future__ import annotations
 
 import atexit
 import contextlib
-import os
 import threading
 import weakref
 from typing import Any
@@ -18,7 +16,7 @@ import grpc
 
 from driftkv import _kv as kv
 from driftkv._cluster import Cluster
-from driftkv._links import Link, Links
+from driftkv._links import Link, Links, is_forked, refuse_if_forked
 from driftkv._status import CLOSED, Failure, from_status
 from driftkv._steps import Answers, Call, Effect, Invoke, Pause, Sessions, Steps, T
 
@@ -38,6 +36,7 @@ class Transport:
         _ALL.add(weakref.ref(self, _ALL.discard))
 
     def run(self, steps: Steps[T]) -> T:
+        refuse_if_forked()
         outcome = None
         while True:
             try:
@@ -53,6 +52,9 @@ class Transport:
 
     def rest(self) -> None:
         """Ends the chores and gives up all connections."""
+        if is_forked():
+            # They are those of the parent.
+            return
         with self._lock:
             links, chores, self._chores = self._links, self._chores, []
             if not self._closed.is_set():
@@ -61,16 +63,6 @@ class Transport:
         _close_unused(links)
         for chore in chores:
             chore.join(_JOIN_TIMEOUT)
-
-    def after_fork(self) -> None:
-        """Forgets what other threads of the parent were using."""
-        was_closed = self._closed.is_set()
-        self._cluster.router.after_fork()
-        _INHERITED.append(self._links)
-        self._links, self._chores = Links(grpc), []
-        self._lock, self._closed = threading.Lock(), threading.Event()
-        if was_closed:
-            self.close()
 
     def _perform(self, effect: Effect) -> object:
         if isinstance(effect, Call):
@@ -203,29 +195,13 @@ def _close_unused(links: Links[grpc.Channel]) -> None:
         channel.close()
 
 
-def _transports() -> list[Transport]:
-    return [transport for reference in _ALL.copy() if (transport := reference()) is not None]
-
-
-def _rest_all() -> None:
-    for transport in _transports():
-        transport.rest()
-
-
-def _after_fork() -> None:
-    for transport in _transports():
-        transport.after_fork()
-
-
+@atexit.register
 def _at_exit() -> None:
     _EXITING.set()
-    _rest_all()
+    for reference in _ALL.copy():
+        if transport := reference():
+            transport.rest()
 
 
 _ALL: set[weakref.ref[Transport]] = set()
-# A child must neither use nor close the connections of its parent, so it keeps them for good.
-_INHERITED: list[Links[grpc.Channel]] = []
 _EXITING = threading.Event()
-atexit.register(_at_exit)
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_rest_all, after_in_child=_after_fork)

@@ -16,7 +16,7 @@ import grpc
 
 from driftkv import _kv as kv
 from driftkv._cluster import Cluster
-from driftkv._links import Links
+from driftkv._links import Links, refuse_if_forked
 from driftkv._status import CLOSED, Failure, from_status
 from driftkv._steps import Answers, Call, Effect, Invoke, Pause, Sessions, Steps, T
 
@@ -30,6 +30,7 @@ class Transport:
         self._is_closed = False
 
     async def run(self, steps: Steps[T]) -> T:
+        refuse_if_forked()
         loop = asyncio.get_running_loop()
         here = self._loops.get(loop)
         if here is None:
