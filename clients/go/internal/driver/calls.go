@@ -1,0 +1,150 @@
+// This file makes each call of the protocol with the client's public API.
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"driftkv.io/driftkv"
+)
+
+func call(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	options := c.options()
+	switch c.Op {
+	case "get":
+		value, err := b.Get(ctx, c.Key, options...)
+		if errors.Is(err, driftkv.ErrNotFound) {
+			return nil, nil
+		}
+		return text(value), err
+	case "siblings":
+		return siblings(ctx, b, c)
+	case "put":
+		return nil, b.Put(ctx, c.Key, c.value(), options...)
+	case "create":
+		return nil, b.Create(ctx, c.Key, c.value(), options...)
+	case "delete":
+		return nil, b.Delete(ctx, c.Key, options...)
+	case "update":
+		return update(ctx, b, c)
+	case "keys":
+		return keys(ctx, b, c)
+	case "items":
+		return items(ctx, b, c)
+	case "get_many":
+		values, err := b.GetMany(ctx, c.Keys, options...)
+		return outcomes(c.Keys, values, err)
+	case "put_many":
+		return putMany(ctx, b, c)
+	case "map_add":
+		return b.Map(c.Key, options...).Add(ctx, c.Name, c.Amount)
+	case "map_put":
+		return nil, b.Map(c.Key, options...).Put(ctx, c.Name, c.value())
+	case "map_remove":
+		return nil, b.Map(c.Key, options...).Remove(ctx, c.Names...)
+	case "map_clear":
+		return nil, b.Map(c.Key, options...).Clear(ctx)
+	case "map_change":
+		changes := driftkv.Changes{Put: map[string][]byte{}, Add: c.Add, Remove: c.Remove}
+		for name, value := range c.Put {
+			changes.Put[name] = []byte(value)
+		}
+		return b.Map(c.Key, options...).Apply(ctx, changes)
+	case "map_get":
+		entries, err := b.Map(c.Key, options...).Get(ctx)
+		fields := object{}
+		for name, value := range entries.Fields {
+			fields[name] = text(value)
+		}
+		return object{"fields": fields, "counts": entries.Counts}, err
+	case "counter_add":
+		return b.Counter(c.Key, options...).Add(ctx, c.Amount)
+	case "counter_get":
+		return b.Counter(c.Key, options...).Get(ctx)
+	case "set_add":
+		return nil, b.Set(c.Key, options...).Add(ctx, c.Names...)
+	case "set_remove":
+		return nil, b.Set(c.Key, options...).Remove(ctx, c.Names...)
+	case "set_get":
+		members, err := b.Set(c.Key, options...).Members(ctx)
+		return append([]string{}, members...), err
+	}
+	return nil, fmt.Errorf("there is no call %q", c.Op)
+}
+
+func siblings(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	found, err := b.Siblings(ctx, c.Key, c.options()...)
+	values, expiries := []any{}, []int64{}
+	for _, sibling := range found.Values {
+		var expiresAtMs int64
+		if !sibling.ExpiresAt.IsZero() {
+			expiresAtMs = sibling.ExpiresAt.UnixMilli()
+		}
+		values, expiries = append(values, text(sibling.Value)), append(expiries, expiresAtMs)
+	}
+	return object{"values": values, "expires_at_ms": expiries}, err
+}
+
+func update(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	options := c.options()
+	if c.Merge {
+		options = append(options, driftkv.WithMerge(func(values [][]byte) ([]byte, error) {
+			slices.SortFunc(values, bytes.Compare)
+			return bytes.Join(values, []byte("+")), nil
+		}))
+	}
+	var seen []any
+	_, err := b.Update(ctx, c.Key, func(value []byte) ([]byte, error) {
+		seen = append(seen, text(value))
+		return c.value(), nil
+	}, options...)
+	return seen, err
+}
+
+func keys(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	all := []string{}
+	for key, err := range b.Keys(ctx, c.Prefix, c.options()...) {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, key)
+	}
+	return all, nil
+}
+
+func items(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	all := object{}
+	for item, err := range b.Items(ctx, c.Prefix, c.options()...) {
+		if err != nil {
+			return nil, err
+		}
+		all[item.Key] = text(item.Value)
+	}
+	return all, nil
+}
+
+func putMany(ctx context.Context, b *driftkv.Bucket, c command) (any, error) {
+	var keys []string
+	values := map[string][]byte{}
+	for _, pair := range c.Pairs {
+		keys, values[pair[0]] = append(keys, pair[0]), []byte(pair[1])
+	}
+	return outcomes(keys, nil, b.PutMany(ctx, values, c.options()...))
+}
+
+// outcomes returns the result of each key of a call with many.
+func outcomes(keys []string, values map[string][]byte, err error) (any, error) {
+	var failed map[string]error
+	if some, ok := errors.AsType[*driftkv.KeysError](err); ok {
+		failed, err = some.Failed, nil
+	}
+	all := []object{}
+	for _, key := range keys {
+		all = append(all, outcome(text(values[key]), failed[key]))
+	}
+	return all, err
+}

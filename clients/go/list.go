@@ -1,0 +1,78 @@
+// This file iterates over the pages of a listing.
+
+package driftkv
+
+import (
+	"context"
+	"iter"
+	"strings"
+
+	pb "driftkv.io/driftkv/driftkvv1"
+)
+
+// Item is a key with its value.
+type Item struct {
+	Key   string
+	Value []byte
+}
+
+// Keys iterates over the keys that begin with prefix and have a value. It leaves out maps.
+//
+// The keys are not sorted, and a listing is no snapshot. Pages are fetched as the loop needs them,
+// and a prefix does not make that faster. An error is the last thing that the loop gets.
+func (b *Bucket) Keys(ctx context.Context, prefix string, options ...Option) iter.Seq2[string, error] {
+	s := b.settings.with(options)
+	return func(yield func(string, error) bool) {
+		for listed, err := range b.list(ctx, prefix, false, s) {
+			if !yield(string(listed.GetKey()), err) {
+				return
+			}
+		}
+	}
+}
+
+// Items is like [Bucket.Keys], but has the values too. A key whose siblings differ comes with a
+// [*SiblingsError] and no value. The loop may go on after that error, but after no other.
+func (b *Bucket) Items(ctx context.Context, prefix string, options ...Option) iter.Seq2[Item, error] {
+	s := b.settings.with(options)
+	return func(yield func(Item, error) bool) {
+		for listed, err := range b.list(ctx, prefix, true, s) {
+			item := Item{Key: string(listed.GetKey())}
+			if err == nil {
+				item.Value, err = only(item.Key, listed.Values)
+			}
+			if !yield(item, err) {
+				return
+			}
+		}
+	}
+}
+
+func (b *Bucket) list(ctx context.Context, prefix string, withValues bool, s *settings) iter.Seq2[*pb.ListedKey, error] {
+	return func(yield func(*pb.ListedKey, error) bool) {
+		var token []byte
+		for {
+			call := call{target: target{bucket: b.name, key: prefix}, settings: s, deadline: deadline(ctx, s)}
+			page, err := retry(ctx, b.client, call, func(ctx context.Context, a attempt) (*pb.ListReply, *Error) {
+				// Without WithMaps, a node refuses to list the values of a bucket that has a map.
+				return unary(ctx, a, a.node.kv.List, &pb.ListRequest{
+					Bucket: b.name, Prefix: []byte(prefix), PageToken: token,
+					R: uint32(s.r), WithValues: withValues, WithMaps: withValues,
+				})
+			})
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, listed := range page.Keys {
+				// A node that does not know the field prefix returns all keys.
+				if !listed.IsMap && strings.HasPrefix(string(listed.Key), prefix) && !yield(listed, nil) {
+					return
+				}
+			}
+			if token = page.NextPageToken; len(token) == 0 {
+				return
+			}
+		}
+	}
+}
