@@ -1,4 +1,4 @@
-# Publishes the version of a tag: the image, the chart, the archives and their checksums.
+# Publishes the version of a tag: the image, the chart, the clients, the archives and their checksums.
 # Nothing is published before CI has passed and all archives are built. No job that builds a published
 # file uses a cache.
 name: Release
