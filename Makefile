@@ -1,6 +1,6 @@
 # Every command of the project; `make` lists them.
 .DEFAULT_GOAL := help
-.PHONY: help demo up check fix test test-long sim planted bench race package e2e e2e-kind
+.PHONY: help demo up check fix test test-clients test-long sim planted bench race package e2e e2e-kind
 
 help: ## this list
 	@grep -E '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
@@ -30,6 +30,9 @@ fix: ## write all generated files anew, apply what clippy can, format
 
 test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
 	@tests/run '$(T)'
+
+test-clients: ## the clients in Python and Go, the HTTP API, the manual's examples and installing; installs its tools (python3, Go, micromamba); ONLY=parts chooses
+	@tests/clients/run $(ONLY)
 
 sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps; SCENE=NAME plays a script
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
@@ -67,8 +70,9 @@ test-long: ## much more of what chance decides: 20,000 seeds and 100,000 with ma
 book: ## the manual as a book with navigation and search, in target/book (needs mdbook)
 	mdbook build --dest-dir "$${CARGO_TARGET_DIR:-target}/book"
 
-package: ## an archive with programs, completions, manual pages and licence, and the packaged chart, in target/package
+package: ## an archive with programs, completions, manual pages and licence, the packaged chart, and the packages of the clients, in target/package
 	packaging/package
+	packaging/clients
 
 e2e: ## the operator and its clusters on a real Kubernetes: that of KUBECONFIG, else one of its own (Linux, root, micromamba, Go); ONLY=words chooses
 	tests/e2e/run $(ONLY)

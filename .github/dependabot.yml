@@ -11,6 +11,12 @@ updates:
     compatible:
       exclude-patterns: [fjall, lsm-tree]
       update-types: [minor, patch]
+- package-ecosystem: gomod
+  directory: /clients/go
+  schedule: {interval: monthly}
+  groups:
+    go:
+      patterns: ["*"]
 - package-ecosystem: github-actions
   directories: [/, /.github/actions/setup]
   schedule: {interval: monthly}

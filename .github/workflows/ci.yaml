@@ -32,6 +32,19 @@ jobs:
     - run: make test
       env: {REQUIRE_ALL: "1"}
 
+  test-clients:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+    # The contract is compared with that of an earlier commit.
+    - uses: actions/checkout@v6
+      with: {fetch-depth: 0, persist-credentials: false}
+    - uses: ./.github/actions/setup
+    - uses: actions/setup-go@v6
+      with: {go-version-file: clients/go/go.mod, cache-dependency-path: clients/go/**/go.sum}
+    - run: make test-clients
+      env: {REQUIRE_ALL: "1"}
+
   # REQUIRE_ALL is not set here, because some scenarios need the project's own cluster.
   e2e-kind:
     runs-on: ubuntu-24.04

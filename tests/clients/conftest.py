@@ -1,0 +1,38 @@
+"""What all tests of one run share: ports, packages, and the built examples."""
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+from functools import cache
+from pathlib import Path
+
+import pytest
+from harness import ROOT, claimed_ports, run
+from manual import blocks_of
+from projects import Commands, Programs, installed
+
+
+@pytest.fixture(scope="session")
+def port() -> Iterator[int]:
+    """The clusters of all examples use this port in turn, because it is compiled into them."""
+    with claimed_ports() as base:
+        yield base
+
+
+@pytest.fixture(scope="session")
+def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("packages")
+    run([ROOT / "packaging/clients", folder], ROOT)
+    return folder
+
+
+@pytest.fixture(scope="session")
+def programs(packages: Path, port: int) -> Iterator[Programs]:
+    """Installs a client from its package when it is first needed, and builds all its examples."""
+    with ExitStack() as stack:
+
+        @cache
+        def of(language: str) -> Commands:
+            project = stack.enter_context(installed(language, "package", packages))
+            return project.build([block.at(port) for block in blocks_of(language)])
+
+        yield of

@@ -1,0 +1,117 @@
+"""Runs programs and clusters for the tests in this folder.
+
+DRIFTKV_BIN names the folder with `driftkv` and `driftkv-node`. Ports are claimed as in
+tests/src/ports.rs, so these tests can run beside those in Rust.
+"""
+
+import os
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PATIENCE_SECONDS = 60
+COMMAND_SECONDS_MAX = 1800
+BLOCK_SIZE = 50
+
+OPEN = """
+apiVersion: driftkv.io/v1alpha1
+kind: KVCluster
+metadata: {name: demo}
+spec: {replicas: 3, allowFaults: true}
+"""
+CLOSED = (ROOT / "examples/local-closed.yaml").read_text()
+USER = ".driftkv/users/shop"
+
+
+def environment(**more: str) -> dict[str, str]:
+    """Leaves out what would send a program to the caller's own cluster, or through a proxy."""
+    kept = {name: text for name, text in os.environ.items() if not name.startswith("DRIFTKV_")}
+    direct = ",".join(filter(None, ["localhost,127.0.0.1", kept.get("no_proxy")]))
+    path = os.pathsep.join([os.environ["DRIFTKV_BIN"], kept["PATH"]])
+    return kept | {"PATH": path, "no_proxy": direct} | more
+
+
+def run(words: Sequence[str | Path], folder: Path, env: Mapping[str, str] | None = None) -> str:
+    """Returns what a command has printed. It must succeed."""
+    done = subprocess.run(
+        words,
+        cwd=folder,
+        env=env or environment(),
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=COMMAND_SECONDS_MAX,
+    )
+    assert done.returncode == 0, f"{words} failed:\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+def eventually(what: str, is_so: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not is_so():
+        assert time.monotonic() < deadline, f"waited in vain until {what}"
+        time.sleep(0.02)
+
+
+@contextmanager
+def claimed_ports() -> Iterator[int]:
+    """Gives the first port of a block. The highest free block is taken, so it seldom changes."""
+    first, last = map(int, os.environ.get("TEST_PORTS", "11000-19899").split("-"))
+    for base in reversed(range(first, last + 2 - BLOCK_SIZE, BLOCK_SIZE)):
+        with socket.socket(type=socket.SOCK_DGRAM) as claim:
+            try:
+                claim.bind(("127.0.0.1", base))
+                for port in range(base, base + BLOCK_SIZE):
+                    socket.create_server(("127.0.0.1", port)).close()
+            except OSError:
+                continue
+            yield base
+            return
+    raise AssertionError("no block of ports is free. TEST_PORTS=FIRST-LAST names others")
+
+
+@dataclass
+class Server:
+    """A program that runs until it is stopped, and writes its output to a file."""
+
+    process: subprocess.Popen[bytes]
+    log: Path
+
+    def await_line(self, text: str) -> None:
+        def has_said_it() -> bool:
+            assert self.process.poll() is None, self.log.read_text()
+            return text in self.log.read_text()
+
+        eventually(f"{self.log} says {text!r}", has_said_it)
+
+    def stop(self) -> None:
+        self.process.send_signal(signal.SIGTERM)
+        self.process.wait(PATIENCE_SECONDS)
+
+
+@contextmanager
+def started(words: Sequence[str], folder: Path, log: Path, **env: str) -> Iterator[Server]:
+    with ExitStack() as stack:
+        output = stack.enter_context(log.open("w"))
+        process = subprocess.Popen(
+            words, cwd=folder, env=environment(**env), stdout=output, stderr=output
+        )
+        server = Server(process, log)
+        stack.callback(server.stop)
+        yield server
+
+
+@contextmanager
+def cluster(manifest: str, folder: Path, port: int) -> Iterator[Server]:
+    """Runs a manifest. Commands that run in `folder` find the cluster by themselves."""
+    (folder / "cluster.yaml").write_text(manifest)
+    words = ["driftkv", "up", "--file=cluster.yaml", f"--base-port={port}"]
+    with started(words, folder, folder / "up.log") as up:
+        up.await_line("Ctrl-C stops all nodes")
+        yield up
