@@ -21,6 +21,7 @@ mod reaping;
 pub mod released;
 mod s3;
 mod scheduled;
+mod shop;
 mod volumes;
 
 /// A scenario. It panics if it fails.
@@ -64,6 +65,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
     ("a closed cluster: users, plugin, laboratory, backup", closed::used),
+    ("the shop: no item is lost in a cut and two rollouts", shop::shopping),
     ("members: scaling up and down under load", members::scaling),
     ("an export under load to S3, imported in another namespace", s3::exported_and_imported),
     ("rolling update and new settings under load", changes::rolling_update),

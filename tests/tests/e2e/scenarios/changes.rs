@@ -29,7 +29,7 @@ fn run_by(site: &Site, image: &str) -> bool {
 
 /// Waits until all pods of `before` are replaced and the cluster is Ready. Returns how long that
 /// took.
-fn rolled(site: &Site, before: &[(String, String)]) -> Duration {
+pub fn rolled(site: &Site, before: &[(String, String)]) -> Duration {
     let (_, took) = eventually("every pod is replaced", 4 * ROLLOUT, || {
         let now = site.uids();
         // Only one node may be away at a time.
