@@ -21,6 +21,14 @@ const CLUSTER: &str = include_str!("../../../../examples/cart/kubernetes/cluster
 const SHOP: &str = include_str!("../../../../examples/cart/kubernetes/shop.yaml");
 const CUT: &str =
     "{id: cut, for: 300s, allowQuorumLoss: true, faults: [{kind: partition, groups: [[demo-0], [demo-1, demo-2]]}]}";
+/// Our clients verify one name that all nodes have. Generated stubs verify the host that they dial, as this does.
+const VERIFY_HOSTS: &str = "
+import socket, ssl, sys
+trust = ssl.create_default_context(cafile='/run/secrets/shop/ca.crt')
+trust.set_alpn_protocols(['h2'])
+for host, port in (address.split(':') for address in sys.argv[1:]):
+    trust.wrap_socket(socket.create_connection((host, port), 60), server_hostname=host).close()
+";
 const SERVICE: &str = "services/cart:http";
 const PRODUCTS: [&str; 2] = ["apples", "bread"];
 /// Enough carts that each node is the preferred owner of some.
@@ -50,6 +58,7 @@ pub fn shopping(_: &Operator) {
     shop_is_rolled_out(&site);
     let shop = Shop { site: &site, clicks: Mutex::default(), failures: Mutex::default() };
     shop.reaches_every_node();
+    certificates_name_the_nodes(&site);
     shop.while_people_shop(|| {
         cut(&shop);
         let before = site.uids();
@@ -71,6 +80,12 @@ fn apply_cluster(site: &Site, image: &str) {
 
 fn shop_is_rolled_out(site: &Site) {
     kubectl(&["rollout", "status", "deployment/cart", "-n", &site.namespace, "--timeout=3m"]);
+}
+
+fn certificates_name_the_nodes(site: &Site) {
+    let exec = ["exec", "deployment/cart", "-n", &site.namespace, "--", "python3", "-c", VERIFY_HOSTS];
+    let endpoints = site.endpoints();
+    kubectl(&exec.into_iter().chain(endpoints.iter().map(String::as_str)).collect::<Vec<_>>());
 }
 
 /// Cuts one node off, and replaces the pods of the shop meanwhile.
