@@ -4,6 +4,7 @@
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
 //! - `closed`: what TLS and a token cost.
+//! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
 //! - `clients`: each client beside its bare stub.
 //! - `moving`: a partition on its way to another node.
@@ -19,6 +20,7 @@ pub mod clients;
 pub mod closed;
 pub mod disk;
 pub mod echo;
+pub mod http;
 pub mod maps;
 pub mod moving;
 pub mod reaping;
