@@ -13,13 +13,14 @@ use crate::{keep, read, root};
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The files that repeat the version, each with a pattern whose two groups stand before and behind it.
-const COPIES: [(&str, &str); 7] = [
+const COPIES: [(&str, &str); 8] = [
     ("charts/driftkv/Chart.yaml", r#"(?m)^(version: |appVersion: ")[^"\s]+("?)$"#),
     ("packaging/krew/driftkv.yaml", r"(?m)(version: v|/kubectl-driftkv-v)\d\S*?(-[a-z]+-[a-z0-9]+\.tar\.gz|$)"),
     ("examples/kubernetes/application.yaml", r"(image: driftkv:)\S+(\s)"),
     ("examples/kubernetes/load.yaml", r"(image: &image driftkv:)\S+(\s)"),
     ("examples/kubernetes/export-to-s3.yaml", r"(image: &image driftkv:)\S+(\s)"),
     ("examples/kubernetes/import-from-s3.yaml", r"(image: &image driftkv:)\S+(\s)"),
+    ("clients/python/src/driftkv/__init__.py", r#"(__version__ = ")[^"]+(")"#),
     ("docs/install.md", r"(REGISTRY/driftkv:)\d\S*(\s)"),
 ];
 
