@@ -40,7 +40,7 @@ sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader run
 planted: ## plants bugs one by one and shows what catches each
 	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
 
-bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=maps, closed, move or reap measures one thing
+bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=http, clients, maps, closed, move or reap measures one thing
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 

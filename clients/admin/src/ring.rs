@@ -4,8 +4,8 @@
 //! walking on around the ring, as the nodes do.
 //! Not here: which nodes are reachable (`view`).
 
+use driftkv_client::Destination;
 use driftkv_proto::v1::{Layout, Member};
-use md5::{Digest, Md5};
 
 /// Longest list of fallbacks, as in the nodes.
 const FALLBACKS_MAX: usize = 64;
@@ -25,21 +25,12 @@ pub struct Place {
 
 /// The position of a key on the ring.
 pub fn position(bucket: &str, key: &[u8]) -> u128 {
-    hash(bucket.as_bytes(), key)
+    Destination::of_value(bucket, key).position()
 }
 
 /// The position of the map of a key. It lies in the bucket with the byte 0xFF in front.
 pub fn map_position(bucket: &str, key: &[u8]) -> u128 {
-    hash(&[&[0xFF], bucket.as_bytes()].concat(), key)
-}
-
-fn hash(bucket: &[u8], key: &[u8]) -> u128 {
-    let mut md5 = Md5::new();
-    for part in [bucket, key] {
-        md5.update((part.len() as u32).to_be_bytes());
-        md5.update(part);
-    }
-    u128::from_be_bytes(md5.finalize().into())
+    Destination::of_map(bucket, key).position()
 }
 
 /// Where `key` lives under `layout`.

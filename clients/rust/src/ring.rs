@@ -38,6 +38,11 @@ impl Destination {
         Self { position: u128::from_be_bytes(md5.finalize().into()), is_eventual_read: false }
     }
 
+    /// Where the key lies on the ring.
+    pub fn position(&self) -> u128 {
+        self.position
+    }
+
     /// The same request, with whether it is an eventual read. Under a leader, any node answers those.
     pub fn as_eventual_read(self, is_eventual_read: bool) -> Self {
         Self { is_eventual_read, ..self }
