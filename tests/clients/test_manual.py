@@ -6,7 +6,7 @@ The programs use clients that were installed from their packages. manual.py says
 from pathlib import Path
 
 import pytest
-from harness import CLOSED, OPEN, cluster, environment, run
+from harness import CLOSED, OPEN, ROOT, cluster, environment, run
 from manual import LANGUAGES, Block, blocks_of, commands, matches, parse
 from projects import Programs
 
@@ -48,6 +48,11 @@ def test_the_cart_is_short(language: str, lines_max: int) -> None:
     cart = blocks_of(language, language)[0].code
     assert "carts" in cart
     assert len(cart.splitlines()) <= lines_max
+
+
+def test_the_readme_shows_lines_of_the_checked_cart() -> None:
+    shown = (ROOT / "README.md").read_text().split("```python\n")[1].split("```")[0]
+    assert set(shown.splitlines()) <= set(blocks_of("python", "python")[0].code.splitlines())
 
 
 @pytest.mark.parametrize(
