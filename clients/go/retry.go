@@ -181,7 +181,9 @@ func (r *route) next() (*node, bool) {
 func (r *route) failed(failure *Error) {
 	r.failures++
 	r.asked = append(r.asked, r.current.address)
-	isSilent := failure.transport == codes.DeadlineExceeded || failure.Code == ErrDeadlineExceeded
+	// The server watches our deadline too, and cancels the call if its timer comes first.
+	hasExpired := failure.transport == codes.DeadlineExceeded || failure.transport == codes.Canceled
+	isSilent := hasExpired || failure.Code == ErrDeadlineExceeded
 	r.isStay = r.failures == 1 && !isSilent && !failure.wasUnsent
 	switch failure.Code {
 	case ErrOverloaded, ErrDiskFull, ErrTooOld, ErrUnauthenticated:

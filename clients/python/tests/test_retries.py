@@ -42,6 +42,12 @@ def test_a_silent_node_gets_half_of_the_time_and_is_asked_last_afterwards() -> N
     assert (script.calls[0].timeout, script.calls[0].request.options.timeout_ms) == (2.5, 2450)
 
 
+def test_a_node_whose_server_notices_the_deadline_first_is_silent_too() -> None:
+    script = Script(from_status("a:1", StatusCode.CANCELLED, "Timeout expired", ()), kv.PutReply())
+    put(script)
+    assert [call.address for call in script.calls] == ["a:1", "b:1"]
+
+
 def test_pauses_double_up_to_their_cap_and_end_before_the_deadline() -> None:
     script = Script(DOWN)
     with pytest.raises(driftkv.NoAnswer) as caught:

@@ -91,7 +91,9 @@ def from_status(
     details = details or code.name
     if code in _REFUSALS:
         return Failure(_REFUSALS[code], f"{address} refuses the call ({code.name}): {details}")
-    if code is StatusCode.DEADLINE_EXCEEDED:
+    # The server watches our deadline too, and cancels the call if its timer comes first.
+    has_expired = code is StatusCode.CANCELLED and details == "Timeout expired"
+    if code is StatusCode.DEADLINE_EXCEEDED or has_expired:
         return Failure(errors.NoAnswer, f"no answer from {address} in time", True, is_silent=True)
     is_unconnected = code is StatusCode.UNAVAILABLE and details.startswith(_UNCONNECTED)
     message = f"no answer from {address}: {details}{_advice(details)}"
