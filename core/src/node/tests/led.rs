@@ -82,3 +82,14 @@ fn a_retry_is_recognised_although_repair_covers_it_while_the_leader_reads() {
     net.pass(1_000);
     assert!(matches!(net.replies[&3], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&3]);
 }
+
+#[test]
+fn a_node_that_is_alone_counts_no_member_whose_link_is_open_but_silent() {
+    let mut net = five_led();
+    net.cut.extend([1, 2, 3, 4]);
+    net.pass(4_000);
+    net.put(0, 1, put_of("refused", 1));
+    net.pass(100);
+    let alone = Failure::QuorumNotReached { needed: 3, primaries: 1, fallbacks: 0, maybe_applied: false };
+    assert_eq!(net.replies[&1], Err(alone));
+}

@@ -135,15 +135,18 @@ impl Node {
 
     /// Notes whether so few members can be reached that nobody here can lead or hear a leader.
     pub(super) fn note_company(&mut self) {
-        let majority = self.shared.majority_of_members();
+        let (is_alone, now) = (self.company() < self.shared.majority_of_members(), self.shared.now());
+        self.lead.alone_since = is_alone.then(|| self.lead.alone_since.unwrap_or(now));
+    }
+
+    /// How many members are with this node, itself included.
+    fn company(&self) -> usize {
         // A node that does not hear the leader asks all others, and so does the leader. A link may be open
         // although nobody answers.
         let asks_all =
             self.lead.lost_since.is_some() || self.shared.leader().is_some_and(|l| l.incarnation == self.shared.me());
         let heard = self.shared.other_members().into_iter().filter(|member| self.hears(*member)).count() + 1;
-        let is_alone = self.reachable_members() < majority || (asks_all && heard < majority);
-        let now = self.shared.now();
-        self.lead.alone_since = is_alone.then(|| self.lead.alone_since.unwrap_or(now));
+        if asks_all { heard.min(self.reachable_members()) } else { self.reachable_members() }
     }
 
     fn reachable_members(&self) -> usize {
@@ -155,7 +158,9 @@ impl Node {
     }
 
     fn refuse_alone(&mut self, task: Task) {
-        let (needed, primaries) = (self.shared.majority_of_members() as u32, self.reachable_members() as u32);
+        let needed = self.shared.majority_of_members() as u32;
+        // A member that has returned since the last tick had no part in this refusal.
+        let primaries = (self.company() as u32).min(needed.saturating_sub(1));
         let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false };
         self.respond(task.origin, Hold::Now, Err(failure));
     }
