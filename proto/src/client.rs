@@ -256,7 +256,7 @@ impl Node {
     fn error(&self, status: &Status, is_write: bool) -> KvError {
         let error = from_status(status, is_write && !connector::was_never_sent(status));
         if error.code == ErrorCode::Unspecified {
-            let message = format!("{}: {}", self.address, error.message);
+            let message = format!("{}: {}", self.address, connector::reason(status));
             return KvError { message, ..error };
         }
         error

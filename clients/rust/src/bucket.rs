@@ -16,7 +16,7 @@ use std::time::Duration;
 use crate::error::only_value;
 use crate::nodes::Nodes;
 use crate::v1::{GetReply, Intent, ReadMode};
-use crate::{Bytes, Error};
+use crate::{BoxError, Bytes, Error};
 pub use listing::Listing;
 pub use map::{Counter, Map, MapContent, Set};
 use request::{Via, Write};
@@ -87,9 +87,21 @@ impl Bucket {
 
     /// Returns the value of a key, if it has one.
     ///
-    /// Errors: [`Error::Siblings`] if it has several that differ.
+    /// Errors: [`Error::Siblings`] if it has several.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
         self.value(owned(key), Via::Unary).await
+    }
+
+    /// The same as [`Bucket::get`], but siblings go through `merge`. Its result is not written.
+    pub async fn get_merging(
+        &self,
+        key: impl AsRef<[u8]>,
+        merge: impl FnOnce(Vec<Bytes>) -> Result<Bytes, BoxError>,
+    ) -> Result<Option<Bytes>, Error> {
+        match self.get(key).await {
+            Err(Error::Siblings { values, .. }) => merge(values).map(Some).map_err(Error::Aborted),
+            other => other,
+        }
     }
 
     async fn value(&self, key: Bytes, via: Via) -> Result<Option<Bytes>, Error> {

@@ -12,23 +12,23 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Clients have written different values at the same time, and the call needs one value. Nothing was written.
+    /// Clients have written at the same time, and the call needs one value. Nothing was written.
     #[error(
-        "the key `{}` has {} siblings that differ; merge them with `update_merging`, or read them with `siblings`",
+        "the key `{}` has {} siblings; merge them with `update_merging` or `get_merging`, or read them with `siblings`",
         key.escape_ascii(),
         values.len()
     )]
     Siblings {
         /// The key.
         key: Bytes,
-        /// Its values, each once.
+        /// Its values, in the order of their bytes.
         values: Vec<Bytes>,
     },
     /// The request was refused, or no node answered. Retries have been made where they could help.
     #[error(transparent)]
     Request(#[from] KvError),
     /// The application's `change` or `merge` failed. Nothing was written.
-    #[error("the update was given up: {0}")]
+    #[error("the call was given up: {0}")]
     Aborted(#[source] BoxError),
 }
 
@@ -47,15 +47,9 @@ impl Error {
     }
 }
 
-/// The one value of a key. Siblings that are equal count as one.
+/// The one value of a key. Equal siblings stay apart, because two updates that each add 1 write the same value.
 pub(crate) fn only_value(key: &Bytes, values: impl IntoIterator<Item = Bytes>) -> Result<Option<Bytes>, Error> {
-    let mut values = distinct(values);
-    if values.len() > 1 { Err(Error::Siblings { key: key.clone(), values }) } else { Ok(values.pop()) }
-}
-
-fn distinct(values: impl IntoIterator<Item = Bytes>) -> Vec<Bytes> {
     let mut values = Vec::from_iter(values);
     values.sort();
-    values.dedup();
-    values
+    if values.len() > 1 { Err(Error::Siblings { key: key.clone(), values }) } else { Ok(values.pop()) }
 }

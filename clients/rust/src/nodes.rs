@@ -89,7 +89,8 @@ impl Nodes {
         Call: Future<Output = Result<T, KvError>>,
     {
         if errand.timeout.is_zero() {
-            return Err(KvError::no_answer(crate::Code::DeadlineExceeded, "no time was left for the request", false));
+            let why = "the timeout of the call was over before this request was sent";
+            return Err(KvError::no_answer(crate::Code::DeadlineExceeded, why, false));
         }
         let candidates = self.candidates(errand.destination);
         let mut attempts = match errand.is_write {

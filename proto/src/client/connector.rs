@@ -197,3 +197,15 @@ pub(super) fn was_never_sent(status: &Status) -> bool {
     }
     false
 }
+
+/// Why a call has failed that no node has answered, with what the system says about a failed connection.
+pub(super) fn reason(status: &Status) -> String {
+    let causes = std::iter::successors(status.source(), |error| (*error).source());
+    match (status.message(), causes.last().map(ToString::to_string)) {
+        ("", _) if status.code() == tonic::Code::Unimplemented => {
+            "the call is not known there, so that is no client port, or the node runs an older release".to_owned()
+        }
+        (said, Some(cause)) if was_never_sent(status) && !said.contains(&cause) => format!("{said}: {cause}"),
+        (said, _) => said.to_owned(),
+    }
+}

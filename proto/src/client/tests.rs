@@ -137,6 +137,7 @@ async fn a_node_nobody_listens_on_leaves_no_doubt() {
         (ErrorCode::Unspecified, Code::Unavailable, false),
         "{error}"
     );
+    assert!(error.message.contains("refused"), "{error}");
 }
 
 #[tokio::test]

@@ -24,7 +24,7 @@ impl Bucket {
         self.listing(owned(prefix), false, |listed| Ok(listed.key))
     }
 
-    /// Lists the same keys with their values. A key whose values differ is an [`Error::Siblings`], after which the
+    /// Lists the same keys with their values. A key with siblings is an [`Error::Siblings`], after which the
     /// listing goes on.
     pub fn items(&self, prefix: impl AsRef<[u8]>) -> Listing<(Bytes, Bytes)> {
         self.listing(owned(prefix), true, |ListedKey { key, values, .. }| {

@@ -48,7 +48,7 @@ impl Bucket {
                 }
             }
         };
-        let reply = self.nodes.send(self.reading(Destination::of_value(&self.name, key)), call).await?;
+        let reply = self.send(self.reading(Destination::of_value(&self.name, key)), call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());
         Ok(reply)
     }
@@ -72,7 +72,7 @@ impl Bucket {
                 }
             }
         };
-        let reply = self.nodes.send(self.writing(Destination::of_value(&self.name, key)), call).await?;
+        let reply = self.send(self.writing(Destination::of_value(&self.name, key)), call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());
         Ok(())
     }
@@ -81,7 +81,7 @@ impl Bucket {
         let call = |attempt: Attempt| async move {
             self.client(&attempt)?.get_map(&self.name, key.clone(), self.get_options(&attempt)).await
         };
-        let reply = self.nodes.send(self.reading(Destination::of_map(&self.name, key)), call).await?;
+        let reply = self.send(self.reading(Destination::of_map(&self.name, key)), call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());
         Ok(reply)
     }
@@ -93,14 +93,25 @@ impl Bucket {
             let options = of_attempt(options, &attempt);
             self.client(&attempt)?.update_map(&self.name, key.clone(), update.clone(), options).await
         };
-        let reply = self.nodes.send(self.writing(Destination::of_map(&self.name, key)), call).await?;
+        let reply = self.send(self.writing(Destination::of_map(&self.name, key)), call).await?;
         self.nodes.learn(reply.layout_version, reply.by.as_ref());
         Ok(reply)
     }
 
     pub(super) async fn page(&self, request: &ListRequest) -> Result<ListReply, KvError> {
         let call = |attempt: Attempt| async move { self.client(&attempt)?.list(request.clone()).await };
-        self.nodes.send(Errand { destination: None, is_write: false, timeout: self.timeout }, call).await
+        self.send(Errand { destination: None, is_write: false, timeout: self.timeout }, call).await
+    }
+
+    async fn send<T, Call>(&self, errand: Errand, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
+    where
+        Call: Future<Output = Result<T, KvError>>,
+    {
+        // A node would take it for `default`, and an unset variable must not write there.
+        if self.name.is_empty() {
+            return Err(KvError::invalid_argument("the name of the bucket is empty; the usual one is `default`"));
+        }
+        self.nodes.send(errand, call).await
     }
 
     /// The same handle, with the time that is left of a call that has begun at `began`.

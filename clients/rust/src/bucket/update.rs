@@ -18,11 +18,12 @@ impl Bucket {
     /// Replaces the value of a key with what `change` makes of it, and returns that. `None` stands for no value,
     /// so returning it deletes the key.
     ///
-    /// Without a leader, what another client writes meanwhile stays as a sibling. With a leader it is a conflict,
+    /// Without a leader, what another client writes meanwhile stays as a sibling, unless the last write wins in the bucket.
+    /// With a leader it is a conflict,
     /// and `change` is called again with the newer value. The key keeps its expiry, unless the handle has a time
     /// to live.
     ///
-    /// Errors: [`Error::Siblings`] if the key has values that differ, which [`Bucket::update_merging`] resolves.
+    /// Errors: [`Error::Siblings`] if the key has several values, which [`Bucket::update_merging`] resolves.
     /// After an error with `maybe_applied`, call this again only if it does no harm to make the change twice.
     pub async fn update(
         &self,
@@ -33,7 +34,7 @@ impl Bucket {
         self.rounds(&key, change, |values| Err(Error::Siblings { key: key.clone(), values })).await
     }
 
-    /// The same as [`Bucket::update`], but siblings that differ go through `merge` first.
+    /// The same as [`Bucket::update`], but siblings go through `merge` first.
     ///
     /// A union of siblings returns what one of them has removed. For sets and counters, use [`Bucket::map`].
     pub async fn update_merging(

@@ -44,7 +44,7 @@ pub enum Failure {
         limit_of(*bytes_max)
     )]
     IndexFull { node: String, bytes_max: u64 },
-    #[error("an earlier put with this request id wrote another value; a new put needs a new id")]
+    #[error("an earlier write with this request id wrote something else; a new write needs a new id")]
     RequestIdReused,
     #[error("the key has changed since its context was read; read it again")]
     Conflict,

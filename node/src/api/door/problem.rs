@@ -20,7 +20,7 @@ const WORDS: [(&str, &str); 6] = [
     ("create_only refuses", "If-None-Match: * refuses"),
     ("or INTENT_OVERWRITE_ALL to", "or no Driftkv-Context to"),
     (
-        "this request id wrote another value; a new put needs a new id",
+        "this request id wrote something else; a new write needs a new id",
         "this Idempotency-Key wrote something else; a new write needs a new one",
     ),
 ];

@@ -190,7 +190,7 @@ fn every_failure_has_its_code_and_one_clear_sentence() {
         ),
         (
             Failure::RequestIdReused,
-            "request id reused: an earlier put with this request id wrote another value; a new put needs a new id",
+            "request id reused: an earlier write with this request id wrote something else; a new write needs a new id",
         ),
         (Failure::Conflict, "conflict: the key has changed since its context was read; read it again"),
     ];
