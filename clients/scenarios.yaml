@@ -42,13 +42,37 @@
     - {op: update, key: k, value: c, merge: true, ok: [a+b]}
     - {op: get, key: k, ok: c}
     - {do: sibling, key: k, value: c}
-    - {op: get, key: k, ok: c}
+    - {op: get, key: k, error: {code: SIBLINGS, values: [c, c]}}
     - {do: sibling, key: k, value: d}
     - {op: put, key: k, value: e}
     - {op: get, key: k, ok: e}
     - {do: sibling, key: k, value: f}
     - {op: delete, key: k}
     - {op: get, key: k, ok: null}
+
+- name: equal_siblings_stay_apart
+  modes: [leaderless]
+  steps:
+    # Two clients change 5 to 6 at the same time.
+    - {op: put, key: k, value: "5"}
+    - {do: meanwhile, key: k, value: "6"}
+    - {op: update, key: k, value: "6", ok: ["5"]}
+    - {op: get, key: k, error: {code: SIBLINGS, values: ["6", "6"]}}
+    - {op: get_many, keys: [k], ok: [{error: {code: SIBLINGS, values: ["6", "6"]}}]}
+    - {op: items, error: {code: SIBLINGS, values: ["6", "6"]}}
+    - {op: update, key: k, value: "7", error: {code: SIBLINGS, values: ["6", "6"]}, sent: {writes: 0}}
+    - {op: update, key: k, value: "7", merge: true, ok: ["6+6"]}
+    - {op: get, key: k, ok: "7"}
+
+- name: a_bucket_needs_a_name
+  modes: [leaderless]
+  cluster: {nodes: 1}
+  steps:
+    - {op: put, bucket: "", key: k, value: a, error: {code: INVALID_ARGUMENT, maybe_applied: false}, sent: {writes: 0}}
+    - {op: counter_add, bucket: "", key: k, amount: 1, error: {code: INVALID_ARGUMENT}, sent: {writes: 0}}
+    - {op: get, bucket: "", key: k, error: {code: INVALID_ARGUMENT}}
+    - {op: keys, bucket: "", error: {code: INVALID_ARGUMENT}}
+    - {op: get, bucket: default, key: k, ok: null}
 
 - name: update_keeps_what_another_client_writes_meanwhile
   modes: [leaderless]
@@ -82,6 +106,8 @@
     - {do: expires, key: k, in_hours: 1}
     - {op: update, key: k, value: b, ok: [a]}
     - {do: expires, key: k, in_hours: 1}
+    - {op: update, key: k, value: b, ttl_ms: 7200000}
+    - {do: expires, key: k, in_hours: 2}
     - {op: put, key: k, value: c, ttl_ms: forever}
     - {op: update, key: k, value: d, ok: [c]}
     - {op: siblings, key: k, mode: monotonic, ok: {values: [d], expires_at_ms: [0]}}
@@ -115,6 +141,12 @@
     - {op: counter_add, key: c, amount: 7, ok: 7}
     - {op: counter_get, key: c, mode: monotonic, ok: 7}
     - {op: map_get, key: c, mode: monotonic, ok: {fields: {}, counts: {"": 7}}}
+    # A value and a map of the same key are separate.
+    - {op: put, key: c, value: a}
+    - {op: delete, key: c}
+    - {op: counter_get, key: c, mode: monotonic, ok: 7}
+    - {op: map_clear, key: c}
+    - {op: counter_get, key: c, mode: monotonic, ok: 0}
     - {op: set_add, key: s, names: [p, q, r]}
     - {op: set_remove, key: s, names: [q]}
     - {op: set_get, key: s, mode: monotonic, ok: [p, r]}

@@ -18,7 +18,7 @@ type Bucket struct {
 	settings *settings
 }
 
-// Siblings is all that a key holds.
+// Siblings is all values of a key.
 type Siblings struct {
 	// Values is empty if the key has no value. Concurrent writes leave more than one.
 	Values []Sibling
@@ -37,9 +37,15 @@ type Sibling struct {
 func (b *Bucket) Name() string { return b.name }
 
 // Get returns the value of a key, which is never nil. The error is [ErrNotFound] if the key has no
-// value, and a [*SiblingsError] if it has several that differ.
+// value, and a [*SiblingsError] if it has several, even equal ones. With [WithMerge] it returns
+// their merge instead, and does not write that back.
 func (b *Bucket) Get(ctx context.Context, key string, options ...Option) ([]byte, error) {
-	return b.get(ctx, b.call(ctx, key, b.settings.with(options)), nil)
+	s := b.settings.with(options)
+	reply, err := b.read(ctx, b.call(ctx, key, s), nil)
+	if err != nil {
+		return nil, err
+	}
+	return only(key, valuesOf(reply), s)
 }
 
 // Siblings returns all values of a key. It is no error if there are none.
@@ -59,7 +65,7 @@ func (b *Bucket) Siblings(ctx context.Context, key string, options ...Option) (S
 	return siblings, nil
 }
 
-// Put replaces all that the key holds with value. To change a value, use [Bucket.Update], because
+// Put replaces all values of the key with value. To change a value, use [Bucket.Update], because
 // a Get followed by a Put loses what others write between the two.
 func (b *Bucket) Put(ctx context.Context, key string, value []byte, options ...Option) error {
 	call := b.call(ctx, key, b.settings.with(options))
@@ -73,7 +79,8 @@ func (b *Bucket) Create(ctx context.Context, key string, value []byte, options .
 	return b.put(ctx, call, value, write{intent: pb.Intent_INTENT_CREATE_ONLY}, nil)
 }
 
-// Delete deletes all values of the key. It is no error if there are none. A map of the same key stays.
+// Delete deletes all values of the key. It is no error if there are none. A map, counter or set
+// of the same key is separate and stays. [Map.Clear] removes it.
 func (b *Bucket) Delete(ctx context.Context, key string, options ...Option) error {
 	call := b.call(ctx, key, b.settings.with(options))
 	return b.delete(ctx, call, write{intent: pb.Intent_INTENT_OVERWRITE_ALL})
@@ -103,14 +110,6 @@ func (w write) ttlMs(s *settings) *uint64 {
 func (b *Bucket) call(ctx context.Context, key string, s *settings) call {
 	target := target{bucket: b.name, key: key, hasKey: true, mode: s.mode}
 	return call{target: target, settings: s, deadline: deadline(ctx, s)}
-}
-
-func (b *Bucket) get(ctx context.Context, call call, via *sessions) ([]byte, error) {
-	reply, err := b.read(ctx, call, via)
-	if err != nil {
-		return nil, err
-	}
-	return only(call.target.key, valuesOf(reply))
 }
 
 // read uses a unary call if via is nil, and so does put.
@@ -170,17 +169,27 @@ func valuesOf(reply *pb.GetReply) [][]byte {
 	return values
 }
 
-// only returns the one value that all siblings have. It reorders values.
-func only(key string, values [][]byte) ([]byte, error) {
-	slices.SortFunc(values, bytes.Compare)
-	switch values = slices.CompactFunc(values, bytes.Equal); len(values) {
+// only returns the one value of a key, or the merge of its siblings. Equal siblings stay apart,
+// because each may stand for a change of its own. It reorders values.
+func only(key string, values [][]byte, s *settings) ([]byte, error) {
+	switch len(values) {
 	case 0:
 		return nil, ErrNotFound
 	case 1:
 		return present(values[0]), nil
 	}
-	values[0] = present(values[0])
-	return nil, &SiblingsError{Key: key, Values: values}
+	slices.SortFunc(values, bytes.Compare)
+	for index, value := range values {
+		values[index] = present(value)
+	}
+	if s.merge == nil {
+		return nil, &SiblingsError{Key: key, Values: values}
+	}
+	value, err := s.merge(values)
+	if err != nil {
+		return nil, err
+	}
+	return present(value), nil
 }
 
 // present returns an empty value in the place of nil, which stands for no value.

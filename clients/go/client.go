@@ -61,11 +61,8 @@ func Connect(addresses string, options ...ClientOption) (*Client, error) {
 }
 
 // Bucket returns the handle of a bucket, whose calls have these options. A bucket needs no
-// declaration, and a handle costs no request.
+// declaration, and a handle costs no request. If name is empty, its calls fail with [ErrInvalidArgument].
 func (c *Client) Bucket(name string, options ...Option) *Bucket {
-	if name == "" {
-		name = "default"
-	}
 	return &Bucket{client: c, name: name, settings: c.defaults.with(options)}
 }
 

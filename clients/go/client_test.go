@@ -28,11 +28,15 @@ func TestWhatIsNoAddressIsRefused(t *testing.T) {
 func TestImpossibleArgumentsNeverLeave(t *testing.T) {
 	f := serve(t, inTurn())
 	b := connect(t, f.address)
-	for _, wrong := range []Option{WithTTL(0), WithTTL(-time.Hour), WithTimeout(0), WithW(-1), WithTraceparent("a\nb")} {
+	for _, wrong := range []Option{WithTTL(0), WithTTL(time.Millisecond - 1), WithTTL(-time.Hour), WithTimeout(0), WithW(-1), WithTraceparent("a\nb")} {
 		matches(t, b.Put(t.Context(), "k", nil, wrong), ErrInvalidArgument)
 		_, err := Connect(f.address, wrong)
 		matches(t, err, ErrInvalidArgument)
 	}
+	unnamed := b.client.Bucket("")
+	matches(t, unnamed.Put(t.Context(), "k", nil), ErrInvalidArgument)
+	matches(t, unnamed.PutMany(t.Context(), map[string][]byte{"k": nil}), ErrInvalidArgument)
+	matches(t, unnamed.Map("k").Clear(t.Context()), ErrInvalidArgument)
 	matches(t, b.client.Bucket("\xff").Put(t.Context(), "k", nil), ErrInvalidArgument)
 	matches(t, b.Put(t.Context(), "k", make([]byte, requestBytesMax)), ErrTooLarge)
 	equal(t, "requests", len(f.received()), 0)
@@ -40,11 +44,11 @@ func TestImpossibleArgumentsNeverLeave(t *testing.T) {
 
 func TestTheOptionOfACallComesBeforeThoseOfItsHandleAndClient(t *testing.T) {
 	f := serve(t, inTurn())
-	b := connect(t, f.address, WithR(1), WithW(1), WithTTL(time.Hour)).client.Bucket("", WithW(2))
-	must(t, b.Put(t.Context(), "k", nil, WithW(3), WithTTL(time.Nanosecond)))
+	b := connect(t, f.address, WithR(1), WithW(1), WithTTL(time.Hour)).client.Bucket("default", WithW(2))
+	must(t, b.Put(t.Context(), "k", nil, WithW(3), WithTTL(time.Millisecond+1)))
 	must(t, b.Put(t.Context(), "k", nil, WithTTL(Forever)))
 	must(t, b.Put(t.Context(), "k", nil))
-	for index, want := range []string{"default 1 3 1", "default 1 2 0", "default 1 2 3600000"} {
+	for index, want := range []string{"default 1 3 2", "default 1 2 0", "default 1 2 3600000"} {
 		put := sent[*pb.PutRequest](f)[index]
 		equal(t, "bucket, R, W and TTL", fmt.Sprint(put.Bucket+" ", put.Options.R, put.Options.W, *put.TtlMs), want)
 	}
@@ -52,14 +56,14 @@ func TestTheOptionOfACallComesBeforeThoseOfItsHandleAndClient(t *testing.T) {
 
 func TestGetTellsNoValueFromAnEmptyOneAndFromSiblings(t *testing.T) {
 	large := strings.Repeat("v", 5<<20)
-	b := connect(t, serve(t, inTurn(holding(), holding("", ""), holding("b", "a", "b"), holding(large))).address)
+	b := connect(t, serve(t, inTurn(holding(), holding(""), holding("b", "a", "b"), holding(large))).address)
 	_, err := b.Get(t.Context(), "k")
 	equal(t, "error", err, ErrNotFound)
 	value, err := b.Get(t.Context(), "k")
 	equal(t, "is empty", err == nil && value != nil && len(value) == 0, true)
 	_, err = b.Get(t.Context(), "k")
 	siblings, _ := errors.AsType[*SiblingsError](err)
-	equal(t, "siblings", fmt.Sprintf("%s", siblings.Values), "[a b]")
+	equal(t, "siblings", fmt.Sprintf("%s", siblings.Values), "[a b b]")
 	value, err = b.Get(t.Context(), "k")
 	must(t, err)
 	equal(t, "bytes", len(value), len(large))
@@ -138,4 +142,14 @@ func TestCloseEndsCallsAndLeavesNoGoroutine(t *testing.T) {
 		}
 		return true
 	})
+}
+
+func TestATimeToLiveWithoutAUnitIsRefusedWithAdvice(t *testing.T) {
+	f := serve(t, inTurn())
+	b := connect(t, f.address)
+	err := b.Put(t.Context(), "k", nil, WithTTL(3600))
+	matches(t, err, ErrInvalidArgument)
+	equal(t, "names the unit", strings.Contains(err.Error(), "time.Second"), true)
+	must(t, b.Put(t.Context(), "k", nil, WithTTL(3600*time.Second)))
+	equal(t, "time to live", *sent[*pb.PutRequest](f)[0].TtlMs, 3_600_000)
 }

@@ -24,5 +24,5 @@
 //
 // # Keys
 //
-// Keys and names are strings, and may hold any bytes. The name of a bucket must be UTF-8.
+// Keys and names are strings, and may hold any bytes. The name of a bucket must be UTF-8, and not empty.
 package driftkv

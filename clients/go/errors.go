@@ -45,6 +45,7 @@ const (
 	// ErrRequestIDReused says that another write of the key had the same request id.
 	ErrRequestIDReused = Code(pb.ErrorCode_ERROR_CODE_REQUEST_ID_REUSED)
 	// ErrConflict says that the key changed between the read and the write of [Bucket.Update].
+	// If [ErrMaybeApplied] matches too, the change may have been made all the same.
 	ErrConflict = Code(pb.ErrorCode_ERROR_CODE_CONFLICT)
 	// ErrUnauthenticated says that the cluster is closed, and the client has no valid token.
 	ErrUnauthenticated = Code(pb.ErrorCode_ERROR_CODE_UNAUTHENTICATED)
@@ -54,7 +55,7 @@ const (
 
 // After these codes the client tries again, so a call returns them when its time is over.
 const (
-	// ErrNoAnswer says that no node answered any attempt.
+	// ErrNoAnswer says that no node answered any attempt, or that the time was over before the first.
 	ErrNoAnswer = Code(pb.ErrorCode_ERROR_CODE_UNSPECIFIED)
 	// ErrQuorumNotReached says that too few replicas could be reached.
 	ErrQuorumNotReached = Code(pb.ErrorCode_ERROR_CODE_QUORUM_NOT_REACHED)
@@ -156,14 +157,14 @@ func (e *Error) isRetriable() bool {
 // SiblingsError says that one value was asked for, but concurrent writes have left several.
 type SiblingsError struct {
 	Key string
-	// Values differ from each other. Their order means nothing.
+	// Values has all siblings, also equal ones. Their order means nothing.
 	Values [][]byte
 }
 
 // Error says how to get one value again.
 func (e *SiblingsError) Error() string {
-	return fmt.Sprintf("driftkv: the key %q has %d siblings; merge them with Update and WithMerge, "+
-		"or read them all with Siblings", e.Key, len(e.Values))
+	return fmt.Sprintf("driftkv: the key %q has %d siblings; give WithMerge to Get, GetMany or Items, "+
+		"merge them for good with Update and WithMerge, or read them all with Siblings", e.Key, len(e.Values))
 }
 
 func invalid(format string, args ...any) *Error {

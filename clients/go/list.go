@@ -31,15 +31,16 @@ func (b *Bucket) Keys(ctx context.Context, prefix string, options ...Option) ite
 	}
 }
 
-// Items is like [Bucket.Keys], but has the values too. A key whose siblings differ comes with a
-// [*SiblingsError] and no value. The loop may go on after that error, but after no other.
+// Items is like [Bucket.Keys], but has the values too. It treats siblings as [Bucket.Get] does, so
+// a key may come with a [*SiblingsError] or the error of the merge, and no value. The loop may go on
+// after these errors, but after no other.
 func (b *Bucket) Items(ctx context.Context, prefix string, options ...Option) iter.Seq2[Item, error] {
 	s := b.settings.with(options)
 	return func(yield func(Item, error) bool) {
 		for listed, err := range b.list(ctx, prefix, true, s) {
 			item := Item{Key: string(listed.GetKey())}
 			if err == nil {
-				item.Value, err = only(item.Key, listed.Values)
+				item.Value, err = only(item.Key, listed.Values, s)
 			}
 			if !yield(item, err) {
 				return

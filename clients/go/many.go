@@ -43,38 +43,44 @@ func (e *KeysError) Unwrap() []error {
 	return all
 }
 
-// GetMany returns the values of those keys that have one. If some keys fail or have siblings that
-// differ, it returns the values of the others and a [*KeysError].
+// GetMany returns the values of those keys that have one. It treats siblings as [Bucket.Get] does,
+// and merges one key at a time. If some keys fail, it returns the values of the others and a [*KeysError].
 func (b *Bucket) GetMany(ctx context.Context, keys []string, options ...Option) (map[string][]byte, error) {
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
-	values := make([][]byte, len(keys))
-	err := b.each(ctx, keys, b.settings.with(options), func(index int, call call, via *sessions) (err error) {
-		if values[index], err = b.get(ctx, call, via); err == ErrNotFound {
-			return nil
-		}
+	s := b.settings.with(options)
+	replies := make([]*pb.GetReply, len(keys))
+	failures := b.each(ctx, keys, s, func(index int, call call, via *sessions) (err error) {
+		replies[index], err = b.read(ctx, call, via)
 		return err
 	})
 	found := make(map[string][]byte, len(keys))
-	for index, value := range values {
-		if value != nil {
-			found[keys[index]] = value
+	for index, key := range keys {
+		if len(replies[index].GetSiblings()) == 0 {
+			continue
+		}
+		if value, err := only(key, valuesOf(replies[index]), s); err != nil {
+			failures[index] = err
+		} else {
+			found[key] = value
 		}
 	}
-	return found, err
+	return found, keysError(keys, failures)
 }
 
 // PutMany is a [Bucket.Put] of each key. It is no transaction. If some keys fail, the others are
 // written all the same, and the error is a [*KeysError].
 func (b *Bucket) PutMany(ctx context.Context, values map[string][]byte, options ...Option) error {
 	keys := slices.Collect(maps.Keys(values))
-	return b.each(ctx, keys, b.settings.with(options), func(index int, call call, via *sessions) error {
+	failures := b.each(ctx, keys, b.settings.with(options), func(index int, call call, via *sessions) error {
 		return b.put(ctx, call, values[keys[index]], write{intent: pb.Intent_INTENT_OVERWRITE_ALL}, via)
 	})
+	return keysError(keys, failures)
 }
 
-// each calls work for all keys. The time of a key begins with its turn, so a call may have any
-// number of them. But if no key succeeds for a whole timeout, those that still wait are given up.
-func (b *Bucket) each(ctx context.Context, keys []string, s *settings, work func(int, call, *sessions) error) error {
+// each calls work for all keys, and returns the error of each. The time of a key begins with its turn,
+// so a call may have any number of them. But if no key succeeds for a whole timeout, those that
+// still wait are given up.
+func (b *Bucket) each(ctx context.Context, keys []string, s *settings, work func(int, call, *sessions) error) []error {
 	via := newSessions(ctx)
 	defer via.close()
 	failures := make([]error, len(keys))
@@ -101,6 +107,11 @@ func (b *Bucket) each(ctx context.Context, keys []string, s *settings, work func
 		})
 	}
 	workers.Wait()
+	return failures
+}
+
+// keysError returns nil if no key has failed.
+func keysError(keys []string, failures []error) error {
 	failed := map[string]error{}
 	for index, err := range failures {
 		if err != nil {

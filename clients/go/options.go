@@ -101,13 +101,15 @@ func WithTimeout(timeout time.Duration) Option {
 }
 
 // WithTTL sets how long the values and fields that are written live, and the counters that begin.
-// It must be positive, or [Forever]. Without it, the default of the bucket or of the cluster holds.
+// It must be at least a millisecond, or [Forever]. Without it, the default of the bucket or of the
+// cluster holds, and [Bucket.Update] keeps the expiry that it read.
 func WithTTL(ttl time.Duration) Option {
 	return func(s *settings) { s.ttl, s.hasTTL = ttl, true }
 }
 
-// WithMerge tells [Bucket.Update] how to make one value of siblings that differ. The result must
-// not depend on their order.
+// WithMerge tells [Bucket.Get], [Bucket.GetMany], [Bucket.Items] and [Bucket.Update] how to make one
+// value of siblings. merge gets all of them, also equal ones, and its result must not depend on
+// their order. Only Update writes it back.
 func WithMerge(merge func(values [][]byte) ([]byte, error)) Option {
 	return func(s *settings) { s.merge = merge }
 }
@@ -136,15 +138,16 @@ func (s *settings) check() error {
 		return invalid("R is %d and W is %d; they count replicas", s.r, s.w)
 	case s.timeout <= 0:
 		return invalid("the timeout is %v; it must be positive", s.timeout)
-	case s.hasTTL && s.ttl <= 0:
-		return invalid("the time to live is %v; it must be positive, or driftkv.Forever", s.ttl)
+	case s.hasTTL && s.ttl < time.Millisecond:
+		return invalid("the time to live is %v; it must be at least a millisecond, or driftkv.Forever; "+
+			"a bare number counts nanoseconds, so multiply it by a unit such as time.Second", s.ttl)
 	case !isVisibleASCII(s.traceparent):
 		return invalid("%q is not a traceparent", s.traceparent)
 	}
 	return nil
 }
 
-// ttlMs returns the time to live on the wire. It is rounded up, because 0 means for ever.
+// ttlMs returns the time to live on the wire. It is rounded up, and 0 means for ever.
 func (s *settings) ttlMs() *uint64 {
 	switch {
 	case !s.hasTTL:

@@ -87,7 +87,11 @@ func retry[Reply any](
 			break
 		}
 	}
-	return none, c.givenUp(ctx, reported)
+	failure := c.givenUp(ctx, reported)
+	if reported == nil && call.target.isWrite && failure.cause == context.DeadlineExceeded {
+		failure.Message = "the time was over before the write was sent, so nothing was written"
+	}
+	return none, failure
 }
 
 // deadline returns when a call that begins now must end.
@@ -100,6 +104,9 @@ func deadline(ctx context.Context, s *settings) time.Time {
 }
 
 func (c call) check() error {
+	if c.target.bucket == "" {
+		return invalid(`the name of the bucket is empty; name one, such as "default"`)
+	}
 	if !utf8.ValidString(c.target.bucket) {
 		return invalid("the name of the bucket %q is not UTF-8", c.target.bucket)
 	}

@@ -1,4 +1,4 @@
-// This file has the read, merge, change and write that loses no write of another client.
+// This file has the read, merge, change and write that replaces only what it has read.
 // A write is made anew only after a refusal that leaves no doubt, so one call changes a key at most once.
 
 package driftkv
@@ -23,8 +23,11 @@ const conflictPauseMax = 200 * time.Millisecond
 // [*SiblingsError] if there is none. Under a leader there are no siblings. Update then begins
 // again after a conflict, so change may be called several times.
 //
-// The value keeps its expiry, or the latest one of its siblings, unless this call has [WithTTL].
-// The time to live of a handle or client holds only for a key that had no value.
+// The exception is a bucket where the last write wins. Without a leader, Update loses concurrent
+// writes there. To count, use a [Counter] in any bucket.
+//
+// A [WithTTL] of the call, the handle or the client applies. Without one, the value keeps its
+// expiry, or the latest one of its siblings.
 //
 // An error of change or merge is returned as it is, and nothing is written then. After
 // [ErrMaybeApplied], call Update again only if it does no harm to make the change twice.
@@ -32,7 +35,6 @@ func (b *Bucket) Update(
 	ctx context.Context, key string, change func(value []byte) ([]byte, error), options ...Option,
 ) ([]byte, error) {
 	call := b.call(ctx, key, b.settings.with(options))
-	keepsExpiry := !new(settings).with(options).hasTTL
 	for conflicts := 1; ; conflicts++ {
 		read, err := b.readNewest(ctx, call)
 		if err != nil {
@@ -45,7 +47,7 @@ func (b *Bucket) Update(
 		if value, err = change(value); err != nil {
 			return nil, err
 		}
-		if err = b.replace(ctx, call, read, value, keepsExpiry); err == nil {
+		if err = b.replace(ctx, call, read, value); err == nil {
 			return value, nil
 		}
 		failure, ok := errors.AsType[*Error](err)
@@ -86,15 +88,11 @@ func merged(call call, read *pb.GetReply) ([]byte, error) {
 	if len(read.Siblings) == 0 {
 		return nil, nil
 	}
-	value, err := only(call.target.key, valuesOf(read))
-	if siblings, ok := errors.AsType[*SiblingsError](err); ok && call.settings.merge != nil {
-		value, err = call.settings.merge(siblings.Values)
-	}
-	return present(value), err
+	return only(call.target.key, valuesOf(read), call.settings)
 }
 
 // replace writes value, or deletes if that is nil. It replaces what was read and nothing else.
-func (b *Bucket) replace(ctx context.Context, call call, read *pb.GetReply, value []byte, keepsExpiry bool) error {
+func (b *Bucket) replace(ctx context.Context, call call, read *pb.GetReply, value []byte) error {
 	w := write{context: read.Context}
 	switch isAbsent := len(read.Siblings) == 0; {
 	case value == nil && isAbsent:
@@ -104,7 +102,7 @@ func (b *Bucket) replace(ctx context.Context, call call, read *pb.GetReply, valu
 	case isAbsent && read.By != nil:
 		// A leader would let a put without a context replace whatever was written since.
 		w = write{intent: pb.Intent_INTENT_CREATE_ONLY}
-	case !isAbsent && keepsExpiry:
+	case !isAbsent && !call.settings.hasTTL:
 		w.keptExpiryMs = new(latestExpiryMs(read.Siblings))
 	}
 	return b.put(ctx, call, value, w, nil)

@@ -1,8 +1,10 @@
 package driftkv
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,7 +49,7 @@ func TestUpdateDeletesForNilButNotForAnEmptyValueOrAnError(t *testing.T) {
 	equal(t, "context", string(sent[*pb.DeleteRequest](f)[0].Context), "context")
 }
 
-func TestUpdateKeepsTheLatestExpiryUnlessTheCallHasATTL(t *testing.T) {
+func TestUpdateKeepsTheLatestExpiryUnlessATTLIsGiven(t *testing.T) {
 	const hour = 3_600_000
 	now := uint64(time.Now().UnixMilli())
 	for name, test := range map[string]struct {
@@ -58,7 +60,7 @@ func TestUpdateKeepsTheLatestExpiryUnlessTheCallHasATTL(t *testing.T) {
 		"the latest":        {[]uint64{now + 3*hour, now + hour}, nil, 2 * hour, 3 * hour},
 		"never":             {[]uint64{now + hour, 0}, nil, 0, 0},
 		"past":              {[]uint64{1}, nil, 1, 1},
-		"new":               {nil, nil, 9, 9},
+		"new":               {nil, []Option{WithTTL(9 * time.Millisecond)}, 9, 9},
 		"given to the call": {[]uint64{0}, []Option{WithTTL(time.Hour)}, hour, hour},
 	} {
 		read := holding()
@@ -66,7 +68,8 @@ func TestUpdateKeepsTheLatestExpiryUnlessTheCallHasATTL(t *testing.T) {
 			read.Siblings = append(read.Siblings, &pb.Sibling{ExpiresAtMs: expiry})
 		}
 		f := serve(t, inTurn(read))
-		_, err := connect(t, f.address, WithTTL(9*time.Millisecond)).Update(t.Context(), "k", exclaim, test.options...)
+		first := WithMerge(func(values [][]byte) ([]byte, error) { return values[0], nil })
+		_, err := connect(t, f.address, first).Update(t.Context(), "k", exclaim, test.options...)
 		must(t, err)
 		if ttl := *sent[*pb.PutRequest](f)[0].TtlMs; ttl < test.least || ttl > test.most {
 			t.Errorf("%s: the time to live is %d ms", name, ttl)
@@ -96,4 +99,39 @@ func TestUpdateNoticesThatTheClusterNoLongerHasALeader(t *testing.T) {
 	must(t, err)
 	equal(t, "value", string(value), "a!")
 	equal(t, "has a leader", b.client.hasLeader.Load(), false)
+}
+
+func TestUpdateTakesTheNearestTimeToLive(t *testing.T) {
+	f := serve(t, inTurn(holding("a"), nil, holding("a"), nil, holding("a")))
+	plain := connect(t, f.address, WithTTL(time.Second))
+	handle := plain.client.Bucket("b", WithTTL(2*time.Second))
+	_, first := plain.Update(t.Context(), "k", exclaim)
+	_, second := handle.Update(t.Context(), "k", exclaim)
+	_, third := handle.Update(t.Context(), "k", exclaim, WithTTL(3*time.Second))
+	must(t, errors.Join(first, second, third))
+	puts := sent[*pb.PutRequest](f)
+	equal(t, "times to live", fmt.Sprint(*puts[0].TtlMs, *puts[1].TtlMs, *puts[2].TtlMs), "1000 2000 3000")
+}
+
+// expiring is a context whose time is over when it is cancelled.
+type expiring struct{ context.Context }
+
+func (m expiring) Err() error {
+	if m.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+func TestAChangeThatUsesUpTheTimeIsNotWritten(t *testing.T) {
+	f := serve(t, inTurn(holding("a")))
+	ctx, useUpTheTime := context.WithCancel(t.Context())
+	defer useUpTheTime()
+	_, err := connect(t, f.address).Update(expiring{ctx}, "k", func(value []byte) ([]byte, error) {
+		useUpTheTime()
+		return value, nil
+	})
+	matches(t, err, ErrNoAnswer, context.DeadlineExceeded)
+	equal(t, "says why", strings.HasSuffix(err.Error(), "before the write was sent, so nothing was written"), true)
+	equal(t, "requests", len(f.received()), 1)
 }

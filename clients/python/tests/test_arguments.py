@@ -111,3 +111,10 @@ def test_a_refused_token_is_retried_only_if_the_folder_has_another(folder: Path)
         script.run(_values.get(script.scope, "k", None))
     tokens = [dict(call.metadata)["authorization"] for call in script.calls]
     assert tokens == ["Bearer one", "Bearer two", "Bearer two"]
+
+
+def test_a_bucket_needs_a_name_but_has_a_default() -> None:
+    with driftkv.connect("127.0.0.1:1") as client:
+        with pytest.raises(driftkv.InvalidArgument, match="name of the bucket is empty"):
+            client.bucket("")
+        assert client.bucket().name == client.bucket("default").name == "default"

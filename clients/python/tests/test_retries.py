@@ -152,3 +152,9 @@ def test_waves_stop_when_the_cluster_is_unavailable() -> None:
         script.run(_many.put_many(scope, {str(at): "v" for at in range(2500)}, None))
     assert not caught.value.maybe_applied
     assert max(int(key) for wave in sent(script) for key, _ in wave) == 1999
+
+
+def test_an_address_that_does_not_know_the_call_may_be_no_client_port() -> None:
+    script = Script(from_status("a:1", StatusCode.UNIMPLEMENTED, "", ()), addresses="a:1")
+    with pytest.raises(driftkv.Unsupported, match=r"a:1 .* check that it is a client port"):
+        put(script)

@@ -94,7 +94,7 @@ def test_a_change_that_uses_up_the_time_is_not_written() -> None:
         script.now += 6
         return b"late"
 
-    with pytest.raises(driftkv.NoAnswer) as caught:
+    with pytest.raises(driftkv.NoAnswer, match="write was sent, so nothing was written") as caught:
         script.run(_values.update(script.scope, "k", slow, None, None))
     assert not caught.value.maybe_applied
     assert [call.method for call in script.calls] == ["Get"]

@@ -120,7 +120,8 @@ class Scope(NamedTuple):
     def of(cls, cluster: Cluster, bucket: object, settings: Settings) -> Scope:
         if not isinstance(bucket, str):
             raise TypeError(f"a bucket's name must be a str, not {type(bucket).__name__}")
-        bucket = bucket or "default"
+        if not bucket:
+            raise InvalidArgument('the name of the bucket is empty; name one, such as "default"')
         return cls(cluster, bucket, bucket.encode(), settings)
 
     def using(self, options: Options) -> Scope:

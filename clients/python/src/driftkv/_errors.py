@@ -42,7 +42,7 @@ class Unavailable(Error):
 
 
 class NoAnswer(Unavailable):
-    """No node could be reached, or none answered in time."""
+    """No node could be reached or answered in time, or the time was over before the request."""
 
     code = "NO_ANSWER"
 
@@ -126,7 +126,7 @@ class ReplyTooLarge(Error):
 
 
 class Conflict(Error):
-    """Another write of the key came first."""
+    """Another write came first. If `maybe_applied` is true, this one may have been made too."""
 
     code = "CONFLICT"
 
@@ -156,7 +156,7 @@ class PermissionDenied(Error):
 
 
 class Unsupported(Error):
-    """The nodes do not know the call, because they run an older release."""
+    """The address does not know the call. It is no client port, or the nodes are too old."""
 
     code = "UNSUPPORTED"
 
@@ -180,8 +180,8 @@ class Siblings(Error):
     def __str__(self) -> str:
         return (
             f"the key {self.key.decode(errors='backslashreplace')!r} has {len(self.values)} "
-            "different values from concurrent writes; resolve them with "
-            "update(key, change, merge=...), or read them all with siblings(key)"
+            "siblings from concurrent writes; give merge= to get, items or get_many, resolve them "
+            "with update(key, change, merge=...), or read them all with siblings(key)"
         )
 
 

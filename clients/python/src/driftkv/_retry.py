@@ -103,6 +103,8 @@ def send(
     now, traceparent = cluster.clock(), scope.settings.trace()
     if deadline is None:
         deadline = now + scope.settings.timeout
+    if now >= deadline and isinstance(request, _WRITES):
+        raise errors.NoAnswer("the time was over before the write was sent, so nothing was written")
     attempts = Attempts(cluster, request, route)
     while now < deadline:
         if now >= router.due_at:

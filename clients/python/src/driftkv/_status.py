@@ -32,7 +32,6 @@ _REFUSALS: dict[StatusCode, type[errors.Error]] = {
     StatusCode.PERMISSION_DENIED: errors.PermissionDenied,
     StatusCode.UNAUTHENTICATED: errors.Unauthenticated,
     StatusCode.FAILED_PRECONDITION: errors.Error,
-    StatusCode.UNIMPLEMENTED: errors.Unsupported,
     StatusCode.OUT_OF_RANGE: errors.TooLarge,
 }
 # Only these words of gRPC show that a call had no connection. Other words leave a doubt.
@@ -89,6 +88,9 @@ def from_status(
             is_passing = code in (StatusCode.UNAVAILABLE, StatusCode.RESOURCE_EXHAUSTED)
             return from_node(error, errors.Unavailable if is_passing else errors.Error)
     details = details or code.name
+    if code is StatusCode.UNIMPLEMENTED:
+        advice = "check that it is a client port, and upgrade the nodes"
+        return Failure(errors.Unsupported, f"{address} does not know this call; {advice}")
     if code in _REFUSALS:
         return Failure(_REFUSALS[code], f"{address} refuses the call ({code.name}): {details}")
     # The server watches our deadline too, and cancels the call if its timer comes first.

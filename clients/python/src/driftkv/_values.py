@@ -32,7 +32,7 @@ Callback = Callable[[Any], object]
 
 @dataclass(frozen=True)
 class Versions:
-    """All that a key holds."""
+    """All values of a key."""
 
     values: list[bytes]
     """The live siblings. There are none if the key has no value."""
@@ -63,13 +63,13 @@ def route(
 
 
 def single(key: bytes, values: Iterable[bytes], merge: Callback | None) -> Steps[bytes | None]:
-    """The one value that siblings stand for. Those that are equal need no merge."""
-    distinct = list(dict.fromkeys(values))
-    if len(distinct) <= 1:
-        return distinct[0] if distinct else None
+    """The one value that siblings stand for. Equal ones stay apart, as each may be a change."""
+    found = list(values)
+    if len(found) <= 1:
+        return found[0] if found else None
     if merge is None:
-        raise Siblings(key, distinct)
-    return encode("the result of merge", (yield Invoke(merge, distinct)))
+        raise Siblings(key, found)
+    return encode("the result of merge", (yield Invoke(merge, found)))
 
 
 def get(scope: Scope, key: Data, merge: Callback | None) -> Steps[bytes | None]:
@@ -91,7 +91,7 @@ def siblings(scope: Scope, key: Data) -> Steps[Versions]:
 
 
 def put_request(scope: Scope, key: Data, value: Data, life_ms: int | None) -> kv.PutRequest:
-    """A put that replaces all that the key holds."""
+    """A put that replaces all values of the key."""
     request = kv.PutRequest(
         key=encode("a key", key),
         value=encode("a value", value),
@@ -104,9 +104,13 @@ def put_request(scope: Scope, key: Data, value: Data, life_ms: int | None) -> kv
 
 def put(scope: Scope, key: Data, value: Data, ttl: Ttl, context: bytes | None) -> Steps[None]:
     request = put_request(scope, key, value, ttl_ms(ttl))
+    deadline = scope.cluster.clock() + scope.settings.timeout
     if context is not None:
         request.intent, request.context = kv.INTENT_WITH_CONTEXT, context
-    yield from send(scope, "Put", request, route(scope, request))
+        if not context and (yield from _has_leader(scope, request.key, deadline)):
+            # A leader lets a put without a context replace values that the caller has not seen.
+            request.intent = kv.INTENT_CREATE_ONLY
+    yield from send(scope, "Put", request, route(scope, request), deadline)
 
 
 def create(scope: Scope, key: Data, value: Data, ttl: Ttl) -> Steps[None]:
@@ -120,6 +124,9 @@ def delete(
 ) -> Steps[None]:
     intent = kv.INTENT_OVERWRITE_ALL if context is None else kv.INTENT_WITH_CONTEXT
     request = kv.DeleteRequest(key=encode("a key", key), intent=intent, context=context or b"")
+    if context == b"":
+        # This context has seen no value, so there is nothing to delete.
+        return
     identify(scope, request)
     yield from send(scope, "Delete", request, route(scope, request), deadline)
 
@@ -160,6 +167,13 @@ def _read(
     scope: Scope, request: kv.GetRequest, deadline: float | None = None
 ) -> Steps[kv.GetReply]:
     return send(scope, "Get", request, route(scope, request), deadline)
+
+
+def _has_leader(scope: Scope, key: bytes, deadline: float) -> Steps[bool]:
+    """Asks a node unless the ring names a leader, because the client may have no ring."""
+    if scope.cluster.router.has_leader:
+        return True
+    return (yield from _read(scope, get_request(scope, key), deadline)).HasField("by")
 
 
 def _replace(

@@ -99,7 +99,7 @@ class Bucket:
         """Returns the value of a key, or `None`. The result of `merge` is not written back.
 
         Raises:
-            Siblings: The key has several different values, and there is no `merge`.
+            Siblings: The key has several values, equal or not, and there is no `merge`.
         """
         return self._transport.run(_values.get(self._scope.using(options), key, merge))
 
@@ -116,8 +116,9 @@ class Bucket:
         context: bytes | None = None,
         **options: Unpack[Options],
     ) -> None:
-        """Replaces all that the key holds, or only what the `context` of `siblings` covers.
+        """Replaces all values of the key, or only those that the `context` of `siblings` covers.
 
+        Under a leader, a put with a context raises `Conflict` if the key has changed since.
         `ttl` is a timedelta, seconds or `FOREVER`. The default is that of the bucket.
         """
         self._transport.run(_values.put(self._scope.using(options), key, value, ttl, context))
@@ -135,7 +136,10 @@ class Bucket:
     def delete(
         self, key: Data, *, context: bytes | None = None, **options: Unpack[Options]
     ) -> None:
-        """Deletes all values of a key, or only those that `context` covers. It may have none."""
+        """Deletes all values of a key, or only those that `context` covers. It may have none.
+
+        A map, counter or set of the same key is separate and stays. Its `clear` removes it.
+        """
         self._transport.run(_values.delete(self._scope.using(options), key, context))
 
     def update(
@@ -149,19 +153,21 @@ class Bucket:
     ) -> bytes | None:
         """Replaces the value with what `change` makes of it, and returns that.
 
-        No concurrent write is lost. Without a leader it stays as a sibling. With a leader, the
-        update begins again, so `change` should have no side effects.
+        Without a leader, a concurrent write stays as a sibling, except in a bucket where the last
+        write wins, which loses it. With a leader, the update begins again, so `change` should
+        have no side effects. To count, use `counter`.
 
         Args:
             key: The key to update.
             change: Gets the value, or `None`. It returns the new one, or `None` to delete it.
-            merge: Makes one value of siblings that differ.
+            merge: Makes one value of all siblings, also of equal ones.
             ttl: The default keeps the latest expiry of the values that were read.
 
         Raises:
-            Siblings: The key has several different values, and there is no `merge`.
+            Siblings: The key has several values, equal or not, and there is no `merge`.
             Conflict: Others came first until the time was over, or an attempt may have been
-                applied before another write.
+                applied before another write. Then `maybe_applied` is true, and a new call may
+                make the change twice.
         """
         return self._transport.run(
             _values.update(self._scope.using(options), key, change, merge, ttl)
