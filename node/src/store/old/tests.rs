@@ -73,11 +73,12 @@ pub(in crate::store) fn write_old(path: &Path, commits: u64) {
         }
         batch.commit().unwrap();
         File::create(path.join("written")).unwrap();
-    }
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-    while commits > 0 && data.disk_space() == 0 {
-        assert!(std::time::Instant::now() < deadline, "no table was written");
-        std::thread::yield_now();
+        // The first memtable is full by now. If its table were written later, it could take the newest commits too.
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        while first > COMMITS / 5 * 4 && data.disk_space() == 0 {
+            assert!(std::time::Instant::now() < deadline, "no table was written");
+            std::thread::yield_now();
+        }
     }
 }
 
