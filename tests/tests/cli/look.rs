@@ -49,7 +49,9 @@ fn the_ring_shows_the_preference_lists_that_the_nodes_use() {
     let ring = Ring::new(&layout);
     for (bucket, key) in [("default", "k"), ("default", "cart"), ("b", "ü"), ("b", ""), ("", "x"), ("carts", "user:1")]
     {
-        let key_of_core = Key::new(bucket.to_owned(), key.to_owned());
+        // Nodes take a bucket without a name for the default one.
+        let meant = if bucket.is_empty() { "default" } else { bucket };
+        let key_of_core = Key::new(meant.to_owned(), key.to_owned());
         let partition = ring.partition_of(&key_of_core);
         let json = up.driftkv(&["ring", key, "-b", bucket, "-o", "json"]).ended(0).json();
         let told = |role: &str| {
@@ -61,7 +63,7 @@ fn the_ring_shows_the_preference_lists_that_the_nodes_use() {
         assert_eq!(json["key"]["partition"], partition.0, "{bucket}/{key}");
         assert_eq!(told("primaries"), named(ring.primaries(partition)), "{bucket}/{key}");
         assert_eq!(told("fallbacks"), named(ring.fallbacks(partition)), "{bucket}/{key}");
-        let map = Key::map(bucket.to_owned(), key.to_owned());
+        let map = Key::map(meant.to_owned(), key.to_owned());
         let json = up.driftkv(&["ring", key, "-b", bucket, "--map", "-o", "json"]).ended(0).json();
         assert_eq!(json["key"]["position"], format!("{:032x}", map.position()), "the map of {bucket}/{key}");
     }
