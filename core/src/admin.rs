@@ -58,6 +58,7 @@ impl Node {
             AdminRequest::Digest(partition) => self.antientropy.trees.digest(partition),
             AdminRequest::Digests => AdminReply::Digests(self.digests().collect()),
             AdminRequest::Peek(keys) => AdminReply::Peeked(self.peek(store, &keys)?),
+            AdminRequest::Inspect(key) => AdminReply::Inspected(Box::new(self.inspect(store, &key)?)),
         };
         self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
         Ok(())

@@ -10,6 +10,7 @@
 
 pub(crate) mod applied;
 pub mod causality;
+pub mod held;
 pub mod map;
 pub(crate) mod minting;
 pub(crate) mod part;

@@ -12,14 +12,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftkv_core::effect::{Event, Failure, Reply, Request};
+use driftkv_proto::v1::RequestStatus;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::driver::Outcome;
+use crate::metrics::requests::Requests;
 use crate::store::disk::Written;
 
+mod requests;
 pub mod scrape;
 #[cfg(test)]
 mod tests;
@@ -124,6 +127,7 @@ struct Inner {
     bytes: Counter,
     batch: Histogram,
     spans_dropped: Counter,
+    requests: Requests,
 }
 
 /// The metrics of one kind of operation.
@@ -160,6 +164,7 @@ impl Default for Inner {
             bytes: Counter::default(),
             batch: Histogram::new(RECORDS),
             spans_dropped: Counter::default(),
+            requests: Requests::default(),
             registry: Registry::default(),
             outcomes: outcomes.clone(),
         };
@@ -212,8 +217,10 @@ impl Metrics {
     pub fn answered(&self, operation: Operation, took: Duration, outcome: &Outcome) {
         let Some(metrics) = self.0.operations.get(operation as usize) else { return };
         metrics.took.observe(took.as_secs_f64());
+        self.0.requests.took(took);
         match outcome {
             Ok(reply) => {
+                self.0.requests.succeeded();
                 if reply.achieved().is_strict {
                     metrics.strict.inc()
                 } else {
@@ -230,6 +237,12 @@ impl Metrics {
     /// Records that a client's request failed, or was refused before the engine saw it.
     pub fn refused(&self, operation: Operation, failure: &Failure) {
         self.0.outcomes.get_or_create(&outcome(operation, "none", result(failure))).inc();
+        self.0.requests.failed();
+    }
+
+    /// The requests of all kinds, for `Status`.
+    pub fn requests(&self) -> RequestStatus {
+        self.0.requests.status()
     }
 
     /// Records how many more spans did not reach the collector.

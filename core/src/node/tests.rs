@@ -277,6 +277,10 @@ fn a_node_shows_what_it_stores_itself_and_asks_nobody() {
         assert_eq!(shown(&net, stranger), Peeked::default(), "a node does not show its hints");
     }
     let sent = net.sent.len();
+    let held = |node: usize| net.nodes[node].inspect(&net.stores[node], &key()).unwrap();
+    let hints: Vec<_> = (0..net.nodes.len()).flat_map(|node| held(node).hints).collect();
+    assert_eq!(hints, [(net.nodes[away].shared.me(), held(owners[0]).record.unwrap())], "an inspection shows them");
+    assert!(held(away).is_owner && held(away).record.is_none());
     net.input(away, Input::Admin { token: 0, request: AdminRequest::Peek(vec![key()]) });
     assert_eq!((net.sent.len(), shown(&net, away).is_known), (sent, false), "looking repairs nothing");
     net.put(owners[0], 2, Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 2) });

@@ -149,15 +149,24 @@ impl Hints {
 
     /// The merge of all hints for `key`, whatever their target.
     pub(crate) fn read(&self, store: &dyn Store, key: &Key) -> Result<State, StoreError> {
-        let storage_key = key.storage_key();
         let mut state = State::default();
+        for (_, hint) in self.each(store, key)? {
+            state.merge(&hint);
+        }
+        Ok(state)
+    }
+
+    /// The hints for `key`, each with its target.
+    pub(crate) fn each(&self, store: &dyn Store, key: &Key) -> Result<Vec<(Incarnation, State)>, StoreError> {
+        let storage_key = key.storage_key();
+        let mut hints = Vec::new();
         for target in self.targets.keys() {
             let place = hint_key(*target, &storage_key);
             if let Some(value) = store.get(Space::Hints, &place)? {
-                state.merge(&Record::decode(&place, value)?.state);
+                hints.push((*target, Record::decode(&place, value)?.state));
             }
         }
-        Ok(state)
+        Ok(hints)
     }
 
     /// At regular intervals repeats the handoffs that are late, and starts a pass over the hints of every

@@ -17,8 +17,8 @@ use crate::shared::effect::{Achieved, Failure};
 pub struct Quorum {
     needed: u32,
     is_sloppy: bool,
-    /// The owners for which there is an answer, and whether it is the owner's own.
-    owners: BTreeMap<Incarnation, bool>,
+    /// The owners for which there is an answer, whether it is the owner's own, and who gave it.
+    owners: BTreeMap<Incarnation, (bool, Incarnation)>,
     /// The slots that move, if this is a quorum of a write.
     moving: Vec<Slot>,
     repeats: u32,
@@ -37,7 +37,7 @@ impl Quorum {
 
     /// Whether a slot that moves has its own copy (`true`), that of a stand-in (`false`), or none.
     fn copy_of(&self, slot: Slot) -> Option<bool> {
-        let answers = || slot.nodes().map(|node| self.owners.get(&node).copied());
+        let answers = || slot.nodes().map(|node| self.owners.get(&node).map(|(is_own, _)| *is_own));
         let needed = if planted(Bug::ReaderAloneCounts) { 1 } else { 2 };
         if answers().take(needed).all(|answer| answer == Some(true)) {
             return Some(slot.reader().is_some() || planted(Bug::ReplacementCountsAtOnce));
@@ -49,7 +49,10 @@ impl Quorum {
     pub fn add(&mut self, node: Incarnation, stands_for: Option<Incarnation>) {
         let is_owner = stands_for.is_none() || planted(Bug::FallbackCountsAsPrimary);
         let answers = self.owners.len();
-        *self.owners.entry(stands_for.unwrap_or(node)).or_default() |= is_owner;
+        let answer = self.owners.entry(stands_for.unwrap_or(node)).or_insert((is_owner, node));
+        if is_owner {
+            *answer = (true, node);
+        }
         if answers == self.owners.len() && planted(Bug::AnswersCountedTwice) {
             self.repeats += 1;
         }
@@ -62,7 +65,7 @@ impl Quorum {
 
     /// How many more nodes must answer.
     pub fn lacking(&self) -> u32 {
-        let Achieved { primaries, fallbacks, .. } = self.achieved();
+        let (primaries, fallbacks) = self.counts();
         self.needed.saturating_sub(primaries + if self.is_sloppy { fallbacks } else { 0 })
     }
 
@@ -74,18 +77,26 @@ impl Quorum {
         hoped.is_reached()
     }
 
-    /// The counts for the client.
+    /// Who took part, for the client.
     pub fn achieved(&self) -> Achieved {
+        let (primaries, fallbacks) = self.counts();
+        let nodes = self.owners.values().map(|(_, node)| *node).collect();
+        Achieved { primaries, fallbacks, is_strict: primaries >= self.needed, nodes }
+    }
+
+    /// How many copies the owners have, and how many their stand-ins.
+    fn counts(&self) -> (u32, u32) {
         let held = self.owners.iter().filter(|(owner, _)| !self.moving.iter().any(|slot| slot.names(**owner)));
-        let copies = held.map(|(_, is_own)| *is_own).chain(self.moving.iter().filter_map(|slot| self.copy_of(*slot)));
+        let copies =
+            held.map(|(_, (is_own, _))| *is_own).chain(self.moving.iter().filter_map(|slot| self.copy_of(*slot)));
         let (mut primaries, mut fallbacks) = (self.repeats, 0);
         copies.for_each(|is_own| if is_own { primaries += 1 } else { fallbacks += 1 });
-        Achieved { primaries, fallbacks, is_strict: primaries >= self.needed }
+        (primaries, fallbacks)
     }
 
     /// The failure that reports these counts.
     pub fn failure(&self, is_late: bool, maybe_applied: bool) -> Failure {
-        let Achieved { primaries, fallbacks, .. } = self.achieved();
+        let (primaries, fallbacks) = self.counts();
         let needed = self.needed;
         if is_late {
             Failure::DeadlineExceeded { needed, primaries, fallbacks, maybe_applied }
@@ -109,10 +120,12 @@ mod tests {
         quorum.add(OTHER, Some(OWNERS[1]));
         quorum.add(OWNERS[1], None);
         assert!(!quorum.is_reached());
-        assert_eq!(quorum.achieved(), Achieved { primaries: 2, fallbacks: 0, is_strict: false });
+        let nodes = vec![OWNERS[0], OWNERS[1]];
+        assert_eq!(quorum.achieved(), Achieved { primaries: 2, fallbacks: 0, is_strict: false, nodes });
         quorum.add(OTHER, Some(OWNERS[2]));
         assert!(quorum.is_reached());
-        assert_eq!(quorum.achieved(), Achieved { primaries: 2, fallbacks: 1, is_strict: false });
+        let nodes = vec![OWNERS[0], OWNERS[1], OTHER];
+        assert_eq!(quorum.achieved(), Achieved { primaries: 2, fallbacks: 1, is_strict: false, nodes });
     }
 
     #[test]

@@ -19,11 +19,12 @@ use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, Context, Dot, Payload, State};
+use crate::data::held::Held;
 use crate::data::record::{Encoded, Record, Stored, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
 use crate::serve::room;
-use crate::shared::effect::{Event, Peeked};
+use crate::shared::effect::{Event, Inspected, Peeked};
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Hold;
 
@@ -384,6 +385,17 @@ impl Node {
             Ok(Peeked { is_owned: true, is_known: local.is_present, values })
         };
         keys.iter().map(one).collect()
+    }
+
+    /// All that this node holds of `key`. Asks no other node, and repairs nothing.
+    pub(crate) fn inspect(&self, store: &dyn Store, key: &Key) -> Result<Inspected, StoreError> {
+        let held = |state: &State| Held::of(key, state, self.shared.leader().is_some(), self.shared.wall_ms());
+        let local = self.load(store, key)?;
+        Ok(Inspected {
+            is_owner: self.is_owner(key),
+            record: local.is_present.then(|| held(&local.record.state)),
+            hints: self.hints.each(store, key)?.iter().map(|(target, state)| (*target, held(state))).collect(),
+        })
     }
 
     fn is_owner(&self, key: &Key) -> bool {

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process};
 use crate::base::store::Store;
 use crate::base::time::Time;
+use crate::data::held::Held;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
 use crate::shared::message::{Class, Envelope, Message};
 pub use admin::{BackupHold, Blocker, List, Listed, MoveStatus, ReapStatus, Shown};
@@ -107,6 +108,19 @@ pub enum AdminRequest {
     Digests,
     /// What this node itself stores under some keys.
     Peek(Vec<Key>),
+    /// All that this node holds of one key.
+    Inspect(Key),
+}
+
+/// All that a node holds of one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Inspected {
+    /// Whether the node answers reads of the key.
+    pub is_owner: bool,
+    /// Its record. A node that copies or deletes the partition may have one too.
+    pub record: Option<Held>,
+    /// Its hints, each with the node that it is for.
+    pub hints: Vec<(Incarnation, Held)>,
 }
 
 /// What a node itself stores under one key.
@@ -251,6 +265,7 @@ pub enum AdminReply {
     Digests(Vec<PartitionDigest>),
     /// In the order of the keys that were asked for.
     Peeked(Vec<Peeked>),
+    Inspected(Box<Inspected>),
     Held(Option<BackupHold>),
     Listed(Result<Listed, Failure>),
     /// Nothing was changed.

@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::id::{Key, RequestId};
+use crate::base::id::{Incarnation, Key, RequestId};
 use crate::data::causality::{Kind, Payload};
 use crate::data::map::{Content, Entry};
 use crate::shared::effect::{Achieved, Answerer, Failure, Get, Intent, Put, ReadMode, Reply};
@@ -93,7 +93,8 @@ pub(crate) fn encode_outcome(outcome: &Result<Reply, Failure>) -> Bytes {
     encode_with(outcome, false)
 }
 
-/// The flag of a refusal says that it is in doubt. Older releases ignore it.
+/// The flag of a refusal says that it is in doubt. Where a refusal has its text, a success has the nodes that took part.
+/// Older releases ignore both.
 fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);
@@ -101,7 +102,10 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
         out.put_u8(kind);
         numbers.iter().for_each(|n| out.put_u64(*n));
         out.put_u8(u8::from(flag || is_in_doubt));
-        put_bytes(&mut out, text.as_bytes());
+        match outcome {
+            Ok(reply) => put_nodes(&mut out, &reply.achieved().nodes),
+            Err(_) => put_bytes(&mut out, text.as_bytes()),
+        }
     };
     match outcome {
         Ok(Reply::Put { context, siblings, achieved, was_applied, by }) => {
@@ -163,6 +167,15 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
     out.freeze()
 }
 
+fn put_nodes(out: &mut BytesMut, nodes: &[Incarnation]) {
+    out.put_u32(size_of_val(nodes) as u32);
+    nodes.iter().for_each(|node| out.put_u64(node.0));
+}
+
+fn read_nodes(bytes: &[u8]) -> Vec<Incarnation> {
+    bytes.as_chunks().0.iter().map(|node| Incarnation(u64::from_be_bytes(*node))).collect()
+}
+
 fn put_entry(out: &mut BytesMut, Entry { name, content, expires_ms }: &Entry) {
     put_bytes(out, name);
     out.put_u64(expires_ms.unwrap_or(0));
@@ -210,31 +223,32 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
     let (x, y, z) = (r.u64()?, r.u64()?, r.u64()?);
     let (a, b, c) = (x as u32, y as u32, z as u32);
     let flag = r.u8()? == 1;
-    let text = String::from_utf8_lossy(&r.bytes()?).into_owned();
+    let said = r.bytes()?;
+    let text = || String::from_utf8_lossy(&said).into_owned();
+    let achieved = |fallbacks, is_strict| Achieved { primaries: b, fallbacks, is_strict, nodes: read_nodes(&said) };
     let failure = match kind {
         0 => {
-            let is_strict = r.u8()? == 1;
-            let achieved = Achieved { primaries: b, fallbacks: c, is_strict };
+            let achieved = achieved(c, r.u8()? == 1);
             let (context, by) = (r.bytes()?, read_answerer(&mut r)?);
             return Ok(Ok(Reply::Put { siblings: a, achieved, was_applied: flag, context, by }));
         }
         1 => Failure::QuorumNotReached { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
         2 => Failure::DeadlineExceeded { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
         3 => Failure::Overloaded { in_flight: a },
-        4 => Failure::InvalidArgument(text),
-        5 => Failure::TooLarge { what: text, bytes: x, bytes_max: y },
-        6 => Failure::BadContext(text),
+        4 => Failure::InvalidArgument(text()),
+        5 => Failure::TooLarge { what: text(), bytes: x, bytes_max: y },
+        6 => Failure::BadContext(text()),
         7 => Failure::TooManySiblings { siblings: a, siblings_max: b },
         8 => Failure::AlreadyExists { siblings: a },
-        9 => Failure::NotReady(text),
+        9 => Failure::NotReady(text()),
         10 => Failure::NotResponsible,
         11 => Failure::ShuttingDown { maybe_applied: flag },
-        12 if !text.is_empty() => Failure::IndexFull { node: text, bytes_max: z },
+        12 if !said.is_empty() => Failure::IndexFull { node: text(), bytes_max: z },
         12 => Failure::DiskFull { bytes_free: x, bytes_reserved: y },
         13 => Failure::RequestIdReused,
         14 => Failure::Conflict,
         15 => {
-            let achieved = Achieved { primaries: b, fallbacks: 0, is_strict: flag };
+            let achieved = achieved(0, flag);
             let context = r.bytes()?;
             let mut siblings = Vec::new();
             for _ in 0..a {
@@ -251,11 +265,30 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
         16 => return Ok(Err(Failure::TooOld { age_ms: flag.then_some(x), max_age_ms: b })),
         17 => Failure::TooManyNames { names: a, names_max: b },
         18 => {
-            let achieved = Achieved { primaries: b, fallbacks: c, is_strict: r.flag()? };
+            let achieved = achieved(c, r.flag()?);
             let entries = (0..a).map(|_| read_entry(&mut r)).collect::<Result<_, _>>()?;
             return Ok(Ok(Reply::Map { entries, achieved, was_applied: flag, by: read_answerer(&mut r)? }));
         }
         _ => return Err(Malformed("unknown outcome")),
     };
     Ok(Err(if flag { failure.in_doubt() } else { failure }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_success_keeps_the_nodes_that_took_part() {
+        let nodes = vec![Incarnation(u64::MAX), Incarnation(0x80)];
+        let achieved = || Achieved { primaries: 2, fallbacks: 0, is_strict: true, nodes: nodes.clone() };
+        for reply in [
+            Reply::Put { context: "c".into(), siblings: 1, achieved: achieved(), was_applied: false, by: None },
+            Reply::Get { siblings: Vec::new(), context: "c".into(), achieved: achieved(), by: None },
+            Reply::Map { entries: Vec::new(), achieved: achieved(), was_applied: false, by: None },
+        ] {
+            let outcome = Ok(reply);
+            assert_eq!(decode_forwarded_outcome(encode_outcome(&outcome)), Ok(outcome));
+        }
+    }
 }

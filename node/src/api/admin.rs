@@ -31,6 +31,7 @@ use crate::security::Security;
 use crate::store::anew::{self, OldData};
 use crate::store::volume::Space;
 use driftkv_wire::admin::{self, About};
+use driftkv_wire::inspect;
 use expected::Expected;
 use fence::Fence;
 
@@ -223,6 +224,7 @@ impl Admin for AdminApi {
                 Ok(Response::new(v1::StatusReply {
                     displacement: self.identity.place.displacement().filter(|_| status.state == NodeState::Displaced),
                     security: self.identity.security.as_ref().map(Security::status),
+                    requests: Some(self.handle.metrics().requests()),
                     faults,
                     disk,
                     settings: self.settings.clone(),
@@ -252,13 +254,19 @@ impl Admin for AdminApi {
     }
 
     async fn peek(&self, request: Request<v1::PeekRequest>) -> Result<Response<v1::PeekReply>, Status> {
-        if !self.faults.is_allowed() {
-            let why = "this node does not show what it stores, because it was started without --allow-faults";
-            return Err(Status::failed_precondition(why));
-        }
+        may_show(&self.faults)?;
         let keys = admin::peek(request.into_inner()).map_err(Status::invalid_argument)?;
         match self.ask(AdminRequest::Peek(keys)).await? {
             AdminReply::Peeked(peeked) => admin::peek_reply(peeked).map(Response::new).map_err(Status::out_of_range),
+            _ => Err(wrong_kind()),
+        }
+    }
+
+    async fn inspect(&self, request: Request<v1::InspectRequest>) -> Result<Response<v1::InspectReply>, Status> {
+        may_show(&self.faults)?;
+        let key = inspect::key(request.into_inner()).map_err(Status::invalid_argument)?;
+        match self.ask(AdminRequest::Inspect(key)).await? {
+            AdminReply::Inspected(inspected) => Ok(Response::new(inspect::reply(*inspected))),
             _ => Err(wrong_kind()),
         }
     }
@@ -296,6 +304,12 @@ fn disk(path: &Path, space: Space) -> v1::DiskStatus {
         bytes_reserved: space.needed,
         is_full: space.is_full,
     }
+}
+
+/// Values are for clients. The admin port shows them only in a cluster for experiments.
+fn may_show(faults: &Faults) -> Result<(), Status> {
+    let why = "this node does not show what it stores, because it was started without --allow-faults";
+    if faults.is_allowed() { Ok(()) } else { Err(Status::failed_precondition(why)) }
 }
 
 fn refused(error: FaultError) -> Status {

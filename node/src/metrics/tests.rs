@@ -74,7 +74,7 @@ fn snapshot(status: Option<Status>) -> Snapshot {
 fn used() -> Metrics {
     let metrics = Metrics::default();
     metrics.stage(Stage::Queue, Duration::from_micros(70));
-    let achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true };
+    let achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true, nodes: Vec::new() };
     let reply = Reply::Put { context: bytes::Bytes::new(), siblings: 1, achieved, was_applied: false, by: None };
     metrics.answered(Operation::Put, Duration::from_millis(2), &Ok(reply));
     metrics.refused(Operation::Get, &Failure::Overloaded { in_flight: 1 });

@@ -36,7 +36,7 @@ fn request(spans: &mut Spans, token: u64, caller: Caller) {
     spans.client(token, Operation::Put, caller, now, now);
     spans.stepped(now, now, CommitNo(token), CommitNo(0));
     spans.synced(CommitNo(token));
-    let achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true };
+    let achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true, nodes: Vec::new() };
     let reply = Reply::Put { context: bytes::Bytes::new(), siblings: 1, achieved, was_applied: false, by: None };
     spans.answered(token, &Ok(reply), now);
 }

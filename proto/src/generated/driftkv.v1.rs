@@ -162,6 +162,9 @@ pub struct GetReply {
     /// of the node that was asked. If it is above that of your ring, call GetRing. 0: unknown
     #[prost(uint64, tag = "5")]
     pub layout_version: u64,
+    /// The incarnations of the nodes that `achieved` counts. Empty if a release that does not report them served the request.
+    #[prost(fixed64, repeated, tag = "6")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
 }
 /// Who answered, in a cluster with a leader.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -275,6 +278,9 @@ pub struct PutReply {
     /// as in GetReply
     #[prost(uint64, tag = "7")]
     pub layout_version: u64,
+    /// as in GetReply
+    #[prost(fixed64, repeated, tag = "8")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateRequest {
@@ -366,6 +372,9 @@ pub struct MapReply {
     /// as in GetReply
     #[prost(uint64, tag = "6")]
     pub layout_version: u64,
+    /// as in GetReply
+    #[prost(fixed64, repeated, tag = "7")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionRequest {
@@ -2777,6 +2786,30 @@ pub struct StatusReply {
     /// missing: the node is open, and speaks no TLS
     #[prost(message, optional, tag = "31")]
     pub security: ::core::option::Option<SecurityStatus>,
+    /// missing: the node runs a release that reports them only as metrics
+    #[prost(message, optional, tag = "36")]
+    pub requests: ::core::option::Option<RequestStatus>,
+}
+/// The requests of clients that this node was asked since the process started.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RequestStatus {
+    #[prost(uint64, tag = "1")]
+    pub succeeded: u64,
+    #[prost(uint64, tag = "2")]
+    pub failed: u64,
+    /// How long they took. Those that were refused at once are left out. Only buckets with requests are listed, the fastest first.
+    #[prost(message, repeated, tag = "3")]
+    pub times: ::prost::alloc::vec::Vec<TimeBucket>,
+}
+/// The requests that took at least `from_us` and less than `below_us` microseconds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TimeBucket {
+    #[prost(uint64, tag = "1")]
+    pub from_us: u64,
+    #[prost(uint64, tag = "2")]
+    pub below_us: u64,
+    #[prost(uint64, tag = "3")]
+    pub requests: u64,
 }
 /// What a node has made of the folder of --security-dir.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3022,6 +3055,101 @@ pub struct PeekedKey {
     pub is_known: bool,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InspectRequest {
+    /// empty: "default"
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    /// the map of this key is meant, which is apart from its value
+    #[prost(bool, tag = "3")]
+    pub is_map: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InspectReply {
+    #[prost(bool, tag = "1")]
+    pub is_owner: bool,
+    /// missing: the node has no record of the key
+    #[prost(message, optional, tag = "2")]
+    pub record: ::core::option::Option<HeldState>,
+    #[prost(message, repeated, tag = "3")]
+    pub hints: ::prost::alloc::vec::Vec<HeldHint>,
+}
+/// What a node keeps for an owner that it could not reach.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HeldHint {
+    #[prost(fixed64, tag = "1")]
+    pub target: u64,
+    #[prost(message, optional, tag = "2")]
+    pub state: ::core::option::Option<HeldState>,
+}
+/// What is known of one key. Each list has at most 200 elements, and each value at most its first 1,024 bytes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HeldState {
+    /// of all of it; replicas agree if their hashes are equal
+    #[prost(fixed64, tag = "1")]
+    pub hash: u64,
+    /// the newest write of each writer that is known
+    #[prost(message, repeated, tag = "2")]
+    pub vector: ::prost::alloc::vec::Vec<Dot>,
+    /// those that no later write has replaced
+    #[prost(message, repeated, tag = "3")]
+    pub writes: ::prost::alloc::vec::Vec<HeldWrite>,
+    /// of a map: what a read of this state shows
+    #[prost(message, repeated, tag = "4")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// a list, or the value of an entry, is longer than shown
+    #[prost(bool, tag = "5")]
+    pub is_cut: bool,
+}
+/// Names one write of a key. Its writer is a node in one epoch. A node begins a new epoch when its own history of the
+/// key may have a gap, for example after a restart.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Dot {
+    #[prost(fixed64, tag = "1")]
+    pub incarnation: u64,
+    #[prost(uint32, tag = "2")]
+    pub epoch_boot: u32,
+    #[prost(uint64, tag = "3")]
+    pub epoch_number: u64,
+    /// 1, 2, 3 and so on, for each writer and key
+    #[prost(uint64, tag = "4")]
+    pub counter: u64,
+    /// of the leader that wrote it; 0 without a leader
+    #[prost(uint64, tag = "5")]
+    pub term: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HeldWrite {
+    #[prost(message, optional, tag = "1")]
+    pub dot: ::core::option::Option<Dot>,
+    /// "value" or "tombstone". In a map: "field", "tally" (all that its writer added to a counter), "baseline" (how much
+    /// of a tally a remove saw), "doubt" (what a retry added), "receipt" (an update that left nothing else), or "map"
+    /// (a whole map, as a leader writes it).
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// of the field or counter
+    #[prost(bytes = "bytes", tag = "3")]
+    pub name: ::prost::bytes::Bytes,
+    /// of a value or field
+    #[prost(bytes = "bytes", tag = "4")]
+    pub value: ::prost::bytes::Bytes,
+    /// the whole length of that
+    #[prost(uint64, tag = "5")]
+    pub value_bytes: u64,
+    /// of a tally, baseline or doubt
+    #[prost(sint64, tag = "6")]
+    pub amount: i64,
+    /// since 1970; 0: never
+    #[prost(uint64, tag = "7")]
+    pub expires_at_ms: u64,
+    #[prost(bool, tag = "8")]
+    pub is_expired: bool,
+    /// reads do not show this value or field, because a later write wins
+    #[prost(bool, tag = "9")]
+    pub is_hidden: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DigestRequest {
@@ -3587,6 +3715,26 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Peek"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns all that this node itself holds of one key: its record and its hints, with dots, version vectors and
+        /// tombstones. Like Peek, it asks no other node, repairs nothing, and needs --allow-faults.
+        pub async fn inspect(
+            &mut self,
+            request: impl tonic::IntoRequest<super::InspectRequest>,
+        ) -> std::result::Result<tonic::Response<super::InspectReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Admin/Inspect");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Inspect"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Injects faults. Refused unless the node was started with --allow-faults.
         pub async fn apply_faults(
             &mut self,
@@ -3753,6 +3901,12 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::PeekRequest>,
         ) -> std::result::Result<tonic::Response<super::PeekReply>, tonic::Status>;
+        /// Returns all that this node itself holds of one key: its record and its hints, with dots, version vectors and
+        /// tombstones. Like Peek, it asks no other node, repairs nothing, and needs --allow-faults.
+        async fn inspect(
+            &self,
+            request: tonic::Request<super::InspectRequest>,
+        ) -> std::result::Result<tonic::Response<super::InspectReply>, tonic::Status>;
         /// Injects faults. Refused unless the node was started with --allow-faults.
         async fn apply_faults(
             &self,
@@ -4438,6 +4592,49 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PeekSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Admin/Inspect" => {
+                    #[allow(non_camel_case_types)]
+                    struct InspectSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::InspectRequest>
+                    for InspectSvc<T> {
+                        type Response = super::InspectReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::InspectRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::inspect(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = InspectSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -61,13 +61,21 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum, layout_ve
                 expires_at_ms: p.expires_ms.unwrap_or(0),
             };
             let siblings = siblings.into_iter().map(sibling).collect();
-            let achieved = Some(achieved_to_wire(achieved, quorum));
-            sendable(v1::GetReply { siblings, context, achieved, by: by.map(|by| answerer(*by)), layout_version })
+            let (nodes, achieved) = (nodes(&achieved), Some(achieved_to_wire(&achieved, quorum)));
+            sendable(v1::GetReply {
+                siblings,
+                context,
+                achieved,
+                by: by.map(|by| answerer(*by)),
+                layout_version,
+                nodes,
+            })
         }
         Reply::Put { context, siblings, achieved, was_applied, by } => Wire::Put(v1::PutReply {
             context,
             siblings,
-            achieved: Some(achieved_to_wire(achieved, quorum)),
+            achieved: Some(achieved_to_wire(&achieved, quorum)),
+            nodes: nodes(&achieved),
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
             by: by.map(|by| answerer(*by)),
@@ -75,7 +83,8 @@ pub fn reply(reply: Reply, request: Option<RequestId>, quorum: Quorum, layout_ve
         }),
         Reply::Map { entries, achieved, was_applied, by } => Wire::Map(v1::MapReply {
             entries: entries.into_iter().map(entry).collect(),
-            achieved: Some(achieved_to_wire(achieved, quorum)),
+            achieved: Some(achieved_to_wire(&achieved, quorum)),
+            nodes: nodes(&achieved),
             by: by.map(|by| answerer(*by)),
             was_applied,
             request_id: request.map(request_id_bytes).unwrap_or_default(),
@@ -137,8 +146,12 @@ fn sendable(reply: v1::GetReply) -> Wire {
     Wire::Error(v1::Error { code: ErrorCode::TooLarge.into(), message, ..v1::Error::default() })
 }
 
-fn achieved_to_wire(achieved: Achieved, quorum: Quorum) -> v1::Achieved {
-    let Achieved { primaries, fallbacks, is_strict } = achieved;
+fn nodes(achieved: &Achieved) -> Vec<u64> {
+    achieved.nodes.iter().map(|node| node.0).collect()
+}
+
+fn achieved_to_wire(achieved: &Achieved, quorum: Quorum) -> v1::Achieved {
+    let Achieved { primaries, fallbacks, is_strict, .. } = *achieved;
     v1::Achieved { primaries, fallbacks, strict: is_strict, replicas: quorum.replicas, needed: quorum.needed }
 }
 

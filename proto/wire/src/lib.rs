@@ -8,6 +8,7 @@
 pub mod admin;
 pub mod answer;
 pub mod client;
+pub mod inspect;
 pub mod page;
 
 mod moves;

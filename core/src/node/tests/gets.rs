@@ -148,7 +148,7 @@ fn an_owner_that_went_away_before_it_was_asked_gets_a_stand_in() {
     net.cut(*owners[1..].iter().find(|owner| **owner != first).unwrap());
     net.cut(first);
     assert_eq!(net.asked()[1..], fallbacks);
-    assert!(matches!(net.replies[&2], Ok(Reply::Get { achieved, .. }) if !achieved.is_strict));
+    assert!(matches!(&net.replies[&2], Ok(Reply::Get { achieved, .. }) if !achieved.is_strict));
 }
 
 #[test]

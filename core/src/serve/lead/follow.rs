@@ -48,7 +48,7 @@ impl Node {
             return Ok(());
         }
         let state = self.load(store, &get.key)?.record.state;
-        let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false };
+        let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false, nodes: vec![self.shared.me()] };
         let mut reply = answer::shown(&get.key, &state, self.shared.wall_ms(), self.shared.cluster_id(), achieved);
         *reply.by() = self.signature(age_ms);
         self.respond(origin, Hold::Batch, Ok(reply));

@@ -253,8 +253,8 @@ impl Node {
         self.shared.timers.remove(Owner::Lead.op(id));
         let local = self.load(store, &task.key)?;
         let local = self.merge_data(store, &task.key, local, &fold)?;
-        let holders = shown.iter().filter(|(_, hash)| *hash == local.hash).count();
-        let is_settled = holders >= majority;
+        let holders: Vec<_> = shown.iter().filter(|(_, hash)| *hash == local.hash).map(|(node, _)| *node).collect();
+        let is_settled = holders.len() >= majority;
         let covered = match is_settled && local.hash == known_hash {
             true => Vec::new(),
             false => self.adopt_covered(store, &task.key, &local, covered)?,
@@ -302,16 +302,16 @@ impl Node {
         store: &mut dyn Store,
         task: Task,
         local: Local,
-        holders: usize,
+        holders: Vec<Incarnation>,
         covered: &[AppliedPut],
         answer: Answer,
     ) -> Result<(), StoreError> {
         let term = self.shared.leader().map_or(0, |leader| leader.term);
         let Some((dot, payload)) = winner(&local.record.state).map(|(dot, payload)| (dot, payload.clone())) else {
-            return self.finish_task(store, task, &State::default(), 0, answer);
+            return self.finish_task(store, task, &State::default(), Vec::new(), answer);
         };
         let is_own = self.minting.is_of(dot.actor, term) || planted(Bug::LeaderSkipsRewrite);
-        if (is_own && holders >= self.shared.majority_of_members()) || planted(Bug::LeaderSkipsWriteBack) {
+        if (is_own && holders.len() >= self.shared.majority_of_members()) || planted(Bug::LeaderSkipsWriteBack) {
             self.lead.know(task.key.clone());
             return self.finish_task(store, task, &local.record.state, holders, answer);
         }
@@ -386,7 +386,7 @@ impl Node {
             self.shared.other_members().into_iter().filter(|member| !holders.contains(member)).collect();
         self.begin_trail(id, &task.key, state.size(), missing);
         self.lead.know(task.key.clone());
-        self.finish_task(store, task, &state, holders.len(), answer)
+        self.finish_task(store, task, &state, holders.into_iter().collect(), answer)
     }
 
     /// Answers the client, and goes on with the next request for the key.
@@ -395,11 +395,11 @@ impl Node {
         store: &mut dyn Store,
         task: Task,
         state: &State,
-        holders: usize,
+        holders: Vec<Incarnation>,
         answer: Answer,
     ) -> Result<(), StoreError> {
         let cluster = self.shared.cluster_id();
-        let achieved = Achieved { primaries: holders as u32, fallbacks: 0, is_strict: true };
+        let achieved = Achieved { primaries: holders.len() as u32, fallbacks: 0, is_strict: true, nodes: holders };
         let outcome = match answer {
             // A value that had not expired at the decision has no tombstone, so it is still shown.
             Answer::Shown { wall_ms } => Ok(answer::shown(&task.key, state, wall_ms, cluster, achieved)),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::base::buckets::{Buckets, Conflicts};
-use crate::base::id::{Key, RequestId};
+use crate::base::id::{Incarnation, Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::Payload;
 use crate::data::map::{Entry, Update};
@@ -143,8 +143,8 @@ impl Put {
     }
 }
 
-/// How many distinct nodes had taken part when the answer was decided.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+/// The distinct nodes that had taken part when the answer was decided.
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Achieved {
     /// Nodes that own the key.
     pub primaries: u32,
@@ -153,6 +153,8 @@ pub struct Achieved {
     /// Whether the primaries alone were enough. If not, R + W > N promises nothing. A put that
     /// replaces what it finds also had to find it at enough primaries.
     pub is_strict: bool,
+    /// Which nodes they are. Empty if an earlier release served the request.
+    pub nodes: Vec<Incarnation>,
 }
 
 /// Who answered, in a cluster with a leader.
@@ -214,9 +216,9 @@ pub enum Reply {
 
 impl Reply {
     /// How many nodes took part.
-    pub fn achieved(&self) -> Achieved {
+    pub fn achieved(&self) -> &Achieved {
         match self {
-            Reply::Get { achieved, .. } | Reply::Put { achieved, .. } | Reply::Map { achieved, .. } => *achieved,
+            Reply::Get { achieved, .. } | Reply::Put { achieved, .. } | Reply::Map { achieved, .. } => achieved,
         }
     }
 

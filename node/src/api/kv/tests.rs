@@ -27,7 +27,7 @@ use crate::driver::{Handle, Inbox, Job, Outcome, ReplyTo};
 
 const LIMITS: Limits =
     Limits { key_bytes_max: 100, value_bytes_max: 1_000, siblings_max: 10, hint_bytes_max: 1_000, names_max: 10 };
-const ACHIEVED: Achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true };
+const ACHIEVED: Achieved = Achieved { primaries: 2, fallbacks: 0, is_strict: true, nodes: Vec::new() };
 
 async fn start() -> (String, Inbox) {
     let (handle, inbox) = Handle::new();

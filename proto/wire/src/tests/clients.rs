@@ -96,9 +96,14 @@ fn a_session_takes_all_three_kinds() {
 
 #[test]
 fn replies_keep_siblings_contexts_and_counts() {
-    let achieved = Achieved { primaries: 1, fallbacks: 2, is_strict: false };
+    let achieved = Achieved {
+        primaries: 1,
+        fallbacks: 2,
+        is_strict: false,
+        nodes: [4, 5, 6].map(driftkv_core::id::Incarnation).to_vec(),
+    };
     let payload = Payload { request: RequestId(7), value: Some("v".into()), expires_ms: None, kind: Kind::Plain };
-    let get = Reply::Get { siblings: vec![payload], context: "c".into(), achieved, by: None };
+    let get = Reply::Get { siblings: vec![payload], context: "c".into(), achieved: achieved.clone(), by: None };
     let read = Get { r: 1, ..client::get(v1::GetRequest { key: "k".into(), ..Default::default() }).unwrap() };
     let quorum = answer::Quorum::of(&Request::Get(read), &ClusterConfig::default(), &Buckets::default());
     let achieved_wire = Some(v1::Achieved { primaries: 1, fallbacks: 2, strict: false, replicas: 3, needed: 1 });
@@ -109,6 +114,7 @@ fn replies_keep_siblings_contexts_and_counts() {
             siblings: vec![sibling],
             context: "c".into(),
             achieved: achieved_wire,
+            nodes: vec![4, 5, 6],
             layout_version: 7,
             ..Default::default()
         })
@@ -120,6 +126,7 @@ fn replies_keep_siblings_contexts_and_counts() {
             context: "d".into(),
             siblings: 4,
             achieved: achieved_wire,
+            nodes: vec![4, 5, 6],
             was_applied: true,
             request_id: request_id_bytes(RequestId(9)),
             layout_version: 7,

@@ -84,7 +84,7 @@ impl Quorums {
         let Message::ForwardReply { op, outcome } = message else { return None };
         let put = forwards.put(to, *op)?;
         match decode_forwarded_outcome(outcome.clone()) {
-            Ok(Ok(Reply::Put { achieved, .. })) => check_put(from, put, achieved, facts),
+            Ok(Ok(Reply::Put { achieved, .. })) => check_put(from, put, &achieved, facts),
             Ok(_) => None,
             Err(e) => Some(format!("n{from} answers n{to} with something that is not an outcome: {e}")),
         }
@@ -99,17 +99,22 @@ impl Quorums {
         facts: &Facts,
         forwards: &Forwards,
     ) -> Option<String> {
-        match outcome.as_ref().ok()? {
+        let reply = outcome.as_ref().ok()?;
+        let achieved = reply.achieved();
+        if achieved.nodes.len() < (achieved.primaries + achieved.fallbacks) as usize {
+            return Some(format!("n{node} counts nodes that it does not name: {achieved:?}"));
+        }
+        match reply {
             Reply::Put { achieved, .. } => {
                 let put = facts.put_of(token).filter(|put| !forwards.has_forwarded(node, put.request))?;
-                check_put(node, put, *achieved, facts)
+                check_put(node, put, achieved, facts)
             }
-            Reply::Get { achieved, .. } => self.check_get(node, token, facts.get_of(token)?, *achieved, facts),
+            Reply::Get { achieved, .. } => self.check_get(node, token, facts.get_of(token)?, achieved, facts),
             Reply::Map { .. } => None,
         }
     }
 
-    fn check_get(&self, node: usize, token: u64, get: &Get, achieved: Achieved, facts: &Facts) -> Option<String> {
+    fn check_get(&self, node: usize, token: u64, get: &Get, achieved: &Achieved, facts: &Facts) -> Option<String> {
         let majority = facts.config.replication_factor / 2 + 1;
         let r = if get.r == 0 { facts.config.read_quorum } else { get.r };
         let needed = if get.mode == ReadMode::Monotonic { r.max(majority) } else { r };
@@ -127,11 +132,11 @@ impl Quorums {
     }
 }
 
-fn counted(achieved: Achieved, facts: &Facts) -> u32 {
+fn counted(achieved: &Achieved, facts: &Facts) -> u32 {
     achieved.primaries + if facts.config.sloppy { achieved.fallbacks } else { 0 }
 }
 
-fn check_put(node: usize, put: &Put, achieved: Achieved, facts: &Facts) -> Option<String> {
+fn check_put(node: usize, put: &Put, achieved: &Achieved, facts: &Facts) -> Option<String> {
     let w = if put.w == 0 { facts.config.write_quorum } else { put.w };
     let (primaries, fallbacks) = facts.holders(&put.key, put.request);
     // A retry whose writer was reaped is confirmed with the present state, which no longer names its dot.

@@ -183,7 +183,7 @@ fn check_read(
     facts: &Facts,
     counts: &mut ValueCounts,
 ) -> Option<Broken> {
-    let Achieved { primaries, .. } = reply.achieved();
+    let Achieved { primaries, .. } = *reply.achieved();
     let owed = owed(asked, primaries, facts);
     match reply {
         Reply::Get { siblings, context, .. } => {

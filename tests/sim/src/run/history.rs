@@ -251,7 +251,8 @@ mod tests {
     /// Then the first value is there again.
     fn returned(is_retried: bool) -> Vec<String> {
         let mut history = History::new(&ClusterConfig::default());
-        let (key, achieved) = (Key::new("b", "k"), Achieved { primaries: 2, fallbacks: 0, is_strict: true });
+        let (key, achieved) =
+            (Key::new("b", "k"), Achieved { primaries: 2, fallbacks: 0, is_strict: true, nodes: Vec::new() });
         let payload = |request| Payload {
             request: RequestId(request),
             value: Some(Bytes::new()),
@@ -274,7 +275,13 @@ mod tests {
             })
         };
         let get = Request::Get(Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 });
-        let done = Ok(Reply::Put { context: Bytes::new(), siblings: 1, achieved, was_applied: false, by: None });
+        let done = Ok(Reply::Put {
+            context: Bytes::new(),
+            siblings: 1,
+            achieved: achieved.clone(),
+            was_applied: false,
+            by: None,
+        });
         let shows_first = Ok(Reply::Get { siblings: vec![payload(1)], context: Bytes::new(), achieved, by: None });
         let nothing = BTreeSet::new();
         history.asked(1, 1, &put(1, Intent::OverwriteAll), &nothing, Time(10));

@@ -123,6 +123,7 @@ fn admin_rows(bootstrap: v1::BootstrapRequest) -> Vec<Row> {
         ..Default::default()
     };
     let peek = v1::PeekRequest { keys: vec!["secret-key".into()], ..Default::default() };
+    let inspect = v1::InspectRequest { key: "secret-key".into(), ..Default::default() };
     let restored = v1::RestoredMember { member: bootstrap.members.first().cloned(), ..Default::default() };
     let restore = v1::RestoreRequest { members: vec![restored], ..Default::default() };
     let experiment =
@@ -134,6 +135,7 @@ fn admin_rows(bootstrap: v1::BootstrapRequest) -> Vec<Row> {
         admin("EditLayout", Code::Ok, edit.encode_to_vec()),
         admin("Hold", Code::Ok, v1::HoldRequest { id: 1, for_ms: 0 }.encode_to_vec()),
         admin("Peek", Code::Ok, peek.encode_to_vec()),
+        admin("Inspect", Code::Ok, inspect.encode_to_vec()),
         admin("ApplyFaults", Code::Ok, v1::ApplyFaultsRequest { experiment, left_ms: 0 }.encode_to_vec()),
         // A leaderless node that serves has reasons of its own to refuse these.
         admin("Lead", Code::FailedPrecondition, v1::LeadRequest { expected_version: 1 }.encode_to_vec()),

@@ -330,7 +330,18 @@ impl Site {
         assert!(!log.contains(char::REPLACEMENT_CHARACTER), "the mark of maps is no part of a bucket's name");
         assert!(has(&["outcome=\"handshake\"", "certificate"]), "a bad certificate");
         assert!(has(&["folder=", "outcome=\"adopted\""]), "a new folder");
-        for call in ["Bootstrap", "EditLayout", "Lead", "Meet", "StartAnew", "Hold", "Restore", "Peek", "ApplyFaults"] {
+        for call in [
+            "Bootstrap",
+            "EditLayout",
+            "Lead",
+            "Meet",
+            "StartAnew",
+            "Hold",
+            "Restore",
+            "Peek",
+            "Inspect",
+            "ApplyFaults",
+        ] {
             assert!(has(&["user=\"(admin)\"", &format!("call={call:?} outcome=\"allowed\"")]), "{call}");
         }
         let tokens = ["reader", "writer", "revoked", "admin"].map(|name| self.keyring.token(name));

@@ -125,7 +125,7 @@ impl Node {
         if !is_held && !planted(Bug::MonotonicSkipsRepair) {
             return;
         }
-        let (token, achieved) = (*token, *achieved);
+        let (token, achieved) = (*token, achieved.clone());
         if let Some(op) = self.end_fetch(id) {
             self.answer(token, Hold::Now, &op.key, &op.fold, achieved);
         }

@@ -215,7 +215,7 @@ impl Story {
     }
 
     /// A client hears that its write is done. `owed`: the earlier writes that its read must have found.
-    pub fn acknowledged(&mut self, at: usize, achieved: Achieved, owed: &[usize]) -> Option<Broken> {
+    pub fn acknowledged(&mut self, at: usize, achieved: &Achieved, owed: &[usize]) -> Option<Broken> {
         let write = &mut self.writes[at];
         write.primaries = write.primaries.max(Some(achieved.primaries));
         let write = &self.writes[at];
