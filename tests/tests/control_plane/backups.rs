@@ -12,6 +12,7 @@ use serde_json::json;
 
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
+use crate::share::Share;
 use crate::site::{IMAGES, Journey, Site};
 use crate::storage::{of, run_until, settle, uids};
 use crate::wire::{Call, Fault};
@@ -180,11 +181,11 @@ async fn schedule(client: &Client) {
 
 /// The fault that follows `armed`, which happened at `call`. After each call that changes something, the operator
 /// also crashes once.
-pub fn next_fault(armed: (usize, Fault), call: &Call) -> (usize, Fault) {
+pub fn next_fault(armed: (usize, Fault), call: &Call, share: Share) -> (usize, Fault) {
     let changes = call.verb != "GET" && !["status", "layout"].iter().any(|it| call.path.starts_with(it));
     match armed {
         (at, Fault::Refusal(_)) if changes => (at, Fault::CrashAfter),
-        (at, _) => (at + 1, Fault::Refusal(500)),
+        (at, _) => (at + share.step, Fault::Refusal(500)),
     }
 }
 
@@ -200,7 +201,8 @@ pub async fn fail_each_call(plane: &Plane) -> String {
 async fn fail_calls(client: &Client, namespace: &str, has_older: bool) -> usize {
     let site = site(client, namespace).await;
     site.change(json!({"spec": {"backups": {"schedule": seldom(), "keep": 1}}})).await;
-    let (pods, mut armed) = (uids(&site).await, (1, Fault::Refusal(500)));
+    let share = Share::chosen();
+    let (pods, mut armed) = (uids(&site).await, (share.first, Fault::Refusal(500)));
     for count in 0.. {
         let (operator, mut journey) = (site.operator(Some(armed)), Journey::default());
         let wire = Arc::clone(&operator.wire);
@@ -212,7 +214,7 @@ async fn fail_calls(client: &Client, namespace: &str, has_older: bool) -> usize 
         assert_eq!((backups.len(), status.phase, &status.snapshots), (1, BackupPhase::Completed, &copies), "{trial}");
         assert_eq!((copies.len(), site.nodes.census(), uids(&site).await), (3, (3, 0), pods.clone()), "{trial}");
         let Some(call) = wire.fired() else { return count };
-        armed = next_fault(armed, &call);
+        armed = next_fault(armed, &call, share);
         if has_older {
             ask(&site, &format!("s{count:03}"), "demo", true).await;
         } else {

@@ -15,7 +15,7 @@
 //! - `security` closes clusters, changes their keys and opens them again.
 //! - `succession` runs operators as processes that take turns, with `link` and `audit`.
 //! - `trials` runs the operator with one fault at one call, and `whole` runs it with its watches.
-//! - `site` is the place of a trial, and `wire` makes the fault happen.
+//! - `site` is the place of a trial, `share` chooses the calls, and `wire` makes the fault happen.
 //! - `nodes` and `machines` play the nodes and the machines.
 //! - `verdict` says what must hold in the end.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
@@ -47,6 +47,7 @@ mod refused;
 mod restores;
 mod security;
 mod selftest;
+mod share;
 mod site;
 mod sleep;
 mod storage;
@@ -95,6 +96,7 @@ fn main() -> ExitCode {
     };
     // Several parts keep the API server busy, and others measure how long a takeover takes.
     let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
+    println!("faults are tried at these calls: {:?}", share::Share::chosen());
     let runtime = Runtime::new().expect("a runtime");
     let plane = runtime.block_on(start(programs));
     let shared = Arc::new((runtime, plane));

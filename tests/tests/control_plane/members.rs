@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use crate::driver;
 use crate::plane::Plane;
+use crate::share::Share;
 use crate::site::{IMAGES, Journey, Site};
 use crate::storage::{of, settle, uids, until};
 use crate::wire::{Call, Fault};
@@ -56,7 +57,8 @@ async fn fail_each_call(client: Client, round: &'static [Change]) -> BTreeMap<Ch
     let mut site = site(&client, &format!("{:?}", round[0]).to_lowercase()).await;
     site.has_driver = matches!(round[0], Change::Enlarge | Change::BackUp);
     let (mut counts, mut serial) = (BTreeMap::new(), 10);
-    let mut armed = (1, Fault::Refusal(500));
+    let share = Share::chosen();
+    let mut armed = (share.first, Fault::Refusal(500));
     loop {
         let mut fired = Vec::new();
         for change in round {
@@ -70,7 +72,7 @@ async fn fail_each_call(client: Client, round: &'static [Change]) -> BTreeMap<Ch
         armed = match armed {
             (_, Fault::Refusal(_)) if fired.is_empty() => return counts,
             (at, Fault::Refusal(_)) if fired.iter().any(changes) => (at, Fault::CrashAfter),
-            (at, _) => (at + 1, Fault::Refusal(500)),
+            (at, _) => (at + share.step, Fault::Refusal(500)),
         };
     }
 }

@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::backups::{self, ask, next_fault, plugin};
 use crate::driver::{self, snapshots};
 use crate::plane::Plane;
+use crate::share::Share;
 use crate::site::{IMAGES, Journey, Site};
 use crate::storage::{degraded, of, settle, until};
 use crate::wire::Fault;
@@ -171,7 +172,8 @@ async fn by_plugin(plane: &Plane, client: &Client, copies: &[DynamicObject]) {
 pub async fn fail_each_call(plane: &Plane) -> String {
     let client = plane.client().await;
     let copies = monday(plane, &client, "original-of-trials").await;
-    let workers = (1..=WORKERS).map(|first| tokio::spawn(fail_some_calls(client.clone(), copies.clone(), first)));
+    let workers = (0..WORKERS).map(|worker| Share::chosen().part(worker, WORKERS));
+    let workers = workers.map(|share| tokio::spawn(fail_some_calls(client.clone(), copies.clone(), share)));
     let mut count = 0;
     for worker in workers.collect::<Vec<_>>() {
         count += worker.await.expect("trials that converge");
@@ -179,10 +181,10 @@ pub async fn fail_each_call(plane: &Plane) -> String {
     format!("restores converged after {count} faults, one at a time")
 }
 
-async fn fail_some_calls(client: Client, copies: Vec<DynamicObject>, first: usize) -> usize {
-    let mut armed = (first, Fault::Refusal(500));
+async fn fail_some_calls(client: Client, copies: Vec<DynamicObject>, share: Share) -> usize {
+    let mut armed = (share.first, Fault::Refusal(500));
     for count in 0.. {
-        let mut site = imported(&client, &format!("restore-{first}-{count}"), &copies, |_| true).await;
+        let mut site = imported(&client, &format!("restore-{}-{count}", share.first), &copies, |_| true).await;
         site.create_with(IMAGES[0], json!({"restoreFrom": "monday"})).await;
         let (operator, mut journey) = (site.operator(Some(armed)), Journey::default());
         let wire = Arc::clone(&operator.wire);
@@ -193,10 +195,7 @@ async fn fail_some_calls(client: Client, copies: Vec<DynamicObject>, first: usiz
         let seen = (sources(&site).await, site.nodes.census(), site.nodes.formation().0);
         assert_eq!(seen, (ALL.to_owned(), (3, 0), vec![0; 3]), "{trial}");
         let Some(call) = wire.fired() else { return count };
-        armed = match next_fault(armed, &call) {
-            (at, fault) if at == armed.0 => (at, fault),
-            (_, fault) => (armed.0 + WORKERS, fault),
-        };
+        armed = next_fault(armed, &call, share);
     }
     unreachable!("the calls end")
 }

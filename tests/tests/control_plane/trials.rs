@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use kube::Client;
 
+use crate::share::Share;
 use crate::site::{Ended, IMAGES, Journey, Site};
 use crate::verdict;
 use crate::wire::{Call, Fault};
@@ -177,14 +178,14 @@ async fn quiet(site: &Site) -> Result<(), String> {
 fn plan(calls: &Calls) -> VecDeque<Trial> {
     let is_all = std::env::var("CALLS").is_ok_and(|calls| calls == "all");
     let others = [Fault::Refusal(409), Fault::Refusal(429), Fault::Refusal(500), Fault::Reset, Fault::Stale];
-    let mut trials = VecDeque::new();
+    let (share, mut trials) = (Share::chosen(), VecDeque::new());
     for operation in OPERATIONS {
         let count = calls[&operation].len();
         let hangs: Vec<usize> = if is_all { (1..=count).collect() } else { vec![count / 5, count / 2] };
         trials.extend(hangs.into_iter().map(|at| Trial { operation, at, fault: Fault::Hang }));
     }
     for operation in OPERATIONS {
-        for (at, call) in (1..).zip(&calls[&operation]) {
+        for (at, call) in (1..).zip(&calls[&operation]).filter(|(at, _)| share.has(*at)) {
             trials.push_back(Trial { operation, at, fault: Fault::CrashAfter });
             // A read changes nothing, so a crash before it is the same as a crash after it.
             if is_all || call.is_write() || call.path.starts_with("bootstrap") {
