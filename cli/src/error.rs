@@ -15,7 +15,7 @@ use tonic::Code;
 
 use crate::program;
 use crate::style::lines;
-pub use refusal::Refusal;
+pub use refusal::{Refusal, mend};
 
 /// The exit code of a failed command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,7 +161,7 @@ fn exit_of(error: &KvError) -> Exit {
 
 fn hint_of(error: &KvError) -> String {
     if let Some(refusal) = Refusal::of(error) {
-        return refusal.hint();
+        return mend(refusal);
     }
     let status = || program::command("status");
     let hint = match error.code {

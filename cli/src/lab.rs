@@ -43,7 +43,7 @@ use tokio::sync::oneshot;
 
 use crate::args::{LabCommand, LoadArgs, Output};
 use crate::endpoints::Endpoints;
-use crate::error::{Exit, Failure, Refusal};
+use crate::error::{Exit, Failure, Refusal, mend};
 use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, Paint};
@@ -172,7 +172,7 @@ fn verdict(results: &Results, injection: Injection) -> Result<(), Failure> {
     }
     match results.ok {
         0 if results.errors.contains_key("permission_denied") => {
-            Err(Failure::new(Exit::Refused, "no operation was permitted").hint(Refusal::NoRight.hint()))
+            Err(Failure::new(Exit::Refused, "no operation was permitted").hint(mend(Refusal::NoRight)))
         }
         0 => Err(Failure::unavailable("no operation succeeded")
             .hint(format!("`{}` shows which nodes answer.", program::command("status")))),

@@ -6,14 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+pub use driftkv_admin::health::unanswered;
+use driftkv_admin::health::{Divergence, is_apart, tight_index};
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
-use driftkv_proto::Opening;
 use driftkv_proto::v1::{FaultStatus, Layout, StatusReply};
 use serde_json::{Value, json};
 
 use crate::args::{Output, StatusArgs};
 use crate::endpoints::Endpoints;
-use crate::error::{Failure, Refusal};
+use crate::error::Failure;
 use crate::layout::{named, progress};
 use crate::leader;
 use crate::style::{self, Paint, bytes, count, hex, one_line};
@@ -24,7 +25,6 @@ mod reaping;
 mod security;
 pub mod watch;
 
-use divergence::Divergence;
 use security::Summary;
 
 const HEADINGS: [&str; 11] =
@@ -126,7 +126,7 @@ impl Seen {
         for line in reaping::remarks(&known(&self.answers)).into_iter().chain(security) {
             out += &format!("{}\n", wrapped(&line, width));
         }
-        out += &self.divergence.as_ref().map(|divergence| divergence.line(paint)).unwrap_or_default();
+        out += &self.divergence.as_ref().map(|found| divergence::line(found, paint)).unwrap_or_default();
         for line in experiments(&self.faults(), told) {
             out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
         }
@@ -147,7 +147,7 @@ impl Seen {
 
     /// All of it, for programs.
     pub fn json(&self) -> Value {
-        let divergence = self.divergence.as_ref().map(Divergence::json);
+        let divergence = self.divergence.as_ref().map(divergence::json);
         let node = |answer| answer_json(answer, &self.silent);
         let nodes: Vec<Value> = self.answers.iter().map(node).collect();
         let moves = self.layout.as_ref().map(|layout| members::json(layout, &known(&self.answers)));
@@ -207,7 +207,7 @@ pub fn text(paint: Paint, answers: &[Answer<StatusReply>]) -> String {
 /// A line for each failure, each full disk, each node that is away, and each node that hints wait for.
 fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> String {
     let (mut out, mut known) = (String::new(), known(answers));
-    known.retain(|status| !members::is_apart(status));
+    known.retain(|status| !is_apart(status));
     for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).map(Failure::from) {
         out += &format!("{}\n", paint.red(&wrapped(&failure.message, width)));
     }
@@ -235,7 +235,7 @@ fn full(known: &[&StatusReply]) -> Vec<String> {
 /// One line for each node whose index takes more than three quarters of its limit.
 fn indexes(known: &[&StatusReply]) -> Vec<String> {
     let line = |status: &&StatusReply| {
-        let index = status.index.filter(|index| index.is_full || index.bytes > index.bytes_max / 4 * 3)?;
+        let index = tight_index(status)?;
         let verb = if index.is_full { "refuses" } else { "will soon refuse" };
         let (name, takes, limit) = (&status.name, bytes(index.bytes), bytes(index.bytes_max));
         Some(format!("{name} {verb} new keys: its index takes {takes} of memory, and its limit is {limit}"))
@@ -292,16 +292,6 @@ fn heading(paint: Paint, known: &[&StatusReply]) -> String {
     out + &leader::lines(paint, known)
 }
 
-/// The state of a node that has not told its status.
-pub fn unanswered<T>(answer: &Result<T, admin::Error>) -> &'static str {
-    match answer.as_ref().err().and_then(admin::Error::opening) {
-        Some(Opening::UnderWay(_)) => "opening",
-        Some(Opening::CannotConvert(_)) => "stuck",
-        None if answer.as_ref().err().and_then(Refusal::of_admin).is_some() => "refused",
-        None => "no answer",
-    }
-}
-
 fn row((node, answer): &Answer<StatusReply>, silent: &Silent, layout: Option<&Layout>) -> Vec<String> {
     let Ok(status) = answer else {
         let mut row = vec![one_line(&node.name), String::new(), unanswered(answer).to_owned()];
@@ -311,7 +301,7 @@ fn row((node, answer): &Answer<StatusReply>, silent: &Silent, layout: Option<&La
         row.extend(silent.get(&node.name).map(|told| faults(Some(told))));
         return row;
     };
-    if members::is_apart(status) {
+    if is_apart(status) {
         return vec![one_line(&status.name), one_line(&status.zone), one_line(&status.state), status.boot.to_string()];
     }
     let reachable = status.peers.iter().filter(|peer| peer.is_reachable).count();

@@ -32,7 +32,7 @@ use serde_json::{Map, Value};
 
 use super::target::KnownCluster;
 use crate::args::lab::{ExplainArgs, PlaceArgs, ReportArgs, RunArgs};
-use crate::error::{Exit, Failure, Refusal};
+use crate::error::{Exit, Failure, Refusal, mend};
 use crate::input;
 use crate::program;
 use crate::signals::Signals;
@@ -249,7 +249,7 @@ fn failure(error: &PerformError, cell: &Cell) -> Failure {
         PerformError::Load(LoadError::Unreachable { last, .. }) => Refusal::of(last),
         _ => None,
     };
-    Failure::failed(format!("cell {}: {error}", cell.name)).hint(refusal.map(Refusal::hint).unwrap_or_default())
+    Failure::failed(format!("cell {}: {error}", cell.name)).hint(refusal.map(mend).unwrap_or_default())
 }
 
 /// Asks the run to stop at the first signal, and returns at the second.

@@ -1,9 +1,9 @@
 //! How far partitions have moved, in words, and the wait until all are in place.
 //! The members move partitions by themselves, so a command that stops waiting changes nothing.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use driftkv_admin::health::{blockers, is_settled};
 use driftkv_admin::view::View;
 use driftkv_admin::{AdminEndpoint, NodeState};
 use driftkv_proto::v1::{Layout, StatusReply};
@@ -86,11 +86,6 @@ pub fn open(view: &View, joiners: &[u64], leavers: &[u64]) -> Option<String> {
     })
 }
 
-/// Whether all partitions are in place, and nobody waits to be removed.
-pub fn is_settled(layout: &Layout) -> bool {
-    layout.slots_left == 0 && layout.leaving.is_empty()
-}
-
 /// What moves and what blocks it, as these members see it; `None` if the layout is settled.
 pub fn line(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
     let mut line = match layout.slots_left {
@@ -109,15 +104,6 @@ pub fn line(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
         line += "; paused by a backup hold";
     }
     Some(line)
-}
-
-/// The members that moves wait for.
-pub fn blockers<'a>(members: &[&'a StatusReply]) -> Vec<&'a str> {
-    // A node that is starting reaches nobody yet.
-    let moves =
-        members.iter().filter(|status| status.state() == NodeState::Serving).filter_map(|status| status.moves.as_ref());
-    let names: BTreeSet<&str> = moves.flat_map(|moves| &moves.blocked_by).map(String::as_str).collect();
-    names.into_iter().collect()
 }
 
 /// What a member does about moves, such as `leaving, gives 12`. Empty if it does nothing.

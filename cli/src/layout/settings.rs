@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::health::by_flag;
 use driftkv_admin::view::View;
 use driftkv_proto::v1::StatusReply;
 
@@ -51,16 +52,6 @@ pub fn check(view: &View, newcomer: &StatusReply, is_allowed: bool) -> Result<()
         style::note(&style::lines(&format!("warning: requests will depend on the node that takes them{lines}")));
     }
     Ok(())
-}
-
-fn by_flag<'a>(nodes: &[&'a StatusReply]) -> BTreeMap<&'a str, Values<'a>> {
-    let mut flags: BTreeMap<&str, Values> = BTreeMap::new();
-    for node in nodes {
-        for (flag, value) in &node.settings {
-            flags.entry(flag).or_default().entry(value).or_default().push(&node.name);
-        }
-    }
-    flags
 }
 
 /// Who has which value: `1h on n0, n1; not set on n2`.

@@ -13,11 +13,6 @@ use crate::layout::{advice, named, progress, settings, time};
 use crate::program;
 use crate::style::shell;
 
-/// Whether a node has a reason to talk to nobody. What it says about peers and hints then means nothing.
-pub fn is_apart(status: &StatusReply) -> bool {
-    matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring | NodeState::Displaced)
-}
-
 /// The lines below the table.
 pub fn remarks(layout: &Layout, known: &[&StatusReply]) -> Vec<String> {
     let lost = known.iter().filter(|status| has_lost_its_data(layout, status)).count();

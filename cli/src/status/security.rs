@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use driftkv_admin::health::RENEWAL_OVERDUE_MS;
 use driftkv_proto::v1::{SecurityStatus, StatusReply};
 use serde_json::{Value, json};
 
 use crate::program;
 use crate::style::{count, date, duration};
 
-/// A renewal is overdue when the certificate ends this soon.
-const SOON_MS: u64 = 60 * 86_400_000;
 const OPEN: &str = "open";
 
 /// What the nodes that answer say together.
@@ -71,7 +70,7 @@ impl<'a> Summary<'a> {
             "callers without a token can read and write"
         };
         let mut lines = vec![format!("security: {mode}; {means}; certificate until {}", date(ends_ms / 1000))];
-        if ends_ms < now_ms + SOON_MS {
+        if ends_ms < now_ms + RENEWAL_OVERDUE_MS {
             let who = if program::is_plugin() { "the operator" } else { "`driftkv secure`" };
             lines.push(format!(
                 "  the certificate is overdue for renewal, which {who} does; after its end, new connections fail"

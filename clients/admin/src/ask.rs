@@ -38,6 +38,19 @@ where
     F: Future<Output = Result<Response<T>, Status>>,
 {
     let client = node.connector.admin(&node.address).map_err(Error::Address)?;
+    ask_through(client, node, limit, question).await
+}
+
+/// Like [`ask_within`], but through a `client` of `node` that the caller keeps, and with it its connection.
+pub async fn ask_through<T, F>(
+    client: AdminClient,
+    node: &AdminEndpoint,
+    limit: Duration,
+    question: impl FnOnce(AdminClient) -> F,
+) -> Result<T, Error>
+where
+    F: Future<Output = Result<Response<T>, Status>>,
+{
     match timeout(limit, question(client.clone())).await {
         Ok(Ok(reply)) => Ok(reply.into_inner()),
         Ok(Err(status)) if status.code() == Code::Unimplemented && is_other_port(client, limit).await => {
@@ -143,7 +156,7 @@ pub async fn layout(nodes: &[AdminEndpoint]) -> Result<v1::Layout, Error> {
 
 /// Whether the addresses in a node's layout may be followed. Those of a copy lead to the original cluster,
 /// which is not meant. A node that has not passed the fence may be a copy without knowing it.
-pub(crate) fn may_guide(status: &v1::StatusReply) -> bool {
+pub fn may_guide(status: &v1::StatusReply) -> bool {
     !matches!(status.state(), NodeState::Restoring | NodeState::Displaced | NodeState::Fencing | NodeState::Halted)
 }
 

@@ -5,6 +5,7 @@
 //! - [`AdminEndpoint`]: one node, and the connector that reaches it
 //! - [`ask()`] and [`ask_all`]: questions with a deadline
 //! - [`view`]: one look at the layout and its members, and changes of the layout
+//! - [`health`]: what the answers of nodes mean
 //! - [`settle`]: turns processes into a cluster
 //! - [`ring`]: where a key lives
 //!
@@ -14,13 +15,17 @@
 mod ask;
 mod endpoint;
 mod error;
+pub mod health;
+mod refusal;
 pub mod ring;
 pub mod settle;
 pub mod view;
 
 pub use ask::{
-    AdminClient, Answer, GRACE, all_nodes, ask, ask_all, ask_within, awake, faults, layout, statuses, statuses_soon,
+    AdminClient, Answer, GRACE, all_nodes, ask, ask_all, ask_through, ask_within, awake, faults, layout, may_guide,
+    statuses, statuses_soon,
 };
 pub use driftkv_client::NodeState;
 pub use endpoint::AdminEndpoint;
 pub use error::Error;
+pub use refusal::Refusal;
