@@ -27,6 +27,7 @@ fix: ## write all generated files anew, apply what clippy can, format
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 	DRIFTKV_WRITE=1 cargo test --quiet --locked --workspace --test generated
+	DRIFTKV_WRITE=1 cargo test --quiet --locked -p driftkv-dashboard --lib declarations
 
 test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
 	@tests/run '$(T)'

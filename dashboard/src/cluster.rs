@@ -13,15 +13,16 @@ pub type Work<'a, T> = Pin<Box<dyn Future<Output = Result<T, Trouble>> + Send + 
 /// One cluster, as a program reaches it.
 pub trait Cluster: Send + Sync {
     /// The nodes that the program knows now. It is asked every two seconds while somebody watches. A node whose
-    /// endpoints stay equal keeps its connections. After a failure, the last nodes are watched further.
+    /// endpoints stay equal keeps its connections. After a failure, the last nodes are watched further. With an
+    /// empty list nobody is asked any more, because the addresses may now be those of another cluster.
     fn nodes(&self) -> Work<'_, Vec<Endpoint>>;
 
     /// Injects `experiment`, whose text is `text`, with all checks and consents of `chaos apply`. It returns when
-    /// the experiment has begun or was refused.
-    fn apply<'a>(&'a self, text: &'a str, experiment: &'a Experiment) -> Work<'a, ()>;
+    /// the experiment has begun or was refused. `members` are the admin ports of the members, under their names.
+    fn apply<'a>(&'a self, members: &'a [AdminEndpoint], text: &'a str, experiment: &'a Experiment) -> Work<'a, ()>;
 
     /// Ends the experiment `id`, or all if `id` is empty.
-    fn clear<'a>(&'a self, id: &'a str) -> Work<'a, ()>;
+    fn clear<'a>(&'a self, members: &'a [AdminEndpoint], id: &'a str) -> Work<'a, ()>;
 
     /// A command line that a person can paste into a shell.
     fn command(&self, line: Line<'_>) -> String;

@@ -1,0 +1,243 @@
+//! What the nodes have said last, and what follows from that at once.
+//! Invariant: each member of the layout has exactly one node in a picture, even if nobody knows its address.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use driftkv_admin::health::{is_apart, unanswered};
+use driftkv_admin::{AdminClient, AdminEndpoint, Error, NodeState, view};
+use driftkv_client::Client;
+use driftkv_proto::v1::{DigestsReply, FaultStatus, Layout, Mode, StatusReply};
+
+use crate::Endpoint;
+use crate::plans::{self, Active};
+use crate::words::natural;
+
+/// The state of a node whose first answer is awaited.
+const ASKED: &str = "asked";
+pub const NO_ANSWER: &str = "no answer";
+
+/// The cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Picture {
+    pub now_ms: u64,
+    /// The newest that any node has shown.
+    pub layout: Option<Arc<Layout>>,
+    /// In the natural order of their names.
+    pub nodes: Vec<Sight>,
+    pub plans: Vec<Active>,
+    /// R and W, for nodes that do not report them.
+    pub default_quorums: Option<[u32; 2]>,
+}
+
+/// One node. It answers if `hearing` says so. Otherwise its status is old.
+#[derive(Clone, Debug, Default)]
+pub struct Sight {
+    pub name: String,
+    pub endpoint: Option<Endpoint>,
+    /// The connections to its two ports.
+    pub admin: Option<AdminClient>,
+    pub client: Option<Client>,
+    pub hearing: Hearing,
+    pub status: Option<Dated<StatusReply>>,
+    pub digests: Option<Dated<DigestsReply>>,
+    /// Even a paused node reports them.
+    pub faults: Option<Dated<FaultStatus>>,
+}
+
+/// How the last question to a node has ended.
+#[derive(Clone, Debug, Default)]
+pub enum Hearing {
+    #[default]
+    Awaited,
+    Answered,
+    Failed(Error),
+}
+
+/// An answer, and when it came.
+#[derive(Clone, Debug)]
+pub struct Dated<T> {
+    pub at_ms: u64,
+    pub it: Arc<T>,
+}
+
+/// Which of the members that serve do not reach each other.
+#[derive(Debug, Default)]
+pub struct Reach<'a> {
+    /// Those outside the largest group that hangs together.
+    pub cut_off: Vec<&'a str>,
+    /// The pairs within that group.
+    pub broken: Vec<[&'a str; 2]>,
+}
+
+impl Hearing {
+    /// Nobody can ask this node.
+    pub fn out_of_reach(name: &str) -> Hearing {
+        Hearing::Failed(Error::OutOfReach { node: name.to_owned() })
+    }
+}
+
+impl<T> Dated<T> {
+    pub fn new(at_ms: u64, it: T) -> Dated<T> {
+        Dated { at_ms, it: Arc::new(it) }
+    }
+}
+
+impl Sight {
+    /// What it said last, however long ago.
+    pub fn last(&self) -> Option<&StatusReply> {
+        self.status.as_ref().map(|status| &*status.it)
+    }
+
+    /// Its status, if it answers.
+    pub fn answer(&self) -> Option<&StatusReply> {
+        self.last().filter(|_| matches!(self.hearing, Hearing::Answered))
+    }
+
+    pub fn state(&self) -> &str {
+        match &self.hearing {
+            Hearing::Failed(error) => unanswered::<()>(&Err(error.clone())),
+            _ => self.answer().map_or(ASKED, |status| &status.state),
+        }
+    }
+
+    pub fn serves(&self) -> bool {
+        self.answer().is_some_and(|status| status.state() == NodeState::Serving)
+    }
+
+    pub fn has_failed(&self) -> bool {
+        matches!(self.hearing, Hearing::Failed(_))
+    }
+
+    pub fn is_awaited(&self) -> bool {
+        matches!(self.hearing, Hearing::Awaited)
+    }
+
+    /// The peers that it did not reach when it answered last.
+    pub fn unreached(&self) -> impl Iterator<Item = &str> {
+        let peers = self.last().filter(|status| !is_apart(status)).into_iter().flat_map(|status| &status.peers);
+        peers.filter(|peer| !peer.is_reachable).map(|peer| peer.name.as_str())
+    }
+
+    /// Whether either of the two does not reach the other.
+    pub fn misses(&self, other: &Sight) -> bool {
+        self.unreached().any(|name| name == other.name) || other.unreached().any(|name| name == self.name)
+    }
+}
+
+impl Picture {
+    /// Puts together what was seen. Of several `nodes` of one name, one that answers is kept.
+    pub fn new(now_ms: u64, layout: Option<Arc<Layout>>, mut nodes: Vec<Sight>) -> Picture {
+        let members = layout.iter().flat_map(|layout| &layout.members);
+        nodes.extend(members.map(|it| Sight {
+            name: it.name.clone(),
+            hearing: Hearing::out_of_reach(&it.name),
+            ..Sight::default()
+        }));
+        let is_outsider = |status: &StatusReply| layout.as_ref().is_some_and(|it| !view::has(it, status.incarnation));
+        let rank = |node: &Sight| (node.answer().is_none(), node.answer().is_some_and(is_outsider));
+        nodes.sort_by(|a, b| (natural(&a.name), rank(a)).cmp(&(natural(&b.name), rank(b))));
+        nodes.dedup_by(|a, b| a.name == b.name);
+        let plans = plans::active(&nodes, now_ms);
+        Picture { now_ms, layout, nodes, plans, default_quorums: None }
+    }
+
+    pub fn node(&self, name: &str) -> Option<&Sight> {
+        self.nodes.iter().find(|node| node.name == name)
+    }
+
+    /// Whether the first answer of some node is still awaited.
+    pub fn is_awaited(&self) -> bool {
+        self.nodes.iter().any(Sight::is_awaited)
+    }
+
+    /// The nodes that have the name of a member.
+    pub fn members(&self) -> impl Iterator<Item = &Sight> {
+        let members = self.layout.as_ref().map(|layout| layout.members.as_slice()).unwrap_or_default();
+        self.nodes.iter().filter(|node| members.iter().any(|member| member.name == node.name))
+    }
+
+    pub fn member_names(&self) -> Vec<String> {
+        self.members().map(|node| node.name.clone()).collect()
+    }
+
+    /// The admin ports of the members, under their names.
+    pub fn member_ports(&self) -> Vec<AdminEndpoint> {
+        let port = |node: &Sight| Some(AdminEndpoint { name: node.name.clone(), ..node.endpoint.clone()?.admin });
+        self.members().filter_map(port).collect()
+    }
+
+    /// The statuses of the nodes that answer, and have no reason to talk to nobody.
+    pub fn answers(&self) -> impl Iterator<Item = &StatusReply> {
+        self.nodes.iter().filter_map(Sight::answer).filter(|status| !is_apart(status))
+    }
+
+    pub fn mode(&self) -> Option<Mode> {
+        self.layout.as_ref().map(|layout| layout.mode())
+    }
+
+    /// The nodes that say that they lead, with their terms.
+    pub fn leaders(&self) -> Vec<(&str, u64)> {
+        let term = |status: &StatusReply| status.leadership.as_ref().filter(|it| it.leads).map(|it| it.term);
+        self.answers().filter_map(|status| Some((status.name.as_str(), term(status)?))).collect()
+    }
+
+    /// A setting such as `--read-quorum`. A node that answers is believed before one that does not.
+    pub fn setting(&self, flag: &str) -> Option<&str> {
+        let mut statuses = self.answers().chain(self.nodes.iter().filter_map(Sight::last));
+        statuses.find_map(|status| status.settings.get(flag)).map(String::as_str)
+    }
+
+    /// N, R and W. With a leader, both quorums are a majority.
+    pub fn quorums(&self) -> Option<[u32; 3]> {
+        let layout = self.layout.as_ref()?;
+        let n = layout.replication_factor;
+        let told = |flag| self.setting(flag)?.parse().ok();
+        let [r, w] = match layout.mode() {
+            Mode::Leaderless => {
+                told("--read-quorum").zip(told("--write-quorum")).map(<[u32; 2]>::from).or(self.default_quorums)?
+            }
+            Mode::Leader | Mode::UnsafeLeader => [n / 2 + 1; 2],
+        };
+        Some([n, r, w])
+    }
+
+    /// Whether all members that have said so allow faults. `None`: none has.
+    pub fn allows_faults(&self) -> Option<bool> {
+        self.members().filter_map(|node| Some(node.faults.as_ref()?.it.is_allowed)).min()
+    }
+
+    /// The hints at the nodes that answer, by the node that they wait for.
+    pub fn hints(&self) -> BTreeMap<&str, u64> {
+        let mut waiting = BTreeMap::new();
+        for hint in self.answers().flat_map(|status| &status.hints).filter(|hint| hint.hints > 0) {
+            *waiting.entry(hint.name.as_str()).or_default() += hint.hints;
+        }
+        waiting
+    }
+
+    pub fn reach(&self) -> Reach<'_> {
+        let serving: Vec<&Sight> = self.members().filter(|node| node.serves()).collect();
+        let (mut left, mut largest) = (serving.clone(), Vec::new());
+        while !left.is_empty() {
+            let (mut group, mut visited) = (vec![left.remove(0)], 0);
+            while let Some(node) = group.get(visited).copied() {
+                group.extend(left.extract_if(.., |other| !node.misses(other)));
+                visited += 1;
+            }
+            if group.len() > largest.len() {
+                largest = group;
+            }
+        }
+        let (inside, outside): (Vec<&Sight>, Vec<&Sight>) =
+            serving.into_iter().partition(|node| largest.iter().any(|other| other.name == node.name));
+        let pairs = inside.iter().enumerate().flat_map(|(at, a)| inside.iter().skip(at + 1).map(move |b| (*a, *b)));
+        Reach {
+            cut_off: outside.into_iter().map(|node| node.name.as_str()).collect(),
+            broken: pairs.filter(|(a, b)| a.misses(b)).map(|(a, b)| [a.name.as_str(), b.name.as_str()]).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+pub mod scene;

@@ -1,0 +1,108 @@
+//! Clusters for tests, which are well until a test changes them.
+
+use std::sync::Arc;
+
+use driftkv_admin::AdminEndpoint;
+use driftkv_proto::faults::Experiment;
+use driftkv_proto::v1::{ActiveExperiment, FaultStatus, Layout, Member, Mode, PeerStatus, StatusReply};
+
+use super::{Dated, Hearing, Picture, Sight};
+use crate::{Cluster, Endpoint, Line, Trouble, Work};
+
+/// Nodes `n0`, `n1` and so on, with N=3, R=2 and W=2. Partition p belongs to the nodes from p on.
+pub struct Scene {
+    pub now_ms: u64,
+    pub layout: Layout,
+    pub statuses: Vec<StatusReply>,
+    pub silent: Vec<usize>,
+    pub plans: Vec<&'static str>,
+}
+
+impl Scene {
+    pub fn new(nodes: u32, partitions: u32) -> Scene {
+        let member =
+            |i: u32| Member { incarnation: u64::MAX - u64::from(i), name: format!("n{i}"), ..Member::default() };
+        let members: Vec<Member> = (0..nodes).map(member).collect();
+        let peer = |it: &Member| PeerStatus { name: it.name.clone(), is_reachable: true, ..PeerStatus::default() };
+        let settings = [("--read-quorum", "2"), ("--write-quorum", "2"), ("--sloppy", "true")];
+        let status = |me: &Member| StatusReply {
+            incarnation: me.incarnation,
+            name: me.name.clone(),
+            state: "serving".to_owned(),
+            boot: 1,
+            layout_version: 1,
+            peers: members.iter().filter(|it| it.name != me.name).map(peer).collect(),
+            settings: settings.iter().map(|(flag, value)| (flag.to_string(), value.to_string())).collect(),
+            ..StatusReply::default()
+        };
+        let statuses = members.iter().map(status).collect();
+        let owners = (0..partitions).flat_map(|p| [p % nodes, (p + 1) % nodes, (p + 2) % nodes]).collect();
+        let layout = Layout { version: 1, partitions, replication_factor: 3, members, owners, ..Layout::default() };
+        Scene { now_ms: 1_000_000, layout, statuses, silent: Vec::new(), plans: Vec::new() }
+    }
+
+    /// Cuts these nodes off from the others, and mends all other links.
+    pub fn cut(&mut self, side: &[&str]) {
+        for status in &mut self.statuses {
+            for peer in &mut status.peers {
+                peer.is_reachable = side.contains(&status.name.as_str()) == side.contains(&peer.name.as_str());
+            }
+        }
+    }
+
+    /// Lets these nodes say that they lead in this term.
+    pub fn lead(&mut self, mode: Mode, leaders: &[usize], term: u64) {
+        self.layout.set_mode(mode);
+        for (index, status) in self.statuses.iter_mut().enumerate() {
+            let leadership = status.leadership.get_or_insert_default();
+            (leadership.leads, leadership.term) = (leaders.contains(&index), term);
+        }
+    }
+
+    /// The picture of the next second.
+    pub fn next(&mut self) -> Picture {
+        self.now_ms += 1_000;
+        let experiment = |text: &&str| ActiveExperiment {
+            id: Experiment::parse(text).unwrap().id,
+            text: text.to_string(),
+            state: "active".to_owned(),
+            remaining_ms: 9_000,
+            ..ActiveExperiment::default()
+        };
+        let faults = FaultStatus { is_allowed: true, experiments: self.plans.iter().map(experiment).collect() };
+        let sight = |(index, status): (usize, &StatusReply)| Sight {
+            name: status.name.clone(),
+            hearing: match self.silent.contains(&index) {
+                true => Hearing::out_of_reach(&status.name),
+                false => Hearing::Answered,
+            },
+            status: Some(Dated::new(self.now_ms, status.clone())),
+            faults: Some(Dated::new(self.now_ms, faults.clone())),
+            ..Sight::default()
+        };
+        let sights = self.statuses.iter().enumerate().map(sight).collect();
+        Picture::new(self.now_ms, Some(Arc::new(self.layout.clone())), sights)
+    }
+}
+
+/// A program that finds no node.
+pub struct Nowhere;
+
+impl Cluster for Nowhere {
+    fn nodes(&self) -> Work<'_, Vec<Endpoint>> {
+        Box::pin(async { Err(Trouble { message: "no pod runs".to_owned(), advice: "Wake it.".to_owned() }) })
+    }
+
+    fn apply<'a>(&'a self, _: &'a [AdminEndpoint], _: &'a str, _: &'a Experiment) -> Work<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn clear<'a>(&'a self, _: &'a [AdminEndpoint], _: &'a str) -> Work<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn command(&self, line: Line<'_>) -> String {
+        let (Line::Cluster(words) | Line::Request(words, _) | Line::Apply(words) | Line::Load(words)) = line;
+        words.to_owned()
+    }
+}

@@ -1,0 +1,112 @@
+use driftkv_proto::v1::{DiskStatus, HintStatus, Mode};
+
+use super::{HEAL, Level, Picture, of};
+use crate::picture::Hearing;
+use crate::picture::scene::Scene;
+
+const CUT: &str = "{for: 9s, allowQuorumLoss: true, faults: [{kind: partition, groups: [[n0, n1], [\"*\"]]}]}";
+const PAUSE: &str = "{for: 9s, faults: [{kind: pause, node: n1, down: 9s}]}";
+
+/// Checks the sentence of the next second, and returns its command.
+#[track_caller]
+fn says(scene: &mut Scene, level: Level, text: &str) -> String {
+    let sentence = of(&scene.next(), 0);
+    assert_eq!((sentence.level, sentence.text.as_str()), (level, text));
+    assert_eq!(sentence.advice.is_none(), level == Level::Ok, "all trouble comes with advice");
+    sentence.command.unwrap_or_default()
+}
+
+fn hints(name: &str, hints: u64) -> Vec<HintStatus> {
+    vec![HintStatus { name: name.to_owned(), hints, ..HintStatus::default() }]
+}
+
+#[test]
+fn all_is_well_only_once_every_member_has_answered() {
+    let mut scene = Scene::new(5, 8);
+    says(&mut scene, Level::Ok, "All is well: 5 nodes serve and reach each other.");
+    let mut picture = scene.next();
+    picture.nodes[3].hearing = Hearing::Awaited;
+    assert_eq!(of(&picture, 0).level, Level::Busy);
+    assert_eq!(of(&Picture::default(), 0).level, Level::Busy);
+    scene.statuses.pop();
+    says(&mut scene, Level::Warning, "n4 does not answer, but every key still has a quorum.");
+}
+
+#[test]
+fn silence_is_the_graver_the_more_owners_it_takes() {
+    let mut scene = Scene::new(5, 10);
+    scene.silent = vec![1];
+    scene.statuses[3].hints = hints("n1", 3);
+    says(&mut scene, Level::Warning, "n1 does not answer, and 3 hints wait for it.");
+    scene.silent = vec![1, 2];
+    says(&mut scene, Level::Critical, "n1 and n2 do not answer, so too few owners are left for 4 of 10 partitions.");
+    scene.silent = (0..5).collect();
+    assert_eq!(says(&mut scene, Level::Critical, "No node answers."), "status");
+}
+
+#[test]
+fn healing_is_advised_only_where_a_fault_explains_the_trouble() {
+    let (mut scene, cut) = (Scene::new(5, 8), "n0 and n1 are cut off from the other nodes.");
+    scene.cut(&["n0", "n1"]);
+    assert_eq!(says(&mut scene, Level::Warning, cut), "status");
+    scene.plans = vec![CUT];
+    assert_eq!(says(&mut scene, Level::Warning, cut), HEAL);
+    scene.cut(&[]);
+    scene.plans = vec![PAUSE];
+    assert_eq!(says(&mut scene, Level::Warning, "A fault is active: a pause of n1."), HEAL);
+    scene.silent = vec![1];
+    assert_eq!(says(&mut scene, Level::Warning, "n1 does not answer, but every key still has a quorum."), HEAL);
+    scene.silent = vec![2];
+    assert_eq!(says(&mut scene, Level::Warning, "n2 does not answer, but every key still has a quorum."), "status");
+}
+
+#[test]
+fn one_broken_link_is_no_cut() {
+    let mut scene = Scene::new(5, 8);
+    scene.statuses[3].peers[0].is_reachable = false;
+    says(&mut scene, Level::Warning, "n0 and n3 do not reach each other.");
+}
+
+#[test]
+fn a_node_that_has_lost_its_data_is_to_be_replaced() {
+    let mut scene = Scene::new(5, 8);
+    (scene.statuses[2].state, scene.statuses[2].incarnation) = ("empty".to_owned(), 7);
+    let command = says(&mut scene, Level::Warning, "n2 does not serve, but every key still has a quorum.");
+    assert_eq!(command, "layout replace n2");
+}
+
+#[test]
+fn a_node_that_has_left_by_plan_is_no_trouble() {
+    let mut scene = Scene::new(5, 8);
+    scene.layout = Scene::new(4, 8).layout;
+    scene.statuses[4].state = "retired".to_owned();
+    scene.cut(&["n4"]);
+    says(&mut scene, Level::Ok, "All is well: 4 nodes serve and reach each other.");
+    scene.silent = vec![4];
+    says(&mut scene, Level::Ok, "All is well: 4 nodes serve and reach each other.");
+}
+
+#[test]
+fn leaders_are_counted() {
+    let mut scene = Scene::new(3, 8);
+    scene.lead(Mode::Leader, &[1], 2);
+    says(&mut scene, Level::Ok, "All is well: 3 nodes serve and reach each other, and n1 leads.");
+    scene.lead(Mode::Leader, &[], 2);
+    says(&mut scene, Level::Critical, "No node leads, so writes wait or fail.");
+    scene.lead(Mode::UnsafeLeader, &[0, 2], 2);
+    says(&mut scene, Level::Critical, "n0 and n2 lead at the same time, so writes will be lost.");
+}
+
+#[test]
+fn work_that_needs_no_help_yields_to_trouble() {
+    let mut scene = Scene::new(50, 64);
+    assert_eq!(of(&scene.next(), 2).text, "Replicas differ in 2 of 64 partitions.");
+    scene.statuses[0].hints = hints("n9", 1);
+    says(&mut scene, Level::Busy, "1 hint waits for n9.");
+    scene.layout.slots_left = 12;
+    says(&mut scene, Level::Busy, "Partitions are moving, with 12 copies to go.");
+    for status in &mut scene.statuses[8..20] {
+        status.disk = Some(DiskStatus { is_full: true, ..DiskStatus::default() });
+    }
+    says(&mut scene, Level::Critical, "n8, n9, n10 and 9 more refuse puts for want of disk space.");
+}

@@ -1,0 +1,216 @@
+//! Keeps the picture of the cluster current while a page asks for it, and notes what happens once a second.
+//!
+//! Each node has a task of its own (`node`), so a silent one delays nothing. All pages share these tasks.
+//! Invariant: no node is asked before the first call, or later than `REST_AFTER` after the last one.
+
+mod node;
+mod roster;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use driftkv_client::Client;
+use rand::seq::IteratorRandom;
+use tokio::sync::Notify;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep, timeout, timeout_at};
+
+use crate::api::{Level, Load, Problem, Sentence, Snapshot};
+use crate::differences::Differences;
+use crate::events::Events;
+use crate::history::History;
+use crate::picture::Picture;
+use crate::{Cluster, Line, Settings, Trouble, sentence, snapshot};
+pub use node::ANSWER_MAX;
+use roster::Roster;
+
+const PERIOD: Duration = Duration::from_secs(1);
+/// Browsers let a hidden tab ask only once a minute.
+const REST_AFTER: Duration = Duration::from_secs(120);
+const LIST_EVERY: Duration = Duration::from_secs(2);
+const LIST_MAX: Duration = Duration::from_secs(30);
+/// How long a call waits for the first answers of the nodes.
+const FIRST_LOOK_MAX: Duration = Duration::from_secs(10);
+
+pub struct Watcher {
+    pub cluster: Arc<dyn Cluster>,
+    pub settings: Settings,
+    state: Mutex<State>,
+    /// A page has asked.
+    wanted: Notify,
+    /// The nodes to watch may have changed.
+    changed: Notify,
+    /// Something was heard that a waiting call may need.
+    heard: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    wanted_at: Option<Instant>,
+    roster: Roster,
+    /// Whether the program has answered since the last rest. Until then, the nodes that it named are not asked.
+    is_listed: bool,
+    /// Why the program could not name the nodes.
+    trouble: Option<Trouble>,
+    differences: Differences,
+    history: History,
+    events: Events,
+}
+
+impl Watcher {
+    pub fn new(settings: Settings, cluster: Arc<dyn Cluster>) -> Watcher {
+        let [wanted, changed, heard] = std::array::from_fn(|_| Notify::new());
+        Watcher { cluster, settings, state: Mutex::default(), wanted, changed, heard }
+    }
+
+    /// Watches whenever a page asks, for ever.
+    pub async fn run(self: Arc<Self>) {
+        loop {
+            self.wanted.notified().await;
+            if !self.is_wanted() {
+                continue;
+            }
+            tokio::select! {
+                () = self.list_nodes() => {}
+                () = self.watch() => {}
+            }
+            let mut state = self.state();
+            state.is_listed = false;
+            state.roster.rest();
+            state.history.rest();
+            state.events.rest();
+            state.differences = Differences::default();
+        }
+    }
+
+    /// What is known now. It asks nobody, and waits for nothing.
+    pub fn snapshot(&self, load: Option<Load>) -> Snapshot {
+        self.want();
+        let (mut state, cluster) = (self.state(), &*self.cluster);
+        let picture = self.picture_of(&state);
+        state.history.forget(picture.now_ms);
+        let mut sentence = match &state.trouble {
+            Some(trouble) if picture.answers().next().is_none() => troubled(trouble),
+            None if state.is_listed && state.roster.named.is_empty() && picture.nodes.is_empty() => sentence::silence(),
+            _ => sentence::of(&picture, state.differences.differing.len()),
+        };
+        sentence.command = sentence.command.map(|words| cluster.command(Line::Cluster(&words)));
+        Snapshot {
+            now_ms: picture.now_ms,
+            cluster: snapshot::facts(&picture, &self.settings.name, cluster),
+            sentence,
+            nodes: picture.nodes.iter().map(|node| snapshot::node(&picture, node)).collect(),
+            ring: snapshot::ring(&picture, &state.differences),
+            plans: snapshot::plans(&picture, cluster),
+            load,
+            history: state.history.points.iter().cloned().collect(),
+            bands: state.history.bands.clone(),
+            events: state.events.list.iter().cloned().collect(),
+        }
+    }
+
+    /// A picture with a layout. Only a call that wakes the watcher has to wait for it.
+    pub async fn picture(&self) -> Result<Picture, Problem> {
+        self.want();
+        let until = Instant::now() + FIRST_LOOK_MAX;
+        loop {
+            let heard = self.heard.notified();
+            let (picture, has_none) = {
+                let state = self.state();
+                (self.picture_of(&state), state.is_listed && state.roster.named.is_empty())
+            };
+            let is_ready = picture.layout.is_some() && picture.answers().next().is_some();
+            let is_final = has_none || !(picture.is_awaited() || picture.nodes.is_empty());
+            if is_ready || is_final || timeout_at(until, heard).await.is_err() {
+                return if picture.layout.is_some() { Ok(picture) } else { Err(Problem::no_layout()) };
+            }
+        }
+    }
+
+    /// The client of a member that is drawn at random.
+    pub fn any_client(&self) -> Option<Client> {
+        self.want();
+        self.state().roster.clients().choose(&mut rand::rng()).cloned()
+    }
+
+    /// Adds an event that the dashboard itself has caused.
+    pub fn tell(&self, level: Level, text: String) {
+        self.state().events.add(now_ms(), level, text);
+    }
+
+    async fn list_nodes(&self) {
+        loop {
+            let late = Trouble { message: "the search for the nodes takes too long".to_owned(), advice: String::new() };
+            let listed = timeout(LIST_MAX, self.cluster.nodes()).await.unwrap_or(Err(late));
+            {
+                let mut state = self.state();
+                state.trouble = listed.map(|nodes| state.roster.named = nodes).err();
+                state.is_listed = true;
+            }
+            self.changed.notify_one();
+            sleep(LIST_EVERY).await;
+        }
+    }
+
+    /// Returns when no page has asked for a while.
+    async fn watch(self: &Arc<Self>) {
+        // All nodes are asked at the same instants, and their answers are noted half a period later.
+        let start = Instant::now();
+        let mut seconds = ticks(start + PERIOD / 2);
+        let mut tasks = node::Tasks::default();
+        while self.is_wanted() {
+            tokio::select! {
+                _ = seconds.tick() => self.note(),
+                () = self.changed.notified() => {}
+            }
+            if self.state().is_listed {
+                let endpoints = self.state().roster.update(self.settings.others.as_ref());
+                tasks.keep(self, endpoints, start);
+            }
+            self.heard.notify_waiters();
+        }
+    }
+
+    fn note(&self) {
+        let state = &mut *self.state();
+        let picture = self.picture_of(state);
+        state.differences.note(&picture);
+        state.history.note(&picture, &state.differences);
+        state.events.note(&picture, &state.differences);
+    }
+
+    fn picture_of(&self, state: &State) -> Picture {
+        Picture { default_quorums: self.settings.quorums, ..state.roster.picture(now_ms()) }
+    }
+
+    fn want(&self) {
+        self.state().wanted_at = Some(Instant::now());
+        self.wanted.notify_one();
+    }
+
+    fn is_wanted(&self) -> bool {
+        self.state().wanted_at.is_some_and(|at| at.elapsed() < REST_AFTER)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn troubled(trouble: &Trouble) -> Sentence {
+    let text = format!("The nodes cannot be found: {}.", trouble.message.trim_end_matches('.'));
+    Sentence {
+        advice: Some(trouble.advice.clone()).filter(|it| !it.is_empty()),
+        ..sentence::say(Level::Critical, text)
+    }
+}
+
+/// Ticks once a period, in step with `start`.
+fn ticks(start: Instant) -> Interval {
+    let mut ticks = interval_at(start, PERIOD);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}

@@ -1,0 +1,171 @@
+//! Which nodes are watched, what each has said last, and the newest layout.
+//! Invariant: the addresses in a layout are followed only if a node has shown it that is certainly no copy.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use driftkv_admin::{AdminEndpoint, Error, may_guide};
+use driftkv_client::{Client, Connector};
+use driftkv_proto::v1::{Layout, Member, StatusReply};
+
+use crate::Endpoint;
+use crate::picture::{Hearing, Picture, Sight};
+
+#[derive(Default)]
+pub struct Roster {
+    /// The nodes that the program has named.
+    pub named: Vec<Endpoint>,
+    /// By their admin addresses.
+    pub sights: BTreeMap<String, Sight>,
+    layout: Option<Arc<Layout>>,
+    /// Whether the addresses in the layout may be followed.
+    is_guide: bool,
+}
+
+impl Roster {
+    pub fn picture(&self, now_ms: u64) -> Picture {
+        Picture::new(now_ms, self.layout.clone(), self.sights.values().cloned().collect())
+    }
+
+    /// The clients of the members.
+    pub fn clients(&self) -> impl Iterator<Item = &Client> {
+        let is_member = |name: &str| self.layout.iter().flat_map(|it| &it.members).any(|member| member.name == name);
+        self.sights.values().filter(move |sight| is_member(&sight.name)).filter_map(|sight| sight.client.as_ref())
+    }
+
+    /// Whether a node with this status has a layout that should replace ours.
+    pub fn lacks_layout_of(&self, status: &StatusReply) -> bool {
+        let Some(layout) = &self.layout else { return status.layout_version > 0 };
+        if status.cluster_id == layout.cluster_id {
+            let is_first_guide = status.layout_version == layout.version && !self.is_guide && may_guide(status);
+            return status.layout_version > layout.version || is_first_guide;
+        }
+        // Another cluster may have been started at the same addresses.
+        let is_gone = |sight: &Sight| match sight.answer() {
+            Some(other) => other.incarnation == status.incarnation || other.cluster_id != layout.cluster_id,
+            None => sight.has_failed() || sight.name == status.name,
+        };
+        status.layout_version > 0 && self.sights.values().all(is_gone)
+    }
+
+    /// Takes the layout of the node with this status, unless a better one has come meanwhile.
+    pub fn adopt(&mut self, layout: Layout, status: &StatusReply) {
+        if layout.version > 0 && self.lacks_layout_of(status) {
+            let is_same_cluster = self.layout.as_ref().is_some_and(|old| old.cluster_id == layout.cluster_id);
+            self.is_guide = may_guide(status) || (self.is_guide && is_same_cluster);
+            self.layout = Some(Arc::new(layout));
+        }
+    }
+
+    /// Gives each node that is to be watched a sight, and returns their admin ports. `others` reaches the members
+    /// that only the layout names.
+    pub fn update(&mut self, others: Option<&Connector>) -> Vec<AdminEndpoint> {
+        if self.named.is_empty() {
+            for sight in self.sights.values_mut() {
+                let (name, status) = (sight.name.clone(), sight.status.take());
+                *sight = Sight { hearing: Hearing::out_of_reach(&name), name, status, ..Sight::default() };
+            }
+            self.is_guide = false;
+            return Vec::new();
+        }
+        let layout = self.layout.clone();
+        let members = layout.as_ref().map(|layout| layout.members.as_slice()).unwrap_or_default();
+        let others = others.filter(|_| self.is_guide);
+        let mut old = std::mem::take(&mut self.sights);
+        for Endpoint { admin, client } in self.named.clone() {
+            let mut sight = old.remove(&admin.address).unwrap_or_default();
+            let at_address = members.iter().find(|member| member.admin_address == admin.address);
+            let known = sight.last().map(|status| &status.name).or(at_address.map(|member| &member.name));
+            sight.name = known.unwrap_or(&admin.name).clone();
+            let member = members.iter().find(|member| member.name == sight.name && others.is_some());
+            self.add(sight, Endpoint { admin, client: client.or(member.and_then(client_address)) });
+        }
+        for (member, connector) in members.iter().filter_map(|member| Some((member, others?))) {
+            let is_named =
+                |(address, sight): (&String, &Sight)| sight.name == member.name || *address == member.admin_address;
+            if !self.sights.iter().any(is_named) {
+                let sight =
+                    Sight { name: member.name.clone(), ..old.remove(&member.admin_address).unwrap_or_default() };
+                self.add(
+                    sight,
+                    Endpoint { admin: AdminEndpoint::of(connector, member), client: client_address(member) },
+                );
+            }
+        }
+        self.sights.values().filter_map(|sight| Some(sight.endpoint.as_ref()?.admin.clone())).collect()
+    }
+
+    /// Closes the connections, and marks all that was heard as old.
+    pub fn rest(&mut self) {
+        for sight in self.sights.values_mut() {
+            (sight.hearing, sight.admin, sight.client, sight.faults) = (Hearing::Awaited, None, None, None);
+        }
+    }
+
+    fn add(&mut self, mut sight: Sight, endpoint: Endpoint) {
+        if sight.admin.is_none() || sight.endpoint.as_ref() != Some(&endpoint) {
+            // They connect only when they are used.
+            match endpoint.admin.connector.admin(&endpoint.admin.address) {
+                Ok(admin) => sight.admin = Some(admin),
+                Err(error) => sight.hearing = Hearing::Failed(Error::Address(error)),
+            }
+            sight.client = endpoint.admin.connector.client(&endpoint.client).ok().map(|client| client.once());
+        }
+        self.sights.insert(endpoint.admin.address.clone(), Sight { endpoint: Some(endpoint), ..sight });
+    }
+}
+
+fn client_address(member: &Member) -> Option<String> {
+    Some(member.client_address.clone()).filter(|address| !address.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{AdminEndpoint, Connector, Endpoint, Hearing, Roster};
+    use crate::picture::Dated;
+    use crate::picture::scene::Scene;
+
+    /// A roster in which the program has named only n0, by another address than the layout has.
+    fn named_one() -> (Roster, Scene) {
+        let mut scene = Scene::new(3, 8);
+        scene.layout.members.iter_mut().for_each(|member| member.admin_address = format!("{}:2", member.name));
+        let admin = AdminEndpoint::new(&Connector::default(), "seed:2", "seed:2");
+        let mut roster = Roster { named: vec![Endpoint { admin, client: None }], ..Roster::default() };
+        roster.update(None);
+        let sight = roster.sights.get_mut("seed:2").unwrap();
+        (sight.hearing, sight.status) = (Hearing::Answered, Some(Dated::new(0, scene.statuses[0].clone())));
+        (roster, scene)
+    }
+
+    fn watched(roster: &mut Roster) -> Vec<String> {
+        roster.update(Some(&Connector::default())).into_iter().map(|admin| admin.address).collect()
+    }
+
+    #[test]
+    fn the_layout_of_a_copy_leads_to_no_further_node() {
+        let (mut roster, mut scene) = named_one();
+        scene.statuses[0].state = "displaced".to_owned();
+        roster.adopt(scene.layout.clone(), &scene.statuses[0]);
+        assert_eq!(watched(&mut roster), ["seed:2"]);
+        scene.statuses[0].state = "serving".to_owned();
+        roster.adopt(scene.layout.clone(), &scene.statuses[0]);
+        assert_eq!(watched(&mut roster), ["n1:2", "n2:2", "seed:2"]);
+        let named = std::mem::take(&mut roster.named);
+        assert_eq!(watched(&mut roster), [""; 0], "the program says that nothing runs");
+        assert!(roster.picture(0).nodes.iter().all(|node| node.has_failed() && node.client.is_none()));
+        roster.named = named;
+        assert_eq!(roster.update(None).len(), 1, "the plugin cannot reach the addresses of pods");
+        assert_eq!(roster.picture(0).nodes.len(), 3, "members are shown all the same");
+    }
+
+    #[test]
+    fn another_cluster_is_adopted_only_when_ours_is_gone() {
+        let (mut roster, mut scene) = named_one();
+        roster.adopt(scene.layout.clone(), &scene.statuses[0]);
+        assert!(!roster.lacks_layout_of(&scene.statuses[1]));
+        scene.statuses[1].cluster_id = "other".into();
+        assert!(!roster.lacks_layout_of(&scene.statuses[1]));
+        roster.sights.get_mut("seed:2").unwrap().status = Some(Dated::new(0, scene.statuses[1].clone()));
+        assert!(roster.lacks_layout_of(&scene.statuses[1]));
+    }
+}
