@@ -30,6 +30,7 @@ fn exit(error: &Error) -> Exit {
         Error::DifferentClusters { .. } | Error::NoAdminPort { .. } => Exit::Usage,
         Error::Silent { .. }
         | Error::Late { .. }
+        | Error::OutOfReach { .. }
         | Error::NoLayout { .. }
         | Error::NoProposer { .. }
         | Error::Overdue { .. } => Exit::Unavailable,
@@ -92,6 +93,7 @@ fn hint(error: &Error) -> String {
         Error::DifferentLayouts => "Are all nodes of the same version?",
         Error::Silent { .. }
         | Error::Late { .. }
+        | Error::OutOfReach { .. }
         | Error::BrokenOff { .. }
         | Error::NoLayout { .. }
         | Error::DifferentClusters { .. } => "",

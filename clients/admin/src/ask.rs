@@ -78,7 +78,7 @@ where
 }
 
 /// Asks all nodes at the same time. Once one has answered, the others have only `grace` left.
-async fn ask_soon<T, F, Q>(nodes: &[AdminEndpoint], grace: Duration, question: Q) -> Vec<Answer<T>>
+pub(crate) async fn ask_soon<T, F, Q>(nodes: &[AdminEndpoint], grace: Duration, question: Q) -> Vec<Answer<T>>
 where
     T: Send + 'static,
     F: Future<Output = Result<Response<T>, Status>> + Send + 'static,

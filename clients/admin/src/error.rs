@@ -31,6 +31,9 @@ pub enum Error {
     /// Other nodes have answered, and this one was not awaited any longer.
     #[error("{node}: no answer from {address} yet")]
     Late { node: String, address: String },
+    /// The node was not asked, because none of the addresses that can be reached from here is its own.
+    #[error("{node}: its admin port cannot be reached from here")]
+    OutOfReach { node: String },
     /// The task that asked the node was cancelled or has panicked. Its outcome is unknown.
     #[error("{node}: the question was broken off")]
     BrokenOff { node: String },

@@ -7,6 +7,7 @@
 //! - [`view`]: one look at the layout and its members, and changes of the layout
 //! - [`settle`]: turns processes into a cluster
 //! - [`ring`]: where a key lives
+//! - [`inspect`]: what each node holds of a key
 //!
 //! Invariants: nothing here prints, and no token lives in a global.
 //! Not here: finding the nodes, and advice for people (`cli`).
@@ -14,6 +15,7 @@
 mod ask;
 mod endpoint;
 mod error;
+pub mod inspect;
 pub mod ring;
 pub mod settle;
 pub mod view;
