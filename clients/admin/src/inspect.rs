@@ -26,6 +26,7 @@ pub type Reply = (Member, Result<InspectReply, Error>);
 /// One key at all nodes that have to do with it.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Inspection {
     /// The key and its bucket.
     #[serde(flatten)]
@@ -52,6 +53,7 @@ pub struct Inspection {
 /// Whether the primaries of a key hold the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Agreement {
     /// All have answered. They hold the same, and no other node has shown a write that they lack.
     Agree,
@@ -64,6 +66,7 @@ pub enum Agreement {
 /// What one node holds of the key.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Replica {
     /// The node's name.
     pub node: String,
@@ -88,6 +91,7 @@ pub struct Replica {
 /// What a node has to do with a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum Role {
     /// It owns the key.
     Primary,
@@ -104,6 +108,7 @@ pub enum Role {
 /// What came of asking a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(rename = "ReplicaOutcome"))]
 pub enum Outcome {
     /// It has shown what it holds.
     Answered,
@@ -120,6 +125,7 @@ pub enum Outcome {
 /// What a node keeps for a primary that it could not reach.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Hint {
     /// The name of that primary.
     pub target: String,
@@ -135,7 +141,12 @@ pub async fn ask_members(
     request: &InspectRequest,
     grace: Duration,
 ) -> Vec<Reply> {
-    let port = |member: &Member| nodes.iter().find(|node| node.name == member.name).cloned();
+    let port = |member: &Member| {
+        let named = nodes.iter().find(|node| node.name == member.name);
+        // A node that has not reported its name is known by its address only.
+        let port = named.or_else(|| nodes.iter().find(|node| node.address == member.admin_address))?;
+        Some(AdminEndpoint { name: member.name.clone(), ..port.clone() })
+    };
     let (ports, request): (Vec<_>, _) = (members.iter().filter_map(port).collect(), request.clone());
     let question = move |mut client: ask::AdminClient| {
         let request = request.clone();

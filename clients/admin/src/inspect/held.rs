@@ -13,6 +13,7 @@ use serde::Serialize;
 /// What a record or a hint knows of a key.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Held {
     /// 16 hexadecimal digits. Equal states have equal hashes.
     pub hash: String,
@@ -28,6 +29,7 @@ pub struct Held {
 
 /// The name of one write. It is serialised as its text, such as `demo-1:3`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(with = "String"))]
 pub struct Dot {
     /// The name of its writer.
     pub writer: String,
@@ -38,6 +40,7 @@ pub struct Dot {
 /// One write that is still held.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Write {
     /// Its name.
     pub dot: Dot,
@@ -75,6 +78,7 @@ pub struct Write {
 /// A node in one epoch.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Writer {
     /// What dots call it.
     pub name: String,
