@@ -8,6 +8,7 @@
 //! - [`health`]: what the answers of nodes mean
 //! - [`settle`]: turns processes into a cluster
 //! - [`ring`]: where a key lives
+//! - [`inspect`]: what each node holds of a key
 //!
 //! Invariants: nothing here prints, and no token lives in a global.
 //! Not here: finding the nodes, and advice for people (`cli`).
@@ -16,6 +17,7 @@ mod ask;
 mod endpoint;
 mod error;
 pub mod health;
+pub mod inspect;
 mod refusal;
 pub mod ring;
 pub mod settle;
