@@ -26,6 +26,7 @@ fix: ## write all generated files anew, apply what clippy can, format
 	DRIFTKV_WRITE=1 cargo test --quiet -p driftkv-proto --test generated
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
+	if command -v micromamba >/dev/null; then tests/dashboard/check --fix; fi
 	DRIFTKV_WRITE=1 cargo test --quiet --locked --workspace --test generated
 
 test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
