@@ -1,9 +1,9 @@
 # Every command of the project; `make` lists them.
 .DEFAULT_GOAL := help
-.PHONY: help demo up check fix test test-clients test-long sim planted bench race package e2e e2e-kind
+.PHONY: help demo up check fix test test-clients test-dashboard pictures test-long sim planted bench race package e2e e2e-kind
 
 help: ## this list
-	@grep -E '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+	@grep -E '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 demo: ## builds, then tells the whole story on five nodes: write, cut, heal, resolve, kill, recover
 	cargo build --quiet --locked --profile demo --no-default-features -p driftkv -p driftkv-node --bins
@@ -34,6 +34,12 @@ test: ## all tests, or with T=storm those of one suite and what they print; buil
 
 test-clients: ## the clients in Python and Go, the HTTP API, the manual's examples and installing; installs its tools (python3, Go, micromamba); ONLY=parts chooses
 	@tests/clients/run $(ONLY)
+
+test-dashboard: ## the dashboard in a browser, on real nodes; installs its tools (Chromium, micromamba); ONLY=parts chooses
+	@tests/dashboard/run $(ONLY)
+
+pictures: ## photographs the dashboard in light and dark, in target/pictures; ONLY='healthy cut hints growing leader fifty silent' chooses
+	@tests/dashboard/run --pictures $(ONLY)
 
 sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader runs clusters with a leader, MODE=members those whose members change, MODE=reaping those that remove deleted keys, MODE=copies those whose disks are copied, MODE=maps those with maps; SCENE=NAME plays a script
 	cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
