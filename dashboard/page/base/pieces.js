@@ -1,0 +1,132 @@
+// Small pieces that several panels show: users' data, names of nodes, commands, notices and consents.
+
+import { colourOf } from "./cluster.js";
+import { h } from "./dom.js";
+import { icon } from "./icons.js";
+import { change } from "./state.js";
+import { number, sentence } from "./words.js";
+
+/**
+ * @import { Level, Problem } from "../api.js"
+ * @import { Child } from "./dom.js"
+ * @import { IconName } from "./icons.js"
+ */
+
+/** @type {Record<Level, IconName>} */
+export const LEVEL_ICONS = { ok: "well", busy: "clock", warning: "warning", critical: "trouble" };
+
+const SHOWN_MAX = 300;
+/** These characters are invisible, or change the order in which others are shown. */
+const INVISIBLE = /[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\ufeff]/gu;
+
+/** @type {{ text: string, worked: boolean } | null} */
+let copied = null;
+
+/**
+ * Shows a key, a name or a value as isolated text. Bytes that are not text are shown in Base64, and marked.
+ * @param {string | null | undefined} text
+ * @param {string | null | undefined} [base64]
+ */
+export function data(text, base64) {
+  const whole = text ?? base64 ?? "";
+  if (whole === "") return h("span.remark", {}, "empty");
+  const start = [...whole.slice(0, 2 * SHOWN_MAX)].slice(0, SHOWN_MAX).join("");
+  return h(
+    "span.datum",
+    {},
+    text == null && h("span.remark", {}, "Base64 "),
+    h("bdi", {}, start.replace(INVISIBLE, escape)),
+    start.length < whole.length && h("span.remark", {}, ` … of ${number(whole.length)} characters`),
+  );
+}
+
+/** @param {string} name */
+export function nodeName(name) {
+  return h("span.node-name", { vars: colourOf(name) }, h("span.swatch"), name);
+}
+
+/**
+ * Shows the command line that does the same, with a button that copies it.
+ * @param {string} text
+ */
+export function command(text) {
+  const outcome = copied?.text === text ? copied : null;
+  const label = outcome ? (outcome.worked ? "Copied" : "The browser refuses to copy") : "Copy the command";
+  return h(
+    "div.command",
+    {},
+    h("code", { tabindex: 0 }, text),
+    h(
+      "button.button.plain.square",
+      { type: "button", "aria-label": label, title: label, click: () => void copy(text) },
+      icon(outcome ? (outcome.worked ? "check" : "cross") : "copy"),
+    ),
+  );
+}
+
+/**
+ * @param {Level | "plain"} level
+ * @param {...(Child | Child[])} content
+ */
+export function notice(level, ...content) {
+  return h(`div.notice.${level}`, {}, icon(level === "plain" ? "info" : LEVEL_ICONS[level]), h("div", {}, ...content));
+}
+
+/** @param {Problem} problem */
+export function problemNotice({ text, advice, maybeApplied }) {
+  return notice(
+    "critical",
+    h("p", {}, sentence(text)),
+    maybeApplied && h("p", {}, "The write may still become visible."),
+    advice && h("p", {}, sentence(advice)),
+  );
+}
+
+/**
+ * Asks for the consent `allowQuorumLoss`, which only a person can give.
+ * @param {string} why
+ * @param {boolean} isGiven
+ * @param {() => void} toggle
+ */
+export function consent(why, isGiven, toggle) {
+  return notice(
+    "warning",
+    h("p", {}, sentence(why)),
+    h(
+      "label.check",
+      {},
+      h("input", { type: "checkbox", checked: isGiven, click: toggle }),
+      "Allow the loss of a quorum",
+    ),
+  );
+}
+
+/**
+ * Returns a button that keeps the focus while it cannot be used.
+ * @param {string} selector
+ * @param {string} text
+ * @param {(() => unknown) | false} act
+ */
+export function button(selector, text, act) {
+  return h(selector, { type: "button", "aria-disabled": !act && "true", click: () => void (act && act()) }, text);
+}
+
+/** @param {string} character */
+function escape(character) {
+  if (character === "\n") return "↵\n";
+  return `\\u{${character.codePointAt(0)?.toString(16)}}`;
+}
+
+/** @param {string} text */
+async function copy(text) {
+  const worked = await navigator.clipboard.writeText(text).then(
+    () => true,
+    () => false,
+  );
+  copied = { text, worked };
+  change();
+  setTimeout(() => {
+    copied = null;
+    change();
+  }, 2000);
+}

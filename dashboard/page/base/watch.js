@@ -1,0 +1,83 @@
+// Polls the snapshot and the watched key, each about once a second and each on its own.
+// A hidden tab asks nothing. An answer about a key that is no longer watched is dropped.
+
+import { NOT_ADMITTED, call } from "./server.js";
+import { change, state } from "./state.js";
+
+/** @import { Subject } from "../api.js" */
+
+const INTERVAL_MS = 1000;
+
+const snapshots = poller(askSnapshot);
+const replicas = poller(askReplicas);
+
+export function startWatching() {
+  document.addEventListener("visibilitychange", refresh);
+  window.addEventListener("hashchange", () => {
+    change({ lost: null });
+    refresh();
+  });
+  // Ages grow also while nothing answers.
+  setInterval(() => performance.now() - state.snapshotAt > 2 * INTERVAL_MS && change(), INTERVAL_MS);
+  refresh();
+}
+
+/** Asks now, because something is known to have changed. */
+export function refresh() {
+  snapshots();
+  replicas();
+}
+
+/** @param {Subject | null} subject */
+export function watchKey(subject) {
+  if (JSON.stringify(subject) === JSON.stringify(state.subject)) return;
+  change({ subject, placement: null, inspected: null, keyProblem: null });
+  void askPlace();
+  replicas();
+}
+
+async function askSnapshot() {
+  if (state.lost?.code === NOT_ADMITTED) return;
+  const outcome = await call("snapshot", {});
+  if ("problem" in outcome) return change({ lost: outcome.problem });
+  const isNewLayout = outcome.ok.ring?.version !== state.snapshot?.ring?.version;
+  change({ snapshot: outcome.ok, snapshotAt: performance.now(), lost: null });
+  if (isNewLayout || !state.placement) await askPlace();
+}
+
+async function askPlace() {
+  const { subject } = state;
+  if (!subject || !state.snapshot?.ring) return;
+  const outcome = await call("place", subject);
+  if (subject !== state.subject) return;
+  change("ok" in outcome ? { placement: outcome.ok } : { placement: null, keyProblem: outcome.problem });
+}
+
+async function askReplicas() {
+  const { subject, snapshot } = state;
+  if (!subject || state.lost || !snapshot?.ring || !snapshot.cluster.allowsFaults) return;
+  const outcome = await call("inspect", subject);
+  if (subject !== state.subject) return;
+  if ("problem" in outcome) change({ keyProblem: outcome.problem });
+  else change({ inspected: outcome.ok, inspectedAt: performance.now(), keyProblem: null });
+}
+
+/**
+ * Returns a function that asks at once and then at intervals, but never twice at a time.
+ * @param {() => Promise<void>} ask
+ */
+function poller(ask) {
+  let timer = 0;
+  let isAsking = false;
+  let isWanted = false;
+  async function poll() {
+    clearTimeout(timer);
+    isWanted = isAsking;
+    if (isAsking || document.hidden) return;
+    isAsking = true;
+    await ask();
+    isAsking = false;
+    timer = setTimeout(poll, isWanted ? 0 : INTERVAL_MS);
+  }
+  return () => void poll();
+}

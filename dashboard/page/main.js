@@ -1,0 +1,61 @@
+// Starts the page: it connects the parts, begins to poll, and draws everything after each change.
+//   base/    the state, the calls of the server, and the pieces that all parts use
+//   ring/    the picture in the middle
+//   panels/  everything around it
+//   tour/    the guided tour
+
+import { part } from "./base/dom.js";
+import { change, listen, state } from "./base/state.js";
+import { startWatching } from "./base/watch.js";
+import { drawCharts, startCharts } from "./panels/charts.js";
+import { drawEvents } from "./panels/events.js";
+import { drawFaults, startFaults, takeNode } from "./panels/faults.js";
+import { drawHeader, startTheme } from "./panels/header.js";
+import { drawLoad, startLoad } from "./panels/load.js";
+import { drawNodes } from "./panels/nodes.js";
+import { drawReplicas } from "./panels/replicas.js";
+import { drawRequests, startRequests } from "./panels/requests.js";
+import { detailTabs } from "./panels/tabs.js";
+import { drawVerdict } from "./panels/verdict.js";
+import { drawRing, startRing } from "./ring/ring.js";
+import { drawTour, startTour } from "./tour/tour.js";
+
+/** @param {string} name */
+function chooseNode(name) {
+  if (takeNode(name)) return;
+  change({ selected: state.selected === name ? null : name });
+  if (state.selected) detailTabs.show("nodes");
+}
+
+function draw() {
+  const { snapshot, lost } = state;
+  part("board").toggleAttribute("data-empty", !snapshot);
+  part("board").toggleAttribute("data-old", lost != null);
+  drawHeader();
+  drawVerdict();
+  if (!snapshot) return;
+  // Order: the faults come before the ring, which shows the sides that are chosen there.
+  const parts = [
+    drawTour,
+    drawRequests,
+    drawFaults,
+    drawLoad,
+    drawRing,
+    drawNodes,
+    drawReplicas,
+    drawCharts,
+    drawEvents,
+  ];
+  for (const drawPart of parts) drawPart(snapshot);
+}
+
+listen(draw);
+startTheme();
+startRing(chooseNode);
+startRequests();
+startFaults();
+startLoad();
+startCharts();
+startTour();
+startWatching();
+change();

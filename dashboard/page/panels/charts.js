@@ -1,0 +1,165 @@
+// The last five minutes as four small charts, with the faults as bands behind the lines.
+// A second that nobody observed is a gap in the line. The figures above a chart are the newest ones,
+// or those of the second under the pointer.
+
+import { h, part, render } from "../base/dom.js";
+import { change } from "../base/state.js";
+import { clock, latency, short } from "../base/words.js";
+
+/**
+ * @import { Band, Point, Snapshot } from "../api.js"
+ * @typedef {{ field: Exclude<keyof Point, "atMs">, name: string, style: string }} Series
+ * @typedef {{ title: string, series: Series[], write: (value: number) => string, least: number }} Chart
+ */
+
+const WINDOW_MS = 300_000;
+/** Points that lie further apart are not joined. */
+const GAP_MS = 3500;
+const [WIDTH, HEIGHT] = [300, 60];
+
+/** @type {Chart[]} */
+const CHARTS = [
+  {
+    title: "Requests a second",
+    series: [
+      { field: "requests", name: "", style: "main" },
+      { field: "errors", name: "failed", style: "failed" },
+    ],
+    write: short,
+    least: 10,
+  },
+  {
+    title: "Latency",
+    series: [
+      { field: "p50Ms", name: "p50", style: "main" },
+      { field: "p99Ms", name: "p99", style: "tail" },
+    ],
+    write: latency,
+    least: 10,
+  },
+  { title: "Hints", series: [{ field: "hints", name: "", style: "main" }], write: short, least: 5 },
+  { title: "Differing partitions", series: [{ field: "differing", name: "", style: "main" }], write: short, least: 5 },
+];
+
+/** @type {number | null} Where the pointer is in a chart, from 0 to 1. */
+let pointed = null;
+
+export function startCharts() {
+  const charts = part("charts");
+  charts.addEventListener("pointermove", ({ target, clientX }) => {
+    const box = target instanceof Element ? target.closest(".plot")?.getBoundingClientRect() : null;
+    pointed = box ? (clientX - box.left) / box.width : null;
+    change();
+  });
+  charts.addEventListener("pointerleave", () => {
+    pointed = null;
+    change();
+  });
+}
+
+/** @param {Snapshot} snapshot */
+export function drawCharts({ history, bands, nowMs, nodes }) {
+  const start = nowMs - WINDOW_MS;
+  const points = history.filter((point) => point.atMs >= start);
+  const shownMs = start + (pointed ?? 1) * WINDOW_MS;
+  const shown = points.findLast((point) => point.atMs <= shownMs && point.atMs > shownMs - GAP_MS);
+  const visible = bands.filter((band) => (band.toMs ?? nowMs) > start);
+  const band = pointed != null && visible.find(({ fromMs, toMs }) => fromMs <= shownMs && shownMs <= (toMs ?? nowMs));
+  const recent = points.slice(-5);
+  const areOld = recent.length === 5 && recent.every((p) => p.requests == null) && nodes.every((n) => n.isAnswering);
+  render(
+    part("charts"),
+    CHARTS.map((chart) => figure(chart, points, shown, visible, start)),
+  );
+  render(
+    part("charts-note"),
+    pointed != null && h("span", {}, `${clock(shownMs)}${band ? ` · ${band.text}` : ""}`),
+    pointed == null && areOld && h("span", {}, "These nodes run a release that does not report its requests."),
+    pointed == null && visible.length > 0 && h("span.band-key", {}, "fault"),
+  );
+}
+
+/**
+ * @param {Chart} chart
+ * @param {Point[]} points
+ * @param {Point | undefined} shown
+ * @param {Band[]} bands
+ * @param {number} start
+ */
+function figure({ title, series, write, least }, points, shown, bands, start) {
+  const highest = Math.max(0, ...series.flatMap(({ field }) => points.map((point) => point[field] ?? 0)));
+  const top = roundUp(Math.max(highest, least));
+  const x = (/** @type {number} */ ms) => Math.max(0, Math.min(1, (ms - start) / WINDOW_MS)) * WIDTH;
+  const figures = series.map(({ field, name, style }) => {
+    const value = shown?.[field];
+    const text = h("b", {}, value == null ? "–" : write(value));
+    return h(`span.figure.${style}`, {}, text, name && h("span.series", {}, ` ${name}`));
+  });
+  const lines = series.map(({ field, style }) => {
+    // Errors have a line only while there are some, so that it does not hide the other one.
+    const all = stretches(points, field).map((stretch) =>
+      stretch.map((point) => [x(point.atMs).toFixed(1), (HEIGHT * (1 - (point[field] ?? 0) / top)).toFixed(1)]),
+    );
+    if (style === "failed" && !points.some((point) => point[field])) return null;
+    const line = all.map((stretch) => `M${stretch.join("L")}h0`).join("");
+    const area = all.map((stretch) => `M${stretch[0][0]} ${HEIGHT}L${stretch.join("L")}V${HEIGHT}Z`).join("");
+    return h(`g.${style}`, {}, h("path.area", { d: area }), h("path.line", { d: line }));
+  });
+  return h(
+    "figure.chart",
+    { "aria-label": title },
+    h(
+      "figcaption",
+      {},
+      h("span.chart-title", {}, title),
+      h("span.scale", { "aria-hidden": "true" }, `0–${write(top)}`),
+    ),
+    h("div.figures", {}, figures),
+    h(
+      "svg.plot",
+      {
+        viewBox: `0 0 ${WIDTH} ${HEIGHT}`,
+        preserveAspectRatio: "none",
+        role: "img",
+        "aria-label": `The highest value in five minutes was ${write(highest)}.`,
+      },
+      bands.map(({ id, fromMs, toMs, text }) =>
+        h(
+          "rect.band",
+          { key: id, x: x(fromMs), width: Math.max(1, x(toMs ?? Infinity) - x(fromMs)), height: HEIGHT },
+          h("title", {}, text),
+        ),
+      ),
+      h("path.grid", { d: [0, 1, 2, 3, 4, 5].map((minute) => `M${minute * 60} ${HEIGHT}v4`).join("") }),
+      h("path.grid", { d: `M0 ${HEIGHT}H${WIDTH}` }),
+      lines,
+      pointed != null && h("path.cursor", { d: `M${pointed * WIDTH} 0V${HEIGHT}` }),
+    ),
+  );
+}
+
+/**
+ * Splits the points where one is missing or has no value.
+ * @param {Point[]} points
+ * @param {Series["field"]} field
+ */
+function stretches(points, field) {
+  /** @type {Point[][]} */
+  const found = [];
+  for (const [index, point] of points.entries()) {
+    if (point[field] == null) continue;
+    const before = points[index - 1];
+    if (before?.[field] != null && point.atMs - before.atMs < GAP_MS) found.at(-1)?.push(point);
+    else found.push([point]);
+  }
+  return found;
+}
+
+/**
+ * Returns the next round number, so that the scale changes seldom.
+ * @param {number} value
+ */
+function roundUp(value) {
+  const power = 10 ** Math.floor(Math.log10(value));
+  return power * ([1, 2, 3, 5, 8].find((factor) => factor * power >= value) ?? 10);
+}

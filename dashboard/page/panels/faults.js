@@ -1,0 +1,171 @@
+// The form that injects a fault. It shows the server's preview first, with the command that does the same.
+// A consent holds only for the fault for which it was given.
+
+import { colourOf } from "../base/cluster.js";
+import { find, h, part, render } from "../base/dom.js";
+import { input, offer, radios, select, showWhen } from "../base/forms.js";
+import { command, consent, notice, problemNotice } from "../base/pieces.js";
+import { previewer } from "../base/preview.js";
+import { call } from "../base/server.js";
+import { change, state } from "../base/state.js";
+import { refresh } from "../base/watch.js";
+import { sentence } from "../base/words.js";
+import { drawPlans } from "./plans.js";
+import { actionTabs } from "./tabs.js";
+
+/** @import { Disturbance, Fault, Problem, Snapshot } from "../api.js" */
+
+/** @type {Record<string, string>} */
+const ACTIONS = {
+  cut: "Cut the network",
+  delay: "Slow down the link",
+  drop: "Drop messages",
+  pause: "Pause the node",
+  crash: "Crash the node",
+};
+
+const form = find("fault-form", HTMLFormElement);
+const kind = radios(form, "kind");
+const preview = previewer((/** @type {Disturbance} */ order) => call("preview", order));
+
+/** @type {Set<string>} */
+const sideA = new Set();
+/** The fault for which the loss of a quorum is allowed, as JSON. */
+let consented = "";
+let isApplying = false;
+/** @type {Problem | null} */
+let failure = null;
+
+export function startFaults() {
+  form.addEventListener("input", () => {
+    failure = null;
+    change();
+  });
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    void apply();
+  });
+}
+
+/**
+ * Uses a node that was pressed in the ring, if the form is open. Returns whether it did.
+ * @param {string} name
+ */
+export function takeNode(name) {
+  if (!actionTabs.shows("faults") || form.hidden) return false;
+  if (kind.value === "cut") toggleSide(name);
+  else select(kind.value === "pause" || kind.value === "crash" ? "victim" : "link-from").value = name;
+  change();
+  return true;
+}
+
+/**
+ * Opens the form with a fault of one node.
+ * @param {"cut" | "pause" | "crash"} fault
+ * @param {string} name
+ */
+export function prepareFault(fault, name) {
+  actionTabs.show("faults");
+  kind.value = fault;
+  sideA.clear();
+  takeNode(name);
+  change({ selected: null });
+  input("fault-seconds").focus();
+}
+
+/** @param {Snapshot} snapshot */
+export function drawFaults(snapshot) {
+  const { cluster, plans } = snapshot;
+  const names = members();
+  form.hidden = !cluster.allowsFaults;
+  render(part("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, cluster.whyNoFaults)));
+  showWhen(form, kind.value);
+  const options = names.map((name) => [name]);
+  offer(select("victim"), options);
+  offer(select("link-from"), options);
+  offer(select("link-to"), [["*", "all others"], ...options.filter(([name]) => name !== select("link-from").value)]);
+  render(part("side"), names.map(choice));
+  const isOpen = actionTabs.shows("faults") && cluster.allowsFaults;
+  const isChoosing = isOpen && kind.value === "cut" && sideA.size > 0;
+  state.chosenSides = new Map(isChoosing ? names.map((name) => [name, sideA.has(name) ? "A" : "B"]) : []);
+  const circumstances = [plans.map((plan) => plan.id), state.lost?.code];
+  render(part("fault-preview"), previewView(preview(isOpen ? typed() : null, circumstances)));
+  drawPlans(snapshot);
+}
+
+/** @param {ReturnType<typeof preview>} previewed */
+function previewView(previewed) {
+  const outcome = previewed?.outcome;
+  const shown = outcome && "ok" in outcome ? outcome.ok : null;
+  const isGiven = typed()?.allowQuorumLoss ?? false;
+  const isReady = shown && (isGiven || !shown.quorumLoss) && !isApplying;
+  const toggle = () => {
+    consented = isGiven ? "" : JSON.stringify(typedFault());
+    change();
+  };
+  return [
+    outcome && "problem" in outcome && problemNotice(outcome.problem),
+    shown && h("p", {}, sentence(shown.text)),
+    shown?.quorumLoss && consent(shown.quorumLoss, isGiven, toggle),
+    h("button.button.primary", { "aria-disabled": !isReady && "true" }, ACTIONS[kind.value]),
+    failure && h("div", { role: "alert" }, problemNotice(failure)),
+    shown && command(shown.command),
+  ];
+}
+
+/** @param {string} name */
+function choice(name) {
+  const box = h("input", { type: "checkbox", checked: sideA.has(name), click: () => toggleSide(name) });
+  return h("label.choice", { key: name, vars: colourOf(name) }, box, name);
+}
+
+/** @param {string} name */
+function toggleSide(name) {
+  if (!sideA.delete(name)) sideA.add(name);
+  change();
+}
+
+async function apply() {
+  const order = typed();
+  if (!order || form.querySelector(".primary[aria-disabled]")) return;
+  isApplying = true;
+  change();
+  const outcome = await call("apply", order);
+  isApplying = false;
+  failure = "problem" in outcome ? outcome.problem : null;
+  if (!failure) {
+    consented = "";
+    sideA.clear();
+  }
+  change();
+  refresh();
+}
+
+/** @returns {Disturbance | null} */
+function typed() {
+  const fault = typedFault();
+  if (!fault || form.querySelector(":invalid")) return null;
+  return { fault, seconds: input("fault-seconds").valueAsNumber, allowQuorumLoss: consented === JSON.stringify(fault) };
+}
+
+/** @returns {Fault | null} */
+function typedFault() {
+  const between = [select("link-from").value, select("link-to").value];
+  switch (kind.value) {
+    case "delay":
+      return { kind: "delay", between, ms: input("delay").valueAsNumber };
+    case "drop":
+      return { kind: "drop", between, percent: input("loss").valueAsNumber };
+    case "pause":
+    case "crash":
+      return { kind: kind.value, node: select("victim").value };
+    default: {
+      const sides = [true, false].map((isA) => members().filter((name) => sideA.has(name) === isA));
+      return sides.every((side) => side.length > 0) ? { kind: "cut", sides } : null;
+    }
+  }
+}
+
+function members() {
+  return state.snapshot?.nodes.filter((node) => node.isMember).map((node) => node.name) ?? [];
+}

@@ -1,0 +1,62 @@
+// The bar at the top: the cluster's name and settings, the age of what is shown, and the switch of the theme.
+
+import { hasLeader } from "../base/cluster.js";
+import { h, part, render } from "../base/dom.js";
+import { icon } from "../base/icons.js";
+import { change, snapshotAge, state } from "../base/state.js";
+import { age, count } from "../base/words.js";
+
+/** A snapshot that is older than this is no longer called live. */
+const LIVE_MS = 4000;
+
+const systemIsDark = matchMedia("(prefers-color-scheme: dark)");
+const root = document.documentElement;
+
+/** The theme follows the system until the switch chooses the other one. That choice lasts for this tab. */
+export function startTheme() {
+  root.dataset.theme = history.state?.theme ?? "";
+  systemIsDark.addEventListener("change", () => change());
+  part("theme").addEventListener("click", () => {
+    const other = isDark() ? "light" : "dark";
+    root.dataset.theme = isDark() === systemIsDark.matches ? other : "";
+    history.replaceState({ theme: root.dataset.theme }, "");
+    change();
+  });
+}
+
+export function drawHeader() {
+  const { snapshot, lost } = state;
+  part("theme").setAttribute("aria-pressed", String(isDark()));
+  render(part("theme"), icon(isDark() ? "sun" : "moon"));
+  if (!snapshot) return;
+  const title = `${snapshot.cluster.name} · driftkv`;
+  if (document.title !== title) document.title = title;
+  render(part("cluster-name"), snapshot.cluster.name);
+  render(
+    part("facts"),
+    facts(snapshot).map((fact) => fact && h("li", {}, fact)),
+  );
+  const isLive = !lost && snapshotAge() < LIVE_MS;
+  render(
+    part("freshness"),
+    isLive ? h("span.live", {}, "Watching") : h("span.tag.critical", {}, icon("clock"), `${age(snapshotAge())} old`),
+  );
+}
+
+/** @param {import("../api.js").Snapshot} snapshot */
+function facts(snapshot) {
+  const { mode, n, r, w, isSloppy, isClosed } = snapshot.cluster;
+  const quorums = Object.entries({ N: n, R: r, W: w }).filter(([, value]) => value != null);
+  return [
+    count(snapshot.nodes.length, "node"),
+    quorums.map((pair) => pair.join("\u00a0")).join("\u2002"),
+    mode === "leader" && "with a leader",
+    mode === "unsafe-leader" && "with an unsafe leader",
+    !hasLeader(snapshot) && isSloppy != null && `${isSloppy ? "sloppy" : "strict"} quorums`,
+    isClosed && "closed",
+  ];
+}
+
+function isDark() {
+  return root.dataset.theme ? root.dataset.theme === "dark" : systemIsDark.matches;
+}

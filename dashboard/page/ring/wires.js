@@ -1,0 +1,149 @@
+// The lines between the nodes: links that work or fail, hints that wait, copies that move, and the way
+// from a key to its replicas. A kind of line is left out when there would be too many to read.
+
+import { reaches, reportsLinks } from "../base/cluster.js";
+import { h } from "../base/dom.js";
+import { at, between } from "./geometry.js";
+
+/**
+ * @import { Node, Snapshot } from "../api.js"
+ * @import { Point } from "./geometry.js"
+ * @import { Scene } from "./scene.js"
+ * @typedef {[from: string, to: string]} Pair
+ */
+
+const MESH_MAX = 8;
+const ARROWS_MAX = 6;
+/** Lines that all meet in one node stay readable in greater numbers. */
+const FAN_MAX = 64;
+
+/**
+ * Returns the pairs of nodes for each kind of line.
+ * @param {Snapshot} snapshot
+ * @param {Node[][]} sides
+ * @param {string | null} shown The node whose lines are drawn in any case.
+ */
+export function findWires({ nodes, ring, plans }, sides, shown) {
+  const links = sides.flatMap((side) => pairs(side.filter(reportsLinks)));
+  const working = links.filter(([a, b]) => reaches(a, b) && reaches(b, a));
+  const failing = links.flatMap(([a, b]) => [
+    ...(reaches(a, b) ? [] : [named([a, b])]),
+    ...(reaches(b, a) ? [] : [named([b, a])]),
+  ]);
+  const ends = plans.flatMap((plan) => plan.faults).flatMap((fault) => (fault.ends.length === 2 ? [fault.ends] : []));
+  const isDisturbed = (/** @type {Pair} */ [a, b]) =>
+    ends.some(([from, to]) => (from.includes(a) && to.includes(b)) || (from.includes(b) && to.includes(a)));
+  const hints = nodes.flatMap((node) =>
+    node.hints.flatMap(({ target, count }) => (target && count > 0 ? [pair(node.name, target)] : [])),
+  );
+  const moves = (ring?.moves ?? []).flatMap(({ from, to }) => (from == null ? [] : [named([nodes[from], nodes[to]])]));
+  return {
+    working: nodes.length > MESH_MAX ? [] : working.map(named).filter((link) => !isDisturbed(link)),
+    disturbed: readable(working.map(named).filter(isDisturbed), shown, 28),
+    failing: readable(failing, shown, 28),
+    hints: readable(hints, shown, ARROWS_MAX),
+    moves: readable([...new Map(moves.map((move) => [move.join(" "), move])).values()], shown, ARROWS_MAX),
+  };
+}
+
+/**
+ * @param {ReturnType<typeof findWires>} wires
+ * @param {Scene} scene
+ */
+export function drawWires(wires, scene) {
+  const ends = (/** @type {Pair[]} */ all) =>
+    all.flatMap(([from, to]) => {
+      const [a, b] = [scene.places.get(from), scene.places.get(to)];
+      return a && b ? [[a, b]] : [];
+    });
+  const straight = (/** @type {Pair[]} */ all) =>
+    ends(all)
+      .map(([a, b]) => `M${at(a)}L${at(b)}`)
+      .join("");
+  const arrows = (/** @type {string} */ kind, /** @type {Pair[]} */ all) =>
+    h(
+      `g.arrows.${kind}`,
+      { "data-many": all.length > ARROWS_MAX },
+      ends(all).flatMap(([a, b]) => arrow(a, b, scene)),
+    );
+  // The half of a failing link that begins at the node which reports it ends in a cross.
+  const halves = ends(wires.failing).map(([a, b]) => [a, between(a, b, 0.5)]);
+  return [
+    h("path.working", { d: straight(wires.working) }),
+    h("path.disturbed", { d: straight(wires.disturbed) }),
+    h("path.failing", { d: halves.map(([a, middle]) => `M${at(middle)}L${at(a)}`).join("") }),
+    h("path.crosses", { d: halves.map(([, middle]) => `M${at(middle)}m-4 -4l8 8m0 -8l-8 8`).join("") }),
+    arrows("hints", wires.hints),
+    arrows("moves", wires.moves),
+  ];
+}
+
+/**
+ * @param {Point} start Where the key's partition meets the inside of the ring.
+ * @param {string[]} owners
+ * @param {Scene} scene
+ */
+export function keyWires(start, owners, { places }) {
+  const inwards = between(start, { x: 0, y: 0 }, 0.55);
+  const curves = owners.flatMap((name) => {
+    const end = places.get(name);
+    if (!end) return [];
+    const distance = Math.hypot(end.x - start.x, end.y - start.y) / Math.hypot(start.x, start.y);
+    return [`M${at(start)}Q${at(between(start, inwards, Math.min(1.3, distance * 0.9)))} ${at(end)}`];
+  });
+  return h("path.key-wires", { d: curves.join("") });
+}
+
+/**
+ * Draws a curve whose head touches the edge of the node at `to`.
+ * @param {Point} from
+ * @param {Point} to
+ * @param {Scene} scene
+ */
+function arrow(from, to, { form }) {
+  const middle = between(from, to, 0.5);
+  const bent = { x: middle.x + (to.y - from.y) * 0.14, y: middle.y - (to.x - from.x) * 0.14 };
+  const control = form.kind === "disc" ? between(bent, { x: 0, y: 0 }, 0.6) : bent;
+  const along = (/** @type {number} */ t) => between(between(from, control, t), between(control, to, t), t);
+  const isOnNode = (/** @type {Point} */ { x, y }) =>
+    form.kind === "disc"
+      ? Math.hypot(x - to.x, y - to.y) < form.width / 2 + 5
+      : Math.abs(x - to.x) < form.width / 2 + 5 && Math.abs(y - to.y) < form.height / 2 + 11;
+  let t = 1;
+  while (t > 0.3 && isOnNode(along(t))) t -= 0.005;
+  const [tip, before] = [along(t), between(from, control, t)];
+  const degrees = (Math.atan2(tip.y - before.y, tip.x - before.x) * 180) / Math.PI;
+  return [
+    h("path.shaft", { d: `M${at(from)}Q${at(before)} ${at(tip)}` }),
+    h("path.head", { d: "M1 0l-8 -4v8Z", transform: `translate(${at(tip)}) rotate(${degrees.toFixed(1)})` }),
+  ];
+}
+
+/**
+ * @param {Pair[]} all
+ * @param {string | null} shown
+ * @param {number} max
+ */
+function readable(all, shown, max) {
+  const isFan = all.length <= FAN_MAX && all[0]?.some((hub) => all.every((link) => link.includes(hub)));
+  return all.length <= max || isFan ? all : all.filter((link) => shown != null && link.includes(shown));
+}
+
+/** @param {Node[]} nodes */
+function pairs(nodes) {
+  return nodes.flatMap((a, index) => nodes.slice(index + 1).map((b) => [a, b]));
+}
+
+/** @param {Node[]} link */
+function named([from, to]) {
+  return pair(from.name, to.name);
+}
+
+/**
+ * @param {string} from
+ * @param {string} to
+ * @returns {Pair}
+ */
+function pair(from, to) {
+  return [from, to];
+}
