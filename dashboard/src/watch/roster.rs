@@ -141,8 +141,8 @@ mod tests {
         roster.update(Some(&Connector::default())).into_iter().map(|admin| admin.address).collect()
     }
 
-    #[test]
-    fn the_layout_of_a_copy_leads_to_no_further_node() {
+    #[tokio::test]
+    async fn the_layout_of_a_copy_leads_to_no_further_node() {
         let (mut roster, mut scene) = named_one();
         scene.statuses[0].state = "displaced".to_owned();
         roster.adopt(scene.layout.clone(), &scene.statuses[0]);
@@ -158,8 +158,8 @@ mod tests {
         assert_eq!(roster.picture(0).nodes.len(), 3, "members are shown all the same");
     }
 
-    #[test]
-    fn another_cluster_is_adopted_only_when_ours_is_gone() {
+    #[tokio::test]
+    async fn another_cluster_is_adopted_only_when_ours_is_gone() {
         let (mut roster, mut scene) = named_one();
         roster.adopt(scene.layout.clone(), &scene.statuses[0]);
         assert!(!roster.lacks_layout_of(&scene.statuses[1]));
