@@ -22,7 +22,13 @@ fn request() -> InspectRequest {
 
 /// A state with one value for each incarnation, epoch and counter.
 fn state(dots: &[(u64, u64, u64)]) -> HeldState {
-    let dot = |&(incarnation, epoch_number, counter): &_| v1::Dot { incarnation, epoch_boot: 1, epoch_number, counter };
+    let dot = |&(incarnation, epoch_number, counter): &_| v1::Dot {
+        incarnation,
+        epoch_boot: 1,
+        epoch_number,
+        counter,
+        term: 0,
+    };
     let write = |dot| HeldWrite { dot: Some(dot), kind: "value".to_owned(), ..HeldWrite::default() };
     let hash = dots.iter().map(|(node, epoch, counter)| (node * 100 + epoch * 10 + counter).pow(2)).sum();
     let vector: Vec<v1::Dot> = dots.iter().map(dot).collect();
