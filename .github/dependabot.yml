@@ -17,6 +17,12 @@ updates:
   groups:
     go:
       patterns: ["*"]
+- package-ecosystem: npm
+  directory: /tests/dashboard
+  schedule: {interval: monthly}
+  groups:
+    npm:
+      patterns: ["*"]
 - package-ecosystem: github-actions
   directories: [/, /.github/actions/setup]
   schedule: {interval: monthly}

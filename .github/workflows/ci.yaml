@@ -45,6 +45,19 @@ jobs:
     - run: make test-clients
       env: {REQUIRE_ALL: "1"}
 
+  # The runner's image has Google Chrome.
+  test-dashboard:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+    - uses: actions/checkout@v6
+      with: {persist-credentials: false}
+    - uses: ./.github/actions/setup
+    - run: make test-dashboard
+    - if: failure()
+      uses: actions/upload-artifact@v7
+      with: {name: pictures, path: target/pictures}
+
   # REQUIRE_ALL is not set here, because some scenarios need the project's own cluster.
   e2e-kind:
     runs-on: ubuntu-24.04
