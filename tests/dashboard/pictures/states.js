@@ -35,8 +35,9 @@ export const STATES = {
       await cluster.driftkv("put", "cart", "bread");
       await load(cluster, 10);
       const { context } = await cluster.json("get", "cart");
-      const [first, second, third] = await owners(cluster, "cart");
-      const side = [first, (await cluster.json("ring", "cart")).key.fallbacks[0].name];
+      const { owners, fallbacks } = await cluster.place("cart");
+      const [first, second, third] = owners;
+      const side = [first, fallbacks[0]];
       await cluster.inject("cut", { kind: "partition", groups: [side, ["*"]] });
       await load(cluster, 10);
       // One context is used three times, so the larger side has siblings before the cut has ended.
@@ -53,7 +54,7 @@ export const STATES = {
     async reach(cluster) {
       await cluster.driftkv("put", "cart", "bread");
       await load(cluster, 10);
-      const [first, , last] = await owners(cluster, "cart");
+      const [first, , last] = (await cluster.place("cart")).owners;
       await cluster.freeze(last);
       await load(cluster, 12, "--endpoint", cluster.endpoint(first));
       await cluster.driftkv(
@@ -125,14 +126,4 @@ export const STATES = {
 function load(cluster, seconds, ...words) {
   const shape = ["--rate=80", "--arrivals=poisson", "--keys=2000", "--workers=10", "--timeout=2s"];
   return cluster.json("lab load", `--duration=${seconds}s`, ...shape, ...words);
-}
-
-/**
- * @param {Cluster} cluster
- * @param {string} key
- */
-async function owners(cluster, key) {
-  /** @type {{ name: string }[]} */
-  const primaries = (await cluster.json("ring", key)).key.primaries;
-  return primaries.map(({ name }) => name);
 }

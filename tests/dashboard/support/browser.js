@@ -8,7 +8,7 @@ import { delimiter, join, resolve } from "node:path";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
-import { PATIENCE_MS } from "./wait.js";
+import { eventually, PATIENCE_MS } from "./wait.js";
 
 /** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
 
@@ -26,6 +26,7 @@ export function launch() {
 export class Tab {
   /** @type {string[]} */
   problems = [];
+  #origin = "";
 
   /**
    * @param {Browser} browser
@@ -35,16 +36,13 @@ export class Tab {
   static async open(browser, address, options = {}) {
     const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, locale: "en-GB", ...options });
     context.setDefaultTimeout(PATIENCE_MS);
-    const tab = new Tab(await context.newPage(), new URL(address).origin);
-    await tab.page.goto(address);
+    const tab = new Tab(await context.newPage());
+    await tab.visit(address);
     return tab;
   }
 
-  /**
-   * @param {Page} page
-   * @param {string} origin
-   */
-  constructor(page, origin) {
+  /** @param {Page} page */
+  constructor(page) {
     this.page = page;
     page.on("pageerror", (error) => this.problems.push(`thrown: ${error.stack}`));
     page.on("console", (message) => {
@@ -56,8 +54,26 @@ export class Tab {
     });
     page.on("request", (request) => {
       const url = new URL(request.url());
-      if (url.origin !== origin && url.protocol !== "data:") this.problems.push(`request: ${url}`);
+      if (url.origin !== this.#origin) this.problems.push(`request: ${url}`);
     });
+  }
+
+  /**
+   * Loads a page anew, also if only the fragment of its address differs.
+   * @param {string} address
+   */
+  async visit(address) {
+    await this.page.goto("about:blank");
+    this.#origin = new URL(address).origin;
+    await this.page.goto(address);
+  }
+
+  /**
+   * Forgets the problems that a test has caused on purpose. The browser itself logs each request that fails.
+   * @param {RegExp} pattern
+   */
+  forgive(pattern) {
+    this.problems = this.problems.filter((problem) => !pattern.test(problem));
   }
 
   /** Fails if the page has done something wrong since the last call. */
@@ -95,6 +111,24 @@ export class Tab {
       }, rules);
       assert.deepEqual(violations, [], `axe-core finds violations in ${theme}:\n${violations.join("\n")}`);
     }
+  }
+
+  /**
+   * Fails if the page, or a panel of it, must be scrolled sideways in a window of this width.
+   * @param {number} width
+   */
+  async assertFits(width) {
+    const usual = this.page.viewportSize();
+    await this.page.setViewportSize({ width, height: 768 });
+    await eventually(`the page fits into ${width} pixels`, async () => {
+      const tooWide = await this.page.evaluate(() =>
+        [...document.querySelectorAll("html, header, section, [role=tabpanel]")]
+          .filter((part) => part.scrollWidth > part.clientWidth + 1)
+          .map((part) => `${part.id || part.ariaLabel || part.tagName} has ${part.scrollWidth} of ${part.clientWidth}`),
+      );
+      assert.deepEqual(tooWide, []);
+    });
+    if (usual) await this.page.setViewportSize(usual);
   }
 
   /**

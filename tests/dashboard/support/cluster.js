@@ -109,6 +109,35 @@ export class Cluster {
     await this.driftkv("chaos", "apply", "--file=plan.yaml");
   }
 
+  /**
+   * Where a key of the default bucket lives.
+   * @param {string} key
+   * @returns {Promise<{ partition: number, partitions: number, owners: string[], fallbacks: string[] }>}
+   */
+  async place(key) {
+    const ring = await this.json("ring", key);
+    const names = (/** @type {{ name: string }[]} */ nodes) => nodes.map(({ name }) => name);
+    const { partition, primaries, fallbacks } = ring.key;
+    return { partition, partitions: ring.partitions, owners: names(primaries), fallbacks: names(fallbacks) };
+  }
+
+  /**
+   * The fault plans that a node remembers, the oldest first.
+   * @param {string} node
+   * @returns {Promise<{ id: string, state: string, remainingMs: number, faults: { fault: string }[] }[]>}
+   */
+  async plans(node) {
+    /** @type {{ nodes: any[] }} */
+    const { nodes } = await this.json("chaos status");
+    return nodes.find(({ name }) => name === node).experiments;
+  }
+
+  /** Ends all faults. */
+  async mend() {
+    this.#thawAll();
+    await eventually("the faults are cleared", () => this.driftkv("chaos", "clear"));
+  }
+
   /** Waits until every node serves and reaches the others, no hint waits, and all replicas agree. */
   calm() {
     return eventually("the cluster is calm", async () => {

@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 
-export const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = 1000 * Number(process.env.PATIENCE_SECONDS ?? 60);
 const POLL_MS = 100;
 
 /**
