@@ -6,7 +6,13 @@ import { changeMapsAndCounters, putGetAndDelete, seeTheRing } from "./stories/lo
 import { tourWithoutALeader } from "./stories/tour.js";
 import { stage } from "./support/scene.js";
 
-const test = stage("on a closed cluster", { replicas: 4, zones: ["a", "b", "c", "d"], security: { mode: "Required" }, allowFaults: true, reapAfter: "1h" });
+const test = stage("on a closed cluster", {
+  replicas: 4,
+  zones: ["a", "b", "c", "d"],
+  security: { mode: "Required" },
+  allowFaults: true,
+  reapAfter: "1h",
+});
 
 test("the ring shows the nodes, the owners of partitions and the place of a key", seeTheRing);
 test("the cards follow a key through puts and a delete", putGetAndDelete);

@@ -66,7 +66,11 @@ test("driftkv dashboard serves while no node answers, and finds the nodes when t
   tab.forgive(/net::ERR_(CONNECTION_|EMPTY_RESPONSE)/);
 });
 
-test("driftkv dashboard says so if nothing listens at the address that it was given", async ({ board, cluster, tab }) => {
+test("driftkv dashboard says so if nothing listens at the address that it was given", async ({
+  board,
+  cluster,
+  tab,
+}) => {
   const port = await claimPorts(10);
   const dashboard = cluster.spawn("dashboard", `--endpoint=${HOST}:${port}`, `--port=${port + 9}`);
   await tab.visit(await dashboard.address());

@@ -123,7 +123,8 @@ async function showsCut(scene, side) {
     const isLeft = async (/** @type {string} */ name) =>
       Number((await board.node(name).boundingBox())?.x) < Number(picture?.x) + Number(picture?.width) / 2 + line;
     const home = await isLeft(side[0]);
-    for (const name of Object.keys(await board.nodes())) assert.equal((await isLeft(name)) === home, side.includes(name));
+    for (const name of Object.keys(await board.nodes()))
+      assert.equal((await isLeft(name)) === home, side.includes(name));
   });
   assert.match((await bands(board, "Hints")).join(), /a cut/);
 }

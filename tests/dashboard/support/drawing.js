@@ -11,12 +11,14 @@
  */
 export async function colouredOwners(board, partition, partitions) {
   const names = Object.fromEntries(
-    await board.node().evaluateAll((buttons) =>
-      buttons.map((button) => [
-        getComputedStyle(button.querySelector(".swatch") ?? button).backgroundColor,
-        button.ariaLabel?.split(",")[0],
-      ]),
-    ),
+    await board
+      .node()
+      .evaluateAll((buttons) =>
+        buttons.map((button) => [
+          getComputedStyle(button.querySelector(".swatch") ?? button).backgroundColor,
+          button.ariaLabel?.split(",")[0],
+        ]),
+      ),
   );
   const colours = await board.picture.evaluate(
     (picture, angle) => {
