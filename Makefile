@@ -7,10 +7,10 @@ help: ## this list
 
 demo: ## builds, then tells the whole story on five nodes: write, cut, heal, resolve, kill, recover
 	cargo build --quiet --locked --profile demo --no-default-features -p driftkv -p driftkv-node --bins
-	@echo 'This driftkv has no laboratory; `make up` builds one that has it.'
+	@echo 'This driftkv has no dashboard and no laboratory; `make up` builds one that has them.'
 	@"$${CARGO_TARGET_DIR:-target}/demo/driftkv" demo
 
-up: ## builds with the laboratory, then runs FILE (default: examples/local.yaml) as processes until Ctrl-C
+up: ## builds with the dashboard and the laboratory, then runs FILE (default: examples/local.yaml) as processes until Ctrl-C, and prints the address of the dashboard
 	cargo build --quiet --locked --no-default-features --features driftkv/lab -p driftkv -p driftkv-node --bins
 	@exec "$${CARGO_TARGET_DIR:-target}/debug/driftkv" up -f $(or $(FILE),examples/local.yaml)
 

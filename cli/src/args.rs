@@ -13,6 +13,7 @@ mod kv;
 #[cfg(feature = "lab")]
 pub mod lab;
 pub mod layout;
+mod look;
 pub mod maps;
 pub mod mistakes;
 mod secure;
@@ -26,6 +27,7 @@ pub use kv::{CONTEXT_FILE_ID, CONTEXT_ID, GetArgs, KeyArgs, PutArgs, PutIntent, 
 #[cfg(feature = "lab")]
 pub use lab::{CheckArgs, LabCommand, LoadArgs};
 pub use layout::LayoutCommand;
+pub use look::{DashboardArgs, InspectArgs};
 pub use secure::SecureArgs;
 pub use up::UpArgs;
 
@@ -62,7 +64,8 @@ pub enum Command {
     /// metrics. A node that dies is restarted on its data. If you start again with the same data
     /// directory, the cluster resumes. With another number of replicas, it grows or shrinks while it
     /// serves. If the manifest has `security`, the keys are kept in the data directory, and follow
-    /// changes of the file without a restart.
+    /// changes of the file without a restart. The command also serves the dashboard, and prints its
+    /// address.
     Up(UpArgs),
     /// Join running, empty nodes into one cluster
     ///
@@ -144,6 +147,27 @@ pub enum Command {
     Ring {
         #[command(flatten)]
         args: RingArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Show what each node holds of a key: values with their dots, version vector, tombstones, hints
+    ///
+    /// Unlike a read, this merges and repairs nothing, so it shows replicas that differ. The cluster
+    /// must allow faults (allowFaults: true).
+    Inspect {
+        #[command(flatten)]
+        args: InspectArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Serve a web page that shows the cluster and lets you experiment on it, until Ctrl-C
+    ///
+    /// The page is for a browser on this machine. The address that the command prints has a secret,
+    /// which is new at each start. Anyone on this machine who knows it can do what the page offers,
+    /// with your credentials.
+    Dashboard {
+        #[command(flatten)]
+        args: DashboardArgs,
         #[command(flatten)]
         connection: Connection,
     },

@@ -46,19 +46,24 @@ pub async fn run(command: &ChaosCommand) -> Result<(), Failure> {
         ChaosCommand::Clear { id, connection } => {
             let nodes = Endpoints::find(connection)?.all_nodes().await;
             let id = id.as_deref().unwrap_or_default();
-            let mut answers = clear(&nodes, id).await;
+            let answers = clear(&nodes, id).await;
             style::print(report(&answers, "cleared"))?;
-            if answers.iter().any(|(_, answer)| answer.is_ok()) {
-                // The id is right, so a node that does not know it was away or has restarted.
-                answers.retain(|(_, answer)| !answer.as_ref().is_err_and(is_unknown));
-            }
-            let again = program::command(&clear_words(id));
-            let left = silent(&answers).map(|names| {
-                format!("Faults may go on at {names} until their time is up. To end them earlier, repeat:\n  {again}")
-            });
-            verdict(answers).map_err(|failure| failure.and_hint(&left.unwrap_or_default()))
+            cleared(answers, id)
         }
     }
+}
+
+/// Fails unless these answers to the end of the experiment `id` show that it has ended everywhere.
+pub fn cleared(mut answers: Vec<Answer<FaultStatus>>, id: &str) -> Result<(), Failure> {
+    if answers.iter().any(|(_, answer)| answer.is_ok()) {
+        // The id is right, so a node that does not know it was away or has restarted.
+        answers.retain(|(_, answer)| !answer.as_ref().is_err_and(is_unknown));
+    }
+    let again = program::command(&clear_words(id));
+    let left = silent(&answers).map(|names| {
+        format!("Faults may go on at {names} until their time is up. To end them earlier, repeat:\n  {again}")
+    });
+    verdict(answers).map_err(|failure| failure.and_hint(&left.unwrap_or_default()))
 }
 
 async fn apply_unless_interrupted(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment) -> Result<(), Failure> {

@@ -109,9 +109,28 @@ impl Endpoints {
             let chosen = if connection.admin_token_file.is_some() { connector } else { Connector::default() };
             connector = chosen.with_credentials(found);
         }
+        Ok(Self::of_file(data, file, connector))
+    }
+
+    /// The nodes in the `file` of the directory `data`.
+    pub fn of_file(data: &Path, file: ClusterFile, connector: Connector) -> Self {
         let client = file.nodes.iter().map(|node| node.client.clone()).collect();
         let admin = file.nodes.iter().map(|node| AdminEndpoint::new(&connector, &node.name, &node.admin)).collect();
-        Ok(Self { connector, client, admin, file: Some(file), data: Some(data.to_owned()) })
+        Self { connector, client, admin, file: Some(file), data: Some(data.to_owned()) }
+    }
+
+    /// The nodes of the same directory `data` after its `file` has changed. The cluster may have been closed or opened.
+    #[cfg(feature = "dashboard")]
+    pub fn renewed(self, data: &Path, file: ClusterFile) -> Result<Self, Failure> {
+        let connector = match &file.credentials {
+            folder if self.file.as_ref().is_some_and(|before| before.credentials == *folder) => self.connector,
+            Some(folder) => {
+                program::use_credentials(&data.join(folder));
+                Connector::default().with_credentials(credentials(&data.join(folder))?)
+            }
+            None => Connector::default(),
+        };
+        Ok(Self::of_file(data, file, connector))
     }
 
     /// The client addresses.

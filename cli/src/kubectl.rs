@@ -3,7 +3,7 @@
 //! `ring`, `get` and `put`.
 //! Invariants: every call has a deadline, except those that follow a log. The only Secrets that are
 //! read are those of the administrator and of the user that a flag names, and they are never shown.
-//! Only `chaos`, `backup` and `restore` write through the API server, and they delete nothing.
+//! Only `chaos`, `dashboard`, `backup` and `restore` write through the API server, and they delete nothing.
 //!
 //! Reading order:
 //! - `args`: the command line
@@ -20,7 +20,7 @@ use kube::ResourceExt;
 use crate::error::Failure;
 use crate::program;
 use crate::style::one_line;
-use crate::{kv, layout, manual, maps, ring, transfer};
+use crate::{inspect, kv, layout, manual, maps, ring, transfer};
 
 mod args;
 mod backup;
@@ -29,6 +29,7 @@ pub mod chaos;
 pub mod cluster;
 mod complete;
 pub mod credentials;
+mod dashboard;
 #[cfg(test)]
 pub mod fake;
 mod forward;
@@ -62,6 +63,11 @@ pub async fn run(args: Args) -> Result<(), Failure> {
             let nodes = reach(&which, Port::Admin).await?;
             nodes.explain(ring::run(&args, &nodes.endpoints()).await)
         }
+        Command::Inspect(args) => {
+            let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
+            nodes.explain(inspect::run(&args, &nodes.endpoints()).await)
+        }
+        Command::Dashboard(args) => dashboard::run(&which, &args).await,
         Command::Layout(command) => {
             let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
             nodes.explain(layout::run(&command, &nodes.endpoints()).await)

@@ -18,11 +18,14 @@ mod chaos;
 mod cluster_file;
 mod connector;
 mod context;
+#[cfg_attr(not(feature = "dashboard"), path = "dashboard/absent.rs")]
+mod dashboard;
 mod demo;
 mod endpoints;
 mod error;
 mod guard;
 mod input;
+mod inspect;
 mod key;
 #[cfg(feature = "kubectl")]
 mod kubectl;
@@ -135,6 +138,8 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Import { args, connection } => transfer::import::run(&args, &Endpoints::find(&connection)?).await,
         Command::Status(args) => status::run(&args).await,
         Command::Ring { args, connection } => ring::run(&args, &Endpoints::find(&connection)?).await,
+        Command::Inspect { args, connection } => inspect::run(&args, &Endpoints::find(&connection)?).await,
+        Command::Dashboard { args, connection } => dashboard::run(&args, &connection).await,
         Command::Layout(command) => layout::run(&command, &Endpoints::find(command.connection())?).await,
         Command::Backup(command) => backup::run(&command).await,
         Command::Restore(args) => backup::restore::run(&args).await,

@@ -42,7 +42,7 @@ pub fn credentials() -> Option<&'static Path> {
 }
 
 /// The flag that gives another command the same credentials, after a space. It is empty if there are none.
-#[cfg(feature = "lab")]
+#[cfg(feature = "dashboard")]
 pub fn credentials_flag() -> String {
     flags(&Connection { credentials: credentials().map(Path::to_owned), ..Connection::default() })
 }

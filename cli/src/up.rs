@@ -1,7 +1,7 @@
 //! `driftkv up`: runs a manifest as processes on this machine, until a signal comes.
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
-//! and the watch over the nodes.
+//! the dashboard, and the watch over the nodes.
 //! Not here: what each step does (`plan`, `data_dir`, `closed`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod anew;
@@ -28,6 +28,7 @@ use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX};
 use crate::args::UpArgs;
 use crate::cluster_file::{self, ClusterFile};
 use crate::connector::credentials;
+use crate::dashboard;
 use crate::endpoints;
 use crate::error::Failure;
 use crate::input;
@@ -146,8 +147,9 @@ async fn run_nodes(
     let mut has_changed_no_node = false;
     let outcome = match (outcome, restore) {
         (Ok(Some(resumed)), _) => {
-            let resumed =
-                Resumed { words: format!("{}\n{}", resumed.words, security.words(plan).trim_end()), ..resumed };
+            let (_dashboard, address) = dashboard::beside(args, plan).await;
+            let words = format!("{}\n{}{address}", resumed.words, security.words(plan));
+            let resumed = Resumed { words: words.trim_end().to_owned(), ..resumed };
             tokio::select! {
                 () = watch(plan, &mut group, signals, resumed) => {}
                 () = security.follow(plan, args.file.as_deref()) => {}

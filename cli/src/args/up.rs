@@ -16,6 +16,13 @@ pub struct UpArgs {
     /// with]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub base_port: Option<u16>,
+    /// The port of the dashboard on 127.0.0.1. If it is taken, or 0, any free port is used
+    /// [default: the first port + 4]
+    #[arg(long, value_name = "PORT")]
+    pub dashboard_port: Option<u16>,
+    /// Serve no dashboard
+    #[arg(long, conflicts_with = "dashboard_port")]
+    pub no_dashboard: bool,
     /// Say which nodes would join or leave, what would move and how long that would take. Start nothing
     #[arg(long)]
     pub dry_run: bool,

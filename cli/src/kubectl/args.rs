@@ -10,7 +10,8 @@ use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use crate::args::maps::MapsCommand;
 use crate::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use crate::args::{
-    CONTEXT_FILE_ID, CONTEXT_ID, DeleteArgs, GetArgs, LayoutCommand, Output, PutArgs, RingArgs, parse_time,
+    CONTEXT_FILE_ID, CONTEXT_ID, DashboardArgs, DeleteArgs, GetArgs, InspectArgs, LayoutCommand, Output, PutArgs,
+    RingArgs, parse_time,
 };
 use crate::style::shell;
 
@@ -137,6 +138,18 @@ pub enum Command {
     Status(StatusArgs),
     /// Draw which nodes own which partitions. With KEY, show its partition and its preference list
     Ring(RingArgs),
+    /// Show what each node holds of a key: values with their dots, version vector, tombstones, hints
+    ///
+    /// Unlike a read, this merges and repairs nothing, so it shows replicas that differ. The cluster
+    /// must allow faults (allowFaults: true).
+    Inspect(InspectArgs),
+    /// Serve a web page that shows the cluster and lets you experiment on it, until Ctrl-C
+    ///
+    /// The page is for a browser on this machine, and reaches the nodes through port-forwards. Its
+    /// faults go through the annotation, and need the consents of `chaos`. The address that the command
+    /// prints has a secret, which is new at each start. Anyone on this machine who knows it can do what
+    /// the page offers, with your rights.
+    Dashboard(DashboardArgs),
     /// Show or change the members: drain and replace them, set zones and capacities
     #[command(subcommand)]
     Layout(LayoutCommand<()>),

@@ -102,7 +102,7 @@ async fn apply(which: &Which, args: &ApplyArgs) -> Result<(), Failure> {
 }
 
 /// N, R and W.
-fn quorums(cluster: &Cluster) -> [usize; 3] {
+pub fn quorums(cluster: &Cluster) -> [usize; 3] {
     let number =
         |field: &str| cluster.number(&format!("/spec/{field}")).and_then(|number| usize::try_from(number).ok());
     ["replicationFactor", "readQuorum", "writeQuorum"].map(|field| number(field).unwrap_or_default())

@@ -7,6 +7,7 @@
 //! Not here: which pods (`cluster`), what they are asked.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_client::Connector;
@@ -23,13 +24,17 @@ use crate::error::{Exit, Failure};
 
 /// How many connections one port carries at a time.
 const CONNECTIONS_MAX: usize = 16;
+/// How long a port rests after a failure, such as a lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
 /// The local addresses of one node.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Node {
     name: String,
     client: String,
     admin: String,
+    /// Dropping it closes both ports.
+    _tasks: JoinSet<()>,
 }
 
 /// For each pod, why its last failed connection failed.
@@ -40,31 +45,43 @@ pub struct Forwards {
     connector: Connector,
     nodes: Vec<Node>,
     troubles: Troubles,
-    /// Dropping it ends every task in it.
-    tasks: JoinSet<()>,
 }
 
 impl Forwards {
     /// Opens local ports for `pods`. The API server is not asked before somebody connects.
     pub async fn open(site: &Site, pods: &[Pod], connector: Connector) -> Result<Forwards, Failure> {
-        let api: Api<Pod> = Api::namespaced(site.client.clone(), &site.namespace);
-        let mut forwards =
-            Forwards { connector, nodes: Vec::new(), troubles: Troubles::default(), tasks: JoinSet::new() };
-        for pod in pods {
-            let name = pod.name_any();
-            let client = forwards.listen(&api, &name, CLIENT_PORT).await?;
-            let admin = forwards.listen(&api, &name, ADMIN_PORT).await?;
-            forwards.nodes.push(Node { name, client, admin });
-        }
+        let mut forwards = Forwards { connector, nodes: Vec::new(), troubles: Troubles::default() };
+        forwards.keep_to(site, &pods.iter().map(ResourceExt::name_any).collect::<Vec<_>>()).await?;
         Ok(forwards)
     }
 
-    async fn listen(&mut self, api: &Api<Pod>, pod: &str, port: u16) -> Result<String, Failure> {
+    /// Keeps local ports for exactly the pods of these names. Each connection finds its pod by name, so the ports
+    /// stay valid when a pod is replaced.
+    pub async fn keep_to(&mut self, site: &Site, pods: &[String]) -> Result<(), Failure> {
+        let api: Api<Pod> = Api::namespaced(site.client.clone(), &site.namespace);
+        self.nodes.retain(|node| pods.contains(&node.name));
+        for pod in pods {
+            if self.nodes.iter().all(|node| node.name != *pod) {
+                let mut tasks = JoinSet::new();
+                let client = self.listen(&mut tasks, &api, pod, CLIENT_PORT).await?;
+                let admin = self.listen(&mut tasks, &api, pod, ADMIN_PORT).await?;
+                self.nodes.push(Node { name: pod.clone(), client, admin, _tasks: tasks });
+            }
+        }
+        Ok(())
+    }
+
+    /// Has the nodes reached by `connector` from now on.
+    pub fn reach_with(&mut self, connector: Connector) {
+        self.connector = connector;
+    }
+
+    async fn listen(&self, tasks: &mut JoinSet<()>, api: &Api<Pod>, pod: &str, port: u16) -> Result<String, Failure> {
         let wrong = |error: std::io::Error| Failure::failed(format!("cannot listen on 127.0.0.1: {error}"));
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(wrong)?;
         let address = listener.local_addr().map_err(wrong)?.to_string();
         let way = Way { api: api.clone(), pod: pod.to_owned(), port, troubles: Arc::clone(&self.troubles) };
-        self.tasks.spawn(serve(listener, way));
+        tasks.spawn(serve(listener, way));
         Ok(address)
     }
 
@@ -111,7 +128,10 @@ async fn serve(listener: TcpListener, way: Way) {
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
                 Ok((stream, _)) => drop(connections.spawn(carry(stream, way.clone()))),
-                Err(error) => return note(&way, format!("cannot accept: {error}")),
+                Err(error) => {
+                    note(&way, format!("cannot accept: {error}"));
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
             },
             Some(_) = connections.join_next() => {}
         }
@@ -151,17 +171,13 @@ fn note(way: &Way, why: String) {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Arc, Forwards, JoinSet, Mutex};
+    use super::{Arc, Forwards, Mutex};
     use crate::error::{Exit, Failure};
 
     fn explained(troubles: &[(&str, &str)]) -> Failure {
         let troubles = troubles.iter().map(|(pod, why)| ((*pod).to_owned(), (*why).to_owned())).collect();
-        let forwards = Forwards {
-            connector: Default::default(),
-            nodes: Vec::new(),
-            troubles: Arc::new(Mutex::new(troubles)),
-            tasks: JoinSet::new(),
-        };
+        let forwards =
+            Forwards { connector: Default::default(), nodes: Vec::new(), troubles: Arc::new(Mutex::new(troubles)) };
         forwards.explain::<()>(Err(Failure::unavailable("no answer").hint("Is it up?"))).unwrap_err()
     }
 
