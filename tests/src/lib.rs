@@ -7,6 +7,7 @@
 //! - `skip` reports a test that lacks what it needs.
 //! - `page` reads a node's metrics.
 //! - `http` calls the HTTP door.
+//! - `dashboard` calls the server of a dashboard.
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.
 //! - `small_disk` gives a test a file system that it may fill up.
@@ -16,6 +17,7 @@
 pub mod bench;
 pub mod binaries;
 pub mod cluster;
+pub mod dashboard;
 pub mod drivers;
 pub mod http;
 pub mod page;

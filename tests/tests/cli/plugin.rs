@@ -16,6 +16,8 @@ fn help_names_every_command() {
     for command in [
         "status",
         "ring",
+        "inspect",
+        "dashboard",
         "chaos",
         "logs",
         "report",

@@ -10,6 +10,7 @@ mod chart;
 mod closed;
 mod consents;
 mod csi;
+mod dashboard;
 mod failures;
 mod keys;
 mod lab;
@@ -78,7 +79,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("members: a machine is gone with its volume", members::lost_machine),
     ("chaos: a kill in a restart, once; ids are used up", chaos::kill_and_ids),
     ("chaos: removed heals; rollouts wait", chaos::ends),
-    ("kubectl driftkv: the plugin", plugin::plugin_commands),
+    ("kubectl driftkv: the plugin and its dashboard", plugin::plugin_commands),
     ("examples", chart::examples),
     ("expired keys wait for a node that is down", reaping::blocked_and_removed),
     ("buckets with settings, and counters", buckets::declared_and_counted),

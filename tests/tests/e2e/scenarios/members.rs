@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::dashboard;
 use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
@@ -37,8 +38,10 @@ pub fn scaling(_: &Operator) {
     let before = Load::start_with(&site, "before", "--bucket before");
     before.warm_up();
     let before = before.finish();
+    let served = dashboard::serve(&site);
     let load = Load::start(&site, "load");
     wanted("from 3 nodes to 5", scaled(&site, 5), CHANGE);
+    dashboard::shows_serving(&served.page, 5);
     let version = site.seen()["status"]["layoutVersion"].as_u64().unwrap();
     scale(&site, 3);
     let (progress, _) = eventually("partitions move back", PATIENCE, || match site.seen() {
@@ -48,6 +51,8 @@ pub fn scaling(_: &Operator) {
     say(format!("5 nodes are asked for again while Progressing is {:?}", progress.unwrap_or_default()));
     wanted("back to 5 on the way to 3", scaled(&site, 5), CHANGE);
     wanted("from 5 nodes to 3", scaled(&site, 3), CHANGE);
+    dashboard::shows_serving(&served.page, 3);
+    drop(served);
     assert_eq!(site.claims(), 5, "the claims of removed nodes stay");
     wanted("to 5 again, on the claims that were kept", scaled(&site, 5), CHANGE);
     let during = load.finish();

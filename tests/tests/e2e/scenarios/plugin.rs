@@ -11,6 +11,7 @@ use driftkv_tests::binaries::program;
 use serde_json::Value;
 
 use super::consents::{allow, says};
+use super::dashboard;
 use crate::kube::{self, Said, apply, kubectl};
 use crate::operator::Operator;
 use crate::probe::token;
@@ -21,12 +22,12 @@ use crate::wanted;
 /// A value and a key that are stored, and must not appear in reports.
 const VALUE: &str = "e2e-value-that-nobody-may-see";
 const KEY: &str = "e2e-key-that-nobody-may-see";
-const ANNOTATION: &str = "chaos.driftkv.io/experiment";
+pub const ANNOTATION: &str = "chaos.driftkv.io/experiment";
 const SOON: Duration = Duration::from_secs(5);
 const DELAY: &str = "for: 6s\nfaults:\n- {kind: delay, from: '*', to: '*', mean: 5ms}\n";
 
 /// kubectl with the plugin and its completion on the PATH.
-fn command(site: &Site, words: &[&str]) -> Command {
+pub fn command(site: &Site, words: &[&str]) -> Command {
     let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/krew");
     let old = std::env::var("PATH").unwrap_or_default();
     let mut command = Command::new("kubectl");
@@ -62,11 +63,15 @@ pub fn plugin_commands(_: &Operator) {
     status(&site);
     data(&site);
     layout(&site);
+    let served = dashboard::serve(&site);
     bad_texts(&site);
+    dashboard::refused(&site, &served.page);
     experiments(&site);
     logs(&site);
     followed(&site);
     bundle(&site);
+    dashboard::followed(&site, &served.page, KEY);
+    dashboard::visited(&site, &served.page);
     bundle_with_few_rights(&site);
     site.end();
 }
