@@ -10,8 +10,11 @@ import { age, count, size } from "./words.js";
  * @typedef {{ icon: IconName, text: string, tone: "critical" | "warning" | "busy" }} Condition
  */
 
-/** There are this many chosen colours. Larger clusters take theirs from a range of hues. */
-const COLOURS = 8;
+/** Up to this many nodes have a chosen colour, a track of their own, and lines for their links. */
+export const FEW = 8;
+
+/** @type {WeakMap<Node[], Map<string, string>>} */
+const palettes = new WeakMap();
 
 /**
  * Groups the nodes that reach each other, directly or not. Without a cut there is one group.
@@ -71,7 +74,7 @@ export function reaches(from, to) {
 export function condition(node) {
   if (node.faults.includes("pause")) return { icon: "pause", text: "paused", tone: "warning" };
   if (!node.isAnswering) {
-    const since = node.ageMs == null ? "" : ` · ${age(node.ageMs + snapshotAge())}`;
+    const since = node.ageMs == null ? "" : ` · ${age(node.ageMs + 1000 * Math.floor(snapshotAge() / 1000))}`;
     return { icon: "cross", text: `${node.state}${since}`, tone: node.state === "opening" ? "busy" : "critical" };
   }
   if (node.disk?.isFull) return { icon: "trouble", text: "disk full", tone: "critical" };
@@ -106,10 +109,23 @@ export function hasLeader({ cluster }) {
  */
 export function colourOf(name) {
   const nodes = state.snapshot?.nodes ?? [];
-  const index = nodes.findIndex((node) => node.name === name);
-  if (index < 0) return { node: "var(--faint)" };
-  if (nodes.length <= COLOURS) return { node: `var(--node-${index})` };
-  // The hues leave out red and amber, which mean trouble.
-  const hue = Math.round(175 + (150 * index) / (nodes.length - 1));
-  return { node: `oklch(var(--node-lightness-${index % 2}) 0.1 ${hue})` };
+  const palette = palettes.get(nodes) ?? paletteOf(nodes);
+  palettes.set(nodes, palette);
+  return { node: palette.get(name) ?? "var(--faint)" };
+}
+
+/**
+ * Many nodes share a range of hues, zone by zone. It leaves out red and amber, which mean trouble.
+ * @param {Node[]} nodes
+ */
+function paletteOf(nodes) {
+  if (nodes.length <= FEW) return new Map(nodes.map((node, index) => [node.name, `var(--node-${index})`]));
+  const hue = (/** @type {number} */ index) => Math.round(175 + (160 * index) / (nodes.length - 1));
+  const colour = (/** @type {number} */ index) => `oklch(var(--node-lightness-${index % 2}) 0.11 ${hue(index)})`;
+  return new Map(byZone(nodes).map((node, index) => [node.name, colour(index)]));
+}
+
+/** @param {Node[]} nodes */
+export function byZone(nodes) {
+  return nodes.toSorted((a, b) => a.zone.localeCompare(b.zone));
 }

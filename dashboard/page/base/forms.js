@@ -50,14 +50,21 @@ export function offer(list, options) {
 }
 
 /**
- * Offers R or W from 1 to N. The first option leaves it to the cluster.
+ * Offers R or W from 1 to N. The usual number is chosen at first, and leaves the choice to the cluster.
  * @param {HTMLSelectElement} list
  * @param {number | null} n
  * @param {number | null} usual
  */
 export function offerQuorums(list, n, usual) {
-  const all = Array.from({ length: n ?? 0 }, (_, index) => [String(index + 1)]);
-  offer(list, [["", usual == null ? "usual" : `(${usual})`], ...all]);
+  const all = Array.from({ length: n ?? 0 }, (_, index) => index + 1);
+  const options = (usual == null ? [null, ...all] : all).map((one) =>
+    h(
+      "option",
+      { key: `${one} of ${usual}`, value: one === usual ? "" : one, selected: one === usual },
+      String(one ?? "–"),
+    ),
+  );
+  render(list, options);
 }
 
 /** @param {HTMLSelectElement} list */

@@ -30,6 +30,7 @@ export function answerView(op, answer, offer) {
       h("span.aside", {}, latency(answer.tookMs)),
     ),
     siblings.length > 0 && h("ul.siblings", { "aria-label": siblings.length > 1 ? "Siblings" : "Value read" }, values),
+    siblings.length > 1 && offer && h("p.note", {}, "Keep one of them, or put a merged value."),
     map && (op === "mapGet" || map.entries.length > 0) && entries(map.entries),
     participants(answer),
     remarks(op, answer).map((remark) => remark && h("p.note", {}, remark)),
@@ -68,7 +69,7 @@ function remarks(op, { nodes, read, written, map }) {
     nodes.length === 0 &&
       `${count(achieved.primaries, "owner")} and ${count(achieved.fallbacks, "fallback")} took part. ` +
         "This release of the node does not name them.",
-    !achieved.strict && !by && "The quorum was sloppy, so a read may miss a write.",
+    !achieved.strict && !by && "A sloppy quorum: reads may miss writes.",
     by && `${by.node} answered as ${by.isLeader ? "the leader" : "a follower"} in term ${by.term}.`,
     !!by?.ageMs && `It may miss the writes of the last ${by.ageMs < 1000 ? latency(by.ageMs) : age(by.ageMs)}.`,
     by?.isUnsafe && "Nobody has voted for this leader, so writes can be lost.",

@@ -92,15 +92,20 @@ function figure({ title, series, write, least }, points, shown, bands, start) {
   const x = (/** @type {number} */ ms) => Math.max(0, Math.min(1, (ms - start) / WINDOW_MS)) * WIDTH;
   const figures = series.map(({ field, name, style }) => {
     const value = shown?.[field];
+    if (style === "failed" && !points.some((point) => point[field])) return null;
     const text = h("b", {}, value == null ? "–" : write(value));
     return h(`span.figure.${style}`, {}, text, name && h("span.series", {}, ` ${name}`));
   });
   const lines = series.map(({ field, style }) => {
-    // Errors have a line only while there are some, so that it does not hide the other one.
     const all = stretches(points, field).map((stretch) =>
       stretch.map((point) => [x(point.atMs).toFixed(1), (HEIGHT * (1 - (point[field] ?? 0) / top)).toFixed(1)]),
     );
-    if (style === "failed" && !points.some((point) => point[field])) return null;
+    if (style === "failed") {
+      const bars = all
+        .flat()
+        .flatMap(([left, y]) => (Number(y) < HEIGHT ? [`M${left} ${HEIGHT}V${Math.min(Number(y), HEIGHT - 3)}`] : []));
+      return h("g.failed", {}, h("path.line", { d: bars.join("") }));
+    }
     const line = all.map((stretch) => `M${stretch.join("L")}h0`).join("");
     const area = all.map((stretch) => `M${stretch[0][0]} ${HEIGHT}L${stretch.join("L")}V${HEIGHT}Z`).join("");
     return h(`g.${style}`, {}, h("path.area", { d: area }), h("path.line", { d: line }));

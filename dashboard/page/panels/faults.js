@@ -98,7 +98,7 @@ function previewView(previewed) {
   const outcome = previewed?.outcome;
   const shown = outcome && "ok" in outcome ? outcome.ok : null;
   const isGiven = typed()?.allowQuorumLoss ?? false;
-  const isReady = shown && (isGiven || !shown.quorumLoss) && !isApplying;
+  const isReady = shown && previewed?.isCurrent && (isGiven || !shown.quorumLoss) && !isApplying;
   const toggle = () => {
     consented = isGiven ? "" : JSON.stringify(typedFault());
     change();

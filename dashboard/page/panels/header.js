@@ -49,7 +49,7 @@ function facts(snapshot) {
   const quorums = Object.entries({ N: n, R: r, W: w }).filter(([, value]) => value != null);
   return [
     count(snapshot.nodes.length, "node"),
-    quorums.map((pair) => pair.join("\u00a0")).join("\u2002"),
+    quorums.map((pair) => pair.join(" = ")).join(", "),
     mode === "leader" && "with a leader",
     mode === "unsafe-leader" && "with an unsafe leader",
     !hasLeader(snapshot) && isSloppy != null && `${isSloppy ? "sloppy" : "strict"} quorums`,

@@ -10,17 +10,23 @@ import { number, size } from "../base/words.js";
 /**
  * @param {Held} state
  * @param {boolean} isMap
+ * @param {string[]} [lacks] The dots that other nodes have shown, and this one has not seen.
  */
-export function held(state, isMap) {
+export function held(state, isMap, lacks = []) {
   // A new hash makes a new element, which lights up once. So a change catches the eye.
   return h(
     "div.held",
     { key: state.hash },
     isMap && entries(state.entries),
     h("ul.writes", { "aria-label": "Writes" }, state.writes.map(write)),
-    dots("vector", "Version vector", state.vector),
+    h("div.clock", {}, dots("vector", "Version vector", state.vector), lacking(lacks)),
     state.isCut && h("p.note", {}, "The node holds more than is shown."),
   );
+}
+
+/** @param {string[]} lacks */
+export function lacking(lacks) {
+  return lacks.length > 0 && dots("lacks", "Writes that it lacks", lacks);
 }
 
 /**
@@ -28,7 +34,7 @@ export function held(state, isMap) {
  * @param {string} label
  * @param {string[]} all
  */
-export function dots(title, label, all) {
+function dots(title, label, all) {
   const items = all.map((one) => h("li", {}, dot(one)));
   return h(`div.dots.${title}`, {}, h("span", {}, title), h("ul", { "aria-label": label }, items));
 }

@@ -46,7 +46,8 @@ export function drawLoad(snapshot) {
   render(
     part("load-preview"),
     h("button.button.primary", { formnovalidate: isRunning }, isRunning ? "Stop the load" : "Start the load"),
-    failure && h("div", { role: "alert" }, problemNotice(failure)),
+    !isRunning && outcome && "problem" in outcome && problemNotice(outcome.problem),
+failure && h("div", { role: "alert" }, problemNotice(failure)),
     line && command(line),
   );
   render(part("load-result"), load && result(load));

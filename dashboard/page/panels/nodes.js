@@ -52,6 +52,7 @@ function row(node) {
         unusual ? h(`span.said.${unusual.tone}`, {}, icon(unusual.icon), unusual.text) : h("span", {}, node.state),
         node.leads && node.isAnswering && h("span.said.leader", {}, icon("leader"), `leader in term ${node.term}`),
         node.zone && h("span", {}, `zone ${node.zone}`),
+        !unusual && !node.leads && hints === 0 && h("span", {}, count(node.partitions, "partition")),
         hints > 0 && h("span.said.warning", {}, icon("hint"), count(hints, "hint")),
       ),
     ),

@@ -5,7 +5,7 @@ import { icon } from "../base/icons.js";
 import { command, data, nodeName, notice, problemNotice } from "../base/pieces.js";
 import { state } from "../base/state.js";
 import { age, count, list, sentence } from "../base/words.js";
-import { dots, held } from "./held.js";
+import { held, lacking } from "./held.js";
 
 /**
  * @import { Hint, Inspection, Placement, Replica, Snapshot } from "../api.js"
@@ -38,15 +38,15 @@ export function drawReplicas({ cluster }) {
   const isOld = old > FRESH_MS || keyProblem != null;
   /** @type {(typeof AGREEMENTS)["agree"] | undefined} */
   const verdict = inspection && (isOld ? ["plain", "clock", `${age(old)} old`] : AGREEMENTS[inspection.agreement]);
-  const where = [subject.bucket && `bucket ${subject.bucket}`, placement && `partition ${placement.partition}`];
+  const where = [subject.bucket && `in ${subject.bucket}`, placement && `partition ${placement.partition}`];
   render(
     part("replicas"),
     h(
       "div.subject",
       {},
       h("h2", {}, data(subject.key)),
-      verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
       h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · ")),
+      verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
     ),
     keyProblem && !state.lost && problemNotice(keyProblem),
     inspection &&
@@ -91,9 +91,9 @@ function card(replica, { isMap }) {
       outcome !== "answered" && h("span.tag.critical", {}, icon("cross"), FAILURES[outcome]),
     ),
     outcome !== "answered" && outcome !== "silent" && replica.problem && h("p.note", {}, sentence(replica.problem)),
-    record && held(record, isMap),
+    record && held(record, isMap, lacks),
     !record && outcome === "answered" && role === "primary" && h("p.note", {}, "It has no record of this key."),
-    lacks.length > 0 && dots("lacks", "Writes that it lacks", lacks),
+    !record && lacking(lacks),
     grouped(hints).map(({ targets, state }) =>
       h(
         "div.hint",
@@ -106,7 +106,7 @@ function card(replica, { isMap }) {
 }
 
 /** @param {import("../api.js").Write} write */
-export function isLive({ kind, isExpired, isHidden }) {
+function isLive({ kind, isExpired, isHidden }) {
   return kind === "value" && !isExpired && !isHidden;
 }
 

@@ -19,6 +19,12 @@ const VALUE_OPS = { get: "get", put: "put", delete: "delete" };
 const MAP_OPS = { get: "mapGet", put: "mapPut", add: "mapAdd", remove: "mapRemove", delete: "mapDelete" };
 /** @type {Intent[]} */
 const INTENTS = ["with-context", "overwrite-all", "add-sibling", "create-only"];
+/** @type {Record<string, string | undefined>} */
+const MEANINGS = {
+  "overwrite-all": "A put replaces all values that it finds.",
+  "add-sibling": "A put replaces nothing.",
+  "create-only": "A put is refused if it finds a value.",
+};
 const TYPING_MS = 200;
 
 const form = find("request-form", HTMLFormElement);
@@ -176,12 +182,7 @@ function outcomeView() {
   const seen = read?.context ?? "";
   const keep = (/** @type {Sibling} */ sibling) =>
     button("button.button.small", "Keep this", () => resolve(seen, sibling));
-  return [
-    ...answerView(request.op, outcome.ok, keep).flat(),
-    (read?.siblings.length ?? 0) > 1 &&
-      h("p.note", {}, "These writes had not seen each other. Keep one, or put a merged value."),
-    command(outcome.ok.command),
-  ];
+  return [...answerView(request.op, outcome.ok, keep).flat(), command(outcome.ok.command)];
 }
 
 /**
@@ -191,7 +192,8 @@ function outcomeView() {
 function contextNote(isLed, isLastWriteWins) {
   if (holds.value !== "value") return "Changes merge by themselves, so they need no context.";
   if (isLastWriteWins) return "In this bucket the last write wins.";
-  if (select("intent").value !== "with-context" || !state.subject || context) return "";
+  const meaning = MEANINGS[select("intent").value];
+  if (meaning || !state.subject || context) return meaning;
   return isLed
     ? "You have not read this key, so a put replaces any value."
     : "You have seen no value yet, so a put replaces none.";

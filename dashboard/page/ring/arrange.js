@@ -1,13 +1,13 @@
 // Finds a place for each node on the plate of its side.
 // It takes the richest form in which no node touches another, the rim or the cut: cards with facts,
-// cards with only a name, or ever smaller discs with a number.
+// cards with only a name or its end, or ever smaller discs with a number.
 
 import { TURN, polar } from "./geometry.js";
 
 /**
  * @typedef {import("./geometry.js").Point} Point
  * @typedef {import("./plates.js").Plate} Plate
- * @typedef {{ kind: "card" | "name" | "disc", width: number, height: number }} Form
+ * @typedef {{ kind: "card" | "name" | "disc", width: number, height: number, isAbridged?: boolean }} Form
  * @typedef {{ form: Form, places: Point[][] }} Arrangement
  */
 
@@ -55,7 +55,7 @@ function placeCards(plate, count, radius, form) {
   if (count === 1 && isWhole) return [{ x: 0, y: 0 }];
   if (count > 12) return [];
   const steps = isWhole ? [TURN / count] : [0.5, 0.6, 0.7, 0.8, 0.9, 1, 1.1, 1.2, 1.3];
-  let best = { room: 3, places: /** @type {Point[]} */ ([]) };
+  let best = { room: 5, places: /** @type {Point[]} */ ([]) };
   for (const stretch of [1, 1.15, 1.3, 1.5]) {
     for (let orbit = radius * 0.35; orbit < radius * 0.8; orbit += 4) {
       for (const step of steps) {
@@ -73,8 +73,8 @@ function placeCards(plate, count, radius, form) {
 }
 
 /**
- * Returns the least distance of a card from the rim. The distance from other cards counts a third,
- * since lines need room between them.
+ * Returns the least distance of a card from the rim and the cut. The distance from other cards counts
+ * a third, since lines need room between them.
  * @param {Point[]} places
  * @param {Plate} plate
  * @param {number} radius
@@ -84,9 +84,9 @@ function roomAround(places, plate, radius, { width, height }) {
   let room = Infinity;
   for (const [index, { x, y }] of places.entries()) {
     const corners = [-1, 1].flatMap((across) =>
-      [-1, 1].map((down) => ({ x: x + across * (width / 2 + 8), y: y + down * (height / 2 + TAG) })),
+      [-1, 1].map((down) => ({ x: x + (across * width) / 2, y: y + (down * height) / 2 })),
     );
-    if (!corners.every(plate.has)) return -1;
+    room = Math.min(room, ...corners.map(plate.depth));
     room = Math.min(room, radius - Math.hypot(Math.abs(x) + width / 2 - 3, Math.abs(y) + height / 2 - 3));
     for (const other of places.slice(0, index)) {
       room = Math.min(room, Math.max(Math.abs(other.x - x) - width, Math.abs(other.y - y) - height - TAG) / 3);
@@ -104,15 +104,15 @@ function roomAround(places, plate, radius, { width, height }) {
  * @returns {Point[]}
  */
 function placeDiscs(plate, count, radius, diameter) {
-  const pitch = diameter * 1.3;
+  const pitch = diameter * 1.36;
   const margin = diameter * 0.85;
-  const isWhole = plate.span(radius, 0) === TURN;
+  if (plate.span(radius, 0) === TURN) return zigzag(count, radius - margin, pitch);
   /** @type {{ orbit: number, room: number }[]} */
   const orbits = [];
   let total = 0;
   for (let orbit = radius - margin; total < count; orbit -= pitch) {
     const span = plate.span(orbit, margin);
-    if (orbit < radius * (isWhole ? 0.62 : 0.3) || span === 0) return [];
+    if (orbit < radius * 0.3 || span === 0) return [];
     const room = Math.floor((Math.min(span, TURN - pitch / orbit) * orbit) / pitch) + 1;
     orbits.push({ orbit, room });
     total += room;
@@ -124,6 +124,23 @@ function placeDiscs(plate, count, radius, diameter) {
     total -= room;
     return spread(plate, taken, orbit, margin);
   });
+}
+
+/**
+ * Goes around a whole disc in equal steps, and takes the orbits in turn.
+ * @param {number} count
+ * @param {number} outermost
+ * @param {number} pitch
+ * @returns {Point[]}
+ */
+function zigzag(count, outermost, pitch) {
+  for (let orbits = 1; (orbits - 1) * pitch < outermost * 0.4; orbits += 1) {
+    const each = Math.ceil(count / orbits);
+    const orbit = (/** @type {number} */ index) => outermost - (index % orbits) * pitch * (orbits === 2 ? 0.9 : 1);
+    if (each * pitch > TURN * orbit(orbits - 1)) continue;
+    return Array.from({ length: count }, (_, index) => polar(orbit(index), (index * TURN) / (each * orbits)));
+  }
+  return [];
 }
 
 /**

@@ -20,13 +20,13 @@ const LINE = "M1 7h20";
  * @param {boolean} hasDiscs Whether the nodes are too small for tags in words.
  */
 export function legend({ ring, nodes }, wires, sides, hasDiscs) {
-  const hints = nodes.reduce((sum, node) => sum + hintsKept(node), 0);
+  const hints = nodes.reduce((sum, node) => sum + (node.isAnswering ? hintsKept(node) : 0), 0);
   const [differing, notCompared] = [ring?.differing.length ?? 0, ring?.notCompared.length ?? 0];
   const tracks = [0, 1, 2].map((index) =>
     h("path.track", { d: `M2 ${3 + 4 * index}h18`, "stroke-width": 3, vars: { node: `var(--node-${index})` } }),
   );
   return [
-    ring && entry(sample(...tracks), `${count(ring.owners.length, "partition")}, coloured by owner`),
+    ring && entry(sample(...tracks), `${count(ring.owners.length, "partition")} by owner`),
     wires.working.length > 0 && sides === 1 && entry(sample(h("path.working", { d: LINE })), "link works"),
     sides > 1 && entry(sample(h("path.cut", { d: LINE })), `cut into ${sides} sides`),
     wires.failing.length > 0 &&
@@ -43,7 +43,7 @@ export function legend({ ring, nodes }, wires, sides, hasDiscs) {
     differing > 0 &&
       entry(
         sample(h("path.differing", { d: "M6 2v10M11 2v10M16 2v10", "stroke-width": 2 })),
-        count(differing, "differs", "differ"),
+        count(differing, "partition differs", "partitions differ"),
       ),
     notCompared > 0 &&
       entry(
@@ -57,7 +57,7 @@ export function legend({ ring, nodes }, wires, sides, hasDiscs) {
       ),
     hasDiscs && nodes.some((node) => !node.isAnswering) && entry(badge("cross", "critical"), "no answer"),
     hasDiscs && nodes.some((node) => node.leads) && entry(badge("leader", "leader"), "leader"),
-    state.placement && entry(sample(h("path.key-wires", { d: LINE })), "key to its owners"),
+    hasDiscs && !!state.placement?.fallbacks.length && entry(badge("key", "owner"), "owner"),
     hasDiscs &&
       !!state.placement?.fallbacks.length &&
       entry(sample(h("circle.fallback", { cx: 11, cy: 7, r: 6 })), "fallback"),

@@ -27,13 +27,19 @@ export function nodeButton(node, snapshot, { form, places, labels }, attributes)
   const [role, side] = [roleOf(node), state.chosenSides.get(node.name)];
   const below = troubles(node, snapshot);
   /** @type {Tag[]} */
-  const leads = node.leads && node.isAnswering ? [{ icon: "leader", text: "leader", tone: "leader" }] : [];
-  const badge = below.find((tag) => tag.tone === "critical") ?? leads[0] ?? below[0];
+  const leads =
+    node.leads && node.isAnswering ? [{ icon: "leader", text: `leader · term ${node.term}`, tone: "leader" }] : [];
+  /** @type {Tag[]} */
+  const owns = role === "owner" ? [{ icon: "key", text: "owner", tone: "owner" }] : [];
+  const badge = below.find((tag) => tag.tone === "critical") ?? leads[0] ?? owns[0] ?? below[0];
   const content =
     form.kind === "disc"
-      ? [form.width >= 18 && labels.get(node.name), badge && h(`span.badge.${badge.tone}`, {}, icon(badge.icon))]
+      ? [
+          form.width >= 18 && labels.get(node.name),
+          badge && h(`span.badge.${badge.tone}`, { "data-icon": badge.icon }, icon(badge.icon)),
+        ]
       : [
-          h("span.name", {}, h("span.swatch"), node.name),
+          h("span.name", {}, h("span.swatch"), form.isAbridged ? `…${labels.get(node.name)}` : node.name),
           form.kind === "card" && node.zone && h("span.fact", {}, `zone ${node.zone}`),
           form.kind === "card" && h("span.fact", {}, holdings(node) || "nothing known"),
           h(
@@ -57,14 +63,16 @@ export function nodeButton(node, snapshot, { form, places, labels }, attributes)
       key: node.name,
       type: "button",
       vars: { ...colourOf(node.name), ...box },
-      "aria-label": `${node.name}, ${describe(node, snapshot).join(", ")}`,
+
       "data-node": node.name,
       "data-form": form.kind,
       "data-role": role,
       "data-side": side,
+      "data-leads": leads.length > 0,
       "data-silent": !node.isAnswering,
     },
-    content,
+    h("span.unseen", {}, `${node.name}, ${describe(node, snapshot).join(", ")}`),
+    h("span.face", { "aria-hidden": "true" }, content),
   );
 }
 
@@ -88,12 +96,14 @@ export function describe(node, snapshot) {
 
 /**
  * Only as many fallbacks are marked as the key has owners, since all other nodes are fallbacks.
+ * If every node owns the key, none is marked.
  * @param {Node} node
  */
 function roleOf({ name }) {
   const { placement } = state;
-  if (placement?.owners.includes(name)) return "owner";
-  return placement?.fallbacks.slice(0, placement.owners.length).includes(name) ? "fallback" : null;
+  if (!placement?.fallbacks.length) return null;
+  if (placement.owners.includes(name)) return "owner";
+  return placement.fallbacks.slice(0, placement.owners.length).includes(name) ? "fallback" : null;
 }
 
 /**

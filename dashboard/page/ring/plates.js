@@ -10,12 +10,12 @@ import { TURN, arc, at, polar } from "./geometry.js";
  * @property {number} middle The angle around which its nodes gather.
  * @property {(radius: number, margin: number) => number} span The angle that it covers at this radius,
  *   if one keeps `margin` away from the cut.
- * @property {(point: Point) => boolean} has Whether a point of the disc lies on it.
+ * @property {(point: Point) => number} depth How far a point is from the cut. It is negative beyond the plate.
  * @typedef {{ plates: Plate[], cut: string, mark: Point | null }} Broken
  */
 
 /** Half the width of the gap between two plates. */
-const GAP = 11;
+const GAP = 12;
 
 /**
  * @param {number[]} counts The number of nodes on each side.
@@ -25,7 +25,7 @@ const GAP = 11;
 export function breakDisc(counts, radius) {
   if (counts.length === 2) return halves(counts, radius);
   if (counts.length > 2) return wedges(counts, radius);
-  const whole = { outline: `${arc(radius, 0, TURN)}Z`, middle: 0, span: () => TURN, has: () => true };
+  const whole = { outline: `${arc(radius, 0, TURN)}Z`, middle: 0, span: () => TURN, depth: () => Infinity };
   return { plates: [whole], cut: "", mark: null };
 }
 
@@ -41,11 +41,11 @@ function halves([left, right], radius) {
     const span = (/** @type {number} */ orbit, /** @type {number} */ margin) =>
       2 * Math.acos(clamp((sign * x + GAP + margin) / orbit));
     const half = span(radius, 0) / 2;
-    const has = (/** @type {Point} */ point) => sign * (point.x - x) >= GAP;
-    return { outline: `${arc(radius, middle - half, middle + half)}Z`, middle, span, has };
+    const depth = (/** @type {Point} */ point) => sign * (point.x - x) - GAP;
+    return { outline: `${arc(radius, middle - half, middle + half)}Z`, middle, span, depth };
   });
   const y = Math.sqrt(radius ** 2 - x ** 2);
-  return { plates, cut: `M${at({ x, y: -y })}L${at({ x, y })}`, mark: { x, y: 16 - y } };
+  return { plates, cut: `M${at({ x, y: -y })}L${at({ x, y })}`, mark: { x, y: 26 - y } };
 }
 
 /**
@@ -64,15 +64,16 @@ function wedges(counts, radius) {
     const middle = start + width / 2;
     const span = (/** @type {number} */ orbit, /** @type {number} */ margin) =>
       Math.max(0, width - 2 * Math.asin(clamp((gap + margin) / orbit)));
-    const has = (/** @type {Point} */ { x, y }) => {
-      const orbit = Math.hypot(x, y);
-      return x * Math.sin(middle) - y * Math.cos(middle) > orbit * Math.cos(span(orbit, 0) / 2);
+    const depth = (/** @type {Point} */ { x, y }) => {
+      const along = x * Math.sin(middle) - y * Math.cos(middle);
+      const across = Math.abs(x * Math.cos(middle) + y * Math.sin(middle));
+      return along * Math.sin(width / 2) - across * Math.cos(width / 2) - gap;
     };
     const half = span(radius, 0) / 2;
     const tip = polar(gap / Math.sin(width / 2), middle);
     if (counts.length <= 8) cut += `M0 0L${at(polar(radius, start))}`;
     start += width;
-    return { outline: `${arc(radius, middle - half, middle + half)}L${at(tip)}Z`, middle, span, has };
+    return { outline: `${arc(radius, middle - half, middle + half)}L${at(tip)}Z`, middle, span, depth };
   });
   return { plates, cut, mark: { x: 0, y: 0 } };
 }

@@ -11,7 +11,7 @@ import { legend } from "./legend.js";
 import { describe, nodeButton } from "./nodes.js";
 import { sceneOf } from "./scene.js";
 import { angleOfKey, frame, lane, partitionAt, pin, tracks } from "./tracks.js";
-import { drawWires, findWires, keyWires } from "./wires.js";
+import { drawWires, findWires } from "./wires.js";
 
 /**
  * @import { Node, Snapshot } from "../api.js"
@@ -79,8 +79,9 @@ function picture({ ring, nodes }, sides, scene, wires, shown) {
   const { band, disc, form } = scene;
   const { placement } = state;
   const angle = ring && placement ? angleOfKey(ring, placement) : 0;
-  const isBare = !placement && Object.values(wires).every((pairs) => pairs.length === 0);
+  const isBare = Object.values(wires).every((pairs) => pairs.length === 0);
   const hasMiddle = form.kind === "disc" && sides.length === 1;
+const serving = nodes.filter((node) => node.isAnswering && node.state === "serving").length;
   const label = [
     ring ? `A ring of ${count(ring.owners.length, "partition")}.` : "The ring is not known yet.",
     sides.length > 1 && `The network is cut: ${sides.map((side) => list(side.map((node) => node.name))).join(" | ")}.`,
@@ -95,13 +96,14 @@ function picture({ ring, nodes }, sides, scene, wires, shown) {
       role: "img",
       "aria-label": label.filter(Boolean).join(" "),
     },
+    sides.length > 1 && h("circle.gap", { r: band.inner - 8 }),
     disc.plates.map((plate) => h("path.plate", { d: plate.outline })),
     h("path.cut", { d: disc.cut }),
     h("g.tracks", {}, tracks(ring, nodes, band, shown?.name ?? null)),
     ring && lane(ring, band),
     hasMiddle && zones(nodes, scene),
-    hasMiddle && isBare && h("text.total", { y: 4 }, String(nodes.length)),
-    hasMiddle && isBare && h("text.total-unit", { y: 26 }, "nodes"),
+    hasMiddle && isBare && h("text.total", { y: 4 }, String(serving)),
+    hasMiddle && isBare && h("text.total-unit", { y: 26 }, serving < nodes.length ? `of ${nodes.length} nodes serve` : "nodes serve"),
     drawWires(wires, scene),
     disc.mark && scissors(disc.mark),
     ring && partition != null && frame(ring, partition, band),
@@ -110,9 +112,9 @@ function picture({ ring, nodes }, sides, scene, wires, shown) {
       h(
         "g.key",
         {},
-        keyWires(polar(band.inner - 2, angle), placement.owners, scene),
+
         frame(ring, placement.partition, band),
-        pin(angle, band),
+        pin(angle, band, state.subject?.key ?? "", stage.clientWidth),
       ),
   );
 }

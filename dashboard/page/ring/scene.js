@@ -1,8 +1,9 @@
 // Decides where everything of the ring lies, given the room and the sides of the network.
 // The result is kept until one of them changes, so that nodes stand still while their figures change.
 
+import { FEW, byZone } from "../base/cluster.js";
 import { arrange } from "./arrange.js";
-import { TURN, angleOf } from "./geometry.js";
+import { TURN, angleOf, between } from "./geometry.js";
 import { breakDisc } from "./plates.js";
 import { MARGIN } from "./tracks.js";
 
@@ -15,7 +16,8 @@ import { MARGIN } from "./tracks.js";
  * @property {import("./plates.js").Broken} disc
  * @property {Form} form
  * @property {Map<string, Point>} places
- * @property {Map<string, string>} labels What the discs say, which have no room for whole names.
+ * @property {Map<Point, Point>} middles For each place, the middle of all places on its side.
+ * @property {Map<string, string>} labels What stands for each name where there is no room for it.
  */
 
 /** What a card needs besides its text. ring.css has the same measures. */
@@ -43,19 +45,25 @@ export function sceneOf(sides, size) {
  */
 function build(sides, size) {
   const outer = Math.max(size / 2 - MARGIN, 120);
-  const band = { outer, inner: Math.round(outer * 0.895) };
+  const count = sides.flat().length;
+  const thickness = count > FEW ? 0.1 : Math.min(0.13, 0.032 * count);
+  const band = { outer, inner: Math.round(outer * (1 - thickness)) };
   const radius = band.inner - 7;
   const counts = sides.map((side) => side.length);
   const disc = breakDisc(counts, radius);
   const { form, places } = arrange(disc.plates, counts, radius, cards(sides.flat()));
   const placed = sides.flatMap((side, index) => {
     const isByZone = form.kind === "disc" && sides.length === 1;
-    const nodes = isByZone ? side.toSorted((a, b) => a.zone.localeCompare(b.zone)) : side;
+    const nodes = isByZone ? byZone(side) : side;
     const order = (/** @type {Point} */ point) => (sides.length === 1 ? (angleOf(point) + 1e-6) % TURN : point.y);
     const points = places[index].toSorted((a, b) => order(a) - order(b));
     return nodes.map((node, rank) => /** @type {const} */ ([node.name, points[rank]]));
   });
-  return { band, disc, form, places: new Map(placed), labels: labels(sides.flat()) };
+  const middles = places.flatMap((side) => {
+    const middle = side.reduce((mean, point, index) => between(mean, point, 1 / (index + 1)), { x: 0, y: 0 });
+    return side.map((point) => /** @type {const} */ ([point, middle]));
+  });
+  return { band, disc, form, places: new Map(placed), middles: new Map(middles), labels: labels(sides.flat()) };
 }
 
 /**
@@ -70,10 +78,11 @@ function cards(nodes) {
   };
   const [names, zones] = [nodes.map((node) => node.name), nodes.map((node) => node.zone).filter(Boolean)];
   const name = widest("600 13px", names) + CARD.padding;
-  const facts = widest("11px", ["9.9K keys · 99 MiB", ...zones.map((zone) => `zone ${zone}`)]) + 24;
+  const facts = widest("11px", ["9,999 keys · 999 MiB", ...zones.map((zone) => `zone ${zone}`)]) + 14;
   return [
-    { kind: "card", width: Math.max(name, facts), height: CARD.height + 6 + CARD.line * (zones.length > 0 ? 2 : 1) },
-    { kind: "name", width: Math.max(name, 96), height: CARD.height + 8 },
+    { kind: "card", width: Math.max(name, facts), height: CARD.height + 10 + CARD.line * (zones.length > 0 ? 2 : 1) },
+    { kind: "name", width: Math.max(name, 96), height: CARD.height + 10 },
+    { kind: "name", width: 84, height: CARD.height + 10, isAbridged: true },
   ];
 }
 

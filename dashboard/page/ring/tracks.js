@@ -1,7 +1,8 @@
-// The ring itself. Each partition is a slice, and each of its N copies lies on a track, in the colour
-// of the owner. The first owner is outermost. A lane outside marks partitions that differ or move.
+// The ring itself. Each partition is a slice across concentric tracks, and each copy has its owner's colour.
+// In a small cluster each node has a track of its own, with gaps where others own the partition.
+// A large one has N tracks, with the first owner outermost. A lane outside marks partitions that differ or move.
 
-import { colourOf } from "../base/cluster.js";
+import { FEW, colourOf } from "../base/cluster.js";
 import { h } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { TURN, angleOf, arc, at, polar, runs } from "./geometry.js";
@@ -12,7 +13,12 @@ import { TURN, angleOf, arc, at, polar, runs } from "./geometry.js";
  */
 
 /** The room that the lane and the key's pin need around the tracks. */
-export const MARGIN = 30;
+export const MARGIN = 26;
+
+/** The share of its room that a track fills. */
+const FILL = 0.72;
+/** The width of a letter in the pin. Only plain ASCII is put there, whose letters are all equally wide. */
+const LETTER_WIDTH = 7.2;
 
 /** The paths change only with the layout or the size, and there can be thousands of arcs in them. */
 let drawn = { of: "", paths: /** @type {string[]} */ ([]) };
@@ -26,19 +32,35 @@ let drawn = { of: "", paths: /** @type {string[]} */ ([]) };
 export function tracks(ring, nodes, band, shown) {
   if (!ring)
     return [h("circle.no-tracks", { r: (band.outer + band.inner) / 2, "stroke-width": band.outer - band.inner })];
-  const pitch = (band.outer - band.inner) / ring.owners[0].length;
+  const hasOwnTracks = nodes.length <= FEW;
+  const pitch = (band.outer - band.inner) / (hasOwnTracks ? nodes.length : ring.owners[0].length);
+  const radius = (/** @type {number} */ track) => Math.round((band.outer - (track + 0.5) * pitch) * 100) / 100;
   const of = [ring.version, band.outer, ...nodes.map((node) => node.name)].join(" ");
-  if (drawn.of !== of) drawn = { of, paths: nodes.map((_, index) => copiesOf(index, ring, band.outer, pitch)) };
-  return nodes.map((node, index) =>
+  if (drawn.of !== of) {
+    const paths = nodes.map((_, node) =>
+      hasOwnTracks
+        ? arcs(ring, radius(node), (row) => row.includes(node))
+        : ring.owners[0].map((_, rank) => arcs(ring, radius(rank), (row) => row[rank] === node)).join(""),
+    );
+    drawn = { of, paths };
+  }
+  const rails = nodes.map(
+    (node, index) =>
+      hasOwnTracks &&
+      node.isAnswering &&
+      h("circle.rail", { r: radius(index), "stroke-width": pitch * FILL, vars: colourOf(node.name) }),
+  );
+  const copies = nodes.map((node, index) =>
     h("path.track", {
       key: node.name,
       d: drawn.paths[index],
-      "stroke-width": pitch * 0.82,
+      "stroke-width": pitch * FILL,
       vars: colourOf(node.name),
       "data-silent": !node.isAnswering,
       "data-shown": shown != null && String(shown === node.name),
     }),
   );
+  return [...rails, ...copies];
 }
 
 /**
@@ -81,17 +103,23 @@ export function angleOfKey(ring, placement) {
 }
 
 /**
+ * Marks the key's place. The key itself stands next to the pin where the corner of the room allows it.
  * @param {number} angle
  * @param {Band} band
+ * @param {string} key
+ * @param {number} roomWidth
  */
-export function pin(angle, { outer }) {
-  const centre = polar(outer + 17, angle);
+export function pin(angle, { outer }, key, roomWidth) {
+  const { x, y } = polar(outer + 14, angle);
+  const width = key.length * LETTER_WIDTH + 8;
+  const isNamed = /^[ -~]{1,20}$/.test(key) && Math.abs(x) + 11 + width < roomWidth / 2;
+  const [extra, side] = [isNamed ? width : 0, x < 0 ? -1 : 1];
   return h(
     "g.pin",
     {},
-    h("path.stem", { d: `M${at(polar(outer + 2, angle))}L${at(centre)}` }),
-    h("circle", { cx: centre.x, cy: centre.y, r: 11 }),
-    icon("key", { x: centre.x - 7, y: centre.y - 7, width: 14, height: 14 }),
+    h("rect", { x: x - 11 - (side < 0 ? extra : 0), y: y - 11, width: 22 + extra, height: 22, rx: 11 }),
+    icon("key", { x: x - 6.5, y: y - 6.5, width: 13, height: 13 }),
+    isNamed && h("text", { x: x + side * (6 + width / 2), y: y + 4 }, key),
   );
 }
 
@@ -107,18 +135,15 @@ export function partitionAt(point, ring, { outer, inner }) {
 }
 
 /**
- * @param {number} node
+ * Returns the path that covers some partitions on one track.
  * @param {Ring} ring
- * @param {number} outer
- * @param {number} pitch
+ * @param {number} radius
+ * @param {(owners: number[]) => boolean} isCovered
  */
-function copiesOf(node, { owners }, outer, pitch) {
+function arcs({ owners }, radius, isCovered) {
   const slice = TURN / owners.length;
-  const gap = slice * outer > 4 ? 0.6 / outer : 0;
-  const arcs = owners[0].flatMap((_, track) => {
-    const partitions = owners.flatMap((row, partition) => (row[track] === node ? [partition] : []));
-    const radius = Math.round((outer - (track + 0.5) * pitch) * 100) / 100;
-    return runs(partitions).map(([first, end]) => arc(radius, first * slice + gap, end * slice - gap));
-  });
-  return arcs.join("");
+  const partitions = owners.flatMap((row, partition) => (isCovered(row) ? [partition] : []));
+  return runs(partitions)
+    .map(([first, end]) => arc(radius, first * slice, end * slice))
+    .join("");
 }

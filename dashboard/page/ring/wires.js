@@ -1,7 +1,7 @@
-// The lines between the nodes: links that work or fail, hints that wait, copies that move, and the way
-// from a key to its replicas. A kind of line is left out when there would be too many to read.
+// The lines between the nodes: links that work or fail, hints that wait, and copies that move.
+// A kind of line is left out when there would be too many to read.
 
-import { reaches, reportsLinks } from "../base/cluster.js";
+import { FEW, reaches, reportsLinks } from "../base/cluster.js";
 import { h } from "../base/dom.js";
 import { at, between } from "./geometry.js";
 
@@ -12,8 +12,8 @@ import { at, between } from "./geometry.js";
  * @typedef {[from: string, to: string]} Pair
  */
 
-const MESH_MAX = 8;
 const ARROWS_MAX = 6;
+const LINKS_MAX = 28;
 /** Lines that all meet in one node stay readable in greater numbers. */
 const FAN_MAX = 64;
 
@@ -34,15 +34,20 @@ export function findWires({ nodes, ring, plans }, sides, shown) {
   const isDisturbed = (/** @type {Pair} */ [a, b]) =>
     ends.some(([from, to]) => (from.includes(a) && to.includes(b)) || (from.includes(b) && to.includes(a)));
   const hints = nodes.flatMap((node) =>
-    node.hints.flatMap(({ target, count }) => (target && count > 0 ? [pair(node.name, target)] : [])),
+    node.hints.flatMap(({ target, count }) => (node.isAnswering && target && count > 0 ? [pair(node.name, target)] : [])),
   );
   const moves = (ring?.moves ?? []).flatMap(({ from, to }) => (from == null ? [] : [named([nodes[from], nodes[to]])]));
-  return {
-    working: nodes.length > MESH_MAX ? [] : working.map(named).filter((link) => !isDisturbed(link)),
-    disturbed: readable(working.map(named).filter(isDisturbed), shown, 28),
-    failing: readable(failing, shown, 28),
+  const arrows = {
     hints: readable(hints, shown, ARROWS_MAX),
     moves: readable([...new Map(moves.map((move) => [move.join(" "), move])).values()], shown, ARROWS_MAX),
+  };
+  const hasArrow = (/** @type {Pair} */ link) =>
+    [...arrows.hints, ...arrows.moves].some((arrow) => arrow.every((name) => link.includes(name)));
+  return {
+    working: nodes.length > FEW ? [] : working.map(named).filter((link) => !isDisturbed(link) && !hasArrow(link)),
+    disturbed: readable(working.map(named).filter(isDisturbed), shown, LINKS_MAX),
+    failing: readable(failing, shown, LINKS_MAX),
+    ...arrows,
   };
 }
 
@@ -56,9 +61,10 @@ export function drawWires(wires, scene) {
       const [a, b] = [scene.places.get(from), scene.places.get(to)];
       return a && b ? [[a, b]] : [];
     });
-  const straight = (/** @type {Pair[]} */ all) =>
+  // Links bend towards the middle of their side, which keeps them away from the rim and the cut.
+  const curved = (/** @type {Pair[]} */ all) =>
     ends(all)
-      .map(([a, b]) => `M${at(a)}L${at(b)}`)
+      .map(([a, b]) => `M${at(a)}Q${at(between(between(a, b, 0.5), scene.middles.get(a) ?? a, 0.75))} ${at(b)}`)
       .join("");
   const arrows = (/** @type {string} */ kind, /** @type {Pair[]} */ all) =>
     h(
@@ -69,29 +75,13 @@ export function drawWires(wires, scene) {
   // The half of a failing link that begins at the node which reports it ends in a cross.
   const halves = ends(wires.failing).map(([a, b]) => [a, between(a, b, 0.5)]);
   return [
-    h("path.working", { d: straight(wires.working) }),
-    h("path.disturbed", { d: straight(wires.disturbed) }),
+    h("path.working", { d: curved(wires.working) }),
+    h("path.disturbed", { d: curved(wires.disturbed) }),
     h("path.failing", { d: halves.map(([a, middle]) => `M${at(middle)}L${at(a)}`).join("") }),
     h("path.crosses", { d: halves.map(([, middle]) => `M${at(middle)}m-4 -4l8 8m0 -8l-8 8`).join("") }),
     arrows("hints", wires.hints),
     arrows("moves", wires.moves),
   ];
-}
-
-/**
- * @param {Point} start Where the key's partition meets the inside of the ring.
- * @param {string[]} owners
- * @param {Scene} scene
- */
-export function keyWires(start, owners, { places }) {
-  const inwards = between(start, { x: 0, y: 0 }, 0.55);
-  const curves = owners.flatMap((name) => {
-    const end = places.get(name);
-    if (!end) return [];
-    const distance = Math.hypot(end.x - start.x, end.y - start.y) / Math.hypot(start.x, start.y);
-    return [`M${at(start)}Q${at(between(start, inwards, Math.min(1.3, distance * 0.9)))} ${at(end)}`];
-  });
-  return h("path.key-wires", { d: curves.join("") });
 }
 
 /**
@@ -102,7 +92,7 @@ export function keyWires(start, owners, { places }) {
  */
 function arrow(from, to, { form }) {
   const middle = between(from, to, 0.5);
-  const bent = { x: middle.x + (to.y - from.y) * 0.14, y: middle.y - (to.x - from.x) * 0.14 };
+  const bent = { x: middle.x + (to.y - from.y) * 0.07, y: middle.y - (to.x - from.x) * 0.07 };
   const control = form.kind === "disc" ? between(bent, { x: 0, y: 0 }, 0.6) : bent;
   const along = (/** @type {number} */ t) => between(between(from, control, t), between(control, to, t), t);
   const isOnNode = (/** @type {Point} */ { x, y }) =>

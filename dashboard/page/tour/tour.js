@@ -33,7 +33,7 @@ const preview = previewer((/** @type {Disturbance} */ order) => call("preview", 
 let progress = null;
 
 export function startTour() {
-  part("tour-start").addEventListener("click", () => void begin());
+  for (const id of ["tour-start", "invitation-accept"]) part(id).addEventListener("click", () => void begin());
   part("tour").addEventListener("keydown", ({ key }) => key === "Escape" && void leave());
   window.addEventListener("pagehide", () => void leave());
 }
@@ -41,6 +41,7 @@ export function startTour() {
 /** @param {Snapshot} snapshot */
 export function drawTour(snapshot) {
   part("tour-start").hidden = false;
+  part("invitation").hidden = state.subject != null || obstacle(snapshot) != null;
   part("tour-start").setAttribute("aria-disabled", String(progress != null));
   if (!progress) return render(part("tour"));
   const now = progress;
