@@ -50,7 +50,9 @@ async function askPlace() {
   if (!subject || !state.snapshot?.ring) return;
   const outcome = await call("place", subject);
   if (subject !== state.subject) return;
-  change("ok" in outcome ? { placement: outcome.ok } : { placement: null, keyProblem: outcome.problem });
+  if ("problem" in outcome) return change({ placement: null, keyProblem: outcome.problem });
+  // Where the replicas are asked too, their next answer says whether there is still a problem.
+  change({ placement: outcome.ok, keyProblem: state.snapshot?.cluster.allowsFaults ? state.keyProblem : null });
 }
 
 async function askReplicas() {

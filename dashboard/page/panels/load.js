@@ -47,7 +47,7 @@ export function drawLoad(snapshot) {
     part("load-preview"),
     h("button.button.primary", { formnovalidate: isRunning }, isRunning ? "Stop the load" : "Start the load"),
     !isRunning && outcome && "problem" in outcome && problemNotice(outcome.problem),
-failure && h("div", { role: "alert" }, problemNotice(failure)),
+    failure && h("div", { role: "alert" }, problemNotice(failure)),
     line && command(line),
   );
   render(part("load-result"), load && result(load));

@@ -81,7 +81,7 @@ function picture({ ring, nodes }, sides, scene, wires, shown) {
   const angle = ring && placement ? angleOfKey(ring, placement) : 0;
   const isBare = Object.values(wires).every((pairs) => pairs.length === 0);
   const hasMiddle = form.kind === "disc" && sides.length === 1;
-const serving = nodes.filter((node) => node.isAnswering && node.state === "serving").length;
+  const serving = nodes.filter((node) => node.isAnswering && node.state === "serving").length;
   const label = [
     ring ? `A ring of ${count(ring.owners.length, "partition")}.` : "The ring is not known yet.",
     sides.length > 1 && `The network is cut: ${sides.map((side) => list(side.map((node) => node.name))).join(" | ")}.`,
@@ -103,7 +103,9 @@ const serving = nodes.filter((node) => node.isAnswering && node.state === "servi
     ring && lane(ring, band),
     hasMiddle && zones(nodes, scene),
     hasMiddle && isBare && h("text.total", { y: 4 }, String(serving)),
-    hasMiddle && isBare && h("text.total-unit", { y: 26 }, serving < nodes.length ? `of ${nodes.length} nodes serve` : "nodes serve"),
+    hasMiddle &&
+      isBare &&
+      h("text.total-unit", { y: 26 }, serving < nodes.length ? `of ${nodes.length} nodes serve` : "nodes serve"),
     drawWires(wires, scene),
     disc.mark && scissors(disc.mark),
     ring && partition != null && frame(ring, partition, band),

@@ -35,7 +35,7 @@ export function tracks(ring, nodes, band, shown) {
   const hasOwnTracks = nodes.length <= FEW;
   const pitch = (band.outer - band.inner) / (hasOwnTracks ? nodes.length : ring.owners[0].length);
   const radius = (/** @type {number} */ track) => Math.round((band.outer - (track + 0.5) * pitch) * 100) / 100;
-  const of = [ring.version, band.outer, ...nodes.map((node) => node.name)].join(" ");
+  const of = [ring.owners, band.outer, ...nodes.map((node) => node.name)].join(" ");
   if (drawn.of !== of) {
     const paths = nodes.map((_, node) =>
       hasOwnTracks

@@ -34,7 +34,9 @@ export function findWires({ nodes, ring, plans }, sides, shown) {
   const isDisturbed = (/** @type {Pair} */ [a, b]) =>
     ends.some(([from, to]) => (from.includes(a) && to.includes(b)) || (from.includes(b) && to.includes(a)));
   const hints = nodes.flatMap((node) =>
-    node.hints.flatMap(({ target, count }) => (node.isAnswering && target && count > 0 ? [pair(node.name, target)] : [])),
+    node.hints.flatMap(({ target, count }) =>
+      node.isAnswering && target && count > 0 ? [pair(node.name, target)] : [],
+    ),
   );
   const moves = (ring?.moves ?? []).flatMap(({ from, to }) => (from == null ? [] : [named([nodes[from], nodes[to]])]));
   const arrows = {
