@@ -17,6 +17,12 @@ pub trait Cluster: Send + Sync {
     /// empty list nobody is asked any more, because the addresses may now be those of another cluster.
     fn nodes(&self) -> Work<'_, Vec<Endpoint>>;
 
+    /// Fails if the nodes that were named last may be another cluster's by now. It is called before each request,
+    /// so it must not wait.
+    fn check_nodes(&self) -> Result<(), Trouble> {
+        Ok(())
+    }
+
     /// Injects `experiment`, whose text is `text`, with all checks and consents of `chaos apply`. It returns when
     /// the experiment has begun or was refused. `members` are the admin ports of the members, under their names.
     fn apply<'a>(&'a self, members: &'a [AdminEndpoint], text: &'a str, experiment: &'a Experiment) -> Work<'a, ()>;

@@ -129,6 +129,7 @@ impl Watcher {
     /// The client of a member that is drawn at random.
     pub fn any_client(&self) -> Option<Client> {
         self.want();
+        self.cluster.check_nodes().ok()?;
         self.state().roster.clients().choose(&mut rand::rng()).cloned()
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use driftkv_admin::AdminEndpoint;
-use driftkv_dashboard::{Cluster, Endpoint, Line, Settings, Work};
+use driftkv_dashboard::{Cluster, Endpoint, Line, Settings, Trouble, Work};
 use driftkv_proto::faults::Experiment;
 
 use super::{PLAN, apply_line, pairs, trouble};
@@ -69,6 +69,10 @@ impl Direct {
 impl Cluster for Direct {
     fn nodes(&self) -> Work<'_, Vec<Endpoint>> {
         Box::pin(async { Ok(self.now().map(|endpoints| pairs(&endpoints)).unwrap_or_default()) })
+    }
+
+    fn check_nodes(&self) -> Result<(), Trouble> {
+        self.now().map(drop).map_err(trouble)
     }
 
     fn apply<'a>(&'a self, nodes: &'a [AdminEndpoint], text: &'a str, experiment: &'a Experiment) -> Work<'a, ()> {

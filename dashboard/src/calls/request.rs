@@ -39,6 +39,7 @@ pub async fn send(watcher: &Watcher, picture: Picture, request: Request) -> Resu
     let Some((client, endpoint)) = node.client.as_ref().zip(node.endpoint.as_ref()) else {
         return Err(Problem::new("NO_ANSWER", format!("The client port of {} is out of reach.", node.name)));
     };
+    watcher.cluster.check_nodes()?;
     let line = |words: &str| watcher.cluster.command(Line::Request(words, endpoint));
     let command = order.command(&watcher.settings.context_flag, line);
     let began = Instant::now();

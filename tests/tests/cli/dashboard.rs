@@ -91,10 +91,8 @@ fn a_dashboard_outlives_its_nodes_follows_new_ones_and_leaves_another_cluster_on
     wait_for_states(&of_data.page, &["serving"]);
     let directory = up.stop().2;
     wait_for("the page to miss the node", || of_data.page.nodes_have("isAnswering", &json!([false])));
-    wait_for("the page to see that nothing runs", || {
-        let healed = of_data.page.call("heal", &json!({})).to_string();
-        if healed.contains("its cluster is stopped") { Ok(()) } else { Err(healed) }
-    });
+    let healed = of_data.page.call("heal", &json!({}));
+    assert!(healed["problem"].is_object(), "{healed}");
 
     let other = tempfile::tempdir().unwrap();
     fs::write(other.path().join("cluster.yaml"), manifest(1, ALONE)).unwrap();

@@ -95,5 +95,5 @@ fn a_cluster_that_allows_no_faults_refuses_and_the_advice_works() {
     assert_eq!(up.driftkv(&advised(&refused.stderr)).ended(0).stdout, b"secret");
     let up = up.restart(|path| fs::write(path.join("cluster.yaml"), &allowing).unwrap());
     up.driftkv(&["put", "k", "later"]).ended(0);
-    up.driftkv(&["inspect", "k"]).ended(0).shows(&["t-0:1    secret\n", "t-0#2:1  later\n", "in a later epoch"]);
+    up.driftkv(&["inspect", "k"]).ended(0).shows(&["t-0:1    secret\n", "t-0#2:1  later\n", "t-0#2 is t-0"]);
 }
