@@ -65,6 +65,12 @@ impl Events {
             let is_news = match what {
                 What::Process(_) => before.iter().any(ran),
                 What::Member | What::Plan(_) | What::Hints => true,
+                // A cut is noticed link by link, and its end is told as a whole.
+                What::Broken(other)
+                    if [name, other].iter().any(|it| before.contains(&(What::CutOff, (*it).clone()))) =>
+                {
+                    false
+                }
                 // The troubles of a node that has left do not end well, they just end.
                 _ => name.is_empty() || now.contains(&(What::Member, name.clone())),
             };
@@ -211,6 +217,17 @@ mod tests {
         scene.cut(&[]);
         let ended = [format!("A fault ended: {words}"), "n0 and n1 regained contact with the others.".to_owned()];
         assert_eq!(told(&mut events, &mut scene), ended);
+    }
+
+    #[test]
+    fn a_link_that_became_part_of_a_cut_ends_with_it() {
+        let (mut events, mut scene) = watched(5);
+        scene.statuses[0].peers[3].is_reachable = false;
+        assert_eq!(told(&mut events, &mut scene), ["n0 lost contact with n4."]);
+        scene.cut(&["n0"]);
+        assert_eq!(told(&mut events, &mut scene), ["n0 lost contact with the others."]);
+        scene.cut(&[]);
+        assert_eq!(told(&mut events, &mut scene), ["n0 regained contact with the others."]);
     }
 
     #[test]

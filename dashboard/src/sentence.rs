@@ -171,11 +171,8 @@ impl Case<'_> {
         let text = match (reach.cut_off.as_slice(), reach.broken.as_slice()) {
             ([], []) => return None,
             ([], [[a, b]]) => format!("{a} and {b} do not reach each other."),
-            ([], [[a, b], more @ ..]) => {
-                format!(
-                    "{a} and {b} do not reach each other, like {}.",
-                    count(more.len() as u64, "other pair", "other pairs")
-                )
+            ([], all @ [[a, b], ..]) => {
+                format!("{} pairs of nodes do not reach each other, such as {a} and {b}.", all.len())
             }
             (names, _) => format!("{} cut off from the other nodes.", they(names, "is", "are")),
         };

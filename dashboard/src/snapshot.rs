@@ -34,7 +34,7 @@ pub fn facts(picture: &Picture, name: &str, cluster: &dyn Cluster) -> Facts {
         why_no_faults: match picture.allows_faults() {
             Some(true) => None,
             Some(false) => Some(NO_FAULTS),
-            None => Some("No member has answered yet."),
+            None => Some("No member answers."),
         },
         heal_command: cluster.command(Line::Cluster(HEAL)),
     }

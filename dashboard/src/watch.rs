@@ -215,3 +215,29 @@ fn ticks(start: Instant) -> Interval {
 fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use super::{Arc, LIST_EVERY, PERIOD, REST_AFTER, Watcher, sleep};
+    use crate::picture::scene::{Nowhere, settings};
+
+    /// The clock of this test is simulated, so it waits for nothing.
+    #[tokio::test(start_paused = true)]
+    async fn it_watches_only_while_pages_ask_and_once_for_all_of_them() {
+        let cluster = Arc::new(Nowhere::default());
+        let watcher = Arc::new(Watcher::new(settings(), cluster.clone()));
+        tokio::spawn(Arc::clone(&watcher).run());
+        let searches = || cluster.0.swap(0, Ordering::Relaxed);
+        for _ in 0..2 {
+            sleep(REST_AFTER).await;
+            assert_eq!(searches(), 0);
+            (0..10).for_each(|_| drop(watcher.snapshot(None)));
+            sleep(LIST_EVERY / 2).await;
+            assert_eq!(searches(), 1);
+            sleep(REST_AFTER + PERIOD).await;
+            assert!(searches() > 1);
+        }
+    }
+}

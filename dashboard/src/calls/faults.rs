@@ -94,9 +94,9 @@ fn harm(picture: &Picture, plan: &Experiment) -> (Vec<String>, Option<String>) {
         picture.quorums().map(|[n, r, w]| together.quorum_check(&members, n as usize, r as usize, w as usize));
     let Some(Err(Refusal::QuorumLoss { allowed, n, r, w, .. })) = refusal else { return (disturbed, None) };
     let subject = if picture.plans.is_empty() { "This" } else { "Together with the active faults, this" };
-    let (names, allowed) = (list(&disturbed), count(allowed as u64, "node", "nodes"));
+    let (names, allowed) = (list(&disturbed), count(allowed as u64, "node is", "nodes are"));
     let why = format!(
-        "{subject} disturbs {names}. With N={n}, R={r} and W={w}, each key is sure of a quorum only while it is at most {allowed}."
+        "{subject} disturbs {names}. With N={n}, R={r} and W={w}, keys keep their quorum if at most {allowed} disturbed."
     );
     (disturbed, Some(why))
 }

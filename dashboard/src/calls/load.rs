@@ -10,7 +10,7 @@ use std::time::Duration;
 use driftkv_client::{Client, GetOptions, KvError, PutOptions};
 use driftkv_proto::v1::Intent;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, interval};
 
 use super::check_faults_are_allowed;
 use crate::Line;
@@ -23,8 +23,10 @@ const BUCKET: &str = "dashboard-load";
 const SECONDS_MAX: u32 = 600;
 const RATE_DEFAULT: u32 = 50;
 const RATE_MAX: u32 = 200;
-/// The time limit of a request. With the rate, it bounds those in flight.
+/// The time limit of a request.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// As many as begin within that limit at the highest rate.
+const IN_FLIGHT_MAX: usize = 400;
 /// Values outlive the load by this much, so that no read finds one expired.
 const AFTERLIFE: Duration = Duration::from_secs(60);
 
@@ -104,14 +106,16 @@ impl Run {
     async fn send(self: Arc<Self>, watcher: Arc<Watcher>) {
         watcher.tell(Level::Busy, format!("A load of {} requests a second began.", self.rate));
         let (mut ticks, mut requests) = (interval(Duration::from_secs(1) / self.rate), JoinSet::new());
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
             if self.left().is_zero() {
                 break;
             }
             while requests.try_join_next().is_some() {}
-            requests.spawn(Arc::clone(&self).request(watcher.any_client()));
+            // Ticks that a busy machine has missed are made up for, but never all at once.
+            if requests.len() < IN_FLIGHT_MAX {
+                requests.spawn(Arc::clone(&self).request(watcher.any_client()));
+            }
         }
         let Load { reads, stale_reads, .. } = self.shown();
         watcher.tell(Level::Ok, format!("The load ended, with {stale_reads} of {reads} reads stale."));

@@ -1,13 +1,14 @@
 //! Clusters for tests, which are well until a test changes them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use driftkv_admin::AdminEndpoint;
 use driftkv_proto::faults::Experiment;
 use driftkv_proto::v1::{ActiveExperiment, FaultStatus, Layout, Member, Mode, PeerStatus, StatusReply};
 
 use super::{Dated, Hearing, Picture, Sight};
-use crate::{Cluster, Endpoint, Line, Trouble, Work};
+use crate::{Cluster, Endpoint, Line, Settings, Trouble, Work};
 
 /// Nodes `n0`, `n1` and so on, with N=3, R=2 and W=2. Partition p belongs to the nodes from p on.
 pub struct Scene {
@@ -85,11 +86,17 @@ impl Scene {
     }
 }
 
-/// A program that finds no node.
-pub struct Nowhere;
+/// A program that finds no node, and counts how often it has searched.
+#[derive(Default)]
+pub struct Nowhere(pub AtomicU32);
+
+pub fn settings() -> Settings {
+    Settings { name: "demo".to_owned(), port: 0, others: None, quorums: None, context_flag: String::new() }
+}
 
 impl Cluster for Nowhere {
     fn nodes(&self) -> Work<'_, Vec<Endpoint>> {
+        self.0.fetch_add(1, Ordering::Relaxed);
         Box::pin(async { Err(Trouble { message: "no pod runs".to_owned(), advice: "Wake it.".to_owned() }) })
     }
 

@@ -6,8 +6,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{BODY_BYTES_MAX, Dashboard, Settings};
-use crate::picture::scene::Nowhere;
+use super::{BODY_BYTES_MAX, Dashboard};
+use crate::picture::scene::{Nowhere, settings};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -25,9 +25,7 @@ struct Reply {
 
 impl Server {
     async fn start() -> Server {
-        let settings =
-            Settings { name: "demo".to_owned(), port: 0, others: None, quorums: None, context_flag: String::new() };
-        let dashboard = Dashboard::start(settings, Arc::new(Nowhere)).await.unwrap();
+        let dashboard = Dashboard::start(settings(), Arc::new(Nowhere::default())).await.unwrap();
         let (host, secret) = dashboard.url().strip_prefix("http://").unwrap().split_once("/#").unwrap();
         Server { host: host.to_owned(), secret: secret.to_owned(), dashboard }
     }
