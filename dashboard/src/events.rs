@@ -15,12 +15,16 @@ use crate::plans;
 use crate::words::list;
 
 const EVENTS_MAX: usize = 200;
+/// On slow links, hints and differences come and go all the time. Such a change is told once it has lasted this long.
+const STEADY_MS: u64 = 2_500;
 
 #[derive(Debug, Default)]
 pub struct Events {
     pub list: VecDeque<Event>,
     /// What held in the last picture. `None`: there was none with a layout.
     holding: Option<BTreeSet<Condition>>,
+    /// The changes that have not lasted long enough yet, and when each was first seen.
+    unsteady: BTreeMap<Condition, u64>,
 }
 
 /// Something that holds for a while, and the name of the node that it is about, if there is one.
@@ -58,6 +62,7 @@ impl Events {
             now.iter().filter(is_usual).cloned().collect()
         });
         now.extend(before.iter().filter(|it| !is_observed(it, picture, differences)).cloned());
+        self.hold_back(&before, &mut now, picture.now_ms);
         let mut changes: BTreeMap<(&What, bool), Vec<&str>> = BTreeMap::new();
         for condition @ (what, name) in now.symmetric_difference(&before) {
             let ran = |(other, of): &Condition| matches!(other, What::Process(_)) && of == name;
@@ -87,7 +92,7 @@ impl Events {
 
     /// Forgets what held, because nobody will see it end.
     pub fn rest(&mut self) {
-        self.holding = None;
+        (self.holding, self.unsteady) = (None, BTreeMap::new());
     }
 
     pub fn add(&mut self, at_ms: u64, level: Level, text: String) {
@@ -95,6 +100,19 @@ impl Events {
         self.list.push_back(Event { id, at_ms, level, text });
         if self.list.len() > EVENTS_MAX {
             self.list.pop_front();
+        }
+    }
+
+    /// Takes the changes out of `now` that may be over in a moment. A difference has lasted already when it begins.
+    fn hold_back(&mut self, before: &BTreeSet<Condition>, now: &mut BTreeSet<Condition>, now_ms: u64) {
+        let is_fickle = |it: &&Condition| it.0 == What::Hints || (it.0 == What::Differing && before.contains(it));
+        let since = |it: &Condition| (it.clone(), self.unsteady.get(it).copied().unwrap_or(now_ms));
+        let changes = now.symmetric_difference(before).filter(is_fickle).map(since);
+        self.unsteady = changes.filter(|(_, since_ms)| now_ms < since_ms + STEADY_MS).collect();
+        for condition in self.unsteady.keys() {
+            if !now.remove(condition) {
+                now.insert(condition.clone());
+            }
         }
     }
 }
@@ -198,6 +216,11 @@ mod tests {
         events.list.iter().map(|event| event.text.clone()).collect()
     }
 
+    /// The events of the next four seconds.
+    fn told_soon(events: &mut Events, scene: &mut Scene) -> Vec<String> {
+        (0..4).flat_map(|_| told(events, scene)).collect()
+    }
+
     fn watched(nodes: u32) -> (Events, Scene) {
         let (mut events, mut scene) = (Events::default(), Scene::new(nodes, 8));
         assert_eq!(told(&mut events, &mut scene), [""; 0], "a cluster that is well is no news");
@@ -231,18 +254,30 @@ mod tests {
     }
 
     #[test]
+    fn hints_that_come_and_go_are_not_told() {
+        let (mut events, mut scene) = watched(3);
+        for hints in [1, 1, 0, 1, 0, 1, 1, 0] {
+            scene.statuses[0].hints = vec![HintStatus { name: "n1".to_owned(), hints, ..HintStatus::default() }];
+            assert_eq!(told(&mut events, &mut scene), [""; 0]);
+        }
+    }
+
+    #[test]
     fn silence_ends_no_trouble() {
         let (mut events, mut scene) = watched(5);
         scene.cut(&["n0"]);
         scene.statuses[0].hints = vec![HintStatus { name: "n1".to_owned(), hints: 2, ..HintStatus::default() }];
-        assert_eq!(told(&mut events, &mut scene), ["n0 lost contact with the others.", "Hints for n1 began to wait."]);
+        assert_eq!(
+            told_soon(&mut events, &mut scene),
+            ["n0 lost contact with the others.", "Hints for n1 began to wait."]
+        );
         scene.silent = vec![0];
-        assert_eq!(told(&mut events, &mut scene), ["n0 did not answer."]);
+        assert_eq!(told_soon(&mut events, &mut scene), ["n0 did not answer."]);
         scene.silent.clear();
         scene.statuses[0].boot = 2;
         assert_eq!(told(&mut events, &mut scene), ["n0 answered again.", "n0 restarted."]);
         scene.statuses[0].hints.clear();
-        assert_eq!(told(&mut events, &mut scene), ["The hints for n1 were handed over."]);
+        assert_eq!(told_soon(&mut events, &mut scene), ["The hints for n1 were handed over."]);
     }
 
     #[test]

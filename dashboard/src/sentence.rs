@@ -126,6 +126,10 @@ impl Case<'_> {
         let away: Vec<&Sight> = self.picture.members().filter(|node| !node.serves() && !node.is_awaited()).collect();
         let is_silent = away.iter().all(|node| node.has_failed());
         let names: Vec<&str> = away.iter().map(|node| node.name.as_str()).collect();
+        if !away.is_empty() && away.iter().all(|node| self.is_joining(node)) {
+            let text = they(&names, "is", "are") + " joining the cluster.";
+            return Some(say(Level::Busy, text).advise("If that takes long, this command says why.", STATUS));
+        }
         let short = self.short_of_owners(&names);
         let level = if short > 0 { Level::Critical } else { Level::Warning };
         let who = they(&names, "does not", "do not") + if is_silent { " answer" } else { " serve" };
@@ -155,6 +159,14 @@ impl Case<'_> {
                 STATUS,
             )
         })
+    }
+
+    /// Whether a member is on its way to serving, and no partition depends on it yet.
+    fn is_joining(&self, node: &Sight) -> bool {
+        let Some(status) = node.answer() else { return false };
+        let index = self.layout.members.iter().position(|member| member.incarnation == status.incarnation);
+        matches!(status.state(), NodeState::Empty | NodeState::Fencing)
+            && index.is_some_and(|index| !self.layout.owners.contains(&(index as u32)))
     }
 
     /// How many partitions have fewer owners than a quorum without these members.

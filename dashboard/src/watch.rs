@@ -220,8 +220,11 @@ fn now_ms() -> u64 {
 mod tests {
     use std::sync::atomic::Ordering;
 
-    use super::{Arc, LIST_EVERY, PERIOD, REST_AFTER, Watcher, sleep};
-    use crate::picture::scene::{Nowhere, settings};
+    use driftkv_proto::v1::HintStatus;
+
+    use super::{Arc, LIST_EVERY, PERIOD, REST_AFTER, Watcher, now_ms, sleep};
+    use crate::api::Point;
+    use crate::picture::scene::{Nowhere, Scene, settings};
 
     /// The clock of this test is simulated, so it waits for nothing.
     #[tokio::test(start_paused = true)]
@@ -239,5 +242,35 @@ mod tests {
             sleep(REST_AFTER + PERIOD).await;
             assert!(searches() > 1);
         }
+    }
+
+    #[test]
+    fn the_snapshot_of_a_large_cluster_in_trouble_is_small() {
+        let (watcher, mut scene) = (Watcher::new(settings(), Arc::new(Nowhere::default())), Scene::new(50, 1_024));
+        let side: Vec<String> = (0..25).map(|index| format!("n{index}")).collect();
+        scene.cut(&side.iter().map(String::as_str).collect::<Vec<_>>());
+        for status in &mut scene.statuses {
+            let away = status.peers.iter().filter(|peer| !peer.is_reachable);
+            status.hints =
+                away.map(|it| HintStatus { name: it.name.clone(), hints: 100, bytes: 10_000, target: 0 }).collect();
+        }
+        let picture = scene.next();
+        let mut state = watcher.state();
+        state.roster.adopt(scene.layout.clone(), &scene.statuses[0]);
+        state.roster.sights = picture.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
+        drop(state);
+        let (number, at_ms) = (Some(1_234.5), now_ms());
+        let point = Point {
+            at_ms,
+            requests: number,
+            errors: number,
+            p50_ms: number,
+            p99_ms: number,
+            hints: Some(1_000),
+            differing: Some(1_000),
+        };
+        watcher.state().history.points = vec![point; 300].into();
+        let bytes = serde_json::to_vec(&watcher.snapshot(None)).unwrap().len();
+        assert!(bytes < 150_000, "{bytes}");
     }
 }

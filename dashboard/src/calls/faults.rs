@@ -90,9 +90,13 @@ fn harm(picture: &Picture, plan: &Experiment) -> (Vec<String>, Option<String>) {
     let together = Experiment { faults, allow_quorum_loss: false, ..plan.clone() };
     let disturbed = together.disturbed(&members);
     let disturbed: Vec<String> = members.iter().filter(|name| disturbed.contains(*name)).cloned().collect();
-    let refusal =
-        picture.quorums().map(|[n, r, w]| together.quorum_check(&members, n as usize, r as usize, w as usize));
-    let Some(Err(Refusal::QuorumLoss { allowed, n, r, w, .. })) = refusal else { return (disturbed, None) };
+    let Some([n, r, w]) = picture.quorums().map(|all| all.map(|number| number as usize)) else {
+        let why = "These nodes run an older release and do not report R and W, so keys may lose their quorum.";
+        return (disturbed, Some(why.to_owned()));
+    };
+    let Err(Refusal::QuorumLoss { allowed, .. }) = together.quorum_check(&members, n, r, w) else {
+        return (disturbed, None);
+    };
     let subject = if picture.plans.is_empty() { "This" } else { "Together with the active faults, this" };
     let (names, allowed) = (list(&disturbed), count(allowed as u64, "node is", "nodes are"));
     let why = format!(
@@ -133,6 +137,9 @@ mod tests {
         scene.plans = vec!["{for: 9s, faults: [{kind: pause, node: n1, down: 9s}]}"];
         assert!(needs_consent(&mut scene, json!({"kind": "crash", "node": "n0"})));
         assert!(!needs_consent(&mut scene, json!({"kind": "delay", "between": ["n0", "n2"], "ms": 50})));
+        scene.plans.clear();
+        scene.statuses.iter_mut().for_each(|status| status.settings.clear());
+        assert!(needs_consent(&mut scene, json!({"kind": "crash", "node": "n0"})), "R and W are unknown");
     }
 
     #[test]

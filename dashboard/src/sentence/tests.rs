@@ -87,6 +87,15 @@ fn a_node_that_has_left_by_plan_is_no_trouble() {
 }
 
 #[test]
+fn a_node_that_joins_is_no_trouble_unless_partitions_depend_on_it() {
+    let mut scene = Scene::new(4, 8);
+    scene.statuses[3].state = "fencing".to_owned();
+    says(&mut scene, Level::Warning, "n3 does not serve, but every key still has a quorum.");
+    scene.layout.owners = Scene::new(3, 8).layout.owners;
+    says(&mut scene, Level::Busy, "n3 is joining the cluster.");
+}
+
+#[test]
 fn leaders_are_counted() {
     let mut scene = Scene::new(3, 8);
     scene.lead(Mode::Leader, &[1], 2);
