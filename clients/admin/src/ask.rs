@@ -74,10 +74,20 @@ where
     F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
     Q: Fn(AdminClient) -> F + Clone + Send + 'static,
 {
+    ask_all_within(nodes, ANSWER_MAX, question).await
+}
+
+/// Does the same as [`ask_all`], but each node has `limit` to answer.
+pub(crate) async fn ask_all_within<T, F, Q>(nodes: &[AdminEndpoint], limit: Duration, question: Q) -> Vec<Answer<T>>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<Response<T>, Status>> + Send + 'static,
+    Q: Fn(AdminClient) -> F + Clone + Send + 'static,
+{
     let ask_one = |node: &AdminEndpoint| {
         let (node, question) = (node.clone(), question.clone());
         tokio::spawn(async move {
-            let answer = ask(&node, question).await;
+            let answer = ask_within(&node, limit, question).await;
             (node, answer)
         })
     };

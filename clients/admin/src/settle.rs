@@ -268,7 +268,8 @@ async fn bootstrap<N: Candidate>(nodes: &[N], request: &BootstrapRequest) -> Res
         async move { client.bootstrap(request).await }
     };
     let mut hashes = Vec::new();
-    for (_, answer) in ask::ask_all(&endpoints, question).await {
+    // Each node syncs its layout first, which takes long if many share a busy disk.
+    for (_, answer) in ask::ask_all_within(&endpoints, SERVING_MAX, question).await {
         hashes.push(answer?.layout_hash);
     }
     hashes.dedup();
