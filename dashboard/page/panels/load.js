@@ -46,6 +46,7 @@ export function drawLoad(snapshot) {
   render(
     part("load-preview"),
     h("button.button.primary", { formnovalidate: isRunning }, isRunning ? "Stop the load" : "Start the load"),
+    !isRunning && outcome && "problem" in outcome && problemNotice(outcome.problem),
     failure && h("div", { role: "alert" }, problemNotice(failure)),
     line && command(line),
   );
