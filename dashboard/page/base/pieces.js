@@ -40,6 +40,14 @@ export function data(text, base64) {
   );
 }
 
+/**
+ * Shows a message of the server, in which backticks enclose commands and flags.
+ * @param {string | null} message
+ */
+export function prose(message) {
+  return (message ?? "").split(/`([^`]+)`/).map((piece, index) => (index % 2 === 1 ? h("kbd", {}, piece) : piece));
+}
+
 /** @param {string} name */
 export function nodeName(name) {
   return h("span.node-name", { vars: colourOf(name) }, h("span.swatch"), name);
@@ -76,9 +84,9 @@ export function notice(level, ...content) {
 export function problemNotice({ text, advice, maybeApplied }) {
   return notice(
     "critical",
-    h("p", {}, sentence(text)),
+    h("p", {}, prose(sentence(text))),
     maybeApplied && h("p", {}, "The write may still become visible."),
-    advice && h("p", {}, sentence(advice)),
+    advice && h("p", {}, prose(sentence(advice))),
   );
 }
 
@@ -91,7 +99,7 @@ export function problemNotice({ text, advice, maybeApplied }) {
 export function consent(why, isGiven, toggle) {
   return notice(
     "warning",
-    h("p", {}, sentence(why)),
+    h("p", {}, prose(sentence(why))),
     h(
       "label.check",
       {},

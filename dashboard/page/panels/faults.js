@@ -4,7 +4,7 @@
 import { colourOf } from "../base/cluster.js";
 import { find, h, part, render } from "../base/dom.js";
 import { input, offer, radios, select, showWhen } from "../base/forms.js";
-import { command, consent, notice, problemNotice } from "../base/pieces.js";
+import { command, consent, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
 import { call } from "../base/server.js";
 import { change, state } from "../base/state.js";
@@ -78,7 +78,7 @@ export function drawFaults(snapshot) {
   const { cluster, plans } = snapshot;
   const names = members();
   form.hidden = !cluster.allowsFaults;
-  render(part("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, cluster.whyNoFaults)));
+  render(part("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
   showWhen(form, kind.value);
   const options = names.map((name) => [name]);
   offer(select("victim"), options);

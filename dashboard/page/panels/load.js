@@ -3,7 +3,7 @@
 import { hasLeader } from "../base/cluster.js";
 import { find, h, part, render } from "../base/dom.js";
 import { input, offerQuorums, quorum, select, showWhen } from "../base/forms.js";
-import { command, notice, problemNotice } from "../base/pieces.js";
+import { command, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
 import { call } from "../base/server.js";
 import { change, snapshotAge, state } from "../base/state.js";
@@ -35,7 +35,7 @@ export function startLoad() {
 export function drawLoad(snapshot) {
   const { cluster, load } = snapshot;
   form.hidden = !cluster.allowsFaults;
-  render(part("no-load"), !cluster.allowsFaults && notice("plain", h("p", {}, cluster.whyNoFaults)));
+  render(part("no-load"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
   showWhen(form, hasLeader(snapshot) ? "leader" : "leaderless");
   offerQuorums(select("load-r"), cluster.n, cluster.r);
   offerQuorums(select("load-w"), cluster.n, cluster.w);

@@ -2,7 +2,7 @@
 
 import { h, part, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { command, data, nodeName, notice, problemNotice } from "../base/pieces.js";
+import { command, data, nodeName, notice, problemNotice, prose } from "../base/pieces.js";
 import { state } from "../base/state.js";
 import { age, count, list, sentence } from "../base/words.js";
 import { held, lacking } from "./held.js";
@@ -58,7 +58,7 @@ export function drawReplicas({ cluster }) {
     !!inspection?.unheard.length && h("p.note", {}, `${list(inspection.unheard)} did not answer, and may hold hints.`),
     inspected && command(inspected.command),
     !cluster.allowsFaults && placement && !inspection && placeOnly(placement),
-    !cluster.allowsFaults && notice("plain", h("p", {}, cluster.whyNoFaults)),
+    !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))),
   );
 }
 

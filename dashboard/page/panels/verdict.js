@@ -3,7 +3,7 @@
 
 import { h, part, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { LEVEL_ICONS, button } from "../base/pieces.js";
+import { LEVEL_ICONS, button, prose } from "../base/pieces.js";
 import { NOT_ADMITTED } from "../base/server.js";
 import { snapshotAge, state } from "../base/state.js";
 import { count, countdown } from "../base/words.js";
@@ -19,7 +19,7 @@ export function drawVerdict() {
       "div",
       {},
       h("p.headline", {}, text),
-      (advice || command) && h("p.advice", {}, advice, command && " ", command && h("code", {}, command)),
+      (advice || command) && h("p.advice", {}, prose(advice), command && " ", command && h("code", {}, command)),
     ),
   );
   const { snapshot, lost } = state;

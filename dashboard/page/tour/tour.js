@@ -4,7 +4,7 @@
 import { hasLeader, sides } from "../base/cluster.js";
 import { h, part, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { button, consent, notice, problemNotice } from "../base/pieces.js";
+import { button, consent, notice, problemNotice, prose } from "../base/pieces.js";
 import { previewer } from "../base/preview.js";
 import { call } from "../base/server.js";
 import { change, state } from "../base/state.js";
@@ -79,7 +79,7 @@ export function drawTour(snapshot) {
       h("h2", {}, run ? step.title : failure ? "The tour cannot start" : "Looking for a fresh key…"),
       run && h("div.telling", { key: `${index} ${!observed}` }, observed ?? step.before(run)),
       run && quorumLoss && consent(quorumLoss, run.isConsented, toggle),
-      failure && (run ? problemNotice(failure) : notice("plain", h("p", {}, failure.text))),
+      failure && (run ? problemNotice(failure) : notice("plain", h("p", {}, prose(failure.text)))),
       isBusy && run?.waiting && h("p.waiting", {}, icon("clock"), `Waiting until ${run.waiting}…`),
     ),
     h("div.tour-foot", {}, button("button.button.primary", words, !isBusy && act)),
