@@ -17,7 +17,7 @@ export const FEW = 8;
 const palettes = new WeakMap();
 
 /**
- * Groups the nodes that reach each other, directly or not. Without a cut there is one group.
+ * Groups the nodes that reach each other, directly or not, with the smallest group first. Without a cut there is one.
  * A silent node reports nothing, so it joins a side that still reaches it, or else the largest one.
  * @param {Node[]} nodes
  * @returns {Node[][]}
@@ -47,7 +47,7 @@ export function sides(nodes) {
       found.find((side) => node.isMember && side.some((member) => reaches(member, node))) ??
       largest,
   );
-  return found.map((side) => nodes.filter((_, index) => homes[index] === side));
+  return found.map((side) => nodes.filter((_, index) => homes[index] === side)).sort((a, b) => a.length - b.length);
 }
 
 /**

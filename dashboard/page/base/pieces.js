@@ -58,12 +58,14 @@ export function nodeName(name) {
  * @param {string} text
  */
 export function command(text) {
-  const outcome = copied?.text === text ? copied : null;
+  // A browser would break a line between a flag and its dashes.
+const words = text.split(/((?<=\s)-\S{1,24}(?=\s|$))/).map((piece, index) => (index % 2 === 1 ? h("span.flag", {}, piece) : piece));
+const outcome = copied?.text === text ? copied : null;
   const label = outcome ? (outcome.worked ? "Copied" : "The browser refuses to copy") : "Copy the command";
   return h(
     "div.command",
     {},
-    h("code", { tabindex: 0 }, text),
+    h("code", { tabindex: 0 }, words),
     h(
       "button.button.plain.square",
       { type: "button", "aria-label": label, title: label, click: () => void copy(text) },

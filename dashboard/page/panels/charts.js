@@ -12,7 +12,8 @@ import { clock, latency, short } from "../base/words.js";
  * @typedef {{ title: string, series: Series[], write: (value: number) => string, least: number }} Chart
  */
 
-const WINDOW_MS = 300_000;
+/** A short history fills the charts too, so that its first seconds can be read. */
+const [WINDOW_MIN_MS, WINDOW_MAX_MS] = [60_000, 300_000];
 /** Points that lie further apart are not joined. */
 const GAP_MS = 3500;
 const [WIDTH, HEIGHT] = [300, 60];
@@ -59,9 +60,10 @@ export function startCharts() {
 
 /** @param {Snapshot} snapshot */
 export function drawCharts({ history, bands, nowMs, nodes }) {
-  const start = nowMs - WINDOW_MS;
+  const windowMs = Math.max(WINDOW_MIN_MS, Math.min(WINDOW_MAX_MS, nowMs - (history[0]?.atMs ?? nowMs)));
+const start = nowMs - windowMs;
   const points = history.filter((point) => point.atMs >= start);
-  const shownMs = start + (pointed ?? 1) * WINDOW_MS;
+  const shownMs = start + (pointed ?? 1) * windowMs;
   const shown = points.findLast((point) => point.atMs <= shownMs && point.atMs > shownMs - GAP_MS);
   const visible = bands.filter((band) => (band.toMs ?? nowMs) > start);
   const band = pointed != null && visible.find(({ fromMs, toMs }) => fromMs <= shownMs && shownMs <= (toMs ?? nowMs));
@@ -69,13 +71,14 @@ export function drawCharts({ history, bands, nowMs, nodes }) {
   const areOld = recent.length === 5 && recent.every((p) => p.requests == null) && nodes.every((n) => n.isAnswering);
   render(
     part("charts"),
-    CHARTS.map((chart) => figure(chart, points, shown, visible, start)),
+    CHARTS.map((chart) => figure(chart, points, shown, visible, start, windowMs)),
   );
   render(
     part("charts-note"),
     pointed != null && h("span", {}, `${clock(shownMs)}${band ? ` · ${band.text}` : ""}`),
     pointed == null && areOld && h("span", {}, "These nodes run a release that does not report its requests."),
     pointed == null && visible.length > 0 && h("span.band-key", {}, "fault"),
+pointed == null && h("span", {}, `${clock(start)} to ${clock(nowMs)}`),
   );
 }
 
@@ -85,16 +88,18 @@ export function drawCharts({ history, bands, nowMs, nodes }) {
  * @param {Point | undefined} shown
  * @param {Band[]} bands
  * @param {number} start
+ * @param {number} windowMs
  */
-function figure({ title, series, write, least }, points, shown, bands, start) {
+function figure({ title, series, write, least }, points, shown, bands, start, windowMs) {
   const highest = Math.max(0, ...series.flatMap(({ field }) => points.map((point) => point[field] ?? 0)));
   const top = roundUp(Math.max(highest, least));
-  const x = (/** @type {number} */ ms) => Math.max(0, Math.min(1, (ms - start) / WINDOW_MS)) * WIDTH;
-  const figures = series.map(({ field, name, style }) => {
+  const x = (/** @type {number} */ ms) => Math.max(0, Math.min(1, (ms - start) / windowMs)) * WIDTH;
+  const minutes = [0, 1, 2, 3, 4, 5].map((minute) => minute * 60_000).filter((ago) => ago <= windowMs);
+const figures = series.map(({ field, name, style }) => {
     const value = shown?.[field];
     if (style === "failed" && !points.some((point) => point[field])) return null;
-    const text = h("b", {}, value == null ? "–" : write(value));
-    return h(`span.figure.${style}`, {}, text, name && h("span.series", {}, ` ${name}`));
+    if (value == null) return style === "main" && h("span.series", {}, shown?.requests === 0 ? "no requests" : "not observed");
+    return h(`span.figure.${style}`, {}, h("b", {}, write(value)), name && h("span.series", {}, ` ${name}`));
   });
   const lines = series.map(({ field, style }) => {
     const all = stretches(points, field).map((stretch) =>
@@ -108,7 +113,8 @@ function figure({ title, series, write, least }, points, shown, bands, start) {
     }
     const line = all.map((stretch) => `M${stretch.join("L")}h0`).join("");
     const area = all.map((stretch) => `M${stretch[0][0]} ${HEIGHT}L${stretch.join("L")}V${HEIGHT}Z`).join("");
-    return h(`g.${style}`, {}, h("path.area", { d: area }), h("path.line", { d: line }));
+    const lone = all.map((stretch) => (stretch.length === 1 ? `M${stretch[0]}h0` : "")).join("");
+return h(`g.${style}`, {}, h("path.area", { d: area }), h("path.line", { d: line }), h("path.line.lone", { d: lone }));
   });
   return h(
     "figure.chart",
@@ -135,7 +141,7 @@ function figure({ title, series, write, least }, points, shown, bands, start) {
           h("title", {}, text),
         ),
       ),
-      h("path.grid", { d: [0, 1, 2, 3, 4, 5].map((minute) => `M${minute * 60} ${HEIGHT}v4`).join("") }),
+      h("path.grid", { d: minutes.map((ago) => `M${x(start + windowMs - ago)} ${HEIGHT}v4`).join("") }),
       h("path.grid", { d: `M0 ${HEIGHT}H${WIDTH}` }),
       lines,
       pointed != null && h("path.cursor", { d: `M${pointed * WIDTH} 0V${HEIGHT}` }),

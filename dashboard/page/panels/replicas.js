@@ -38,15 +38,14 @@ export function drawReplicas({ cluster }) {
   const isOld = old > FRESH_MS || keyProblem != null;
   /** @type {(typeof AGREEMENTS)["agree"] | undefined} */
   const verdict = inspection && (isOld ? ["plain", "clock", `${age(old)} old`] : AGREEMENTS[inspection.agreement]);
-  const where = [subject.bucket && `in ${subject.bucket}`, placement && `partition ${placement.partition}`];
+  const where = [subject.bucket && `bucket ${subject.bucket}`, placement && `partition ${placement.partition}`];
   render(
     part("replicas"),
     h(
       "div.subject",
       {},
-      h("h2", {}, data(subject.key)),
-      h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · ")),
-      verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
+      h("div", {}, h("h2", {}, data(subject.key)), h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · "))),
+verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
     ),
     keyProblem && !state.lost && problemNotice(keyProblem),
     inspection &&

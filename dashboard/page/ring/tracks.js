@@ -16,7 +16,7 @@ import { TURN, angleOf, arc, at, polar, runs } from "./geometry.js";
 export const MARGIN = 26;
 
 /** The share of its room that a track fills. */
-const FILL = 0.72;
+const FILL = 0.86;
 /** The width of a letter in the pin. Only plain ASCII is put there, whose letters are all equally wide. */
 const LETTER_WIDTH = 7.2;
 
@@ -44,10 +44,7 @@ export function tracks(ring, nodes, band, shown) {
     );
     drawn = { of, paths };
   }
-  const rails = nodes.map(
-    (node, index) =>
-      hasOwnTracks &&
-      node.isAnswering &&
+  const rails = nodes.map((node, index) => hasOwnTracks && node.isAnswering && shown == null &&
       h("circle.rail", { r: radius(index), "stroke-width": pitch * FILL, vars: colourOf(node.name) }),
   );
   const copies = nodes.map((node, index) =>

@@ -1,7 +1,7 @@
 // The tour's story with a leader: the same cut makes no siblings, because only the majority takes writes.
 
-import { command } from "../base/pieces.js";
-import { sentence } from "../base/words.js";
+import { command, problemNotice } from "../base/pieces.js";
+
 import { answerView } from "../panels/answer.js";
 import { Stuck, holds, recordOf } from "./run.js";
 import { BREAD, EGGS, MERGED, MILK, say, term, value } from "./telling.js";
@@ -63,7 +63,7 @@ const diverge = {
   title: "Write on both sides",
   before: ({ sides: [[left], [right]] }) => [
     say(
-      "Two people have read ",
+      "Two people see ",
       value(BREAD),
       `. One adds milk through ${left}, and the other adds eggs through ${right}.`,
     ),
@@ -77,7 +77,8 @@ const diverge = {
     await run.request({ op: "put", node: right, value: EGGS, context: run.context });
     await run.until("the cards show the write", (_, inspection) => holds(recordOf(inspection, right), [EGGS]));
     return [
-      say("The majority took the eggs. The put of the milk failed: ", sentence(refused.problem.text)),
+      say(`The majority took the eggs. The put of the milk failed, because ${left} is alone:`),
+problemNotice(refused.problem),
       say(
         "That is the price of one order. Without a leader both puts could succeed, and would become ",
         term("siblings"),
@@ -107,9 +108,9 @@ const conflict = {
   title: "Meet a conflict",
   before: () => [
     say(
-      "The first person tries the milk again. The put carries the ",
+      "The first person tries the milk again. The put carries the  ",
       term("context"),
-      " of the old read, which has seen only ",
+      " of that person, who has seen only ",
       value(BREAD),
       ".",
     ),
@@ -120,7 +121,7 @@ const conflict = {
     if ("ok" in outcome) throw new Stuck("The put was taken, so someone else has changed the cart.");
     if (outcome.problem.code !== "CONFLICT") throw new Stuck(outcome.problem);
     return [
-      say("The leader refuses it as a ", term("conflict"), ", because the cart has changed since that read."),
+      say("The leader refuses it as a ", term("conflict"), ", because the cart has changed since then."),
       say("Here a write that has not seen the newest value fails. Without a leader it would be kept as a sibling."),
       outcome.problem.command && command(outcome.problem.command),
     ];

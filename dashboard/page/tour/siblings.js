@@ -19,7 +19,7 @@ const write = {
   title: "Write a value",
   before: ({ key, placement }) => [
     say("We keep a shopping cart under the key ", value(key), ". Its hash gives it a place on the ring, at the pin."),
-    say(`The lines lead to its `, term("owners"), `, ${list(placement.owners)}. Each of them keeps a copy.`),
+    say("The coloured tracks at that place belong to its ", term("owners"), `, ${list(placement.owners)}. Each of them keeps a copy.`),
   ],
   action: "Put “bread”",
   async act(run) {
@@ -71,7 +71,7 @@ const diverge = {
   title: "Write on both sides",
   before: ({ sides: [[left], [right]] }) => [
     say(
-      "Two people have read ",
+      "Two people see ",
       value(BREAD),
       ". One adds milk through ",
       left,
@@ -80,9 +80,9 @@ const diverge = {
       ".",
     ),
     say(
-      "Each sends along the ",
+      "Each put carries a ",
       term("context"),
-      " of that read. It says which writes they have seen, and a put replaces only those.",
+      ", which says what its sender has seen. A put replaces only that, so here only the bread.",
     ),
   ],
   action: "Put milk and eggs",
@@ -107,7 +107,7 @@ const diverge = {
         ", and neither may replace the other.",
       ),
       lowered != null && say(`One side is too small for the usual quorum, so its put asked for W = ${lowered}.`),
-      say("What an owner across the cut has missed waits for it as a ", term("hint"), "."),
+      say("Each side also keeps its write as a ", term("hint"), " for the owners that it cannot reach. "),
     ];
   },
 };
@@ -124,12 +124,11 @@ const heal = {
   async act(run) {
     const line = await run.heal();
     const { writes } = await run.untilOwnersHold(MILK, EGGS);
+const dotOf = (/** @type {string} */ text) => writes.flatMap((one) => (one.value === text ? [dot(one.dot)] : []));
     return [
       say("The owners agree again, and each holds both values."),
-      say(
-        "A merge drops a value only if the other copy’s vector has seen its dot, and that copy no longer holds it. Then someone has replaced it on purpose.",
-      ),
-      say("Neither side had seen both ", dot(writes[0].dot), " and ", dot(writes[1].dot), ", so both stay."),
+      say("When two copies meet, a value is dropped only if the other side has seen it and replaced it. The vectors tell what each side has seen."),
+      say("The side with the eggs had never seen the milk ", dotOf(MILK), ", and the side with the milk had never seen the eggs ", dotOf(EGGS), ". So both stay."),
       line && command(line),
     ];
   },
