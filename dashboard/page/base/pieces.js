@@ -40,6 +40,14 @@ export function data(text, base64) {
   );
 }
 
+/**
+ * Shows a message of the server, in which backticks enclose commands and flags.
+ * @param {string | null} message
+ */
+export function prose(message) {
+  return (message ?? "").split(/`([^`]+)`/).map((piece, index) => (index % 2 === 1 ? h("kbd", {}, piece) : piece));
+}
+
 /** @param {string} name */
 export function nodeName(name) {
   return h("span.node-name", { vars: colourOf(name) }, h("span.swatch"), name);
@@ -50,12 +58,14 @@ export function nodeName(name) {
  * @param {string} text
  */
 export function command(text) {
-  const outcome = copied?.text === text ? copied : null;
+  // A browser would break a line between a flag and its dashes.
+const words = text.split(/((?<=\s)-\S{1,24}(?=\s|$))/).map((piece, index) => (index % 2 === 1 ? h("span.flag", {}, piece) : piece));
+const outcome = copied?.text === text ? copied : null;
   const label = outcome ? (outcome.worked ? "Copied" : "The browser refuses to copy") : "Copy the command";
   return h(
     "div.command",
     {},
-    h("code", { tabindex: 0 }, text),
+    h("code", { tabindex: 0 }, words),
     h(
       "button.button.plain.square",
       { type: "button", "aria-label": label, title: label, click: () => void copy(text) },
@@ -76,9 +86,9 @@ export function notice(level, ...content) {
 export function problemNotice({ text, advice, maybeApplied }) {
   return notice(
     "critical",
-    h("p", {}, sentence(text)),
+    h("p", {}, prose(sentence(text))),
     maybeApplied && h("p", {}, "The write may still become visible."),
-    advice && h("p", {}, sentence(advice)),
+    advice && h("p", {}, prose(sentence(advice))),
   );
 }
 
@@ -91,7 +101,7 @@ export function problemNotice({ text, advice, maybeApplied }) {
 export function consent(why, isGiven, toggle) {
   return notice(
     "warning",
-    h("p", {}, sentence(why)),
+    h("p", {}, prose(sentence(why))),
     h(
       "label.check",
       {},
