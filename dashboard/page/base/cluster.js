@@ -51,7 +51,7 @@ export function sides(nodes) {
 }
 
 /**
- * Says whether we know whom this node reaches. A paused one answers us, but with what it knew before.
+ * Says whether we know whom this node reaches. A paused one counts as answering for a few more seconds.
  * @param {Node} node
  */
 export function reportsLinks(node) {
@@ -73,6 +73,7 @@ export function reaches(from, to) {
  */
 export function condition(node) {
   if (node.faults.includes("pause")) return { icon: "pause", text: "paused", tone: "warning" };
+  if (node.state === "asked") return { icon: "clock", text: "being asked", tone: "busy" };
   if (!node.isAnswering) {
     const since = node.ageMs == null ? "" : ` · ${age(node.ageMs + 1000 * Math.floor(snapshotAge() / 1000))}`;
     return { icon: "cross", text: `${node.state}${since}`, tone: node.state === "opening" ? "busy" : "critical" };

@@ -59,8 +59,10 @@ export function nodeName(name) {
  */
 export function command(text) {
   // A browser would break a line between a flag and its dashes.
-const words = text.split(/((?<=\s)-\S{1,24}(?=\s|$))/).map((piece, index) => (index % 2 === 1 ? h("span.flag", {}, piece) : piece));
-const outcome = copied?.text === text ? copied : null;
+  const words = text
+    .split(/((?<=\s)-\S{1,24}(?=\s|$))/)
+    .map((piece, index) => (index % 2 === 1 ? h("span.flag", {}, piece) : piece));
+  const outcome = copied?.text === text ? copied : null;
   const label = outcome ? (outcome.worked ? "Copied" : "The browser refuses to copy") : "Copy the command";
   return h(
     "div.command",

@@ -61,7 +61,7 @@ export function startCharts() {
 /** @param {Snapshot} snapshot */
 export function drawCharts({ history, bands, nowMs, nodes }) {
   const windowMs = Math.max(WINDOW_MIN_MS, Math.min(WINDOW_MAX_MS, nowMs - (history[0]?.atMs ?? nowMs)));
-const start = nowMs - windowMs;
+  const start = nowMs - windowMs;
   const points = history.filter((point) => point.atMs >= start);
   const shownMs = start + (pointed ?? 1) * windowMs;
   const shown = points.findLast((point) => point.atMs <= shownMs && point.atMs > shownMs - GAP_MS);
@@ -78,7 +78,7 @@ const start = nowMs - windowMs;
     pointed != null && h("span", {}, `${clock(shownMs)}${band ? ` · ${band.text}` : ""}`),
     pointed == null && areOld && h("span", {}, "These nodes run a release that does not report its requests."),
     pointed == null && visible.length > 0 && h("span.band-key", {}, "fault"),
-pointed == null && h("span", {}, `${clock(start)} to ${clock(nowMs)}`),
+    pointed == null && h("span", {}, `${clock(start)} to ${clock(nowMs)}`),
   );
 }
 
@@ -95,10 +95,11 @@ function figure({ title, series, write, least }, points, shown, bands, start, wi
   const top = roundUp(Math.max(highest, least));
   const x = (/** @type {number} */ ms) => Math.max(0, Math.min(1, (ms - start) / windowMs)) * WIDTH;
   const minutes = [0, 1, 2, 3, 4, 5].map((minute) => minute * 60_000).filter((ago) => ago <= windowMs);
-const figures = series.map(({ field, name, style }) => {
+  const figures = series.map(({ field, name, style }) => {
     const value = shown?.[field];
     if (style === "failed" && !points.some((point) => point[field])) return null;
-    if (value == null) return style === "main" && h("span.series", {}, shown?.requests === 0 ? "no requests" : "not observed");
+    if (value == null)
+      return style === "main" && h("span.series", {}, shown?.requests === 0 ? "no requests" : "not observed");
     return h(`span.figure.${style}`, {}, h("b", {}, write(value)), name && h("span.series", {}, ` ${name}`));
   });
   const lines = series.map(({ field, style }) => {
@@ -114,7 +115,13 @@ const figures = series.map(({ field, name, style }) => {
     const line = all.map((stretch) => `M${stretch.join("L")}h0`).join("");
     const area = all.map((stretch) => `M${stretch[0][0]} ${HEIGHT}L${stretch.join("L")}V${HEIGHT}Z`).join("");
     const lone = all.map((stretch) => (stretch.length === 1 ? `M${stretch[0]}h0` : "")).join("");
-return h(`g.${style}`, {}, h("path.area", { d: area }), h("path.line", { d: line }), h("path.line.lone", { d: lone }));
+    return h(
+      `g.${style}`,
+      {},
+      h("path.area", { d: area }),
+      h("path.line", { d: line }),
+      h("path.line.lone", { d: lone }),
+    );
   });
   return h(
     "figure.chart",

@@ -80,6 +80,8 @@ export function drawFaults(snapshot) {
   form.hidden = !cluster.allowsFaults;
   render(part("no-faults"), !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))));
   showWhen(form, kind.value);
+  // A crash happens once, but counts against the quorum for as long as its plan lasts.
+  input("fault-seconds").defaultValue = kind.value === "crash" ? "5" : "60";
   const options = names.map((name) => [name]);
   offer(select("victim"), options);
   offer(select("link-from"), options);

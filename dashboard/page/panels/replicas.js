@@ -44,8 +44,13 @@ export function drawReplicas({ cluster }) {
     h(
       "div.subject",
       {},
-      h("div", {}, h("h2", {}, data(subject.key)), h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · "))),
-verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
+      h(
+        "div",
+        {},
+        h("h2", {}, data(subject.key)),
+        h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · ")),
+      ),
+      verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
     ),
     keyProblem && !state.lost && problemNotice(keyProblem),
     inspection &&

@@ -194,7 +194,5 @@ function contextNote(isLed, isLastWriteWins) {
   if (isLastWriteWins) return "In this bucket the last write wins.";
   const meaning = MEANINGS[select("intent").value];
   if (meaning || !state.subject || context) return meaning;
-  return isLed
-    ? "You have not read this key, so a put replaces any value."
-    : "You have seen no value yet, so a put replaces none.";
+  return isLed ? "Without a get first, a put replaces any value." : "Without a get first, a put replaces nothing.";
 }

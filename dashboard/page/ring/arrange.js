@@ -7,7 +7,11 @@ import { TURN, polar } from "./geometry.js";
 /**
  * @typedef {import("./geometry.js").Point} Point
  * @typedef {import("./plates.js").Plate} Plate
- * @typedef {{ kind: "card" | "name" | "disc", width: number, height: number, isAbridged?: boolean }} Form
+ * @typedef {object} Form
+ * @property {"card" | "name" | "disc"} kind
+ * @property {number} width
+ * @property {number} height
+ * @property {boolean} [isAbridged] A card then leaves out the disk, and a name its beginning.
  * @typedef {{ form: Form, places: Point[][] }} Arrangement
  */
 

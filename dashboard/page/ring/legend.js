@@ -3,7 +3,7 @@
 import { h } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { state } from "../base/state.js";
-import { hintsKept } from "../base/cluster.js";
+import { condition, hintsKept } from "../base/cluster.js";
 import { count, number } from "../base/words.js";
 
 /**
@@ -55,7 +55,9 @@ export function legend({ ring, nodes }, wires, sides, hasDiscs) {
         sample(h("path.moving", { d: "M6 7h0M16 7h0" })),
         `${count(ring.moves.length, "copy moves", "copies move")}, ${number(ring.copiesLeft)} left`,
       ),
-    hasDiscs && nodes.some((node) => !node.isAnswering) && entry(badge("cross", "critical"), "no answer"),
+    hasDiscs &&
+      nodes.some((node) => condition(node)?.icon === "cross") &&
+      entry(badge("cross", "critical"), "no answer"),
     hasDiscs && nodes.some((node) => node.leads) && entry(badge("leader", "leader"), "leader"),
     hasDiscs && !!state.placement?.fallbacks.length && entry(badge("key", "owner"), "owner"),
     hasDiscs &&

@@ -39,9 +39,15 @@ export function nodeButton(node, snapshot, { form, places, labels }, attributes)
           badge && h(`span.badge.${badge.tone}`, { "data-icon": badge.icon }, icon(badge.icon)),
         ]
       : [
-          h("span.name", {}, h("span.swatch"), form.isAbridged ? `…${labels.get(node.name)}` : node.name),
+          h(
+            "span.name",
+            {},
+            h("span.swatch"),
+            form.kind === "name" && form.isAbridged ? `…${labels.get(node.name)}` : node.name,
+          ),
           form.kind === "card" && node.zone && h("span.fact", {}, `zone ${node.zone}`),
-          form.kind === "card" && h("span.fact", {}, holdings(node) || "nothing known"),
+          form.kind === "card" &&
+            h("span.fact", {}, holdings(form.isAbridged ? { ...node, disk: null } : node) || "nothing known"),
           h(
             "span.tags.above",
             {},

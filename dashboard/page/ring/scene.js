@@ -78,9 +78,12 @@ function cards(nodes) {
   };
   const [names, zones] = [nodes.map((node) => node.name), nodes.map((node) => node.zone).filter(Boolean)];
   const name = widest("600 13px", names) + CARD.padding;
-  const facts = widest("11px", ["9,999 keys · 999 MiB", ...zones.map((zone) => `zone ${zone}`)]) + 14;
+  const facts = (/** @type {string} */ longest) =>
+    widest("11px", [longest, ...zones.map((zone) => `zone ${zone}`)]) + 14;
+  const height = CARD.height + 10 + CARD.line * (zones.length > 0 ? 2 : 1);
   return [
-    { kind: "card", width: Math.max(name, facts), height: CARD.height + 10 + CARD.line * (zones.length > 0 ? 2 : 1) },
+    { kind: "card", width: Math.max(name, facts("9,999 keys · 999 MiB")), height },
+    { kind: "card", width: Math.max(name, facts("9,999 keys"), 96), height, isAbridged: true },
     { kind: "name", width: Math.max(name, 96), height: CARD.height + 10 },
     { kind: "name", width: 84, height: CARD.height + 10, isAbridged: true },
   ];

@@ -62,11 +62,7 @@ const cut = {
 const diverge = {
   title: "Write on both sides",
   before: ({ sides: [[left], [right]] }) => [
-    say(
-      "Two people see ",
-      value(BREAD),
-      `. One adds milk through ${left}, and the other adds eggs through ${right}.`,
-    ),
+    say("Two people see ", value(BREAD), `. One adds milk through ${left}, and the other adds eggs through ${right}.`),
   ],
   action: "Put milk and eggs",
   async act(run, snapshot) {
@@ -78,7 +74,7 @@ const diverge = {
     await run.until("the cards show the write", (_, inspection) => holds(recordOf(inspection, right), [EGGS]));
     return [
       say(`The majority took the eggs. The put of the milk failed, because ${left} is alone:`),
-problemNotice(refused.problem),
+      problemNotice(refused.problem),
       say(
         "That is the price of one order. Without a leader both puts could succeed, and would become ",
         term("siblings"),

@@ -19,7 +19,11 @@ const write = {
   title: "Write a value",
   before: ({ key, placement }) => [
     say("We keep a shopping cart under the key ", value(key), ". Its hash gives it a place on the ring, at the pin."),
-    say("The coloured tracks at that place belong to its ", term("owners"), `, ${list(placement.owners)}. Each of them keeps a copy.`),
+    say(
+      "The coloured tracks at that place belong to its ",
+      term("owners"),
+      `, ${list(placement.owners)}. Each of them keeps a copy.`,
+    ),
   ],
   action: "Put “bread”",
   async act(run) {
@@ -124,11 +128,19 @@ const heal = {
   async act(run) {
     const line = await run.heal();
     const { writes } = await run.untilOwnersHold(MILK, EGGS);
-const dotOf = (/** @type {string} */ text) => writes.flatMap((one) => (one.value === text ? [dot(one.dot)] : []));
+    const dotOf = (/** @type {string} */ text) => writes.flatMap((one) => (one.value === text ? [dot(one.dot)] : []));
     return [
       say("The owners agree again, and each holds both values."),
-      say("When two copies meet, a value is dropped only if the other side has seen it and replaced it. The vectors tell what each side has seen."),
-      say("The side with the eggs had never seen the milk ", dotOf(MILK), ", and the side with the milk had never seen the eggs ", dotOf(EGGS), ". So both stay."),
+      say(
+        "When two copies meet, a value is dropped only if the other side has seen it and replaced it. The vectors tell what each side has seen.",
+      ),
+      say(
+        "The side with the eggs had never seen the milk ",
+        dotOf(MILK),
+        ", and the side with the milk had never seen the eggs ",
+        dotOf(EGGS),
+        ". So both stay.",
+      ),
       line && command(line),
     ];
   },

@@ -52,7 +52,9 @@ export function comparison(nodes, records) {
   const rows = writers.map((writer) => {
     const counters = vectors.map((vector) => vector.find((dot) => dot.writer === writer)?.counter ?? 0);
     const cells = counters.map((counter) =>
-      counter > Math.min(...counters) ? h("td", {}, h("mark", {}, String(counter), h("span.unseen", {}, " ahead"))) : h("td", {}, String(counter)),
+      counter > Math.min(...counters)
+        ? h("td", {}, h("mark", {}, String(counter), h("span.unseen", {}, " ahead")))
+        : h("td", {}, String(counter)),
     );
     return h("tr", {}, h("th", { scope: "row" }, `by ${writer}`), cells);
   });
