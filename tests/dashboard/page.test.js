@@ -19,7 +19,7 @@ test("keys and values that look like markup or commands stay text", async (scene
     ["it's $(touch ran)", `'; touch ran; "\`touch ran\`" \\n !! *`],
   ];
   for (const [key, value] of pairs) {
-    await board.request("Put", { Key: key, Value: value, "It replaces": "nothing" });
+    await board.request("Put", { Key: key, Value: value, Intent: "add sibling" });
     await cluster.paste(await commandIn(board.answer));
     await showsInspection(scene, ["--", key], allHold(value, value));
     await board.request("Get");

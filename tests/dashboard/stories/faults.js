@@ -83,7 +83,7 @@ export async function runALoad(scene) {
   await board.button("Start the load").click();
   await shows(board.region("Result of the load"), /ends in .* of [1-9][\d,]* reads/);
   await eventually("the charts show the requests", async () => {
-    assert(numberIn(await textOf(board.chart("Requests a second")), / ([\d.]+) \S+ failed/) > 0);
+    assert(numberIn(await textOf(board.chart("Requests a second")), /0–\S+ ([\d.]+)/) > 0);
     const latency = await textOf(board.chart("Latency"));
     const [p50, p99] = [numberIn(latency, /([\d.]+) ms p50/), numberIn(latency, /([\d.]+) ms p99/)];
     assert(0 < p50 && p50 <= p99, latency);

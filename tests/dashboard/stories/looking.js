@@ -14,7 +14,8 @@ export async function seeTheRing(scene) {
   for (const key of keys) await cluster.driftkv("put", key, key.repeat(100));
   const { nodes } = await showsStatus(scene, (status) => assert.deepEqual(status.divergence.partitionsDiffering, []));
   await shows(board.sentence, new RegExp(`^All is well: ${nodes.length} nodes serve`));
-  for (const { name, keys } of nodes) {
+  for (const { name, keys, zone } of nodes) {
+    await shows(board.node(name).locator(".face"), new RegExp(`^${name} ${zone && `zone ${zone} `}${keys} key`));
     const row = board.panel("Nodes").getByRole("row", { name });
     await shows(row.getByRole("cell").first(), new RegExp(`^${keys}$`));
   }
@@ -58,7 +59,7 @@ export async function putGetAndDelete(scene) {
   await showsInspection(scene, ["note"], allHold(null));
   assert.match(await board.request("Get"), /No value/);
 
-  assert.match(await board.request("Put", { Value: "third", "It replaces": "everything" }), /Written/);
+  assert.match(await board.request("Put", { Value: "third", Intent: "overwrite all" }), /Written/);
   const put = await commandIn(board.answer);
   await board.request("Delete");
   const remove = await commandIn(board.answer);

@@ -123,9 +123,9 @@ export class Board {
     await this.button("Heal everything").waitFor({ state: "hidden" });
   }
 
-  /** All that the ring says of each node, by the node's name. */
+  /** All that the ring tells a screen reader of each node, by the node's name. */
   async nodes() {
-    const labels = await this.node().evaluateAll((buttons) => buttons.map((button) => `${button.ariaLabel}`));
+    const labels = await this.node().locator(":scope > .unseen").allTextContents();
     return Object.fromEntries(labels.map((label) => [label.split(",")[0], readNode(label)]));
   }
 

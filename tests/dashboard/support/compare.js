@@ -110,7 +110,7 @@ export async function showsPlace({ board, cluster }, key) {
   const place = await cluster.place(key);
   await eventually(`the ring shows the place of ${key}`, async () => {
     assert.deepEqual(await markedPartitions(board, "stem", place.partitions), [place.partition]);
-    assert.deepEqual(await colouredOwners(board, place.partition, place.partitions), place.owners);
+    assert.deepEqual(await colouredOwners(board, place.partition, place.partitions), place.owners.toSorted());
     const nodes = Object.entries(await board.nodes());
     const marked = (/** @type {string} */ role) => nodes.filter(([, node]) => node.role === role).map(([name]) => name);
     assert.deepEqual([marked("owner"), marked("fallback")], [place.owners.toSorted(), place.fallbacks.toSorted()]);

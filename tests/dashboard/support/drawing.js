@@ -4,7 +4,7 @@
 /** @import { Board } from "./board.js" */
 
 /**
- * The nodes in whose colours a partition is drawn, from the outside in.
+ * The nodes in whose colours a partition is drawn, sorted.
  * @param {Board} board
  * @param {number} partition
  * @param {number} partitions
@@ -16,7 +16,7 @@ export async function colouredOwners(board, partition, partitions) {
       .evaluateAll((buttons) =>
         buttons.map((button) => [
           getComputedStyle(button.querySelector(".swatch") ?? button).backgroundColor,
-          button.ariaLabel?.split(",")[0],
+          button.textContent?.split(",")[0],
         ]),
       ),
   );
@@ -24,7 +24,7 @@ export async function colouredOwners(board, partition, partitions) {
     (picture, angle) => {
       const tracks = /** @type {SVGPathElement[]} */ ([...picture.querySelectorAll("path.track")]);
       const found = new Set();
-      for (let radius = picture.clientWidth / 2; radius > picture.clientWidth / 3; radius -= 3) {
+      for (let radius = picture.clientWidth / 2; radius > picture.clientWidth / 3; radius -= 2) {
         const point = new DOMPoint(radius * Math.sin(angle), -radius * Math.cos(angle));
         for (const track of tracks) if (track.isPointInStroke(point)) found.add(getComputedStyle(track).stroke);
       }
@@ -32,7 +32,7 @@ export async function colouredOwners(board, partition, partitions) {
     },
     (2 * Math.PI * (partition + 0.5)) / partitions,
   );
-  return colours.map((colour) => names[colour]);
+  return colours.map((colour) => names[colour]).sort();
 }
 
 /**
