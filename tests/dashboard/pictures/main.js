@@ -5,7 +5,7 @@ import { once } from "node:events";
 
 import { launch, Tab, THEMES } from "../support/browser.js";
 import { Cluster } from "../support/cluster.js";
-import { STATES } from "./states.js";
+import { LIGHT_LOAD, STATES } from "./states.js";
 
 /** @import { Page } from "playwright-core" */
 
@@ -25,8 +25,15 @@ for (const name of names) {
     await state.prepare?.(cluster);
     const address = await cluster.up.address();
     const tab = await Tab.open(browser, address, { deviceScaleFactor: Number(process.env.SCALE ?? 1) });
-    await state.reach(cluster);
-    if (state.key) await tab.page.getByLabel("Key", { exact: true }).fill(state.key);
+    const through = (await state.reach(cluster)) ?? "demo-0";
+    // The charts show the newest figures, so requests go on while the pictures are taken.
+    cluster.spawn("lab", "load", "--duration=5m", ...LIGHT_LOAD, "--endpoint", cluster.endpoint(through));
+    if (state.key) {
+      await tab.page.getByLabel("Key", { exact: true }).fill(state.key);
+      await tab.page.getByLabel("Through").selectOption(through);
+      await tab.page.getByRole("button", { name: "Get", exact: true }).click();
+      await tab.page.getByRole("heading", { level: 1 }).click();
+    }
     console.log(`${name}: an update of the page takes ${await measure(tab.page)}`);
     for (const theme of THEMES) {
       await tab.setTheme(theme);

@@ -10,10 +10,11 @@ import { eventually } from "../support/wait.js";
  * @typedef {object} State
  * @property {Spec} spec
  * @property {(cluster: Cluster) => Promise<void>} [prepare] What happens before the page is opened.
- * @property {(cluster: Cluster) => Promise<void>} reach
+ * @property {(cluster: Cluster) => Promise<string | void>} reach May name the node to ask, if demo-0 will not do.
  * @property {string} [key] The key to show.
  */
 
+export const LIGHT_LOAD = ["--rate=80", "--arrivals=poisson", "--keys=2000", "--workers=10", "--timeout=2s"];
 const FIVE = { replicas: 5, allowFaults: true };
 
 /** @type {Record<string, State>} */
@@ -45,6 +46,7 @@ export const STATES = {
         const words = ["put", "cart", `bread, ${value}`, "--context", context, "--endpoint", cluster.endpoint(node)];
         await cluster.driftkv(...words);
       }
+      return second;
     },
   },
 
@@ -65,6 +67,7 @@ export const STATES = {
         "--endpoint",
         cluster.endpoint(first),
       );
+      return first;
     },
   },
 
@@ -91,10 +94,12 @@ export const STATES = {
       const { leader } = (await cluster.json("status")).nodes[0].leadership;
       await cluster.inject("isolate", { kind: "partition", groups: [[leader], ["*"]] });
       await load(cluster, 12);
-      await eventually("another node leads", async () => {
+      return eventually("another node leads", async () => {
         /** @type {{ nodes: any[] }} */
         const { nodes } = await cluster.json("status");
-        assert(nodes.some((node) => node.name !== leader && node.leadership.isLeader));
+        const next = nodes.find((node) => node.name !== leader && node.leadership.isLeader);
+        assert(next);
+        return next.name;
       });
     },
   },
@@ -124,6 +129,5 @@ export const STATES = {
  * @param {string[]} words
  */
 function load(cluster, seconds, ...words) {
-  const shape = ["--rate=80", "--arrivals=poisson", "--keys=2000", "--workers=10", "--timeout=2s"];
-  return cluster.json("lab load", `--duration=${seconds}s`, ...shape, ...words);
+  return cluster.json("lab load", `--duration=${seconds}s`, ...LIGHT_LOAD, ...words);
 }
