@@ -5,7 +5,7 @@
 //   tour/    the guided tour
 
 import { part } from "./base/dom.js";
-import { change, listen, state } from "./base/state.js";
+import { change, isLive, listen, state } from "./base/state.js";
 import { startWatching } from "./base/watch.js";
 import { drawCharts, startCharts } from "./panels/charts.js";
 import { drawEvents } from "./panels/events.js";
@@ -28,9 +28,9 @@ function chooseNode(name) {
 }
 
 function draw() {
-  const { snapshot, lost } = state;
+  const { snapshot } = state;
   part("board").toggleAttribute("data-empty", !snapshot);
-  part("board").toggleAttribute("data-old", lost != null);
+  part("board").toggleAttribute("data-old", !isLive());
   drawHeader();
   drawVerdict();
   if (!snapshot) return;

@@ -4,7 +4,7 @@ import { colourOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { change } from "./state.js";
-import { number, sentence } from "./words.js";
+import { sentence } from "./words.js";
 
 /**
  * @import { Level, Problem } from "../api.js"
@@ -15,7 +15,8 @@ import { number, sentence } from "./words.js";
 /** @type {Record<Level, IconName>} */
 export const LEVEL_ICONS = { ok: "well", busy: "clock", warning: "warning", critical: "trouble" };
 
-const SHOWN_MAX = 300;
+/** How many characters a line of a list shows, unless the caller has more room. */
+export const SHOWN_MAX = 64;
 /** These characters are invisible, or change the order in which others are shown. */
 const INVISIBLE = /[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\ufeff]/gu;
 
@@ -26,17 +27,18 @@ let copied = null;
  * Shows a key, a name or a value as isolated text. Bytes that are not text are shown in Base64, and marked.
  * @param {string | null | undefined} text
  * @param {string | null | undefined} [base64]
+ * @param {number} [max]
  */
-export function data(text, base64) {
+export function data(text, base64, max = SHOWN_MAX) {
   const whole = text ?? base64 ?? "";
   if (whole === "") return h("span.remark", {}, "empty");
-  const start = [...whole.slice(0, 2 * SHOWN_MAX)].slice(0, SHOWN_MAX).join("");
+  const start = [...whole.slice(0, 2 * max)].slice(0, max).join("");
   return h(
     "span.datum",
     {},
     text == null && h("span.remark", {}, "Base64 "),
     h("bdi", {}, start.replace(INVISIBLE, escape)),
-    start.length < whole.length && h("span.remark", {}, ` … of ${number(whole.length)} characters`),
+    start.length < whole.length && h("span.remark", {}, " …"),
   );
 }
 

@@ -3,6 +3,8 @@
 
 /** @import { Inspected, Placement, Problem, Snapshot, Subject } from "../api.js" */
 
+const LIVE_MS = 5000;
+
 export const state = {
   /** @type {Snapshot | null} */
   snapshot: null,
@@ -59,4 +61,9 @@ export function change(changes) {
 /** Returns how long ago the snapshot arrived, in milliseconds. */
 export function snapshotAge() {
   return performance.now() - state.snapshotAt;
+}
+
+/** Says whether the snapshot still shows the present. */
+export function isLive() {
+  return !state.lost && snapshotAge() < LIVE_MS;
 }

@@ -3,13 +3,15 @@
 import { h } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { data, nodeName } from "../base/pieces.js";
-import { age, count, latency } from "../base/words.js";
+import { age, count, latency, number } from "../base/words.js";
 import { entries } from "./held.js";
 
 /**
  * @import { Answer, Op, Sibling } from "../api.js"
  * @import { Child } from "../base/dom.js"
  */
+
+const VALUE_MAX = 4000;
 
 /**
  * @param {Op} op
@@ -19,9 +21,7 @@ import { entries } from "./held.js";
 export function answerView(op, answer, offer) {
   const { read, map } = answer;
   const siblings = read?.siblings ?? [];
-  const values = siblings.map((sibling) =>
-    h("li", {}, h("div.value", {}, data(sibling.value, sibling.valueBase64)), siblings.length > 1 && offer?.(sibling)),
-  );
+  const values = siblings.map((sibling) => h("li", {}, valueView(sibling), siblings.length > 1 && offer?.(sibling)));
   return [
     h(
       "div.answer-head",
@@ -38,6 +38,19 @@ export function answerView(op, answer, offer) {
 }
 
 /**
+ * A long value scrolls in its box, which the keyboard must therefore reach.
+ * @param {Sibling} sibling
+ */
+function valueView({ value, valueBase64 }) {
+  const { length } = value ?? valueBase64 ?? "";
+  const isLong = length > 48 || /\p{Cc}/u.test(value ?? "");
+  return [
+    h("div.value", { tabindex: isLong && 0, "data-long": isLong }, data(value, valueBase64, VALUE_MAX)),
+    length > VALUE_MAX && h("p.note", {}, `The start of ${number(length)} characters`),
+  ];
+}
+
+/**
  * @param {Op} op
  * @param {Answer} answer
  */
@@ -49,7 +62,7 @@ function headline(op, { read, map }) {
 }
 
 /** @param {Answer} answer */
-export function participants({ nodes }) {
+function participants({ nodes }) {
   const items = nodes.map(({ name, isOwner }) =>
     h("li", {}, nodeName(name), !isOwner && h("span.role", {}, " fallback")),
   );

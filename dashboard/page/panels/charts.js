@@ -150,7 +150,7 @@ function figure({ title, series, write, least }, points, shown, bands, start, wi
       ),
       h("path.grid", { d: minutes.map((ago) => `M${x(start + windowMs - ago)} ${HEIGHT}v4`).join("") }),
       h("path.grid", { d: `M0 ${HEIGHT}H${WIDTH}` }),
-      lines,
+      series[1]?.style === "tail" ? lines.toReversed() : lines,
       pointed != null && h("path.cursor", { d: `M${pointed * WIDTH} 0V${HEIGHT}` }),
     ),
   );

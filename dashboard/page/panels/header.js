@@ -3,11 +3,8 @@
 import { hasLeader } from "../base/cluster.js";
 import { h, part, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { change, snapshotAge, state } from "../base/state.js";
+import { change, isLive, snapshotAge, state } from "../base/state.js";
 import { age, count } from "../base/words.js";
-
-/** A snapshot that is older than this is no longer called live. */
-const LIVE_MS = 4000;
 
 const systemIsDark = matchMedia("(prefers-color-scheme: dark)");
 const root = document.documentElement;
@@ -25,7 +22,7 @@ export function startTheme() {
 }
 
 export function drawHeader() {
-  const { snapshot, lost } = state;
+  const { snapshot } = state;
   part("theme").setAttribute("aria-pressed", String(isDark()));
   render(part("theme"), icon(isDark() ? "sun" : "moon"));
   if (!snapshot) return;
@@ -36,10 +33,10 @@ export function drawHeader() {
     part("facts"),
     facts(snapshot).map((fact) => fact && h("li", {}, fact)),
   );
-  const isLive = !lost && snapshotAge() < LIVE_MS;
+
   render(
     part("freshness"),
-    isLive ? h("span.live", {}, "Watching") : h("span.tag.critical", {}, icon("clock"), `${age(snapshotAge())} old`),
+    isLive() ? h("span.live", {}, "Watching") : h("span.tag.critical", {}, icon("clock"), `${age(snapshotAge())} old`),
   );
 }
 

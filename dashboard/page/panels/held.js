@@ -2,7 +2,7 @@
 
 import { colourOf } from "../base/cluster.js";
 import { h } from "../base/dom.js";
-import { data } from "../base/pieces.js";
+import { SHOWN_MAX, data } from "../base/pieces.js";
 import { number, size } from "../base/words.js";
 
 /** @import { Entry, Held, Write } from "../api.js" */
@@ -75,7 +75,7 @@ export function entries(all) {
 function write(one) {
   const hasValue = one.kind === "value" || one.kind === "field";
   const remarks = [
-    one.isCut && one.valueBytes != null && `the start of ${size(one.valueBytes)}`,
+    one.valueBytes != null && one.valueBytes > SHOWN_MAX && size(one.valueBytes),
     one.isExpired && "expired",
     one.isHidden && "a later write wins",
   ];

@@ -76,7 +76,8 @@ function result({ isRunning, remainingMs, reads, staleReads, writes, errors, las
       ` ${number(staleReads)} of ${count(reads, "read")}`,
     ),
     h("div.meter", { vars: { share: String(share) } }),
-    h("p.note", {}, `${count(writes, "write")} to the bucket ${bucket}. ${count(errors, "request")} failed.`),
+    h("p.note", {}, `${count(writes, "write")} to the bucket ${bucket}.`),
+    h("p.note", {}, `${count(errors, "request")} failed.`),
     lastError && h("p.note", {}, `The last error: ${sentence(lastError)}`),
   ];
 }

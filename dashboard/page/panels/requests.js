@@ -190,7 +190,7 @@ function outcomeView() {
  * @param {boolean} isLastWriteWins
  */
 function contextNote(isLed, isLastWriteWins) {
-  if (holds.value !== "value") return "Changes merge by themselves, so they need no context.";
+  if (holds.value !== "value") return "Changes merge, so they need no context.";
   if (isLastWriteWins) return "In this bucket the last write wins.";
   const meaning = MEANINGS[select("intent").value];
   if (meaning || !state.subject || context) return meaning;

@@ -27,7 +27,10 @@ export function legend({ ring, nodes }, wires, sides, hasDiscs) {
   );
   return [
     ring && entry(sample(...tracks), `${count(ring.owners.length, "partition")} by owner`),
-    wires.working.length > 0 && sides === 1 && entry(sample(h("path.working", { d: LINE })), "link works"),
+    wires.working.length > 0 &&
+      sides === 1 &&
+      wires.failing.length + wires.disturbed.length === 0 &&
+      entry(sample(h("path.working", { d: LINE })), "link works"),
     sides > 1 && entry(sample(h("path.cut", { d: LINE })), `cut into ${sides} sides`),
     wires.failing.length > 0 &&
       entry(
