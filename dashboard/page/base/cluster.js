@@ -13,6 +13,9 @@ import { age, count, size } from "./words.js";
 /** Up to this many nodes have a chosen colour, a track of their own, and lines for their links. */
 export const FEW = 8;
 
+/** A follower that has not caught up with its leader for this long says so. */
+const BEHIND_MS = 5000;
+
 /** @type {WeakMap<Node[], Map<string, string>>} */
 const palettes = new WeakMap();
 
@@ -81,7 +84,10 @@ export function condition(node) {
   if (node.disk?.isFull) return { icon: "trouble", text: "disk full", tone: "critical" };
   if (node.state !== "serving") return { icon: "clock", text: node.state, tone: "busy" };
   if (node.faults.length > 0) return { icon: "bolt", text: node.faults[0], tone: "warning" };
-  return node.duty ? { icon: "move", text: node.duty, tone: "busy" } : null;
+  if (!node.leads && node.behindMs != null && node.behindMs > BEHIND_MS) {
+return { icon: "clock", text: `${age(node.behindMs)} behind`, tone: "warning" };
+}
+return node.duty ? { icon: "move", text: node.duty, tone: "busy" } : null;
 }
 
 /** @param {Node} node */

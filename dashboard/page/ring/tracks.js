@@ -72,11 +72,11 @@ export function lane(ring, { outer }) {
   const middle = (/** @type {number} */ partition) => ((partition + 0.5) / ring.owners.length) * TURN;
   const ticks = (/** @type {number[]} */ partitions, /** @type {number} */ length) =>
     partitions.map((p) => `M${at(polar(outer + 5, middle(p)))}L${at(polar(outer + 5 + length, middle(p)))}`).join("");
-  const width = Math.max(1.2, Math.min(2, (TURN * outer * 0.5) / ring.owners.length));
+  const width = Math.max(1.2, Math.min(1.6, (TURN * outer * 0.5) / ring.owners.length));
   const dots = ring.moves.map((move) => `M${at(polar(outer + 9, middle(move.partition)))}h0`).join("");
   return [
     h("path.not-compared", { d: ticks(ring.notCompared, 2), "stroke-width": width * 0.6 }),
-    h("path.differing", { d: ticks(ring.differing, 8), "stroke-width": width }),
+    h("path.differing", { d: ticks(ring.differing, ring.differing.length > 32 ? 6 : 10), "stroke-width": width }),
     h("path.moving", { d: dots }),
   ];
 }

@@ -94,13 +94,15 @@ export const STATES = {
       const { leader } = (await cluster.json("status")).nodes[0].leadership;
       await cluster.inject("isolate", { kind: "partition", groups: [[leader], ["*"]] });
       await load(cluster, 12);
-      return eventually("another node leads", async () => {
+      const successor = await eventually("another node leads", async () => {
         /** @type {{ nodes: any[] }} */
         const { nodes } = await cluster.json("status");
         const next = nodes.find((node) => node.name !== leader && node.leadership.isLeader);
         assert(next);
         return next.name;
-      });
+});
+await cluster.driftkv("put", "cart", "bread, eggs", "--endpoint", cluster.endpoint(successor));
+return successor;
     },
   },
 
