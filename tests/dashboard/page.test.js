@@ -29,7 +29,7 @@ test("keys and values that look like markup or commands stay text", async (scene
   }
   assert(!existsSync(join(cluster.folder, "ran")));
 
-  await cluster.paste(String.raw`printf '\377\376' | driftkv put odd --intent add-sibling`);
+  await cluster.paste(String.raw`printf '\377\376' | driftkv put odd - --intent add-sibling`);
   await cluster.driftkv("put", "odd", "abc\u202edef\u001b[2J", "--intent=add-sibling");
   await cluster.driftkv("put", "odd", "w".repeat(50_000), "--intent=add-sibling");
   await board.request("Get", { Key: "odd" });

@@ -12,7 +12,8 @@ const [address, ...nodes] = process.argv.slice(2);
 assert(nodes.length >= 2, "usage: tests/dashboard/run --visit ADDRESS NODE NODE...");
 
 const browser = await launch();
-const tab = await Tab.open(browser, address);
+const tab = await Tab.open(browser);
+await tab.visit(address);
 const board = new Board(tab.page);
 try {
   await eventually(`the page shows that ${nodes.join(", ")} serve`, async () => {

@@ -24,7 +24,8 @@ for (const name of names) {
   try {
     await state.prepare?.(cluster);
     const address = await cluster.up.address();
-    const tab = await Tab.open(browser, address, { deviceScaleFactor: Number(process.env.SCALE ?? 1) });
+    const tab = await Tab.open(browser, { deviceScaleFactor: Number(process.env.SCALE ?? 1) });
+    await tab.visit(address);
     await state.reach(cluster);
     if (state.key) await tab.page.getByLabel("Key", { exact: true }).fill(state.key);
     console.log(`${name}: an update of the page takes ${await measure(tab.page)}`);

@@ -81,7 +81,7 @@ export async function cutOffTheLeader(scene) {
   assert.match(await board.request("Put", { Through: next, Value: "bread, eggs" }), /Written/);
   await showsInspection(scene, ["cart"], ({ replicas }) => assert(replicas.find(({ node }) => node === old)?.differs));
   await showsStatus(scene, ({ divergence }) => assert(divergence.partitionsDiffering.length > 0));
-  assert.match(await board.request("Get", { Through: old }), /answered as a follower/);
+  assert.match(await board.request("Get", { Through: old }), /It may miss the writes of the last/);
   assert.deepEqual(await board.values(), ["bread"]);
   assert.doesNotMatch(await board.request("Put", { Value: "bread, milk" }), /Written/);
   await eventually("the chart shows the error", async () => assert(await rises(board, "Requests a second", "failed")));

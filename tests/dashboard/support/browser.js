@@ -13,6 +13,8 @@ import { eventually, PATIENCE_MS } from "./wait.js";
 /** @import { Browser, BrowserContextOptions, Page } from "playwright-core" */
 
 export const THEMES = /** @type {const} */ (["light", "dark"]);
+const BLANK = "about:blank";
+const WINDOW = { width: 1440, height: 900 };
 const PICTURES = resolve(process.env.CARGO_TARGET_DIR ?? "target", "pictures");
 
 export function launch() {
@@ -20,7 +22,7 @@ export function launch() {
   const places = ["chromium", "google-chrome"].flatMap((name) => folders.map((folder) => join(folder, name)));
   const executablePath = process.env.CHROMIUM ?? places.find(existsSync);
   assert(executablePath, "Install chromium, or name a browser of its kind with CHROMIUM=PROGRAM.");
-  return chromium.launch({ executablePath, args: ["--no-proxy-server"], timeout: 3 * PATIENCE_MS });
+  return chromium.launch({ executablePath, args: ["--no-proxy-server", "--disable-gpu"], timeout: 3 * PATIENCE_MS });
 }
 
 export class Tab {
@@ -30,15 +32,12 @@ export class Tab {
 
   /**
    * @param {Browser} browser
-   * @param {string} address
    * @param {BrowserContextOptions} options
    */
-  static async open(browser, address, options = {}) {
-    const context = await browser.newContext({ viewport: { width: 1440, height: 900 }, locale: "en-GB", ...options });
+  static async open(browser, options = {}) {
+    const context = await browser.newContext({ viewport: WINDOW, locale: "en-GB", ...options });
     context.setDefaultTimeout(PATIENCE_MS);
-    const tab = new Tab(await context.newPage());
-    await tab.visit(address);
-    return tab;
+    return new Tab(await context.newPage());
   }
 
   /** @param {Page} page */
@@ -63,7 +62,7 @@ export class Tab {
    * @param {string} address
    */
   async visit(address) {
-    await this.page.goto("about:blank");
+    if (this.page.url() !== BLANK) await this.page.goto(BLANK);
     this.#origin = new URL(address).origin;
     await this.page.goto(address);
   }
@@ -118,7 +117,6 @@ export class Tab {
    * @param {number} width
    */
   async assertFits(width) {
-    const usual = this.page.viewportSize();
     await this.page.setViewportSize({ width, height: 768 });
     await eventually(`the page fits into ${width} pixels`, async () => {
       const tooWide = await this.page.evaluate(() =>
@@ -128,7 +126,7 @@ export class Tab {
       );
       assert.deepEqual(tooWide, []);
     });
-    if (usual) await this.page.setViewportSize(usual);
+    await this.page.setViewportSize(WINDOW);
   }
 
   /**
@@ -140,6 +138,14 @@ export class Tab {
     const path = join(PICTURES, `${name.replace(/[^\w-]+/g, "-").slice(0, 120)}.png`);
     await this.page.screenshot({ path, fullPage: true });
     return path;
+  }
+
+  /** Leaves the page, and undoes what a test has changed. This costs much less than a new tab. */
+  async reset() {
+    await this.page.goto(BLANK);
+    await this.page.emulateMedia({ colorScheme: "light", reducedMotion: "no-preference" });
+    await this.page.setViewportSize(WINDOW);
+    this.problems = [];
   }
 
   close() {

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 
 import { numberIn, textOf } from "./board.js";
-import { colouredOwners, markedPartitions } from "./drawing.js";
+import { colouredOwners, markedPartitions, pinnedPartitions } from "./drawing.js";
 import { eventually } from "./wait.js";
 
 /**
@@ -109,11 +109,13 @@ export async function showsPlace({ board, cluster }, key) {
   await board.fill("Requests", { Key: key });
   const place = await cluster.place(key);
   await eventually(`the ring shows the place of ${key}`, async () => {
-    assert.deepEqual(await markedPartitions(board, "stem", place.partitions), [place.partition]);
+    assert.deepEqual(await pinnedPartitions(board, place.partitions), [place.partition]);
     assert.deepEqual(await colouredOwners(board, place.partition, place.partitions), place.owners.toSorted());
     const nodes = Object.entries(await board.nodes());
     const marked = (/** @type {string} */ role) => nodes.filter(([, node]) => node.role === role).map(([name]) => name);
-    assert.deepEqual([marked("owner"), marked("fallback")], [place.owners.toSorted(), place.fallbacks.toSorted()]);
+    // If every node owns the key, none stands out.
+    assert.deepEqual(marked("owner"), place.fallbacks.length > 0 ? place.owners.toSorted() : []);
+    assert.deepEqual(marked("fallback"), place.fallbacks.toSorted());
   });
   return place;
 }

@@ -38,12 +38,24 @@ export async function colouredOwners(board, partition, partitions) {
 /**
  * The partitions at which the ring has a mark of this kind, in ascending order.
  * @param {Board} board
- * @param {"differing" | "moving" | "stem"} kind A stem is that of the key's pin.
+ * @param {"differing" | "moving"} kind
  * @param {number} partitions
  */
 export async function markedPartitions(board, kind, partitions) {
-  const turns = (await strokes(board, kind)).map(([x, y]) => (Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1);
-  return [...new Set(turns.map((turn) => Math.floor(turn * partitions)))].sort((a, b) => a - b);
+  const marked = (await strokes(board, kind)).map((point) => partitionAt(point, partitions));
+  return [...new Set(marked)].sort((a, b) => a - b);
+}
+
+/**
+ * The partitions at which the ring has the pin of a key.
+ * @param {Board} board
+ * @param {number} partitions
+ */
+export async function pinnedPartitions(board, partitions) {
+  const boxes = await board.picture
+    .locator(".pin svg")
+    .evaluateAll((all) => all.map((icon) => ["x", "y", "width"].map((name) => Number(icon.getAttribute(name)))));
+  return boxes.map(([x, y, size]) => partitionAt([x + size / 2, y + size / 2], partitions));
 }
 
 /**
@@ -74,4 +86,13 @@ export async function rises(board, title, series) {
  */
 export function bands(board, title) {
   return board.chart(title).locator(".band").allTextContents();
+}
+
+/**
+ * Partition 0 begins at the top, and the others follow clockwise.
+ * @param {number[]} point
+ * @param {number} partitions
+ */
+function partitionAt([x, y], partitions) {
+  return Math.floor(((Math.atan2(x, -y) / (2 * Math.PI) + 1) % 1) * partitions);
 }

@@ -1,5 +1,5 @@
 // The cluster and the browser that the tests of one file share.
-// Each test begins with a calm cluster and a new tab, and fails if the page has done anything that it must never do.
+// Each test begins with a calm cluster and a fresh page, and fails if the page has done anything that it must never do.
 
 import { after, before, test } from "node:test";
 
@@ -25,8 +25,11 @@ export function stage(title, spec, nodesMax = spec.replicas) {
   let cluster;
   /** @type {Browser} */
   let browser;
+  /** @type {Tab} */
+  let tab;
   before(async () => {
     browser = await launch();
+    tab = await Tab.open(browser);
     cluster = await Cluster.start(spec, nodesMax);
   });
   after(() => Promise.all([browser?.close(), cluster?.remove()]));
@@ -34,7 +37,7 @@ export function stage(title, spec, nodesMax = spec.replicas) {
   return (name, body) => {
     void test(`${title}, ${name}`, async (context) => {
       await cluster.calm();
-      const tab = await Tab.open(browser, await cluster.up.address());
+      await tab.visit(await cluster.up.address());
       const board = new Board(tab.page);
       try {
         await board.isWell();
@@ -45,7 +48,7 @@ export function stage(title, spec, nodesMax = spec.replicas) {
         tab.problems.forEach((problem) => context.diagnostic(problem));
         throw error;
       } finally {
-        await tab.close();
+        await tab.reset();
         await cluster.mend();
       }
     });
