@@ -24,7 +24,8 @@ for (const name of names) {
   try {
     await state.prepare?.(cluster);
     const address = await cluster.up.address();
-    const tab = await Tab.open(browser, address, { deviceScaleFactor: Number(process.env.SCALE ?? 1) });
+    const tab = await Tab.open(browser, { deviceScaleFactor: Number(process.env.SCALE ?? 1) });
+    await tab.visit(address);
     const through = (await state.reach(cluster)) ?? "demo-0";
     // The charts show the newest figures, so requests go on while the pictures are taken.
     cluster.spawn("lab", "load", "--duration=5m", ...LIGHT_LOAD, "--endpoint", cluster.endpoint(through));

@@ -100,9 +100,9 @@ export const STATES = {
         const next = nodes.find((node) => node.name !== leader && node.leadership.isLeader);
         assert(next);
         return next.name;
-});
-await cluster.driftkv("put", "cart", "bread, eggs", "--endpoint", cluster.endpoint(successor));
-return successor;
+      });
+      await cluster.driftkv("put", "cart", "bread, eggs", "--endpoint", cluster.endpoint(successor));
+      return successor;
     },
   },
 
