@@ -85,9 +85,9 @@ export function condition(node) {
   if (node.state !== "serving") return { icon: "clock", text: node.state, tone: "busy" };
   if (node.faults.length > 0) return { icon: "bolt", text: node.faults[0], tone: "warning" };
   if (!node.leads && node.behindMs != null && node.behindMs > BEHIND_MS) {
-return { icon: "clock", text: `${age(node.behindMs)} behind`, tone: "warning" };
-}
-return node.duty ? { icon: "move", text: node.duty, tone: "busy" } : null;
+    return { icon: "clock", text: `${age(node.behindMs)} behind`, tone: "warning" };
+  }
+  return node.duty ? { icon: "move", text: node.duty, tone: "busy" } : null;
 }
 
 /** @param {Node} node */

@@ -47,7 +47,19 @@ export function data(text, base64, max = SHOWN_MAX) {
  * @param {string | null} message
  */
 export function prose(message) {
-  return (message ?? "").split(/`([^`]+)`/).map((piece, index) => (index % 2 === 1 ? h("kbd", {}, piece) : piece));
+  return (message ?? "")
+    .split(/`([^`]+)`/)
+    .flatMap((piece, index) => (index % 2 === 1 ? h("kbd", {}, piece) : unbroken(piece)));
+}
+
+/**
+ * Keeps a browser from breaking a line at the hyphens of a flag or a node's name.
+ * @param {string} text
+ * @returns {Child[]}
+ */
+export function unbroken(text) {
+  const pieces = text.split(/((?<![\w-])(?=[\w-]{2,24}(?![\w-]))\w*-[\w-]+)/);
+  return pieces.map((piece, index) => (index % 2 === 1 ? h("span.unbroken", {}, piece) : piece));
 }
 
 /** @param {string} name */
@@ -60,16 +72,12 @@ export function nodeName(name) {
  * @param {string} text
  */
 export function command(text) {
-  // A browser would break a line between a flag and its dashes.
-  const words = text
-    .split(/((?<=\s)-\S{1,24}(?=\s|$))/)
-    .map((piece, index) => (index % 2 === 1 ? h("span.flag", {}, piece) : piece));
   const outcome = copied?.text === text ? copied : null;
   const label = outcome ? (outcome.worked ? "Copied" : "The browser refuses to copy") : "Copy the command";
   return h(
     "div.command",
     {},
-    h("code", { tabindex: 0 }, words),
+    h("code", { tabindex: 0 }, unbroken(text)),
     h(
       "button.button.plain.square",
       { type: "button", "aria-label": label, title: label, click: () => void copy(text) },

@@ -2,7 +2,7 @@
 
 import { h, part, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { LEVEL_ICONS } from "../base/pieces.js";
+import { LEVEL_ICONS, prose } from "../base/pieces.js";
 import { clock } from "../base/words.js";
 
 /** @type {number | undefined | null} The newest event that is drawn. Events never change, so only a new one matters. */
@@ -13,7 +13,13 @@ export function drawEvents({ events }) {
   if (drawn === events.at(-1)?.id) return;
   drawn = events.at(-1)?.id;
   const items = events.map(({ id, atMs, level, text }) =>
-    h(`li.${level}`, { key: String(id) }, h("time", {}, clock(atMs)), icon(LEVEL_ICONS[level]), h("span", {}, text)),
+    h(
+      `li.${level}`,
+      { key: String(id) },
+      h("time", {}, clock(atMs)),
+      icon(LEVEL_ICONS[level]),
+      h("span", {}, prose(text)),
+    ),
   );
   render(part("events"), items.length > 0 ? items.reverse() : h("li.none", {}, "Nothing has happened yet."));
 }

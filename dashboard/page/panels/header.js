@@ -36,7 +36,9 @@ export function drawHeader() {
 
   render(
     part("freshness"),
-    isLive() ? h("span.live", { "data-heard": snapshot.nodes.some((node) => node.isAnswering) }, "Watching") : h("span.tag.critical", {}, icon("clock"), `${age(snapshotAge())} old`),
+    isLive()
+      ? h("span.live", { "data-heard": snapshot.nodes.some((node) => node.isAnswering) }, "Watching")
+      : h("span.tag.critical", {}, icon("clock"), `${age(snapshotAge())} old`),
   );
 }
 

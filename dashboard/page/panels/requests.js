@@ -158,6 +158,7 @@ async function send(request) {
     context = (read ?? written)?.context || null;
   }
   change();
+  queueMicrotask(() => part("answer").children.item(1)?.scrollIntoView({ block: "nearest" }));
   refresh();
 }
 

@@ -18,7 +18,7 @@ export function drawVerdict() {
     h(
       "div",
       {},
-      h("p.headline", {}, text),
+      h("p.headline", {}, prose(text)),
       (advice || command) && h("p.advice", {}, prose(advice), command && " ", command && h("code", {}, command)),
     ),
   );

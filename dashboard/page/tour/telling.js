@@ -1,7 +1,7 @@
 // What the two stories of the tour have in common: the form of a step, the cart's values, and ways to say things.
 
 import { h } from "../base/dom.js";
-import { data, nodeName } from "../base/pieces.js";
+import { data, nodeName, unbroken } from "../base/pieces.js";
 import { splitDot } from "../panels/held.js";
 
 /**
@@ -25,7 +25,11 @@ export const [BREAD, MILK, EGGS, MERGED] = ["bread", "bread, milk", "bread, eggs
 
 /** @param {...(Child | Child[])} content */
 export function say(...content) {
-  return h("p", {}, ...content);
+  return h(
+    "p",
+    {},
+    content.flat().flatMap((piece) => (typeof piece === "string" ? unbroken(piece) : [piece])),
+  );
 }
 
 /**
