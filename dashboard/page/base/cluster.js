@@ -13,6 +13,9 @@ import { age, count, size } from "./words.js";
 /** Up to this many nodes have a chosen colour, a track of their own, and lines for their links. */
 export const FEW = 8;
 
+/** A follower that has not caught up with its leader for this long says so. */
+const BEHIND_MS = 5000;
+
 /** @type {WeakMap<Node[], Map<string, string>>} */
 const palettes = new WeakMap();
 
@@ -51,7 +54,7 @@ export function sides(nodes) {
 }
 
 /**
- * Says whether we know whom this node reaches. A paused one answers us, but with what it knew before.
+ * Says whether we know whom this node reaches. A paused one counts as answering for a few more seconds.
  * @param {Node} node
  */
 export function reportsLinks(node) {
@@ -73,6 +76,7 @@ export function reaches(from, to) {
  */
 export function condition(node) {
   if (node.faults.includes("pause")) return { icon: "pause", text: "paused", tone: "warning" };
+  if (node.state === "asked") return { icon: "clock", text: "being asked", tone: "busy" };
   if (!node.isAnswering) {
     const since = node.ageMs == null ? "" : ` · ${age(node.ageMs + 1000 * Math.floor(snapshotAge() / 1000))}`;
     return { icon: "cross", text: `${node.state}${since}`, tone: node.state === "opening" ? "busy" : "critical" };
@@ -80,6 +84,9 @@ export function condition(node) {
   if (node.disk?.isFull) return { icon: "trouble", text: "disk full", tone: "critical" };
   if (node.state !== "serving") return { icon: "clock", text: node.state, tone: "busy" };
   if (node.faults.length > 0) return { icon: "bolt", text: node.faults[0], tone: "warning" };
+  if (!node.leads && node.behindMs != null && node.behindMs > BEHIND_MS) {
+    return { icon: "clock", text: `${age(node.behindMs)} behind`, tone: "warning" };
+  }
   return node.duty ? { icon: "move", text: node.duty, tone: "busy" } : null;
 }
 

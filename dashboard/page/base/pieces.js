@@ -4,7 +4,7 @@ import { colourOf } from "./cluster.js";
 import { h } from "./dom.js";
 import { icon } from "./icons.js";
 import { change } from "./state.js";
-import { number, sentence } from "./words.js";
+import { sentence } from "./words.js";
 
 /**
  * @import { Level, Problem } from "../api.js"
@@ -15,7 +15,8 @@ import { number, sentence } from "./words.js";
 /** @type {Record<Level, IconName>} */
 export const LEVEL_ICONS = { ok: "well", busy: "clock", warning: "warning", critical: "trouble" };
 
-const SHOWN_MAX = 300;
+/** How many characters a line of a list shows, unless the caller has more room. */
+export const SHOWN_MAX = 64;
 /** These characters are invisible, or change the order in which others are shown. */
 const INVISIBLE = /[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\ufeff]/gu;
 
@@ -26,17 +27,18 @@ let copied = null;
  * Shows a key, a name or a value as isolated text. Bytes that are not text are shown in Base64, and marked.
  * @param {string | null | undefined} text
  * @param {string | null | undefined} [base64]
+ * @param {number} [max]
  */
-export function data(text, base64) {
+export function data(text, base64, max = SHOWN_MAX) {
   const whole = text ?? base64 ?? "";
   if (whole === "") return h("span.remark", {}, "empty");
-  const start = [...whole.slice(0, 2 * SHOWN_MAX)].slice(0, SHOWN_MAX).join("");
+  const start = [...whole.slice(0, 2 * max)].slice(0, max).join("");
   return h(
     "span.datum",
     {},
     text == null && h("span.remark", {}, "Base64 "),
     h("bdi", {}, start.replace(INVISIBLE, escape)),
-    start.length < whole.length && h("span.remark", {}, ` … of ${number(whole.length)} characters`),
+    start.length < whole.length && h("span.remark", {}, " …"),
   );
 }
 
@@ -45,7 +47,19 @@ export function data(text, base64) {
  * @param {string | null} message
  */
 export function prose(message) {
-  return (message ?? "").split(/`([^`]+)`/).map((piece, index) => (index % 2 === 1 ? h("kbd", {}, piece) : piece));
+  return (message ?? "")
+    .split(/`([^`]+)`/)
+    .flatMap((piece, index) => (index % 2 === 1 ? h("kbd", {}, piece) : unbroken(piece)));
+}
+
+/**
+ * Keeps a browser from breaking a line at the hyphens of a flag or a node's name.
+ * @param {string} text
+ * @returns {Child[]}
+ */
+export function unbroken(text) {
+  const pieces = text.split(/((?<![\w-])(?=[\w-]{2,24}(?![\w-]))\w*-[\w-]+)/);
+  return pieces.map((piece, index) => (index % 2 === 1 ? h("span.unbroken", {}, piece) : piece));
 }
 
 /** @param {string} name */
@@ -58,14 +72,12 @@ export function nodeName(name) {
  * @param {string} text
  */
 export function command(text) {
-  // A browser would break a line between a flag and its dashes.
-const words = text.split(/((?<=\s)-\S{1,24}(?=\s|$))/).map((piece, index) => (index % 2 === 1 ? h("span.flag", {}, piece) : piece));
-const outcome = copied?.text === text ? copied : null;
+  const outcome = copied?.text === text ? copied : null;
   const label = outcome ? (outcome.worked ? "Copied" : "The browser refuses to copy") : "Copy the command";
   return h(
     "div.command",
     {},
-    h("code", { tabindex: 0 }, words),
+    h("code", { tabindex: 0 }, unbroken(text)),
     h(
       "button.button.plain.square",
       { type: "button", "aria-label": label, title: label, click: () => void copy(text) },

@@ -158,6 +158,7 @@ async function send(request) {
     context = (read ?? written)?.context || null;
   }
   change();
+  queueMicrotask(() => part("answer").children.item(1)?.scrollIntoView({ block: "nearest" }));
   refresh();
 }
 
@@ -190,11 +191,9 @@ function outcomeView() {
  * @param {boolean} isLastWriteWins
  */
 function contextNote(isLed, isLastWriteWins) {
-  if (holds.value !== "value") return "Changes merge by themselves, so they need no context.";
+  if (holds.value !== "value") return "Changes merge, so they need no context.";
   if (isLastWriteWins) return "In this bucket the last write wins.";
   const meaning = MEANINGS[select("intent").value];
   if (meaning || !state.subject || context) return meaning;
-  return isLed
-    ? "You have not read this key, so a put replaces any value."
-    : "You have seen no value yet, so a put replaces none.";
+  return isLed ? "Without a get first, a put replaces any value." : "Without a get first, a put replaces nothing.";
 }
