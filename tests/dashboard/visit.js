@@ -13,6 +13,12 @@ assert(nodes.length >= 2, "usage: tests/dashboard/run --visit ADDRESS NODE NODE.
 
 const browser = await launch();
 const tab = await Tab.open(browser);
+// Chromium aborts its requests whenever an interface of this machine changes, which every new pod causes. So Node.js
+// carries them to the server unchanged.
+await tab.page.route("**", async (route) => {
+  const response = await route.fetch({ headers: await route.request().allHeaders(), timeout: 0 });
+  await route.fulfill({ response });
+});
 await tab.visit(address);
 const board = new Board(tab.page);
 try {
@@ -33,5 +39,6 @@ try {
   throw error;
 } finally {
   process.stdin.destroy();
+  await tab.page.unrouteAll({ behavior: "ignoreErrors" });
   await browser.close();
 }
