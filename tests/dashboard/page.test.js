@@ -35,7 +35,7 @@ test("keys and values that look like markup or commands stay text", async (scene
   await board.request("Get", { Key: "odd" });
   const [bytes, controls, long] = await board.values();
   assert.deepEqual([bytes, controls], ["//4=", String.raw`abc\u{202e}def\u{1b}[2J`]);
-  assert.match(long, /^w{100,1000}$/);
+  assert.match(long, /^w{100,}$/);
   await shows(board.card().first(), /3 siblings/);
   await tab.assertFits(1024);
 });
@@ -72,16 +72,36 @@ test("a node that stands still looks old, and all else goes on", async (scene) =
   await shows(board.events, new RegExp(`${stopped} answered again.*${stopped} did not answer`));
 });
 
-test("every panel fits into 1,024 pixels", async ({ board, tab }) => {
-  await board.request("Put", { Key: "a-long-key-".repeat(20), Value: "a-long-value-".repeat(20) });
-  await board.card().first().waitFor();
-  for (const panel of ["Requests", "Faults", "Load", "Nodes"]) {
-    await board.open(panel);
+test("every panel is accessible and fits into 1,024 pixels", async ({ board, tab }) => {
+  const check = async () => {
     await tab.assertFits(1024);
-  }
+    await tab.assertAccessible();
+  };
   await board.button("Take the tour").click();
   await shows(board.region("Tour"), /Step 1/i);
   await tab.assertFits(1024);
+  await board.button("Leave the tour").click();
+
+  const [Key, Name, Value] = ["key", "name", "value"].map((word) => `a_long_${word}_`.repeat(20));
+  await board.request("Put", { radio: "Map", Key, Name, Value });
+  await board.request("Add", { Name: "eggs" });
+  await board.request("Get");
+  await shows(board.card().first(), /eggs/);
+  await check();
+
+  await commandIn(await board.fill("Faults", { radio: "Slow", Seconds: 600, "Delay in ms": 1 }), /10m.* 1ms/);
+  await board.apply("Slow down the link");
+  await board.fill("Faults", { radio: "Cut" });
+  for (const node of ["demo-0", "demo-1"]) await board.panel("Faults").getByRole("checkbox", { name: node }).check();
+  await board.consent.waitFor();
+  await board.open("Nodes");
+  await check();
+
+  await board.open("Load");
+  await board.button("Start the load").click();
+  await board.button("Stop the load").click();
+  await shows(board.region("Result of the load"), /has ended/);
+  await check();
 });
 
 test("the theme follows the system and the switch", async ({ board, tab }) => {

@@ -83,6 +83,7 @@ export async function cutOffTheLeader(scene) {
   await showsStatus(scene, ({ divergence }) => assert(divergence.partitionsDiffering.length > 0));
   assert.match(await board.request("Get", { Through: old }), /It may miss the writes of the last/);
   assert.deepEqual(await board.values(), ["bread"]);
+  await shows(board.node(old), /\d+ s behind/);
   assert.doesNotMatch(await board.request("Put", { Value: "bread, milk" }), /Written/);
   await eventually("the chart shows the error", async () => assert(await rises(board, "Requests a second", "failed")));
   await tab.assertAccessible();

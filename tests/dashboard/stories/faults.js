@@ -10,7 +10,7 @@ import { eventually } from "../support/wait.js";
 
 /** @param {Scene} scene */
 export async function slowDownAndDrop(scene) {
-  const { board, cluster, tab } = scene;
+  const { board, cluster } = scene;
   const link = { Between: "demo-0", And: "demo-2", Seconds: 600 };
   const slow = await commandIn(await board.fill("Faults", { radio: "Slow", ...link, "Delay in ms": 37 }), /10m.*37ms/);
   await board.apply("Slow down the link");
@@ -18,7 +18,7 @@ export async function slowDownAndDrop(scene) {
   assert.match(delay, /kind: delay, between: \[demo-0, demo-2\].* 37ms/);
   await shows(board.plans, /delay of 37ms between demo-0 and demo-2\. Ends in (10:00|\d:\d\d)/);
   await eventually("the ring marks the link", async () => assert.equal((await strokes(board, "disturbed")).length, 1));
-  await tab.assertAccessible();
+  await shows(board.events, /A fault began: a delay of 37ms/);
   await cluster.paste(await commandIn(board.region("Active faults"), /chaos clear/));
   await board.plans.waitFor({ state: "hidden" });
   await cluster.paste(slow);
@@ -29,8 +29,9 @@ export async function slowDownAndDrop(scene) {
   await commandIn(await board.fill("Faults", { radio: "Drop", "Loss in %": 3 }), /drop.*(3%|0\.03)/);
   await board.apply("Drop messages");
   assert.match(await onlyFault(scene), /kind: drop, between: \[demo-0, demo-2\].* (3%|0\.03)/);
+  await shows(board.events, /A fault began: a loss of 3 %/);
   await board.heal();
-  await shows(board.events, /A fault ended: a loss of 3 %.* A fault began: a loss of 3 %/);
+  await shows(board.events, /A fault ended: a loss of 3 %/);
   assert.match((await bands(board, "Latency")).join(), /a delay of 37ms.*a loss of 3 %/);
 
   // Nobody heals this one.
@@ -75,7 +76,7 @@ export async function pauseAndCrash(scene) {
 
 /** @param {Scene} scene */
 export async function runALoad(scene) {
-  const { board, cluster, tab } = scene;
+  const { board, cluster } = scene;
   const command = await commandIn(await board.fill("Load", { "Requests a second": 20, Seconds: 1 }), /duration.1s/);
   assert.match(await cluster.paste(command), /p99/);
 
@@ -89,7 +90,6 @@ export async function runALoad(scene) {
     assert(0 < p50 && p50 <= p99, latency);
     assert((await rises(board, "Requests a second", "main")) && (await rises(board, "Latency", "tail")));
   });
-  await tab.assertAccessible();
   const { bucket } = await stopLoad(scene);
   assert.notEqual(await cluster.driftkv("keys", "--bucket", bucket), "");
 }

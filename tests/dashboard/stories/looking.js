@@ -33,7 +33,7 @@ export async function seeTheRing(scene) {
 
 /** @param {Scene} scene */
 export async function putGetAndDelete(scene) {
-  const { board, cluster, tab } = scene;
+  const { board, cluster } = scene;
   const { owners, fallbacks } = await cluster.place("note");
   const isLed = (await cluster.json("status")).nodes[0].leadership != null;
   const [writer, reader] = [owners[1], fallbacks[0] ?? owners[2]];
@@ -53,7 +53,6 @@ export async function putGetAndDelete(scene) {
   assert.deepEqual(await board.values(), ["second"]);
   await namesQuorum(scene, owners, isLed ? 1 : 3);
   assert.match(await cluster.paste(await commandIn(board.answer, new RegExp(cluster.endpoint(reader)))), /^second/);
-  await tab.assertAccessible();
 
   assert.match(await board.request("Delete"), /Deleted/);
   await showsInspection(scene, ["note"], allHold(null));
@@ -71,7 +70,7 @@ export async function putGetAndDelete(scene) {
 
 /** @param {Scene} scene */
 export async function changeMapsAndCounters(scene) {
-  const { board, cluster, tab } = scene;
+  const { board, cluster } = scene;
   const entries = board.answer.getByRole("table", { name: "Entries" });
   /**
    * @param {string} key
@@ -90,7 +89,6 @@ export async function changeMapsAndCounters(scene) {
   await board.request("Get");
   assert.equal(await textOf(entries), "eggs 12 note ring twice");
   assert.match(await cluster.paste(await commandIn(board.answer)), /ring twice/);
-  await tab.assertAccessible();
 
   await board.request("Remove", { Name: "note" });
   await holds("basket", "12");

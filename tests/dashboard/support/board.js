@@ -73,7 +73,8 @@ export class Board {
     for (const [label, value] of Object.entries(fields)) {
       const as = (/** @type {"textbox" | "spinbutton" | "combobox"} */ role) =>
         panel.getByRole(role, { name: label, exact: true });
-      const field = as("textbox").or(as("spinbutton")).or(as("combobox"));
+      const field = await as("textbox").or(as("spinbutton")).or(as("combobox")).elementHandle();
+      assert(field);
       if (await field.evaluate((element) => element instanceof HTMLSelectElement)) await field.selectOption(`${value}`);
       else await field.fill(`${value}`);
     }
@@ -215,8 +216,11 @@ export function bytesIn(text) {
 
 /** @param {string} label */
 function readNode(label) {
+  const condition = label.split(", ")[1];
+  // Only a follower that serves is said to be behind.
+  const isBehind = condition.endsWith(" behind");
   return {
-    state: label.split(", ")[1],
+    state: isBehind ? "serving" : condition,
     zone: label.match(/, zone ([^,]+)/)?.[1] ?? "",
     keys: numberIn(label, /, ([\d,]+) keys?\b/),
     bytes: bytesIn(label),
