@@ -15,7 +15,7 @@ import { drawLoad, startLoad } from "./panels/load.js";
 import { drawNodes } from "./panels/nodes.js";
 import { drawReplicas } from "./panels/replicas.js";
 import { drawRequests, startRequests } from "./panels/requests.js";
-import { detailTabs } from "./panels/tabs.js";
+import { detailTabs, markOverflows } from "./panels/tabs.js";
 import { drawVerdict } from "./panels/verdict.js";
 import { drawRing, startRing } from "./ring/ring.js";
 import { drawTour, startTour } from "./tour/tour.js";
@@ -47,9 +47,11 @@ function draw() {
     drawEvents,
   ];
   for (const drawPart of parts) drawPart(snapshot);
+  markOverflows();
 }
 
 listen(draw);
+document.addEventListener("scroll", markOverflows, { capture: true });
 startTheme();
 startRing(chooseNode);
 startRequests();

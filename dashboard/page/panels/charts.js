@@ -12,8 +12,9 @@ import { clock, latency, short } from "../base/words.js";
  * @typedef {{ title: string, series: Series[], write: (value: number) => string, least: number }} Chart
  */
 
-/** A short history fills the charts too, so that its first seconds can be read. */
-const [WINDOW_MIN_MS, WINDOW_MAX_MS] = [60_000, 300_000];
+/** The charts span only as many minutes as were observed, so that the first seconds can be read too. */
+const SPANS = ["minute", "two minutes", "three minutes", "four minutes", "five minutes"];
+const MINUTE_MS = 60_000;
 /** Points that lie further apart are not joined. */
 const GAP_MS = 3500;
 const [WIDTH, HEIGHT] = [300, 60];
@@ -23,7 +24,7 @@ const CHARTS = [
   {
     title: "Requests a second",
     series: [
-      { field: "requests", name: "", style: "main" },
+      { field: "requests", name: "in all", style: "main" },
       { field: "errors", name: "failed", style: "failed" },
     ],
     write: short,
@@ -60,7 +61,9 @@ export function startCharts() {
 
 /** @param {Snapshot} snapshot */
 export function drawCharts({ history, bands, nowMs, nodes }) {
-  const windowMs = Math.max(WINDOW_MIN_MS, Math.min(WINDOW_MAX_MS, nowMs - (history[0]?.atMs ?? nowMs)));
+  const minutes = Math.max(1, Math.min(SPANS.length, Math.ceil((nowMs - (history[0]?.atMs ?? nowMs)) / MINUTE_MS)));
+  const windowMs = minutes * MINUTE_MS;
+  render(part("history-title"), `The last ${SPANS[minutes - 1]}`);
   const start = nowMs - windowMs;
   const points = history.filter((point) => point.atMs >= start);
   const shownMs = start + (pointed ?? 1) * windowMs;
@@ -94,7 +97,7 @@ function figure({ title, series, write, least }, points, shown, bands, start, wi
   const highest = Math.max(0, ...series.flatMap(({ field }) => points.map((point) => point[field] ?? 0)));
   const top = roundUp(Math.max(highest, least));
   const x = (/** @type {number} */ ms) => Math.max(0, Math.min(1, (ms - start) / windowMs)) * WIDTH;
-  const minutes = [0, 1, 2, 3, 4, 5].map((minute) => minute * 60_000).filter((ago) => ago <= windowMs);
+  const minutes = [0, 1, 2, 3, 4, 5].map((minute) => minute * MINUTE_MS).filter((ago) => ago <= windowMs);
   const figures = series.map(({ field, name, style }) => {
     const value = shown?.[field];
     if (style === "failed" && !points.some((point) => point[field])) return null;
@@ -139,7 +142,7 @@ function figure({ title, series, write, least }, points, shown, bands, start, wi
         viewBox: `0 0 ${WIDTH} ${HEIGHT}`,
         preserveAspectRatio: "none",
         role: "img",
-        "aria-label": `The highest value in five minutes was ${write(highest)}.`,
+        "aria-label": `The highest value was ${write(highest)}.`,
       },
       bands.map(({ id, fromMs, toMs, text }) =>
         h(

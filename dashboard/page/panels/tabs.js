@@ -6,6 +6,14 @@ import { change } from "../base/state.js";
 export const actionTabs = tabs("action-tabs");
 export const detailTabs = tabs("detail-tabs");
 
+/** Marks the panels that have more below their edge, because many browsers hide their scroll bars. */
+export function markOverflows() {
+  for (const panel of document.querySelectorAll(".actions, .details")) {
+    const sheet = panel.querySelector(".sheet:not([hidden])");
+    panel.toggleAttribute("data-more", !!sheet && sheet.scrollHeight - sheet.scrollTop - sheet.clientHeight > 16);
+  }
+}
+
 /** @param {string} id */
 function tabs(id) {
   const list = part(id);

@@ -83,6 +83,19 @@ export function nodeButton(node, snapshot, { form, places, labels }, attributes)
 }
 
 /**
+ * Says on which edges a node's card has tags, so that arrows end before them.
+ * @param {string} name
+ * @param {Snapshot} snapshot
+ */
+export function tagged(name, snapshot) {
+  const node = snapshot.nodes.find((one) => one.name === name);
+  return {
+    above: node != null && (node.leads || roleOf(node) != null || state.chosenSides.has(name)),
+    below: node != null && troubles(node, snapshot).length > 0,
+  };
+}
+
+/**
  * Returns all that the ring shows of a node, in words.
  * @param {Node} node
  * @param {Snapshot} snapshot

@@ -8,7 +8,7 @@ import { change, state } from "../base/state.js";
 import { count, list } from "../base/words.js";
 import { TURN, angleOf, arc, polar } from "./geometry.js";
 import { legend } from "./legend.js";
-import { describe, nodeButton } from "./nodes.js";
+import { describe, nodeButton, tagged } from "./nodes.js";
 import { sceneOf } from "./scene.js";
 import { angleOfKey, frame, lane, partitionAt, pin, tracks } from "./tracks.js";
 import { drawWires, findWires } from "./wires.js";
@@ -75,7 +75,8 @@ export function drawRing(snapshot) {
  * @param {ReturnType<typeof findWires>} wires
  * @param {Node | null} shown
  */
-function picture({ ring, nodes }, sides, scene, wires, shown) {
+function picture(snapshot, sides, scene, wires, shown) {
+  const { ring, nodes } = snapshot;
   const { band, disc, form } = scene;
   const { placement } = state;
   const angle = ring && placement ? angleOfKey(ring, placement) : 0;
@@ -106,7 +107,7 @@ function picture({ ring, nodes }, sides, scene, wires, shown) {
     hasMiddle &&
       isBare &&
       h("text.total-unit", { y: 26 }, serving < nodes.length ? `of ${nodes.length} nodes serve` : "nodes serve"),
-    drawWires(wires, scene),
+    drawWires(wires, scene, (name) => tagged(name, snapshot)),
     disc.mark && scissors(disc.mark),
     ring && partition != null && frame(ring, partition, band),
     ring &&

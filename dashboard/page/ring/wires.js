@@ -10,6 +10,7 @@ import { at, between } from "./geometry.js";
  * @import { Point } from "./geometry.js"
  * @import { Scene } from "./scene.js"
  * @typedef {[from: string, to: string]} Pair
+ * @typedef {{ above: boolean, below: boolean }} Tagged On which edges a card has tags.
  */
 
 const ARROWS_MAX = 6;
@@ -56,8 +57,9 @@ export function findWires({ nodes, ring, plans }, sides, shown) {
 /**
  * @param {ReturnType<typeof findWires>} wires
  * @param {Scene} scene
+ * @param {(name: string) => Tagged} tagged
  */
-export function drawWires(wires, scene) {
+export function drawWires(wires, scene, tagged) {
   const ends = (/** @type {Pair[]} */ all) =>
     all.flatMap(([from, to]) => {
       const [a, b] = [scene.places.get(from), scene.places.get(to)];
@@ -72,7 +74,7 @@ export function drawWires(wires, scene) {
     h(
       `g.arrows.${kind}`,
       { "data-many": all.length > ARROWS_MAX },
-      ends(all).flatMap(([a, b]) => arrow(a, b, scene)),
+      all.flatMap((link) => ends([link]).flatMap(([a, b]) => arrow(a, b, scene, tagged(link[1])))),
     );
   // The half of a failing link that begins at the node which reports it ends in a cross.
   const halves = ends(wires.failing).map(([a, b]) => [a, between(a, b, 0.5)]);
@@ -91,16 +93,18 @@ export function drawWires(wires, scene) {
  * @param {Point} from
  * @param {Point} to
  * @param {Scene} scene
+ * @param {Tagged} tagged
  */
-function arrow(from, to, { form }) {
+function arrow(from, to, { form }, tagged) {
   const middle = between(from, to, 0.5);
   const bent = { x: middle.x + (to.y - from.y) * 0.07, y: middle.y - (to.x - from.x) * 0.07 };
   const control = form.kind === "disc" ? between(bent, { x: 0, y: 0 }, 0.6) : bent;
   const along = (/** @type {number} */ t) => between(between(from, control, t), between(control, to, t), t);
   const isOnNode = (/** @type {Point} */ { x, y }) =>
     form.kind === "disc"
-      ? Math.hypot(x - to.x, y - to.y) < form.width / 2 + 5
-      : Math.abs(x - to.x) < form.width / 2 + 5 && Math.abs(y - to.y) < form.height / 2 + 11;
+      ? Math.hypot(x - to.x, y - to.y) < form.width / 2 + 2
+      : (Math.abs(x - to.x) < form.width / 2 + 1 && Math.abs(y - to.y) < form.height / 2 + 1) ||
+        (tagged[y < to.y ? "above" : "below"] && Math.abs(x - to.x) < 34 && Math.abs(y - to.y) < form.height / 2 + 12);
   let t = 1;
   while (t > 0.3 && isOnNode(along(t))) t -= 0.005;
   const [tip, before] = [along(t), between(from, control, t)];
