@@ -15,7 +15,8 @@ export function number(value) {
  * @param {number} value
  */
 export function short(value) {
-  return value < 10 ? String(Math.round(value * 10) / 10) : compact.format(Math.round(value));
+  if (value < 10) return String(Math.round(value * 10) / 10);
+return (value < 9999.5 ? whole : compact).format(Math.round(value));
 }
 
 /**
