@@ -16,7 +16,7 @@ export function number(value) {
  */
 export function short(value) {
   if (value < 10) return String(Math.round(value * 10) / 10);
-return (value < 9999.5 ? whole : compact).format(Math.round(value));
+  return (value < 9999.5 ? whole : compact).format(Math.round(value));
 }
 
 /**

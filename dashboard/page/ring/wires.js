@@ -104,7 +104,9 @@ function arrow(from, to, { form }, tagged) {
     form.kind === "disc"
       ? Math.hypot(x - to.x, y - to.y) < form.width / 2 + 2
       : (Math.abs(x - to.x) < form.width / 2 + 1 && Math.abs(y - to.y) < form.height / 2 + 1) ||
-        (tagged[y < to.y ? "above" : "below"] && Math.abs(x - to.x) < (y < to.y ? 34 : 46) && Math.abs(y - to.y) < form.height / 2 + 12);
+        (tagged[y < to.y ? "above" : "below"] &&
+          Math.abs(x - to.x) < (y < to.y ? 34 : 46) &&
+          Math.abs(y - to.y) < form.height / 2 + 12);
   let t = 1;
   while (t > 0.3 && isOnNode(along(t))) t -= 0.005;
   const [tip, before] = [along(t), between(from, control, t)];
