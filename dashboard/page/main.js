@@ -5,7 +5,7 @@
 //   tour/    the guided tour
 
 import { part } from "./base/dom.js";
-import { change, listen, state } from "./base/state.js";
+import { change, isLive, listen, state } from "./base/state.js";
 import { startWatching } from "./base/watch.js";
 import { drawCharts, startCharts } from "./panels/charts.js";
 import { drawEvents } from "./panels/events.js";
@@ -15,7 +15,7 @@ import { drawLoad, startLoad } from "./panels/load.js";
 import { drawNodes } from "./panels/nodes.js";
 import { drawReplicas } from "./panels/replicas.js";
 import { drawRequests, startRequests } from "./panels/requests.js";
-import { detailTabs } from "./panels/tabs.js";
+import { detailTabs, markOverflows } from "./panels/tabs.js";
 import { drawVerdict } from "./panels/verdict.js";
 import { drawRing, startRing } from "./ring/ring.js";
 import { drawTour, startTour } from "./tour/tour.js";
@@ -28,9 +28,9 @@ function chooseNode(name) {
 }
 
 function draw() {
-  const { snapshot, lost } = state;
+  const { snapshot } = state;
   part("board").toggleAttribute("data-empty", !snapshot);
-  part("board").toggleAttribute("data-old", lost != null);
+  part("board").toggleAttribute("data-old", !isLive());
   drawHeader();
   drawVerdict();
   if (!snapshot) return;
@@ -47,9 +47,11 @@ function draw() {
     drawEvents,
   ];
   for (const drawPart of parts) drawPart(snapshot);
+  markOverflows();
 }
 
 listen(draw);
+document.addEventListener("scroll", markOverflows, { capture: true });
 startTheme();
 startRing(chooseNode);
 startRequests();

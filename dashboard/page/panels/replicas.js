@@ -2,7 +2,7 @@
 
 import { h, part, render } from "../base/dom.js";
 import { icon } from "../base/icons.js";
-import { command, data, nodeName, notice, problemNotice } from "../base/pieces.js";
+import { command, data, nodeName, notice, problemNotice, prose } from "../base/pieces.js";
 import { state } from "../base/state.js";
 import { age, count, list, sentence } from "../base/words.js";
 import { held, lacking } from "./held.js";
@@ -38,14 +38,18 @@ export function drawReplicas({ cluster }) {
   const isOld = old > FRESH_MS || keyProblem != null;
   /** @type {(typeof AGREEMENTS)["agree"] | undefined} */
   const verdict = inspection && (isOld ? ["plain", "clock", `${age(old)} old`] : AGREEMENTS[inspection.agreement]);
-  const where = [subject.bucket && `in ${subject.bucket}`, placement && `partition ${placement.partition}`];
+  const where = [subject.bucket && `bucket ${subject.bucket}`, placement && `partition ${placement.partition}`];
   render(
     part("replicas"),
     h(
       "div.subject",
       {},
-      h("h2", {}, data(subject.key)),
-      h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · ")),
+      h(
+        "div",
+        {},
+        h("h2", {}, data(subject.key)),
+        h("p.note", {}, [subject.isMap && "map", ...where].filter(Boolean).join(" · ")),
+      ),
       verdict && h(`span.tag.${verdict[0]}`, {}, icon(verdict[1]), verdict[2]),
     ),
     keyProblem && !state.lost && problemNotice(keyProblem),
@@ -58,7 +62,7 @@ export function drawReplicas({ cluster }) {
     !!inspection?.unheard.length && h("p.note", {}, `${list(inspection.unheard)} did not answer, and may hold hints.`),
     inspected && command(inspected.command),
     !cluster.allowsFaults && placement && !inspection && placeOnly(placement),
-    !cluster.allowsFaults && notice("plain", h("p", {}, cluster.whyNoFaults)),
+    !cluster.allowsFaults && notice("plain", h("p", {}, prose(cluster.whyNoFaults))),
   );
 }
 

@@ -3,7 +3,7 @@
 import { h } from "../base/dom.js";
 import { icon } from "../base/icons.js";
 import { state } from "../base/state.js";
-import { hintsKept } from "../base/cluster.js";
+import { condition, hintsKept } from "../base/cluster.js";
 import { count, number } from "../base/words.js";
 
 /**
@@ -27,7 +27,10 @@ export function legend({ ring, nodes }, wires, sides, hasDiscs) {
   );
   return [
     ring && entry(sample(...tracks), `${count(ring.owners.length, "partition")} by owner`),
-    wires.working.length > 0 && sides === 1 && entry(sample(h("path.working", { d: LINE })), "link works"),
+    wires.working.length > 0 &&
+      sides === 1 &&
+      wires.failing.length + wires.disturbed.length === 0 &&
+      entry(sample(h("path.working", { d: LINE })), "link works"),
     sides > 1 && entry(sample(h("path.cut", { d: LINE })), `cut into ${sides} sides`),
     wires.failing.length > 0 &&
       entry(
@@ -55,7 +58,9 @@ export function legend({ ring, nodes }, wires, sides, hasDiscs) {
         sample(h("path.moving", { d: "M6 7h0M16 7h0" })),
         `${count(ring.moves.length, "copy moves", "copies move")}, ${number(ring.copiesLeft)} left`,
       ),
-    hasDiscs && nodes.some((node) => !node.isAnswering) && entry(badge("cross", "critical"), "no answer"),
+    hasDiscs &&
+      nodes.some((node) => condition(node)?.icon === "cross") &&
+      entry(badge("cross", "critical"), "no answer"),
     hasDiscs && nodes.some((node) => node.leads) && entry(badge("leader", "leader"), "leader"),
     hasDiscs && !!state.placement?.fallbacks.length && entry(badge("key", "owner"), "owner"),
     hasDiscs &&

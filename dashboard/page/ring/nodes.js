@@ -39,9 +39,15 @@ export function nodeButton(node, snapshot, { form, places, labels }, attributes)
           badge && h(`span.badge.${badge.tone}`, { "data-icon": badge.icon }, icon(badge.icon)),
         ]
       : [
-          h("span.name", {}, h("span.swatch"), form.isAbridged ? `…${labels.get(node.name)}` : node.name),
+          h(
+            "span.name",
+            {},
+            h("span.swatch"),
+            form.kind === "name" && form.isAbridged ? `…${labels.get(node.name)}` : node.name,
+          ),
           form.kind === "card" && node.zone && h("span.fact", {}, `zone ${node.zone}`),
-          form.kind === "card" && h("span.fact", {}, holdings(node) || "nothing known"),
+          form.kind === "card" &&
+            h("span.fact", {}, holdings(form.isAbridged ? { ...node, disk: null } : node) || "nothing known"),
           h(
             "span.tags.above",
             {},
@@ -74,6 +80,19 @@ export function nodeButton(node, snapshot, { form, places, labels }, attributes)
     h("span.unseen", {}, `${node.name}, ${describe(node, snapshot).join(", ")}`),
     h("span.face", { "aria-hidden": "true" }, content),
   );
+}
+
+/**
+ * Says on which edges a node's card has tags, so that arrows end before them.
+ * @param {string} name
+ * @param {Snapshot} snapshot
+ */
+export function tagged(name, snapshot) {
+  const node = snapshot.nodes.find((one) => one.name === name);
+  return {
+    above: node != null && (node.leads || roleOf(node) != null || state.chosenSides.has(name)),
+    below: node != null && troubles(node, snapshot).length > 0,
+  };
 }
 
 /**

@@ -1,7 +1,7 @@
 // What the two stories of the tour have in common: the form of a step, the cart's values, and ways to say things.
 
 import { h } from "../base/dom.js";
-import { data, nodeName } from "../base/pieces.js";
+import { data, nodeName, unbroken } from "../base/pieces.js";
 import { splitDot } from "../panels/held.js";
 
 /**
@@ -25,7 +25,11 @@ export const [BREAD, MILK, EGGS, MERGED] = ["bread", "bread, milk", "bread, eggs
 
 /** @param {...(Child | Child[])} content */
 export function say(...content) {
-  return h("p", {}, ...content);
+  return h(
+    "p",
+    {},
+    content.flat().flatMap((piece) => (typeof piece === "string" ? unbroken(piece) : [piece])),
+  );
 }
 
 /**
@@ -52,7 +56,9 @@ export function comparison(nodes, records) {
   const rows = writers.map((writer) => {
     const counters = vectors.map((vector) => vector.find((dot) => dot.writer === writer)?.counter ?? 0);
     const cells = counters.map((counter) =>
-      counter > Math.min(...counters) ? h("td", {}, h("mark", {}, `${counter} ahead`)) : h("td", {}, String(counter)),
+      counter > Math.min(...counters)
+        ? h("td", {}, h("mark", {}, String(counter), h("span.unseen", {}, " ahead")))
+        : h("td", {}, String(counter)),
     );
     return h("tr", {}, h("th", { scope: "row" }, `by ${writer}`), cells);
   });

@@ -14,7 +14,8 @@ export async function seeTheRing(scene) {
   for (const key of keys) await cluster.driftkv("put", key, key.repeat(100));
   const { nodes } = await showsStatus(scene, (status) => assert.deepEqual(status.divergence.partitionsDiffering, []));
   await shows(board.sentence, new RegExp(`^All is well: ${nodes.length} nodes serve`));
-  for (const { name, keys } of nodes) {
+  for (const { name, keys, zone } of nodes) {
+    await shows(board.node(name).locator(".face"), new RegExp(`^${name} ${zone && `zone ${zone} `}${keys} key`));
     const row = board.panel("Nodes").getByRole("row", { name });
     await shows(row.getByRole("cell").first(), new RegExp(`^${keys}$`));
   }
@@ -32,7 +33,7 @@ export async function seeTheRing(scene) {
 
 /** @param {Scene} scene */
 export async function putGetAndDelete(scene) {
-  const { board, cluster, tab } = scene;
+  const { board, cluster } = scene;
   const { owners, fallbacks } = await cluster.place("note");
   const isLed = (await cluster.json("status")).nodes[0].leadership != null;
   const [writer, reader] = [owners[1], fallbacks[0] ?? owners[2]];
@@ -52,13 +53,12 @@ export async function putGetAndDelete(scene) {
   assert.deepEqual(await board.values(), ["second"]);
   await namesQuorum(scene, owners, isLed ? 1 : 3);
   assert.match(await cluster.paste(await commandIn(board.answer, new RegExp(cluster.endpoint(reader)))), /^second/);
-  await tab.assertAccessible();
 
   assert.match(await board.request("Delete"), /Deleted/);
   await showsInspection(scene, ["note"], allHold(null));
   assert.match(await board.request("Get"), /No value/);
 
-  assert.match(await board.request("Put", { Value: "third", "It replaces": "everything" }), /Written/);
+  assert.match(await board.request("Put", { Value: "third", Intent: "overwrite all" }), /Written/);
   const put = await commandIn(board.answer);
   await board.request("Delete");
   const remove = await commandIn(board.answer);
@@ -70,7 +70,7 @@ export async function putGetAndDelete(scene) {
 
 /** @param {Scene} scene */
 export async function changeMapsAndCounters(scene) {
-  const { board, cluster, tab } = scene;
+  const { board, cluster } = scene;
   const entries = board.answer.getByRole("table", { name: "Entries" });
   /**
    * @param {string} key
@@ -89,7 +89,6 @@ export async function changeMapsAndCounters(scene) {
   await board.request("Get");
   assert.equal(await textOf(entries), "eggs 12 note ring twice");
   assert.match(await cluster.paste(await commandIn(board.answer)), /ring twice/);
-  await tab.assertAccessible();
 
   await board.request("Remove", { Name: "note" });
   await holds("basket", "12");

@@ -73,7 +73,8 @@ export class Board {
     for (const [label, value] of Object.entries(fields)) {
       const as = (/** @type {"textbox" | "spinbutton" | "combobox"} */ role) =>
         panel.getByRole(role, { name: label, exact: true });
-      const field = as("textbox").or(as("spinbutton")).or(as("combobox"));
+      const field = await as("textbox").or(as("spinbutton")).or(as("combobox")).elementHandle();
+      assert(field);
       if (await field.evaluate((element) => element instanceof HTMLSelectElement)) await field.selectOption(`${value}`);
       else await field.fill(`${value}`);
     }
@@ -123,9 +124,9 @@ export class Board {
     await this.button("Heal everything").waitFor({ state: "hidden" });
   }
 
-  /** All that the ring says of each node, by the node's name. */
+  /** All that the ring tells a screen reader of each node, by the node's name. */
   async nodes() {
-    const labels = await this.node().evaluateAll((buttons) => buttons.map((button) => `${button.ariaLabel}`));
+    const labels = await this.node().locator(":scope > .unseen").allTextContents();
     return Object.fromEntries(labels.map((label) => [label.split(",")[0], readNode(label)]));
   }
 
@@ -215,8 +216,11 @@ export function bytesIn(text) {
 
 /** @param {string} label */
 function readNode(label) {
+  const condition = label.split(", ")[1];
+  // Only a follower that serves is said to be behind.
+  const isBehind = condition.endsWith(" behind");
   return {
-    state: label.split(", ")[1],
+    state: isBehind ? "serving" : condition,
     zone: label.match(/, zone ([^,]+)/)?.[1] ?? "",
     keys: numberIn(label, /, ([\d,]+) keys?\b/),
     bytes: bytesIn(label),
