@@ -78,6 +78,7 @@ test("driftkv dashboard says so if nothing listens at the address that it was gi
   await shows(board.panel("Nodes"), /no answer/);
 });
 
+// Order: this test comes last, because the others need three nodes.
 test("partitions are seen to move while the cluster grows from three nodes to five", async (scene) => {
   const { board, cluster, tab } = scene;
   await cluster.driftkv("lab", "load", "--ops=200", "--mix=put=100", "--value-bytes=128KiB", "--workers=2");

@@ -48,6 +48,7 @@ export async function makeAndResolveSiblings(scene) {
   await shows(board.region("Result of the load"), /% ?[1-9][\d,]* of [\d,]+ reads/);
   assert((await stopLoad(scene)).stale > 0);
 
+  await shows(board.events, /Hints for .* began to wait.* A fault began: a cut/);
   await board.fill("Requests", { Key: "cart" });
   await board.heal();
   await showsInspection(scene, ["cart"], allHold("bread, eggs", "bread, milk"));
@@ -61,7 +62,7 @@ export async function makeAndResolveSiblings(scene) {
   await showsInspection(scene, ["cart"], allHold("bread, milk"));
 
   await board.isWell();
-  await shows(board.events, /The hints for .* were handed over.* Hints for .* began to wait.* A fault began: a cut/);
+  await shows(board.events, /The hints for .* were handed over/);
   assert((await rises(board, "Hints", "main")) && (await rises(board, "Differing partitions", "main")));
 }
 

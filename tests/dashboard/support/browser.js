@@ -120,7 +120,7 @@ export class Tab {
     await this.page.setViewportSize({ width, height: 768 });
     await eventually(`the page fits into ${width} pixels`, async () => {
       const tooWide = await this.page.evaluate(() =>
-        [...document.querySelectorAll("html, header, section, [role=tabpanel]")]
+        [...document.querySelectorAll("html, header, main > *, section, [role=tabpanel]")]
           .filter((part) => part.scrollWidth > part.clientWidth + 1)
           .map((part) => `${part.id || part.ariaLabel || part.tagName} has ${part.scrollWidth} of ${part.clientWidth}`),
       );
