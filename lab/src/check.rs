@@ -78,6 +78,12 @@ pub struct WriteAudit {
     /// What the maps of the runs held when they were last read.
     #[serde(skip)]
     pub maps: FinalRead,
+    /// The values that the keys in `lost` held when they were last read.
+    #[serde(skip)]
+    pub instead: BTreeMap<String, Vec<String>>,
+    /// Some lost changes of maps, each as its key and its line in the history.
+    #[serde(skip)]
+    pub lost_changes: Vec<(String, u64)>,
 }
 
 /// A value of a key, and what is wrong with it.
@@ -184,7 +190,12 @@ pub async fn acknowledged(runs: &[PathBuf], reading: &Reading) -> Result<WriteAu
     }
     let (verdict, _) = judge::judge(&written, written.keys.keys(), &found);
     let late_count = at_first.saturating_sub(verdict.lost_count + verdict.unjudged_count);
-    let mut audit = WriteAudit { late_count, late_ms, unfinished_runs: written.unfinished, ..verdict };
+    let held = |place: &Place| {
+        let values = found.there.get(&place.key).into_iter().flatten().filter(|name| *name != final_read::DELETED);
+        (place.key.clone(), values.cloned().collect())
+    };
+    let instead = verdict.lost.iter().map(held).collect();
+    let mut audit = WriteAudit { late_count, late_ms, instead, unfinished_runs: written.unfinished, ..verdict };
     for run in runs {
         if let Some(run) = MapRun::read(run)? {
             maps::add(&mut audit, &run, reading).await?;

@@ -5,6 +5,7 @@
 //! - `check`: whether a store still has every write that it acknowledged.
 //! - `visibility` and `convergence`: what a history does not show.
 //! - `measure`: all numbers and figures of one run.
+//! - `story`: what became of one lost write.
 //! - `metrics`: numbers by their names.
 //! - `report`: the results as a page and as files.
 //! - `compare`: whether another run did worse.
@@ -18,4 +19,5 @@ pub mod experiment;
 pub mod measure;
 pub mod metrics;
 pub mod report;
+pub mod story;
 pub mod visibility;

@@ -8,10 +8,11 @@ use driftkv_lab::report::model::{
     Table,
 };
 
+mod story;
+
 /// Builds the report.
 pub fn report() -> Report {
     Report {
-        side_by_side: Vec::new(),
         title: "Stale reads while a zone is cut off".to_owned(),
         question: "How stale are reads, and how long do they take, with R and W from 1 to 3 while one of three nodes is cut off for 10 s?"
             .to_owned(),
@@ -21,6 +22,8 @@ pub fn report() -> Report {
             "All replicas agreed 2.4 s after the last fault was healed.".to_owned(),
         ],
         outcome: Verdict::Violated,
+        harm: vec!["1 acknowledged write lost".to_owned()],
+        lost_write: Some(story::lost_write()),
         expectations: expectations(),
         warnings: vec![
             "The fault \"slow disk n3\" was injected, but no node saw it take effect.".to_owned(),
@@ -31,6 +34,7 @@ pub fn report() -> Report {
         facts: facts(),
         figures: vec![latency(), percentiles(), sweep(), scatter(), bars(), heat(), visibility(), strip(), timeline()],
         tables: vec![table()],
+        ..Report::default()
     }
 }
 
@@ -302,6 +306,7 @@ fn strip() -> Figure {
         spans: [(0.0, 20.0, 1.0), (20.0, 30.0, during), (30.0, 31.5, 0.9996), (31.5, 60.0, 1.0)]
             .map(|(from, to, share)| Span { from, to, share, of: 1000 })
             .to_vec(),
+        unknown: Vec::new(),
     };
     let mut figure = figure(
         "availability",

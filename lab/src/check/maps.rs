@@ -42,6 +42,9 @@ pub(super) async fn add(audit: &mut WriteAudit, run: &MapRun, reading: &Reading)
         shown.extend(places(run, &ending, is_lost));
         shown.truncate(SHOWN_MAX);
     }
+    let missed = ending.findings.iter().filter(|(wrong, ..)| *wrong == Wrong::Missed);
+    let lines = missed.filter_map(|(.., witness)| Some((witness.key.clone(), witness.operations.first()?.source)));
+    audit.lost_changes.extend(lines.take(SHOWN_MAX));
     audit.maps.extend(read);
     Ok(())
 }

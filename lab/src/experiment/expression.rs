@@ -15,6 +15,7 @@ mod parser;
 #[cfg(test)]
 mod tests;
 mod units;
+mod words;
 
 pub use parser::ExpressionError;
 

@@ -18,6 +18,7 @@ use crate::measure::{self, Phase};
 use crate::metrics::{Metric, Metrics};
 use crate::report::model::Lane;
 use crate::report::{Band, Figure};
+use crate::story::{self, Evidence};
 use crate::visibility;
 
 /// When, where and from which file an experiment was run.
@@ -47,6 +48,9 @@ pub struct RunRecord {
     pub outcome: Verdict,
     /// Everything the run had to keep, with the result.
     pub promises: Vec<Promise>,
+    /// What was judged in the same way, although the settings of the run do not promise it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unpromised: Vec<Promise>,
     /// The measurements by name.
     pub metrics: Metrics,
     /// What could not be done or observed.
@@ -59,6 +63,9 @@ pub struct RunRecord {
     /// The injected faults by their evidence, in seconds since the run began. Only with `led`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bands: Vec<Band>,
+    /// The story of one write that the run lost, if it lost any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_write: Option<Figure>,
     /// The figures that have data. Empty if the experiment has many cells.
     pub figures: Vec<Figure>,
 }
@@ -72,6 +79,9 @@ pub struct Promise {
     pub outcome: Verdict,
     /// How often it was broken.
     pub broken: u64,
+    /// How often it failed besides, in answers whose quorum promised nothing.
+    #[serde(default)]
+    pub excused: u64,
     /// How often it could have been broken.
     pub of: u64,
     /// A remark, or an empty text.
@@ -98,10 +108,14 @@ impl RunRecord {
                 "loader-limited: operations waited for the load client, so latencies include its own delays".to_owned(),
             );
         }
-        let mut promises: Vec<Promise> = measured.verdict.properties.iter().filter_map(Promise::from_judged).collect();
+        let (mut promises, mut unpromised) = (Vec::new(), Vec::new());
+        for judged in &measured.verdict.properties {
+            let list = if judged.is_expected == Some(false) { &mut unpromised } else { &mut promises };
+            list.push(Promise::from_judged(judged));
+        }
         if let Some(written) = &performed.written {
-            let promise = add_written(written, &mut metrics);
-            promises.extend((!schedule::may_lose_writes(&cell.spec)).then_some(promise));
+            let list = if schedule::may_lose_writes(&cell.spec) { &mut unpromised } else { &mut promises };
+            list.push(add_written(written, &mut metrics));
         }
         if let Some(convergence) = &performed.convergence {
             let found = convergence::measure(convergence);
@@ -130,8 +144,24 @@ impl RunRecord {
         let run = format!("{:016x}", performed.outcome.run);
         let led = measure::who_led(dir.path(), &run)?;
         let bands = if led.is_empty() { Vec::new() } else { measured.bands };
+        let evidence = Evidence { nodes, led: &led, audit: performed.written.as_ref(), verdict: &measured.verdict };
+        let lost_write = story::lost_write(dir.path(), evidence)?;
         let cell = cell.name.clone();
-        Ok(Self { cell, seed, run, outcome, promises, metrics, trouble, warnings, led, bands, figures })
+        Ok(Self {
+            cell,
+            seed,
+            run,
+            outcome,
+            promises,
+            unpromised,
+            metrics,
+            trouble,
+            warnings,
+            led,
+            bands,
+            lost_write,
+            figures,
+        })
     }
 }
 
@@ -142,25 +172,22 @@ impl Promise {
             unknown => format!("{unknown} {noun} could not be compared"),
         };
         let broken = found.differing.len() as u64;
-        Self { what: what.to_owned(), outcome: found.outcome, broken, of, note }
+        Self { what: what.to_owned(), outcome: found.outcome, broken, excused: 0, of, note }
     }
 
-    /// Returns `None` if the property was only measured and not promised.
-    fn from_judged(judged: &Judged) -> Option<Self> {
-        if judged.is_expected == Some(false) {
-            return None;
-        }
-        Some(Self {
+    fn from_judged(judged: &Judged) -> Self {
+        Self {
             what: format!("{}: {}", judged.property.name(), judged.property.says()),
             outcome: judged.verdict(),
             broken: judged.violations,
+            excused: judged.excused,
             of: judged.opportunities,
             note: if judged.unknown_keys == 0 {
                 String::new()
             } else {
                 format!("{} keys not judged", judged.unknown_keys)
             },
-        })
+        }
     }
 }
 
@@ -212,6 +239,7 @@ fn add_written(written: &crate::check::WriteAudit, metrics: &mut Metrics) -> Pro
             _ => Verdict::Violated,
         },
         broken: bad,
+        excused: 0,
         of: written.acknowledged,
         note: match (written.unjudged_count, written.late_count) {
             (0, 0) => String::new(),

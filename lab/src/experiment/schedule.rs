@@ -151,9 +151,19 @@ fn bucket(spec: &Spec) -> Option<&Map<String, Value>> {
 /// Whether acknowledged writes may be lost by design, so that an experiment only shows how many are. That
 /// is so if nobody votes for leaders, or if the last write wins.
 pub fn may_lose_writes(spec: &Spec) -> bool {
+    why_writes_may_be_lost(spec).is_some()
+}
+
+/// A sentence that says why the settings allow lost writes. `None` if they do not.
+pub fn why_writes_may_be_lost(spec: &Spec) -> Option<&'static str> {
     let conflicts = bucket(spec).and_then(|bucket| bucket.get("conflicts")?.as_str());
     let has_values = !spec.workload.mix.has_maps() || spec.workload.writes == Writes::Union;
-    is_unsafe(spec) || (conflicts == Some("LastWriteWins") && has_values)
+    if is_unsafe(spec) {
+        return Some("Its leaders need no votes, so there can be two, and only the writes of one are kept.");
+    }
+    (conflicts == Some("LastWriteWins") && has_values).then_some(
+        "Of two values that know nothing of each other, its bucket keeps only the one that was written last.",
+    )
 }
 
 /// N, R and W of the cluster, whatever the requests ask for.
@@ -167,7 +177,8 @@ fn own_quorums(spec: &Spec) -> [u32; 3] {
     }
 }
 
-fn has_leader(spec: &Spec) -> bool {
+/// Whether one node takes all writes.
+pub fn has_leader(spec: &Spec) -> bool {
     spec.cluster.get("mode").and_then(Value::as_str) == Some("Leader")
 }
 

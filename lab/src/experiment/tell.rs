@@ -5,29 +5,39 @@
 //!
 //! Reading order:
 //! - this file: the whole report.
-//! - `tell/expected.rs`: expectations and promises.
+//! - `tell/expected.rs`: expectations and promises, and their verdicts.
+//! - `tell/promises.rs`: the promises in words, cell by cell.
+//! - `tell/harm.rs`: lost data, and the story of one lost write.
 //! - `tell/charts.rs`: the charts of slices.
 //! - `tell/leaders.rs`: who led in each cell, and when.
-//! - `tell/words.rs`: sentences, facts and tables.
+//! - `tell/words.rs`, `facts.rs` and `tables.rs`: sentences, settings and numbers.
 
 use std::path::Path;
 
 use driftkv_judge::Verdict;
 use driftkv_load::run_dir::FileError;
 
-use super::grid::Cell;
+use super::grid::{Cell, Grid};
 use super::read::Experiment;
 use super::record::{About, RunRecord};
+use super::spec::AxisSpec;
 use crate::metrics::{Metrics, pool};
 use crate::report::results::{CellResult, ResultsDocument, RunResult, Tool};
 use crate::report::{self, CellRow, Report};
 
 mod charts;
 mod expected;
+mod facts;
+mod harm;
 mod leaders;
+mod promises;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod words;
+
+/// So many cells are named one by one. More are counted.
+const FEW: usize = 4;
 
 /// The complete report.
 #[derive(Clone, Debug)]
@@ -43,16 +53,19 @@ pub struct Told {
 /// A cell with its runs and their pooled measurements.
 struct Pooled<'a> {
     cell: &'a Cell,
+    /// What the page calls the cell.
+    title: String,
     runs: Vec<&'a RunRecord>,
     metrics: Metrics,
 }
 
 /// Builds the report of `experiment` from `records`. If runs are missing, a warning says so.
 pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> Told {
-    let pooled: Vec<Pooled<'_>> = experiment.grid.cells.iter().map(|cell| Pooled::new(cell, records)).collect();
-    let mut expectations = expected::of_cells(experiment, &pooled);
+    let pooled: Vec<Pooled<'_>> =
+        experiment.grid.cells.iter().map(|cell| Pooled::new(experiment, cell, records)).collect();
+    let (mut expectations, worded): (Vec<_>, Vec<_>) = expected::of_cells(experiment, &pooled).into_iter().unzip();
     expectations.extend(expected::promises(&pooled));
-    let warnings = words::warnings(experiment, &pooled);
+    let warnings = words::warnings(experiment, &pooled, |pooled| &pooled.title);
     let has_trouble = records.iter().any(|record| !record.trouble.is_empty());
     let is_whole = pooled.iter().all(|pooled| pooled.runs.len() == pooled.cell.spec.repetitions as usize);
     let worst = expectations.iter().map(|row| row.outcome).max().unwrap_or_default();
@@ -63,13 +76,18 @@ pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> To
         answers: words::answers(experiment, &pooled, outcome, &expectations),
         side_by_side: words::side_by_side(experiment, &pooled),
         outcome,
+        harm: harm::counts(&pooled),
+        lost_write: harm::story(&pooled),
         expectations,
+        worded,
+        promises: promises::table(&pooled),
         warnings,
         reproduce: words::reproduce(experiment, about),
         caveats: words::caveats(),
-        facts: words::facts(experiment, about),
+        facts: facts::facts(experiment, &pooled, about),
         figures: figures(experiment, &pooled),
-        tables: words::tables(&pooled),
+        tables: tables::tables(&pooled),
+        names: tables::names(experiment, &pooled),
     };
     let results = results(experiment, &pooled, &report, about);
     let row = |pooled: &Pooled<'_>| CellRow {
@@ -94,11 +112,22 @@ impl Told {
 }
 
 impl<'a> Pooled<'a> {
-    fn new(cell: &'a Cell, records: &'a [RunRecord]) -> Self {
+    fn new(experiment: &Experiment, cell: &'a Cell, records: &'a [RunRecord]) -> Self {
         let runs: Vec<&RunRecord> = records.iter().filter(|record| record.cell == cell.name).collect();
         let metrics: Vec<&Metrics> = runs.iter().map(|record| &record.metrics).collect();
-        Self { cell, metrics: pool(&metrics), runs }
+        Self { cell, title: title(&experiment.grid, cell), metrics: pool(&metrics), runs }
     }
+}
+
+/// A cell by its place in its first slice, such as `R = 1, W = 2`. A label that is a word stands alone.
+fn title(grid: &Grid, cell: &Cell) -> String {
+    let Some(slice) = cell.slices.first().and_then(|slice| grid.slices.get(*slice)) else { return cell.name.clone() };
+    let label = |(axis, (name, label)): (&AxisSpec, &(String, String))| {
+        let is_word = slice.spec.axes.len() == 1 && !axis.points.is_empty() && label.starts_with(char::is_alphabetic);
+        if is_word { label.clone() } else { format!("{name} = {label}") }
+    };
+    let labels = slice.spec.axes.iter().zip(&cell.axes).map(label).collect::<Vec<_>>().join(", ");
+    if grid.slices.len() > 1 { format!("{labels} ({})", slice.spec.title) } else { labels }
 }
 
 /// For one cell the figures of its worst run, for a grid the charts of its slices.
@@ -153,6 +182,6 @@ fn results(experiment: &Experiment, pooled: &[Pooled<'_>], report: &Report, abou
         outcome: report.outcome,
         expectations: report.expectations.clone(),
         cells: pooled.iter().map(cell).collect(),
-        warnings: report.warnings.clone(),
+        warnings: words::warnings(experiment, pooled, |pooled| &pooled.cell.name),
     }
 }

@@ -3,11 +3,11 @@
 //! A *failover* lasts from the last answer of one leader to the first answer of the next.
 //! Not here: the verdict on the leaders, which the judges give (docs/verdicts.md).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use driftkv_judge::history::{self, ReadError};
-use driftkv_judge::leadership::{self, Role};
+use driftkv_judge::leadership::{self, Answer, Role};
 use driftkv_judge::run_verdict::Spread;
 
 use super::{Run, seconds};
@@ -38,23 +38,46 @@ fn failovers(terms: &Terms) -> Vec<u64> {
     pairs.map(|(old, new)| new.first_ns.saturating_sub(old.last_ns)).collect()
 }
 
-/// Two answers of a leader that are further apart do not show that it led in between, in nanoseconds.
+/// Two equal answers of a node that are further apart say nothing about the time in between, in nanoseconds.
 const APART: u64 = 1_000_000_000;
+/// The same for two answers that differ. A shorter gap is the usual time between two questions.
+const CHANGE: u64 = 250_000_000;
 
-/// A lane for each node that said that it led, with the times when it did. `run` is the run in `directory`.
+/// A lane for each node that said that it led, with the times when it did and those for which it gave no
+/// answer. `run` is the run in `directory`.
 /// Errors: the answers of the nodes cannot be read.
 pub fn who_led(directory: &Path, run: &str) -> Result<Vec<Lane>, ReadError> {
     let answers = leadership::read(&leadership::beside(&directory.join(history::FILE)), run)?.unwrap_or_default();
-    let mut lanes: BTreeMap<String, Vec<(u64, u64)>> = BTreeMap::new();
-    for (_, answer) in answers.into_iter().filter(|(_, answer)| answer.role == Role::Leader) {
-        let spans = lanes.entry(answer.node).or_default();
-        match spans.last_mut().filter(|(_, to)| answer.sent_ns.saturating_sub(*to) < APART) {
-            Some((_, to)) => *to = answer.recv_ns,
-            None => spans.push((answer.sent_ns, answer.recv_ns)),
+    Ok(lanes(&answers.into_iter().map(|(_, answer)| answer).collect::<Vec<_>>()))
+}
+
+fn lanes(answers: &[Answer]) -> Vec<Lane> {
+    let end_ns = answers.iter().map(|answer| answer.recv_ns).max().unwrap_or_default();
+    let leaders: BTreeSet<&str> = answers.iter().filter(|of| leads(of)).map(|answer| answer.node.as_str()).collect();
+    leaders.into_iter().map(|name| lane(name, answers, end_ns)).collect()
+}
+
+fn lane(name: &str, answers: &[Answer], end_ns: u64) -> Lane {
+    let span = |from: u64, to: u64| Span { from: seconds(from), to: seconds(to), share: 1.0, of: 1 };
+    let mut lane = Lane { name: name.to_owned(), ..Lane::default() };
+    let (mut last_ns, mut has_led) = (0, None);
+    for answer in answers.iter().filter(|answer| answer.node == name) {
+        let is_same = has_led == Some(leads(answer));
+        let is_gap = answer.sent_ns.saturating_sub(last_ns) >= if is_same { APART } else { CHANGE };
+        lane.unknown.extend(is_gap.then(|| span(last_ns, answer.sent_ns)));
+        match lane.spans.last_mut().filter(|_| is_same && !is_gap) {
+            _ if !leads(answer) => {}
+            Some(led) => led.to = seconds(answer.recv_ns),
+            None => lane.spans.push(span(answer.sent_ns, answer.recv_ns)),
         }
+        (last_ns, has_led) = (answer.recv_ns, Some(leads(answer)));
     }
-    let span = |(from, to): &(u64, u64)| Span { from: seconds(*from), to: seconds(*to), share: 1.0, of: 1 };
-    Ok(lanes.into_iter().map(|(name, spans)| Lane { name, spans: spans.iter().map(span).collect() }).collect())
+    lane.unknown.extend((end_ns - last_ns >= CHANGE).then(|| span(last_ns, end_ns)));
+    lane
+}
+
+fn leads(answer: &Answer) -> bool {
+    answer.role == Role::Leader
 }
 
 /// Adds the metrics of a store with leaders. Others have none.
@@ -83,7 +106,24 @@ pub(super) fn metrics(run: &Run<'_>, metrics: &mut Metrics) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Terms, failovers, note};
+    use super::{Answer, Role, Span, Terms, failovers, lanes, note};
+
+    #[test]
+    fn a_time_without_answers_is_unknown_and_not_one_in_which_the_node_did_not_lead() {
+        let answer = |node: &str, tenths: u64, role| {
+            let at_ns = tenths * 100_000_000;
+            Answer { node: node.to_owned(), sent_ns: at_ns, recv_ns: at_ns, role, term: 1, commit: 0 }
+        };
+        let leader = [5, 10, 30, 35, 39, 40].map(|at| answer("a", at, Role::Leader));
+        let follower = [37, 41, 45].map(|at| answer("a", at, Role::Follower));
+        let mut answers = [leader.as_slice(), &follower, &[answer("b", 60, Role::Follower)]].concat();
+        answers.sort_by_key(|answer| answer.sent_ns);
+        let times = |spans: &[Span]| spans.iter().map(|span| (span.from, span.to)).collect::<Vec<_>>();
+        let lanes = lanes(&answers);
+        let [lane] = lanes.as_slice() else { unreachable!("only a has led: {lanes:?}") };
+        assert_eq!(times(&lane.spans), [(0.5, 1.0), (3.0, 3.5), (3.9, 4.0)]);
+        assert_eq!(times(&lane.unknown), [(0.0, 0.5), (1.0, 3.0), (4.5, 6.0)]);
+    }
 
     #[test]
     fn a_failover_lasts_from_the_last_answer_to_the_next_first_one() {

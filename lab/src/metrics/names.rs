@@ -8,7 +8,7 @@
 use driftkv_load::plan::Action;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 /// The patterns of all names.
 pub(crate) const NAMES: &[&str] = &[

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use driftkv_load::run_dir::FileError;
 
-use super::model::{Kind, Point, Report};
+use super::model::{Kind, Lane, Point, Report};
 use super::{html, junit, summary_md};
 
 /// Writes all files of `report` into `directory`, and creates the directory if necessary. An error
@@ -40,7 +40,7 @@ pub(super) fn put(path: &Path, text: &str) -> Result<(), FileError> {
 /// `report` without the numbers that JSON cannot hold.
 fn finite(report: &Report) -> Report {
     let mut report = report.clone();
-    for figure in &mut report.figures {
+    for figure in report.figures.iter_mut().chain(&mut report.lost_write) {
         figure.bands.retain(|band| !band.from.is_nan() && !band.to.is_nan());
         for band in &mut figure.bands {
             for end in [&mut band.from, &mut band.to] {
@@ -55,10 +55,11 @@ fn finite(report: &Report) -> Report {
                 }
             }
             Kind::Heat { cells, .. } => cells.retain(|cell| cell.value.is_finite()),
-            Kind::Strip { lanes, .. } => {
-                for lane in lanes {
-                    lane.spans.retain(|span| [span.from, span.to, span.share].iter().all(|of| of.is_finite()));
-                }
+            Kind::Strip { lanes, .. } => lanes.iter_mut().for_each(clear_lane),
+            Kind::Story(story) => {
+                story.lanes.iter_mut().for_each(clear_lane);
+                story.walls.retain(|wall| wall.from.is_finite() && wall.to.is_finite());
+                story.events.retain(|event| event.at.is_none_or(f64::is_finite));
             }
             Kind::Timeline { lanes } => {
                 for lane in lanes {
@@ -69,6 +70,12 @@ fn finite(report: &Report) -> Report {
         }
     }
     report
+}
+
+fn clear_lane(lane: &mut Lane) {
+    for spans in [&mut lane.spans, &mut lane.unknown] {
+        spans.retain(|span| [span.from, span.to, span.share].iter().all(|of| of.is_finite()));
+    }
 }
 
 fn clear(point: &mut Point) {

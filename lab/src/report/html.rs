@@ -1,12 +1,13 @@
 //! The report as one HTML page of at most two megabytes, for light and dark screens and for print.
-//! The page first shows the question with its answers, the expectations, the warnings, and the
-//! command to run the experiment again. The facts, the figures with their tables, and the other
-//! tables follow.
+//! The page first shows the question with its answers, the story of a lost write, the expectations, the
+//! promises, the warnings, and the command to run the experiment again. The facts, the figures with their
+//! tables, and the other tables follow. It speaks in words, and its last section has the names for files.
 //! Invariants: all words are escaped. The page loads nothing from the network, and its content
 //! security policy forbids it; it has no script and no font of its own. If the page would be too
 //! large, drawings become coarser and tables shorter, and the page says so.
 //! Reading order:
 //! - `html/table.rs`: any table
+//! - `html/verdicts.rs`: expectations and promises
 //! - `html/data.rs`: the tables behind the figures
 //!
 //! Not here: plots (`svg`).
@@ -16,12 +17,13 @@ use std::fmt::Write;
 use driftkv_judge::Verdict;
 
 use super::escape::escape;
-use super::model::{Expectation, Figure, Report, SideBySide};
+use super::model::{Expectation, Figure, Kind, Report, SideBySide};
 use super::svg::{self, Detail};
 use table::Rows;
 
 mod data;
 mod table;
+mod verdicts;
 
 /// The largest size of a page.
 pub const BYTES_MAX: usize = 2_000_000;
@@ -67,6 +69,15 @@ pub(super) fn told(outcome: Verdict) -> (&'static str, &'static str) {
     }
 }
 
+/// The verdict on the whole experiment. It is about the expectations, and not about the store.
+pub(super) fn verdict(outcome: Verdict) -> &'static str {
+    match outcome {
+        Verdict::Holds => "expectations met",
+        Verdict::Unknown => "inconclusive",
+        Verdict::Violated => "expectations not met",
+    }
+}
+
 fn page(report: &Report, limits: &Limits) -> String {
     let mut page = format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
@@ -77,9 +88,8 @@ fn page(report: &Report, limits: &Limits) -> String {
          <header>\n<h1>{title}</h1>\n",
         title = words(&report.title),
     );
-    let (sign, word) = told(report.outcome);
-    let _ =
-        writeln!(page, "<p class=\"verdict {word}\"><span aria-hidden=\"true\">{sign}</span> {word}</p>\n</header>");
+    page += &badges(report, limits);
+    page += "</header>\n";
     page += &contents(report);
     page += "<main>\n";
     push_first_page(&mut page, report, limits);
@@ -99,19 +109,78 @@ fn page(report: &Report, limits: &Limits) -> String {
         }
         page += "</section>\n";
     }
+    push_names(&mut page, report, limits);
     page + "</main>\n</body>\n</html>\n"
+}
+
+/// The harm that the runs did, and the verdict. It is green only if they did none.
+fn badges(report: &Report, limits: &Limits) -> String {
+    let harm =
+        |harm: &String| format!("<p class=\"verdict harm\"><span aria-hidden=\"true\">!</span> {}</p>\n", words(harm));
+    let (sign, class) = told(report.outcome);
+    let class = if report.outcome == Verdict::Holds && !report.harm.is_empty() { "plain" } else { class };
+    let verdict = verdict(report.outcome);
+    report.harm.iter().take(limits.rows).map(harm).collect::<String>()
+        + &format!("<p class=\"verdict {class}\"><span aria-hidden=\"true\">{sign}</span> {verdict}</p>\n")
+}
+
+/// Whether the report says its expectations in words. That of an earlier release does not.
+fn is_worded(report: &Report) -> bool {
+    !report.worded.is_empty() || report.promises.is_some()
+}
+
+fn expected(report: &Report) -> &[Expectation] {
+    if is_worded(report) { &report.worded } else { &report.expectations }
+}
+
+fn push_verdicts(page: &mut String, report: &Report, limits: &Limits) {
+    let rows = expected(report);
+    if !rows.is_empty() {
+        *page += "<section id=\"expectations\">\n<h2>What the experiment expected</h2>\n";
+        if !report.harm.is_empty() {
+            *page +=
+                "<p class=\"says\">An experiment may expect harm. Then “holds” means that the harm happened.</p>\n";
+        }
+        *page += &verdicts::expectations(rows, !is_worded(report), limits.rows);
+        *page += "</section>\n";
+    }
+    if let Some(promises) = &report.promises {
+        *page += "<section id=\"promises\">\n<h2>What the store promised</h2>\n<p class=\"says\">The settings of a cluster \
+                  decide what it promises. Every run must keep those promises. The others may fail, and the table says \
+                  how often they did.</p>\n";
+        *page += &verdicts::promises(promises, limits.rows);
+        *page += "</section>\n";
+    }
+}
+
+fn push_names(page: &mut String, report: &Report, limits: &Limits) {
+    if report.names.is_empty() {
+        return;
+    }
+    *page += "<section id=\"names\">\n<h2>Names for expectations and files</h2>\n<p class=\"says\">This page says in words \
+              what an experiment file, results.json and cells.csv call by name.</p>\n\
+              <details class=\"names\"><summary>Measurements and folders</summary>\n";
+    let rows: Vec<Vec<String>> = report.names.iter().map(|(said, name)| vec![said.clone(), name.clone()]).collect();
+    let head = ["On this page", "In files"].map(str::to_owned);
+    *page += &Rows { caption: "", head: &head, rows: &rows, most: limits.rows }.html();
+    *page += "</details>\n<details><summary>Expectations and promises</summary>\n";
+    *page += &verdicts::expectations(&report.expectations, true, limits.rows);
+    *page += "</details>\n</section>\n";
 }
 
 /// Links to the sections that the page has.
 fn contents(report: &Report) -> String {
     let parts = [
         ("answers", "Answers", true),
-        ("expectations", "Expectations", !report.expectations.is_empty()),
+        ("lost", "A lost write", report.lost_write.is_some()),
+        ("expectations", "Expectations", !expected(report).is_empty()),
+        ("promises", "Promises", report.promises.is_some()),
         ("warnings", "Warnings", !report.warnings.is_empty()),
         ("again", "Run it again", !report.reproduce.is_empty()),
         ("facts", "The experiment", !report.facts.is_empty()),
         ("figures", "Figures", !report.figures.is_empty()),
         ("tables", "Tables", !report.tables.is_empty()),
+        ("names", "Names", !report.names.is_empty()),
     ];
     let link = |(id, name, _): &(&str, &str, bool)| format!("<a href=\"#{id}\">{name}</a>\n");
     let links: String = parts.iter().filter(|(.., is_there)| *is_there).map(link).collect();
@@ -132,11 +201,8 @@ fn push_first_page(page: &mut String, report: &Report, limits: &Limits) {
         list(&report.answers)
     );
     report.side_by_side.iter().for_each(|compared| push_side_by_side(page, compared, limits));
-    if !report.expectations.is_empty() {
-        *page += "<section id=\"expectations\">\n<h2>Expected and measured</h2>\n";
-        *page += &expectations(&report.expectations, limits.rows);
-        *page += "</section>\n";
-    }
+    report.lost_write.iter().for_each(|figure| push_story(page, figure, limits));
+    push_verdicts(page, report, limits);
     if !report.warnings.is_empty() {
         *page += "<section id=\"warnings\">\n<h2>Warnings</h2>\n";
         for warning in report.warnings.iter().take(limits.rows) {
@@ -181,41 +247,19 @@ fn push_side_by_side(page: &mut String, SideBySide { table, bars, leaders }: &Si
     *page += "</section>\n";
 }
 
-fn expectations(expectations: &[Expectation], most: usize) -> String {
-    let has_cells = expectations.iter().any(|of| !of.cell.is_empty());
-    let cell = if has_cells { "<th scope=\"col\">Where</th>" } else { "" };
-    let has_reasons = expectations.iter().any(|of| !of.why.is_empty());
-    let why = if has_reasons { "<th scope=\"col\">Why</th>" } else { "" };
-    // The verdict comes first, so that a narrow screen shows it without scrolling.
-    let mut table = format!(
-        "<div class=\"scroll\"><table><thead><tr><th scope=\"col\">Verdict</th><th scope=\"col\">Expected</th>{cell}\
-         <th scope=\"col\" class=\"n\">Measured</th><th scope=\"col\" class=\"n\">95 % interval</th>{why}</tr></thead><tbody>\n"
+fn push_story(page: &mut String, figure: &Figure, limits: &Limits) {
+    let Kind::Story(story) = &figure.kind else { return push_figure(page, figure, limits) };
+    let steps = story.events.iter().filter(|event| !event.says.is_empty()).take(limits.rows);
+    let _ = write!(
+        page,
+        "<section id=\"lost\">\n<h2>{}</h2>\n<p class=\"says\">{}</p>\n<figure>\n<div class=\"scroll\">{}</div>\n\
+         <figcaption><ol class=\"steps\">\n{}</ol></figcaption>\n</figure>\n{}</section>\n",
+        words(&figure.title),
+        words(&figure.says),
+        svg::drawn(figure, limits.detail),
+        steps.map(|step| format!("<li>{}</li>\n", words(&step.says))).collect::<String>(),
+        data::details(figure, limits.rows / 5),
     );
-    // Expectations that hold are left out first.
-    let mut shown: Vec<&Expectation> = expectations.iter().collect();
-    if shown.len() > most {
-        shown.sort_by_key(|of| std::cmp::Reverse(of.outcome));
-        shown.truncate(most);
-    }
-    for Expectation { expression, cell, measured, interval, outcome, why } in shown {
-        let (sign, word) = told(*outcome);
-        let cell = if has_cells { format!("<td>{}</td>", words(cell)) } else { String::new() };
-        let or_not = |text: &str| if text.is_empty() { "not measured".to_owned() } else { words(text) };
-        let interval = if interval.is_empty() { "–".to_owned() } else { words(interval) };
-        let why = if has_reasons { format!("<td>{}</td>", words(why)) } else { String::new() };
-        let _ = writeln!(
-            table,
-            "<tr><td class=\"{word}\">{sign} {word}</td><td class=\"code\">{}</td>{cell}<td class=\"n\">{}</td>\
-             <td class=\"n\">{interval}</td>{why}</tr>",
-            words(expression),
-            or_not(measured),
-        );
-    }
-    table += "</tbody></table></div>\n";
-    if expectations.len() > most {
-        let _ = writeln!(table, "<p>These are the worst. {} more are in report.json.</p>", expectations.len() - most);
-    }
-    table
 }
 
 fn push_figures(page: &mut String, report: &Report, limits: &Limits) {
@@ -253,10 +297,10 @@ fn push_figure(page: &mut String, figure: &Figure, limits: &Limits) {
 
 /// `text`, escaped and cut to a length that suits a page.
 fn words(text: &str) -> String {
-    if text.len() <= LETTERS_MAX {
-        return escape(text);
-    }
+    escape(&clipped(text))
+}
+
+fn clipped(text: &str) -> String {
     let clipped: String = text.chars().take(LETTERS_MAX).collect();
-    let is_cut = clipped.len() < text.len();
-    escape(&clipped) + if is_cut { "…" } else { "" }
+    if clipped.len() < text.len() { clipped + "…" } else { clipped }
 }

@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use driftkv_judge::Verdict;
 
+mod story;
+
+pub use story::{Act, Event, Story, Subject, Wall};
+
 /// The content of one report.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
@@ -21,8 +25,20 @@ pub struct Report {
     /// The worst outcome of all expectations. It is at least `Unknown` if a run is missing or had
     /// trouble, such as a fault without evidence that it took effect.
     pub outcome: Verdict,
-    /// What was expected, and what was measured.
+    /// What the runs did to the data, expected or not, in a few words each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub harm: Vec<String>,
+    /// The story of one lost write, if a run lost any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_write: Option<Figure>,
+    /// What was expected and promised, and what was measured, with the names that files and programs use.
     pub expectations: Vec<Expectation>,
+    /// The expectations of the file in words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub worded: Vec<Expectation>,
+    /// The promises in words, place by place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promises: Option<Promises>,
     /// What makes the numbers doubtful.
     pub warnings: Vec<String>,
     /// The command that runs the experiment again.
@@ -35,6 +51,38 @@ pub struct Report {
     pub figures: Vec<Figure>,
     /// The tables, which follow the figures in this order.
     pub tables: Vec<Table>,
+    /// Words of the page, each with the name that files and expectations use for it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<(String, String)>,
+}
+
+/// What the clusters promised, and what came of it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Promises {
+    /// The headings of the columns. Each stands for a cell or for a group of cells.
+    pub places: Vec<String>,
+    /// A row for each promise.
+    pub rows: Vec<PromiseRow>,
+}
+
+/// One promise in all places.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct PromiseRow {
+    /// The promise as a sentence.
+    pub what: String,
+    /// What came of it in each place. `None` if it was not judged there.
+    pub kept: Vec<Option<Kept>>,
+}
+
+/// What came of one promise in one place.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Kept {
+    /// The verdict. `None` if the promise was not made there.
+    pub outcome: Option<Verdict>,
+    /// The verdict in a word or three.
+    pub word: String,
+    /// The counts behind it. May be empty.
+    pub says: String,
 }
 
 /// Several clusters side by side.
@@ -164,6 +212,8 @@ pub enum Kind {
         /// The lanes, from top to bottom.
         lanes: Vec<OpLane>,
     },
+    /// What became of one lost write.
+    Story(Story),
 }
 
 /// Points that belong together.
@@ -222,12 +272,15 @@ pub struct HeatCell {
 }
 
 /// A lane of a strip.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Lane {
     /// The name, shown on the left.
     pub name: String,
     /// The spans, in the order of time.
     pub spans: Vec<Span>,
+    /// The times about which nothing is known, because the node gave no answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<Span>,
 }
 
 /// A part of a lane.

@@ -4,13 +4,14 @@
 
 use std::fmt::Write;
 
-use super::html::told;
-use super::model::{Expectation, Report, SideBySide};
+use super::html::{told, verdict};
+use super::model::{Expectation, Figure, Kind, Report, SideBySide};
 
 /// The verdict, the answers, the expectations, the warnings, and the command to run it again.
 pub fn summary_md(report: &Report) -> String {
-    let (sign, word) = told(report.outcome);
-    let mut text = format!("# {} {}: {word}\n\n{}\n", sign, plain(&report.title), plain(&report.question));
+    let ((sign, _), verdict) = (told(report.outcome), verdict(report.outcome));
+    let harm: String = report.harm.iter().map(|harm| format!("{}, ", plain(harm))).collect();
+    let mut text = format!("# {sign} {}: {harm}{verdict}\n\n{}\n", plain(&report.title), plain(&report.question));
     push_list(&mut text, "", &report.answers);
     for SideBySide { table, .. } in &report.side_by_side {
         let line = |cells: &[String]| cells.iter().map(|cell| format!(" {} |", plain(cell))).collect::<String>();
@@ -22,6 +23,12 @@ pub fn summary_md(report: &Report) -> String {
             "---|".repeat(table.head.len())
         );
         table.rows.iter().for_each(|row| text += &format!("|{}\n", line(row)));
+    }
+    if let Some(Figure { title, kind: Kind::Story(story), .. }) = &report.lost_write {
+        let _ = writeln!(text, "\n## {}\n", plain(title));
+        for (number, event) in story.numbered().filter_map(|(number, event)| Some((number?, event))) {
+            let _ = writeln!(text, "{number}. {}", plain(&event.says));
+        }
     }
     if !report.expectations.is_empty() {
         text += "\n| Expected | Where | Measured | 95 % interval | Verdict | Why |\n|---|---|---:|---:|---|---|\n";

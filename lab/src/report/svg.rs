@@ -6,7 +6,7 @@
 //! - `frame`: axes
 //! - `bands`: faults
 //! - `legend`: what colours, dashes, markers and patterns mean
-//! - `lines` (with `thin`), `bars`, `heat`, `strip`, `timeline`: one kind of plot each
+//! - `lines` (with `thin`), `bars`, `heat`, `strip`, `timeline`, `story`: one kind of plot each
 //!
 //! Invariants: the same figure gives the same bytes. Only finite numbers are written, whatever the
 //! data. No meaning depends on colour alone. A note below the plot counts what is not drawn.
@@ -24,6 +24,7 @@ mod heat;
 mod legend;
 mod lines;
 mod ruler;
+mod story;
 mod strip;
 #[cfg(test)]
 pub(super) mod tests;
@@ -69,6 +70,7 @@ pub(super) fn drawn(figure: &Figure, detail: Detail) -> String {
         Kind::Heat { columns, rows, cells } => heat::draw(&mut canvas, figure, columns, rows, cells, detail),
         Kind::Strip { lanes, means } => strip::draw(&mut canvas, figure, lanes, means, detail),
         Kind::Timeline { lanes } => timeline::draw(&mut canvas, figure, lanes, detail),
+        Kind::Story(story) => story::draw(&mut canvas, figure, story),
     };
     let (body, height) = canvas.finish(height);
     format!(
@@ -88,6 +90,7 @@ fn described(figure: &Figure) -> String {
         Kind::Heat { columns, rows, .. } => format!("{} columns, {} rows", columns.len(), rows.len()),
         Kind::Strip { lanes, .. } => format!("Lanes: {}", names(&mut lanes.iter().map(|lane| &lane.name))),
         Kind::Timeline { lanes } => format!("Operations of: {}", names(&mut lanes.iter().map(|lane| &lane.name))),
+        Kind::Story(story) => format!("Lanes: {}", names(&mut story.lanes.iter().map(|lane| &lane.name))),
     };
     format!(
         "{} {shows}. x: {}. y: {}. The numbers are in the table below.",

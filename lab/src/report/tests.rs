@@ -4,7 +4,10 @@
 
 use driftkv_judge::Verdict;
 
-use super::model::{Axis, Expectation, Figure, Kind, Point, Report, Scale, Series, Style, Table};
+use super::model::{
+    Act, Axis, Event, Expectation, Figure, Kept, Kind, Lane, Point, PromiseRow, Promises, Report, Scale, Series, Story,
+    Style, Table,
+};
 use super::svg::tests::well_formed;
 use super::{BYTES_MAX, html, junit, read, summary_md, write};
 
@@ -30,10 +33,24 @@ fn lines(id: &str, count: u32) -> Figure {
     }
 }
 
+fn story() -> Figure {
+    let (label, says) = (EVIL.to_owned(), EVIL.to_owned());
+    let event = Event { at: Some(1.0), lane: Some(0), act: Act::Write, subject: None, label, says };
+    let lanes = vec![Lane { name: EVIL.to_owned(), ..Lane::default() }];
+    Figure { kind: Kind::Story(Story { lanes, walls: Vec::new(), events: vec![event] }), ..lines("story", 0) }
+}
+
 fn evil_report() -> Report {
     let words = || vec![EVIL.to_owned()];
+    let kept = |outcome| Some(Kept { outcome, word: EVIL.to_owned(), says: EVIL.to_owned() });
+    let row = PromiseRow { what: EVIL.to_owned(), kept: vec![kept(None), kept(Some(Verdict::Holds))] };
     Report {
         side_by_side: Vec::new(),
+        harm: words(),
+        lost_write: Some(story()),
+        worded: vec![expectation(Verdict::Holds)],
+        promises: Some(Promises { places: words(), rows: vec![row] }),
+        names: vec![(EVIL.to_owned(), EVIL.to_owned())],
         title: EVIL.to_owned(),
         question: EVIL.to_owned(),
         answers: words(),
@@ -91,6 +108,28 @@ fn a_page_stays_small_whatever_the_report() {
     let page = html(&report);
     assert!(page.len() <= BYTES_MAX, "{}", page.len());
     assert!(page.contains("✗ violated</td>") && page.contains("are in report.json"));
+}
+
+#[test]
+fn the_report_of_an_earlier_release_is_drawn_with_its_expectations_as_they_are() {
+    let directory = tempfile::tempdir().unwrap();
+    let expectation =
+        r#"{"expression":"lost.count == 0","cell":"","measured":"0","interval":"","outcome":"holds","why":""}"#;
+    let old = format!(
+        r#"{{"title":"t","question":"q","answers":[],"outcome":"holds","expectations":[{expectation}],"warnings":[],
+            "reproduce":"","caveats":[],"facts":[],"figures":[],"tables":[]}}"#
+    );
+    std::fs::write(directory.path().join("report.json"), old).unwrap();
+    assert!(html(&read(directory.path()).unwrap()).contains("<td class=\"code\">lost.count == 0</td>"));
+}
+
+#[test]
+fn a_table_with_many_columns_is_continued_below_with_its_first_column() {
+    let cells = |start: &str| (0..14).map(|column| format!("{start}{column}")).collect::<Vec<_>>();
+    let table = Table { title: String::new(), says: String::new(), head: cells("h"), rows: vec![cells("v")] };
+    let page = html(&Report { tables: vec![table], ..Report::default() });
+    let counts: Vec<usize> = cells("v").iter().map(|cell| page.matches(&format!(">{cell}<")).count()).collect();
+    assert_eq!(counts, [3, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
 }
 
 #[test]
@@ -164,6 +203,8 @@ fn graphics_have_three_to_one_and_words_four_and_a_half_to_one_on_every_ground()
             ("unsure", "ground"),
             ("ink", "band"),
             ("on", "c0"),
+            ("on", "bad"),
+            ("on", "ink"),
         ] {
             assert!(contrast(ink, on) >= 4.5, "{ink} on {on}: {} in {block}", contrast(ink, on));
         }

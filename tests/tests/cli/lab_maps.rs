@@ -29,6 +29,11 @@ fn only_a_map_keeps_the_shopping_carts_right_through_a_cut() {
     let page = fs::read_to_string(folder.join("report.html")).unwrap();
     let (first, _) = page.split_once("<table").unwrap();
     assert!(first.contains("<svg") && first.contains("only the newer copy is kept"), "{first}");
+    let (_, story) = page.split_once("<section id=\"lost\">").unwrap();
+    for part in ["that “last-write-wins” lost", "the network is cut", "write A (a new item) is safe", "the cut heals"]
+    {
+        assert!(story.contains(part), "{part} in {story}");
+    }
 
     // The files of a run prove its numbers without the cluster.
     let union = "out/cells/carts_cart=union/seed-1";

@@ -2,9 +2,10 @@
 //! numbers. Each figure shows one unit, so none needs a second y axis.
 
 use super::Pooled;
+use super::words::capital;
 use crate::experiment::grid::Slice;
 use crate::experiment::read::Experiment;
-use crate::metrics::{Metric, unit_word};
+use crate::metrics::{self, Metric, unit_word};
 use crate::report::model::{HeatCell, Point, Series, Style};
 use crate::report::{Axis, Figure, Kind, Scale};
 
@@ -56,7 +57,7 @@ fn chart(slice: &Slice, metric: &str, pooled: &[Pooled<'_>]) -> Option<Figure> {
     };
     Some(Figure {
         id: format!("{}-{}", slice.spec.name, metric.replace(['.', '_'], "-")),
-        title: format!("{}: {}", slice.spec.title, label(metric)),
+        title: format!("{}: {}", slice.spec.title, metrics::words(metric)),
         says: says(metric, slice.labels.len()),
         x: Axis { label: axis(0), scale: Scale::Linear },
         y,
@@ -68,14 +69,17 @@ fn chart(slice: &Slice, metric: &str, pooled: &[Pooled<'_>]) -> Option<Figure> {
 fn says(metric: &str, axes: usize) -> String {
     let what = meaning(metric);
     match axes {
+        1 if unit_word(metric) == "%" => {
+            format!("{what}, at each setting. A whisker shows where the true share lies with 95 % confidence.")
+        }
         1 => format!(
-            "{what}, at each setting. Whiskers of shares are 95 % intervals over all repetitions (Wilson). All others reach from the lowest to the highest repetition, or cover 95 % if there are six or more."
+            "{what}, at each setting. A whisker shows how much repetitions differ, or how sure a single run is."
         ),
         _ => format!("{what}, at each combination. The second line of a cell has the counts or the interval."),
     }
 }
 
-/// Explains a metric to readers who do not know its name. docs/measurements.md has all of them.
+/// Explains the metrics whose words are terms of the trade.
 fn meaning(metric: &str) -> String {
     let parts: Vec<&str> = metric.split('.').collect();
     match parts.as_slice() {
@@ -93,7 +97,7 @@ fn meaning(metric: &str) -> String {
             let from = if *from == "latency" { "due" } else { "sent" };
             format!("Time of each {kind} from when it was {from} to its end ({})", percentile(which))
         }
-        _ => format!("{metric} (docs/measurements.md)"),
+        _ => capital(&metrics::words(metric)),
     }
 }
 
@@ -117,7 +121,7 @@ fn line(metric: &str, labels: &[String], measured: &[(&Vec<usize>, &Metric)]) ->
         let (lo, hi) = (lo.map(|lo| lo * scale), hi.map(|hi| hi * scale));
         Some(Point { x, y: Some(value.value * scale), lo, hi, is_at_least: value.is_at_least })
     });
-    let series = vec![Series { name: metric.to_owned(), points: points.collect(), style: Style::Line }];
+    let series = vec![Series { name: String::new(), points: points.collect(), style: Style::Line }];
     match numbers {
         Some(_) => Kind::Lines { series },
         None => Kind::Bars { categories: labels.to_vec(), series },
@@ -142,11 +146,11 @@ fn scale(metric: &str) -> f64 {
     if unit_word(metric) == "%" { 100.0 } else { 1.0 }
 }
 
-/// The name of the metric with its unit.
+/// The metric in words, with its unit.
 fn label(metric: &str) -> String {
-    match unit_word(metric) {
-        "" => metric.to_owned(),
-        "/s" => format!("{} (1/s)", metric.trim_end_matches("_per_s")),
-        unit => format!("{} ({unit})", metric.trim_end_matches("_ms").trim_end_matches("_s")),
+    match (metrics::words(metric), unit_word(metric)) {
+        (words, "") => words,
+        (words, "/s") => format!("{words} (1/s)"),
+        (words, unit) => format!("{words} ({unit})"),
     }
 }

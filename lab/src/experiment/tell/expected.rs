@@ -2,44 +2,72 @@
 
 use driftkv_judge::Verdict;
 
-use super::Pooled;
+use super::words::capital;
+use super::{FEW, Pooled};
 use crate::experiment::expression::{Expression, Known};
 use crate::experiment::read::Experiment;
 use crate::experiment::schedule;
 use crate::experiment::spec::ExpectSpec;
+use crate::metrics;
 use crate::report::model::Expectation;
 
+/// An expectation as files and programs name it, and the same in words.
+type Row = (Expectation, Expectation);
+
 /// Judges the expectations for all cells, then those of each slice.
-pub(super) fn of_cells(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Vec<Expectation> {
+pub(super) fn of_cells(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Vec<Row> {
     let mut rows = Vec::new();
     for expect in &experiment.spec.expect {
-        rows.extend(of_some(expect, pooled.iter().collect(), "all"));
+        rows.extend(of_some(expect, pooled.iter().collect(), "all", pooled.len()));
     }
     for (index, slice) in experiment.grid.slices.iter().enumerate() {
         let of_slice = pooled.iter().filter(|pooled| pooled.cell.slices.contains(&index)).collect::<Vec<_>>();
         for expect in &slice.spec.expect {
-            rows.extend(of_some(expect, of_slice.clone(), &slice.spec.name));
+            rows.extend(of_some(expect, of_slice.clone(), &slice.spec.name, pooled.len()));
         }
     }
     rows
 }
 
-fn of_some(expect: &ExpectSpec, mut cells: Vec<&Pooled<'_>>, place: &str) -> Vec<Expectation> {
+/// Judges `cells`, which are called `place` together. The experiment has `cell_count` cells in all.
+fn of_some(expect: &ExpectSpec, mut cells: Vec<&Pooled<'_>>, place: &str, cell_count: usize) -> Vec<Row> {
     cells.retain(|pooled| expect.when.as_ref().is_none_or(|when| judge(when, pooled) == Verdict::Holds));
-    let rows: Vec<Expectation> = cells.iter().map(|pooled| of_one(expect, pooled)).collect();
+    let row = |row: Expectation, cells: &[&Pooled<'_>]| (row.clone(), worded(expect, row, cells, cell_count));
+    let rows: Vec<Row> = cells.iter().map(|pooled| row(of_one(expect, pooled), &[pooled])).collect();
     if cells.is_empty() {
         let why = "no cell fits its condition".to_owned();
-        return vec![Expectation { cell: place.to_owned(), outcome: Verdict::Unknown, why, ..empty(expect) }];
+        return vec![row(Expectation { cell: place.to_owned(), outcome: Verdict::Unknown, why, ..empty(expect) }, &[])];
     }
-    let failed: Vec<Expectation> = rows.iter().filter(|row| row.outcome != Verdict::Holds).cloned().collect();
+    let failed: Vec<Row> = rows.iter().filter(|(row, _)| row.outcome != Verdict::Holds).cloned().collect();
     match (rows.as_slice(), failed.is_empty()) {
         ([_], _) => rows,
         (_, true) => {
-            let measured = worst(expect, &cells);
-            vec![Expectation { cell: format!("{place}: each of {}", rows.len()), measured, ..empty(expect) }]
+            let (cell, measured) = (format!("{place}: each of {}", rows.len()), worst(expect, &cells));
+            vec![row(Expectation { cell, measured, ..empty(expect) }, &cells)]
         }
         (_, false) => failed,
     }
+}
+
+/// `row` for people. It is about `cells`.
+fn worded(expect: &ExpectSpec, row: Expectation, cells: &[&Pooled<'_>], cell_count: usize) -> Expectation {
+    let condition = expect.when.as_ref().map_or_else(String::new, |when| format!(" where {}", when.words()));
+    let cell = match cells.len() {
+        0 => format!("no setting{condition}"),
+        _ if cell_count == 1 => String::new(),
+        1..=FEW => cells.iter().map(|cell| cell.title.as_str()).collect::<Vec<_>>().join("\n"),
+        count if count == cell_count && condition.is_empty() => format!("all {count} settings"),
+        count => format!("{count} settings{condition}"),
+    };
+    let missing = cells.first().map(|cell| missing(expect, cell)).unwrap_or_default();
+    let missing: Vec<String> = missing.into_iter().map(metrics::words).collect();
+    let why = if missing.is_empty() { String::new() } else { format!("Not measured: {}", missing.join("; ")) };
+    Expectation { expression: capital(&expect.that.words()), cell, why, ..row }
+}
+
+/// The names in the expectation that the cell has no value for.
+fn missing<'a>(expect: &'a ExpectSpec, pooled: &Pooled<'_>) -> Vec<&'a str> {
+    expect.that.names().into_iter().filter(|name| look_up(pooled, name).is_none()).collect()
 }
 
 fn empty(expect: &ExpectSpec) -> Expectation {
@@ -81,7 +109,7 @@ fn of_one(expect: &ExpectSpec, pooled: &Pooled<'_>) -> Expectation {
         let texts: Vec<String> = measured.iter().map(|(name, metric)| text(name, metric)).collect();
         texts.join(", ")
     };
-    let missing: Vec<&str> = names.iter().filter(|name| look_up(pooled, name).is_none()).copied().collect();
+    let missing = missing(expect, pooled);
     let why = if missing.is_empty() { String::new() } else { format!("not measured: {}", missing.join(", ")) };
     Expectation {
         cell: pooled.cell.name.clone(),

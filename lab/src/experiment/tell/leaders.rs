@@ -18,7 +18,7 @@ pub(super) fn figure(slice: &Slice, pooled: &[Pooled<'_>]) -> Option<Figure> {
     let first = |cell: &usize| pooled.get(*cell)?.runs.iter().min_by_key(|record| record.seed).copied();
     let runs = || labels.iter().zip(&slice.places).filter_map(|(label, (_, cell))| Some((label, first(cell)?)));
     let lanes = runs().flat_map(|(label, run)| match run.led.as_slice() {
-        [] => vec![Lane { name: format!("{label}: nobody leads"), spans: Vec::new() }],
+        [] => vec![Lane { name: format!("{label}: nobody leads"), ..Lane::default() }],
         led => led.iter().map(|lane| Lane { name: format!("{label}: {}", lane.name), ..lane.clone() }).collect(),
     });
     let with_leader = runs().find(|(_, run)| !run.led.is_empty())?.1;
@@ -26,7 +26,7 @@ pub(super) fn figure(slice: &Slice, pooled: &[Pooled<'_>]) -> Option<Figure> {
     Some(Figure {
         id: format!("{}-leaders", slice.spec.name),
         title: "Who led, and when".to_owned(),
-        says: "What the nodes said about themselves in the first run of each cluster. Where two lanes of one cluster are filled at the same time, it had two leaders.".to_owned(),
+        says: "What the nodes said about themselves in the first run of each cluster. Where two lanes of one cluster are filled at the same time, it had two leaders. A blank part means that the node said that it does not lead.".to_owned(),
         x: axis("time since the run began (s)"),
         y: axis("cluster and node"),
         bands: with_leader.bands.clone(),

@@ -8,6 +8,8 @@ use crate::experiment::record::{Promise, RunRecord};
 use crate::metrics::{Metric, Metrics};
 use crate::report::Kind;
 
+mod page;
+
 const GRID: &str = "\
 name: grid
 question: How stale?
@@ -36,6 +38,8 @@ fn record(cell: &str, seed: u64, stale: u64) -> RunRecord {
     RunRecord {
         led: Vec::new(),
         bands: Vec::new(),
+        lost_write: None,
+        unpromised: Vec::new(),
         cell: cell.to_owned(),
         seed,
         run: "beef".to_owned(),
@@ -44,6 +48,7 @@ fn record(cell: &str, seed: u64, stale: u64) -> RunRecord {
             what: "kept".to_owned(),
             outcome: Verdict::Holds,
             broken: 0,
+            excused: 0,
             of: 10,
             note: String::new(),
         }],
@@ -72,6 +77,9 @@ fn what_holds_everywhere_is_one_row_and_runs_of_a_cell_are_pooled() {
     };
     assert_eq!((fresh.cell.as_str(), fresh.outcome), ("reads_r=3", Verdict::Holds), "only R=3 overlaps W=1");
     assert_eq!(quick.cell, "all: each of 4");
+    assert_eq!(told.results.expectations, told.report.expectations, "programs get the names");
+    let worded = told.report.worded.first().unwrap();
+    assert_eq!((worded.expression.as_str(), worded.cell.as_str()), ("Stale reads: none", "R = 3 (Reads)"));
     assert_eq!((kept.measured.as_str(), kept.cell.as_str()), ("broken 0 of 80 times", "8 of 8 runs"));
     let three = told.results.cells.iter().find(|cell| cell.name == "reads_r=1").unwrap();
     assert_eq!(three.metrics.get("staleness.rate").unwrap().share, Some((60, 2_000)));
@@ -141,7 +149,7 @@ fn a_lower_bound_a_trouble_and_a_missing_run_leave_it_open() {
     assert_eq!(report.outcome, Verdict::Unknown);
     assert!(report.answers.first().unwrap().contains("could not be done or seen"), "{:?}", report.answers);
     assert!(
-        report.warnings.iter().any(|warning| warning.contains("nobody saw it (reads_r=1, seed 1)")),
+        report.warnings.iter().any(|warning| warning.contains("nobody saw it (R = 1 (Reads), seed 1)")),
         "{:?}",
         report.warnings
     );
@@ -163,10 +171,12 @@ fn a_grid_tells_what_its_charts_show_what_was_varied_and_how_sure_it_is() {
     let report = tell(&experiment, &records(0), &About::default()).report;
     let says = &report.figures.first().unwrap().says;
     assert!(says.starts_with("Time of each operation from when it was due to its end (99 % took no longer)"), "{says}");
-    let varied = ("varied".to_owned(), "both: R = 1; W = 1, 2".to_owned());
+    let varied = ("varied".to_owned(), "Both: R = 1; W = 1, 2".to_owned());
     assert!(report.facts.contains(&varied), "{:?}", report.facts);
-    assert!(report.facts.iter().any(|(_, value)| value == "calm 0 to 2 s: nothing goes wrong"), "{:?}", report.facts);
-    let stale = "Stale reads: least < 0.15 % (0 of 2000) (95 %: 0 to 0.1917 %) in reads_r=3, most 3 % (60 of 2000)";
+    let calm = ("phase “calm”".to_owned(), "0 to 2 s, nothing goes wrong".to_owned());
+    assert!(report.facts.contains(&calm), "{:?}", report.facts);
+    let stale =
+        "Stale reads: least < 0.15 % (0 of 2000) (95 %: 0 to 0.1917 %) with R = 3 (Reads); most 3 % (60 of 2000)";
     assert!(report.answers.iter().any(|answer| answer.starts_with(stale)), "{:?}", report.answers);
     assert!(report.warnings.iter().any(|warning| warning.contains("less than 95 %")), "{:?}", report.warnings);
 }

@@ -1,17 +1,16 @@
-//! The sentences, facts and tables of a report.
+//! The sentences of a report: its answers, its warnings, and how to run it again.
 
 use std::collections::BTreeMap;
 
 use driftkv_judge::Verdict;
 use driftkv_typed::shell::quoted;
 
-use super::{Pooled, charts, leaders};
-use crate::experiment::explain::{axes, trouble};
+use super::{Pooled, charts, harm, leaders, promises};
 use crate::experiment::grid::Slice;
 use crate::experiment::read::Experiment;
 use crate::experiment::record::About;
 use crate::experiment::schedule;
-use crate::experiment::spec::{RowSpec, Spec};
+use crate::experiment::spec::RowSpec;
 use crate::metrics::Metric;
 use crate::report::model::{Expectation, Kind, SideBySide, Table};
 
@@ -38,17 +37,6 @@ const HEADLINES: [(&str, &str); 19] = [
     ("linearizable.invalid_keys", "keys that are not linearizable"),
 ];
 
-/// The columns of the table of cells.
-const COLUMNS: [&str; 7] = [
-    "staleness.rate",
-    "staleness.causal.rate",
-    "availability.ratio",
-    "latency.get.p50_ms",
-    "latency.get.p99_ms",
-    "latency.put.p50_ms",
-    "latency.put.p99_ms",
-];
-
 /// Sentences that answer the question, the most important first.
 pub(super) fn answers(
     experiment: &Experiment,
@@ -60,8 +48,9 @@ pub(super) fn answers(
     let unknown = expectations.iter().filter(|row| row.outcome == Verdict::Unknown).count();
     let has_table = experiment.spec.grid.iter().any(|slice| !slice.table.is_empty());
     let first = match outcome {
-        // What should go wrong is expected, too.
-        Verdict::Holds if has_table => "Everything went as expected, also what was meant to go wrong.".to_owned(),
+        Verdict::Holds if !harm::counts(pooled).is_empty() => {
+            "Data was lost or damaged, which these settings allow. Everything that was expected holds.".to_owned()
+        }
         Verdict::Holds => "Everything that was expected holds.".to_owned(),
         Verdict::Violated => format!("{failed} of {} expectations do not hold.", expectations.len()),
         Verdict::Unknown if unknown == 0 => {
@@ -78,6 +67,7 @@ pub(super) fn answers(
         _ if has_table => answers.extend(side_by_side(experiment, pooled).iter().flat_map(main_rows)),
         many => answers.extend(extremes(many)),
     }
+    answers.extend(promises::excused(pooled));
     answers
 }
 
@@ -177,7 +167,7 @@ fn parts(only: &Pooled<'_>, name: &str) -> Vec<(String, String)> {
 fn extremes(pooled: &[Pooled<'_>]) -> Vec<String> {
     let of = |(name, words): &(&str, &str)| {
         let mut measured: Vec<_> =
-            pooled.iter().filter_map(|pooled| Some((pooled.metrics.get(*name)?, &pooled.cell.name))).collect();
+            pooled.iter().filter_map(|pooled| Some((pooled.metrics.get(*name)?, &pooled.title))).collect();
         measured.sort_by(|(a, _), (b, _)| a.value.total_cmp(&b.value));
         let ((least, at_least), (most, at_most)) = (measured.first()?, measured.last()?);
         let told = |metric: &Metric| match metric.interval_text(name) {
@@ -186,26 +176,30 @@ fn extremes(pooled: &[Pooled<'_>]) -> Vec<String> {
         };
         (measured.len() > 1 && least.value < most.value).then(|| {
             let (words, least, most) = (capital(words), told(least), told(most));
-            format!("{words}: least {least} in {at_least}, most {most} in {at_most}.")
+            format!("{words}: least {least} with {at_least}; most {most} with {at_most}.")
         })
     };
     HEADLINES.iter().filter_map(of).collect()
 }
 
-fn capital(words: &str) -> String {
+pub(super) fn capital(words: &str) -> String {
     let mut letters = words.chars();
     letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }
 
-/// Reasons to doubt the numbers, each once, with the runs that have it.
-pub(super) fn warnings(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Vec<String> {
+/// Reasons to doubt the numbers, each once, with the runs that have it. `named` says what a cell is called.
+pub(super) fn warnings<'a>(
+    experiment: &Experiment,
+    pooled: &[Pooled<'a>],
+    named: for<'p> fn(&'p Pooled<'a>) -> &'p str,
+) -> Vec<String> {
     // `false` marks what makes the experiment inconclusive, and sorts first.
     let mut places: BTreeMap<(bool, &str), Vec<String>> = BTreeMap::new();
-    for record in pooled.iter().flat_map(|pooled| &pooled.runs) {
+    for (cell, record) in pooled.iter().flat_map(|cell| cell.runs.iter().map(move |run| (cell, run))) {
         let trouble = record.trouble.iter().map(|sentence| (false, sentence.as_str()));
         let doubts = record.warnings.iter().map(|sentence| (true, sentence.as_str()));
         for sentence in trouble.chain(doubts) {
-            places.entry(sentence).or_default().push(format!("{}, seed {}", record.cell, record.seed));
+            places.entry(sentence).or_default().push(format!("{}, seed {}", named(cell), record.seed));
         }
     }
     let told = |((_, sentence), places): ((bool, &str), Vec<String>)| match places.as_slice() {
@@ -270,88 +264,4 @@ pub(super) fn caveats() -> Vec<String> {
          how long disks and networks take, or which requests overlap. So numbers differ from run to run, and verdicts may differ too."
             .to_owned(),
     ]
-}
-
-/// Facts about the experiment and where it ran, as pairs of name and value.
-pub(super) fn facts(experiment: &Experiment, about: &About) -> Vec<(String, String)> {
-    let spec = &experiment.spec;
-    // Cells may differ in these.
-    let each = |told: &dyn Fn(&Spec) -> String| {
-        let mut all: Vec<String> = experiment.grid.cells.iter().map(|cell| told(&cell.spec)).collect();
-        all.sort();
-        all.dedup();
-        all.join(" or ")
-    };
-    let nodes = schedule::nodes(spec).map_or_else(|| "at endpoints".to_owned(), |nodes| nodes.to_string());
-    let plan = schedule::plan(spec, spec.seed);
-    let phases: Vec<String> = schedule::phases(spec)
-        .iter()
-        .map(|(name, from, to)| {
-            format!("{name} {} to {} s: {}", from.as_secs_f64(), to.as_secs_f64(), trouble(spec, name))
-        })
-        .collect();
-    let slices = experiment.grid.slices.iter();
-    let varied = slices.map(|slice| ("varied".to_owned(), format!("{}: {}", slice.spec.name, axes(slice))));
-    let own = [
-        ("nodes", nodes),
-        (
-            "N, R, W",
-            each(&|spec| {
-                let quorums = schedule::quorums(spec);
-                format!("{}, {}, {}", quorums.n, quorums.r, quorums.w)
-            }),
-        ),
-        ("load", plan.pace.to_string()),
-        ("requests", each(&|spec| schedule::plan(spec, spec.seed).request.to_string())),
-        ("keys", plan.workload.keys.to_string()),
-        ("phases", phases.join("; ")),
-        ("cells", experiment.grid.cells.len().to_string()),
-        ("repetitions", spec.repetitions.to_string()),
-        ("seeds", seeds(spec)),
-    ];
-    let own = own.into_iter().map(|(name, value)| (name.to_owned(), value));
-    varied.chain(own).chain(about.environment.iter().cloned()).collect()
-}
-
-fn seeds(spec: &Spec) -> String {
-    match spec.repetitions {
-        1 => spec.seed.to_string(),
-        runs => format!("{} to {}", spec.seed, spec.seed + u64::from(runs) - 1),
-    }
-}
-
-/// For one cell a table of all measurements, for a grid the most important ones of each cell.
-pub(super) fn tables(pooled: &[Pooled<'_>]) -> Vec<Table> {
-    match pooled {
-        [only] => {
-            let row = |(name, metric): (&String, &Metric)| {
-                let mut row = vec![name.clone(), metric.text(name), metric.interval_text(name)];
-                row.extend(
-                    only.runs.iter().map(|run| run.metrics.get(name).map_or_else(String::new, |one| one.text(name))),
-                );
-                row
-            };
-            let head = ["metric", "all runs", "95 %"].map(str::to_owned).into_iter();
-            let head = head.chain(only.runs.iter().map(|run| format!("seed {}", run.seed))).collect();
-            let says =
-                "Shares and counts cover all runs, everything else is their median. docs/measurements.md defines each metric."
-                    .to_owned();
-            vec![Table {
-                title: "Everything that was measured".to_owned(),
-                says,
-                head,
-                rows: only.metrics.iter().map(row).collect(),
-            }]
-        }
-        many => {
-            let row = |pooled: &Pooled<'_>| {
-                let metric =
-                    |name: &&str| pooled.metrics.get(*name).map_or_else(String::new, |metric| metric.text(name));
-                [pooled.cell.name.clone()].into_iter().chain(COLUMNS.iter().map(metric)).collect()
-            };
-            let head = ["cell"].into_iter().chain(COLUMNS).map(str::to_owned).collect();
-            let says = "Over all repetitions. cells.csv has every metric of every cell, with intervals.".to_owned();
-            vec![Table { title: "All cells".to_owned(), says, head, rows: many.iter().map(row).collect() }]
-        }
-    }
 }

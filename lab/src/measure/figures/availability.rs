@@ -16,7 +16,7 @@ use crate::report::model::{Kind, Lane, Scale, Span};
 pub(super) fn strip(run: &Run<'_>) -> Option<Figure> {
     let lane = |name: String, is_wanted: &dyn Fn(&Sample) -> bool| {
         let spans = spans(&windows(&run.samples.all, run.setting, 0, is_wanted));
-        Lane { name, spans }
+        Lane { name, spans, unknown: Vec::new() }
     };
     let mut lanes = vec![lane("all".to_owned(), &|_| true)];
     lanes.extend(Action::ALL.map(|kind| lane(kind.name().to_owned(), &|sample| sample.kind == kind)));

@@ -2,7 +2,30 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::{NAMES, one_of_each, unknown};
+use super::{NAMES, expanded, one_of_each, unknown};
+use crate::metrics::words;
+
+/// Every name that a run with these phases and two sides can measure.
+pub(crate) fn every_name(phases: &[&str]) -> Vec<String> {
+    let names = NAMES.iter().flat_map(|pattern| expanded(pattern, phases));
+    let names = names.flat_map(|name| ["lab-0_lab-1", "lab-2_lab-3_lab-4"].map(|side| name.replace("SIDE", side)));
+    names.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[test]
+fn every_metric_has_words_of_its_own() {
+    let mut seen = BTreeSet::new();
+    for name in every_name(&["cut"]) {
+        let said = words(&name);
+        assert!(!said.replace("99.9", "").contains(['.', '_']), "{name}: {said}");
+        assert!(seen.insert(said.clone()), "{name} is also called {said}");
+    }
+    assert_eq!(
+        words("phase.cut.latency.all.p999_ms"),
+        "response time of all operations, 99.9th percentile, in the phase “cut”"
+    );
+    assert_eq!(words("convergence.live.by.read_repair.share"), "repairs by read repair under load");
+}
 
 #[test]
 fn what_can_be_measured_is_known_and_all_else_is_told_with_what_may_be_meant() {

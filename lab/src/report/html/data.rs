@@ -3,7 +3,7 @@
 //! how many rows are beyond the limit.
 
 use super::table::Rows;
-use crate::report::model::{Band, Figure, HeatCell, Kind, Lane, OpBar, OpLane, Point, Series, Span};
+use crate::report::model::{Act, Band, Event, Figure, HeatCell, Kind, Lane, OpBar, OpLane, Point, Series, Span, Story};
 use crate::report::svg::number;
 
 /// The tables of `figure`, with at most `most` rows each.
@@ -20,6 +20,7 @@ pub(super) fn details(figure: &Figure, most: usize) -> String {
         }
         Kind::Strip { lanes, .. } => (head(["lane", "from", "to", "share", "out of"]), spans(lanes)),
         Kind::Timeline { lanes } => (head(["lane", "node", "from", "to", "operation", "kind"]), operations(lanes)),
+        Kind::Story(story) => (head(["time (s)", "node", "event"]), events(story)),
     };
     let data = Rows { caption: "", head: &head, rows: &rows, most }.html();
     let bands = bands(figure, most);
@@ -66,7 +67,27 @@ fn spans(lanes: &[Lane]) -> Vec<Vec<String>> {
     let told = |lane: &Lane, span: &Span| {
         vec![lane.name.clone(), number(span.from), number(span.to), number(span.share), span.of.to_string()]
     };
-    lanes.iter().flat_map(|lane| lane.spans.iter().map(move |span| told(lane, span))).collect()
+    let unknown = |lane: &Lane, span: &Span| {
+        vec![lane.name.clone(), number(span.from), number(span.to), "not known".to_owned(), String::new()]
+    };
+    let of = |lane: &Lane| -> Vec<Vec<String>> {
+        let known = lane.spans.iter().map(|span| told(lane, span));
+        known.chain(lane.unknown.iter().map(|span| unknown(lane, span))).collect()
+    };
+    lanes.iter().flat_map(of).collect()
+}
+
+fn events(story: &Story) -> Vec<Vec<String>> {
+    let told = |event: &Event| {
+        let node = event.lane.and_then(|lane| story.lanes.get(lane)).map(|lane| lane.name.clone());
+        let what = match (event.act, event.subject) {
+            (Act::Read, Some(subject)) => format!("a read shows {}", subject.letter()),
+            (Act::Read, None) => "a read does not show A".to_owned(),
+            _ => event.label.clone(),
+        };
+        vec![event.at.map_or("after the run".to_owned(), |at| format!("{at:.3}")), node.unwrap_or_default(), what]
+    };
+    story.events.iter().map(told).collect()
 }
 
 fn operations(lanes: &[OpLane]) -> Vec<Vec<String>> {

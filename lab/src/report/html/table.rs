@@ -1,10 +1,20 @@
 //! A table of texts. Columns of numbers are aligned to the right. Rows beyond a limit are counted
 //! and not shown.
-//! Invariant: all texts are escaped. Not here: which tables the page has.
+//! Invariants: all texts are escaped. A table fits the page: long words and pairs of numbers may break,
+//! and a table with too many columns is continued below.
+//! Not here: which tables the page has.
 
 use std::fmt::Write;
 
-use super::words;
+use super::{clipped, words};
+use crate::report::escape::escape;
+
+/// The most columns that stand side by side, besides the first.
+const COLUMNS_MAX: usize = 6;
+/// A word with more letters may break.
+const LETTERS_MAX: usize = 14;
+/// A value with more letters may break.
+const VALUE_MAX: usize = 16;
 
 /// The rows of a table, with its headings.
 pub(super) struct Rows<'a> {
@@ -20,36 +30,13 @@ pub(super) struct Rows<'a> {
 
 impl Rows<'_> {
     pub(super) fn html(&self) -> String {
-        let shown = || self.rows.iter().take(self.most);
-        let width = shown().map(Vec::len).chain([self.head.len()]).max().unwrap_or(0);
-        let is_number: Vec<bool> = (0..width).map(|column| holds_numbers(shown(), column)).collect();
-        let class = |column: usize| if is_number.get(column) == Some(&true) { " class=\"n\"" } else { "" };
-        let mut table = "<div class=\"scroll\"><table>".to_owned();
-        if !self.caption.is_empty() {
-            let _ = write!(table, "<caption>{}</caption>", words(self.caption));
-        }
-        if !self.head.is_empty() {
-            table += "<thead><tr>";
-            for (column, name) in self.head.iter().enumerate() {
-                // Names of metrics are long words, so they may break after a dot.
-                let name = words(name).replace('.', ".<wbr>");
-                let _ = write!(table, "<th scope=\"col\"{}>{name}</th>", class(column));
-            }
-            table += "</tr></thead>";
-        }
-        table += "<tbody>\n";
-        for row in shown() {
-            table += "<tr>";
-            for (column, cell) in row.iter().enumerate() {
-                let cell = words(cell);
-                let _ = match (column, self.head.is_empty()) {
-                    (0, true) => write!(table, "<th scope=\"row\">{cell}</th>"),
-                    _ => write!(table, "<td{}>{cell}</td>", class(column)),
-                };
-            }
-            table += "</tr>\n";
-        }
-        table += "</tbody></table></div>\n";
+        let width = self.shown().map(Vec::len).chain([self.head.len()]).max().unwrap_or(0);
+        let others: Vec<usize> = (1..width).collect();
+        let parts = others.len().div_ceil(COLUMNS_MAX);
+        let mut table = match parts {
+            0 => self.part(&[]),
+            _ => others.chunks(others.len().div_ceil(parts)).map(|columns| self.part(columns)).collect(),
+        };
         if self.rows.len() > self.most {
             let left = self.rows.len() - self.most;
             let _ = writeln!(
@@ -60,6 +47,70 @@ impl Rows<'_> {
         }
         table
     }
+
+    fn shown(&self) -> impl Iterator<Item = &Vec<String>> {
+        self.rows.iter().take(self.most)
+    }
+
+    /// A table of the first column and `others`.
+    fn part(&self, others: &[usize]) -> String {
+        let columns = [0].iter().chain(others).map(|column| (*column, holds_numbers(self.shown(), *column)));
+        let columns: Vec<(usize, bool)> = columns.collect();
+        let mut table = "<div class=\"scroll\"><table>".to_owned();
+        if !self.caption.is_empty() {
+            let _ = write!(table, "<caption>{}</caption>", words(self.caption));
+        }
+        if !self.head.is_empty() {
+            table += "<thead><tr>";
+            for (name, is_number) in columns.iter().filter_map(|(at, is)| Some((self.head.get(*at)?, *is))) {
+                let class = if is_number { " class=\"n\"" } else { "" };
+                let _ = write!(table, "<th scope=\"col\"{class}>{}</th>", breakable(name));
+            }
+            table += "</tr></thead>";
+        }
+        table += "<tbody>\n";
+        for row in self.shown() {
+            table += "<tr>";
+            for (column, is_number) in &columns {
+                let _ = match row.get(*column) {
+                    None => Ok(()),
+                    Some(cell) if *column == 0 && self.head.is_empty() => {
+                        write!(table, "<th scope=\"row\">{}</th>", breakable(cell))
+                    }
+                    Some(cell) if *is_number => write!(table, "<td class=\"n\">{}</td>", measured(cell)),
+                    Some(cell) => write!(table, "<td>{}</td>", breakable(cell)),
+                };
+            }
+            table += "</tr>\n";
+        }
+        table + "</tbody></table></div>\n"
+    }
+}
+
+/// `text`, escaped. A long word may break after its punctuation, or else after some letters.
+pub(super) fn breakable(text: &str) -> String {
+    let mut marked = String::new();
+    for word in clipped(text).split_inclusive(char::is_whitespace) {
+        let (is_long, mut letters) = (word.chars().count() > LETTERS_MAX + 1, 0);
+        for piece in word.split_inclusive(|letter: char| {
+            letters = if letters == LETTERS_MAX || "._=/-".contains(letter) { 0 } else { letters + 1 };
+            is_long && letters == 0
+        }) {
+            marked += &(escape(piece) + "<wbr/>");
+        }
+        marked.truncate(marked.len() - "<wbr/>".len());
+    }
+    marked
+}
+
+/// Numbers with their units, escaped. A line breaks between a share and its counts, or between two values.
+pub(super) fn measured(text: &str) -> String {
+    let apart = clipped(text).replace(" (", "\n(").replace(", ", ",\n").replace(" to ", " to\n");
+    let piece = |piece: &str| match piece.len() <= VALUE_MAX {
+        true => format!("<span>{}</span>", escape(piece)),
+        false => breakable(piece),
+    };
+    apart.lines().map(piece).collect::<Vec<_>>().join(" ")
 }
 
 /// Whether a column holds numbers: at least one cell has text, and every such cell starts like a

@@ -20,6 +20,9 @@ pub(super) enum Sample {
     Hatch,
 }
 
+/// What a hatched part of a node's lane means.
+pub(super) const UNKNOWN: &str = "not known: the node did not say in time";
+
 /// The dashes of predictions: strokes, dots, and both in turn.
 const MODEL_DASHES: [usize; 3] = [5, 2, 3];
 const SAMPLE: f64 = 30.0;

@@ -44,7 +44,7 @@ fn axes(canvas: &mut Canvas, figure: &Figure, series: &[Series], is_solid: bool)
     let sample = |index, style| Sample::Line { index, style, is_solid };
     let entries: Vec<(&str, Sample)> =
         series.iter().enumerate().map(|(index, of)| (of.name.as_str(), sample(index, of.style))).collect();
-    let top = legend::draw(canvas, &entries, top);
+    let top = if matches!(entries.as_slice(), [("", _)]) { top } else { legend::draw(canvas, &entries, top) };
     let (above, edges) = bands::draw(canvas, &figure.bands, &x, (left, WIDTH - frame::RIGHT), top);
     let top = above + 8.0;
     let y = Ruler::new(figure.y.scale, Base::Zero, heights, (top + HEIGHT, top));

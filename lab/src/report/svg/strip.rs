@@ -1,6 +1,7 @@
 //! Draws lanes over time. The filled part of the height is a share, which is also written above it.
 //! Invariants: the missing part of a share is hatched, so that nothing depends on colour alone. A
-//! lane is blank at times without data.
+//! lane of shares is blank at times without data. A lane that says what a node did is hatched then,
+//! because blank means that it did not.
 //! Spans that are narrower than a pixel are joined. Their share is the mean, weighted by their
 //! counts.
 
@@ -20,13 +21,15 @@ pub(super) fn draw(canvas: &mut Canvas, figure: &Figure, lanes: &[Lane], means: 
     let left = lanes.iter().map(|lane| width_of(&lane.name) + 12.0).fold(40.0, f64::max).min(190.0);
     let right = WIDTH - frame::RIGHT;
     let spans = || lanes.iter().flat_map(|lane| &lane.spans);
-    let times = spans().flat_map(|span| [span.from, span.to]).chain(bands::values(&figure.bands));
+    let unknown = || lanes.iter().flat_map(|lane| &lane.unknown);
+    let times = spans().chain(unknown()).flat_map(|span| [span.from, span.to]).chain(bands::values(&figure.bands));
     let ruler = Ruler::new(figure.x.scale, Base::Near, times, (left, right));
     let top = frame::draw_y_label(canvas, &figure.y.label);
     let filled = Sample::Class { class: "fl s0" };
     let top = match means {
         "" => legend::draw(canvas, &[("answered", filled), ("not answered", Sample::Hatch)], top),
-        means => legend::draw(canvas, &[(means, filled)], top),
+        means if unknown().next().is_none() => legend::draw(canvas, &[(means, filled)], top),
+        means => legend::draw(canvas, &[(means, filled), (legend::UNKNOWN, Sample::Hatch)], top),
     };
     let (above, edges) = bands::draw(canvas, &figure.bands, &ruler, (left, right), top);
     let mut y = above + 4.0;
@@ -47,6 +50,11 @@ pub(super) fn draw(canvas: &mut Canvas, figure: &Figure, lanes: &[Lane], means: 
 fn draw_lane(canvas: &mut Canvas, ruler: &Ruler, lane: &Lane, means: &str, (left, top): (f64, f64), column: f64) {
     canvas.text("tk", Anchor::End, (left - 8.0, top + DIGITS + BAR / 2.0 + 4.0), &lane.name, left - 8.0);
     let parts: Vec<Part> = lane.spans.iter().filter_map(|span| placed(span, ruler)).collect();
+    let unknown: Vec<Part> = lane.unknown.iter().filter_map(|span| placed(span, ruler)).collect();
+    for part in merged(&unknown, column) {
+        let place = Place { x: part.from, y: top + DIGITS, width: part.to - part.from, height: BAR };
+        legend::hatch(canvas, place, &format!("{}: {}", lane.name, legend::UNKNOWN));
+    }
     let mut free_from = left;
     let merged = merged(&parts, column);
     // There are at most as many spans as columns, unless spans overlap.

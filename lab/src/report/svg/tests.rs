@@ -5,7 +5,8 @@
 use super::ruler::{Base, Ruler, number};
 use super::svg;
 use crate::report::model::{
-    Axis, Band, Figure, HeatCell, Kind, Lane, OpBar, OpLane, Point, Scale, Series, Span, Style,
+    Act, Axis, Band, Event, Figure, HeatCell, Kind, Lane, OpBar, OpLane, Point, Scale, Series, Span, Story, Style,
+    Subject, Wall,
 };
 
 const SCALES: [Scale; 4] = [Scale::Linear, Scale::Log, Scale::Nines, Scale::Share];
@@ -105,6 +106,24 @@ fn kinds(numbers: &[f64]) -> Vec<Kind> {
     let cell =
         |(index, value): (usize, &f64)| HeatCell { column: index, row: index / 2, value: *value, text: names(2) };
     let span = |from: &f64| Span { from: *from, to: from + 1.0, share: *from, of: 3 };
+    let spans = || numbers.iter().map(span).collect::<Vec<_>>();
+    let event = |(index, at): (usize, &f64)| Event {
+        at: (index != 4).then_some(*at),
+        lane: (index % 4 != 0).then_some(index % 3),
+        act: [Act::Fault, Act::Write, Act::Read, Act::Read][index % 4],
+        subject: Some(Subject::Lost),
+        label: EVIL.to_owned(),
+        says: EVIL.to_owned(),
+    };
+    let few = || numbers.iter().take(20);
+    let story = Story {
+        lanes: vec![
+            Lane { name: EVIL.to_owned(), spans: few().map(span).collect(), unknown: few().map(span).collect() };
+            2
+        ],
+        walls: few().map(|from| Wall { below: 0, from: *from, to: from * 2.0 }).collect(),
+        events: few().enumerate().map(event).collect(),
+    };
     let op = |(index, from): (usize, &f64)| OpBar {
         from: *from,
         to: (index % 3 != 1).then_some(from * 2.0),
@@ -128,9 +147,10 @@ fn kinds(numbers: &[f64]) -> Vec<Kind> {
             cells: numbers.iter().enumerate().map(cell).collect(),
         },
         Kind::Strip {
-            lanes: vec![Lane { name: EVIL.to_owned(), spans: numbers.iter().map(span).collect() }],
+            lanes: vec![Lane { name: EVIL.to_owned(), spans: spans(), unknown: spans() }],
             means: String::new(),
         },
+        Kind::Story(story),
         Kind::Timeline {
             lanes: vec![OpLane { name: EVIL.to_owned(), ops: numbers.iter().enumerate().map(op).collect() }],
         },
