@@ -50,7 +50,7 @@ grid:
   - {ask: "Requests that the side of two nodes answered during the cut", show: availability.side.lab-0_lab-1.ratio}
   - {ask: "Requests that the side of three nodes answered. With a leader, it must first choose a new one", show: availability.side.lab-2_lab-3_lab-4.ratio}
   - {ask: "Longest time with two leaders", show: leaders.together.max_s}
-  - {ask: "Stale reads, which missed an acknowledged write", show: staleness.rate}
+  - {ask: "Stale reads, whose value was older than an acknowledged write", show: staleness.rate}
   - {ask: "Most values of one key, because both sides wrote it", show: siblings.max}
   - {ask: "Writes that clients were told are safe", show: written.acknowledged.count}
   - {ask: "Writes that were called safe, and were gone at the end", show: lost.count}

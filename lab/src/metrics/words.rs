@@ -82,7 +82,8 @@ fn of_consistency(parts: &[&str]) -> Option<String> {
         ["staleness", "phase", phase, "rate"] => format!("stale reads, in the phase “{phase}”"),
         ["staleness", "age", which] => spread("age of stale reads", which),
         ["staleness", "versions", which] => spread("versions that stale reads were behind", which),
-        ["siblings", which] => spread("values in one answer", which),
+        ["siblings", "max"] => "most siblings in one answer".to_owned(),
+        ["siblings", which] => spread("siblings in one answer", which),
         ["gamma", which] => spread("distance from a single order of operations (gamma)", which),
         ["maps", "twice", which] => spread("time for which reads counted an increment twice", which),
         ["sessions", guarantee, what] => {

@@ -12,6 +12,7 @@
 //!
 //! Not here: plots (`svg`).
 
+use std::borrow::Cow;
 use std::fmt::Write;
 
 use driftkv_judge::Verdict;
@@ -138,8 +139,7 @@ fn push_verdicts(page: &mut String, report: &Report, limits: &Limits) {
     if !rows.is_empty() {
         *page += "<section id=\"expectations\">\n<h2>What the experiment expected</h2>\n";
         if !report.harm.is_empty() {
-            *page +=
-                "<p class=\"says\">An experiment may expect harm. Then “holds” means that the harm happened.</p>\n";
+            *page += "<p class=\"says\">An experiment may expect harm. So “holds” does not say that all is well, only that it went as expected.</p>\n";
         }
         *page += &verdicts::expectations(rows, !is_worded(report), limits.rows);
         *page += "</section>\n";
@@ -300,7 +300,10 @@ fn words(text: &str) -> String {
     escape(&clipped(text))
 }
 
-fn clipped(text: &str) -> String {
+fn clipped(text: &str) -> Cow<'_, str> {
+    if text.len() <= LETTERS_MAX {
+        return text.into();
+    }
     let clipped: String = text.chars().take(LETTERS_MAX).collect();
-    if clipped.len() < text.len() { clipped + "…" } else { clipped }
+    if clipped.len() < text.len() { clipped + "…" } else { clipped }.into()
 }

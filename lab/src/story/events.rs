@@ -45,7 +45,7 @@ pub(super) fn figure<'a>(trace: &Trace<'a>, scene: &Scene<'a>) -> Figure {
         id: "lost-write".to_owned(),
         title: "The story of one lost write".to_owned(),
         says: format!(
-            "The picture follows the key {}, and leaves out its other operations. Each mark is on the lane of the node that answered.",
+            "The picture follows one key ({}), and leaves out most other operations on it. Each mark is on the lane of the node that answered.",
             trace.lost.key.rsplit('/').next().unwrap_or_default()
         ),
         x: axis("time since the run began (s)"),
@@ -138,6 +138,7 @@ impl<'a> Telling<'_, 'a> {
             says += &format!(" It has waited for {} of the key's {n} copies.", replicas.primaries + replicas.fallbacks);
         }
         says += &self.leaders(lost);
+        says += &self.beside(lost);
         says += match (seen.is_empty(), heirs) {
             (true, 0) => " No read ever shows A.",
             (_, 0) => "",
@@ -167,11 +168,9 @@ impl<'a> Telling<'_, 'a> {
         let Some((last, earlier)) = self.trace.seen.split_last() else { return Vec::new() };
         let (node, at) = (self.scene.answerer(last), time(last.recv_ns));
         let (label, says) = match earlier.len() + 1 {
-            1 => {
-                ("a read shows A".to_owned(), format!("At {at}, {node} answers a read with A. No other read shows it."))
-            }
+            1 => ("A is read".to_owned(), format!("At {at}, {node} answers a read with A. No other read shows it.")),
             count => (
-                format!("{count} reads have shown A"),
+                format!("A was read {count} times"),
                 format!("Clients see A in {count} reads. {node} answers the last of them at {at}."),
             ),
         };
@@ -179,35 +178,44 @@ impl<'a> Telling<'_, 'a> {
         self.reads(earlier, Subject::Lost).into_iter().chain([step]).collect()
     }
 
-    fn winner(&self, Winner { write, is_older, seen }: &Winner<'a>) -> Vec<Event> {
-        let (node, lost) = (self.scene.answerer(write), self.trace.lost);
-        let cut = self.scene.cut_at(write.recv_ns);
-        let is_across = cut.is_some_and(|cut| side(cut, node) != side(cut, self.scene.answerer(lost)));
-        let place = if is_across { ", on the other side of the cut," } else { "" };
-        let (label, did) = match write.status {
+    fn winner(&self, Winner { write, seen, .. }: &Winner<'a>) -> Vec<Event> {
+        let (node, at) = (self.scene.answerer(write), time(write.recv_ns));
+        let (label, says) = match write.status {
             Status::Ok => {
-                ("B is acknowledged", format!("{node}{place} acknowledges write B{} to the same key", what(write)))
+                ("B is acknowledged", format!("At {at}, {node} tells a client that write B{} is safe.", what(write)))
             }
             _ => (
                 "B is sent",
-                format!("write B to the same key ends at {node}, and its client does not learn the outcome"),
+                format!("At {at}, a client that sent write B to {node} does not learn what became of it."),
             ),
         };
-        let relation = match (is_older, &lost.change) {
-            (true, _) => "A will replace it.",
-            (false, None) => "B knows nothing of A.",
-            (false, Some(_)) => "No read ever shows A and B together.",
-        };
-        let step =
-            self.step(write, Some(Subject::Winner), label, format!("At {}, {did}. {relation}", time(write.recv_ns)));
+        let step = self.step(write, Some(Subject::Winner), label, says + &self.beside(write));
         [step].into_iter().chain(self.reads(seen, Subject::Winner)).collect()
+    }
+
+    /// How the two writes are related, as a sentence. Empty unless `write` is the later one.
+    fn beside(&self, write: &'a Record) -> String {
+        let Trace { lost, winner: Some(winner), .. } = self.trace else { return String::new() };
+        let is_lost_later = lost.recv_ns > winner.write.recv_ns;
+        let (later, earlier, names) =
+            if is_lost_later { (*lost, winner.write, ("A", "B")) } else { (winner.write, *lost, ("B", "A")) };
+        let side = |cut: &Period, write| side(cut, self.scene.answerer(write));
+        let is_across = self.scene.cut_at(later.recv_ns).is_some_and(|cut| side(cut, later) != side(cut, earlier));
+        let (this, other) = names;
+        let place = if is_across { " is on the other side of the cut, and" } else { "" };
+        match (winner.is_older, &lost.change) {
+            _ if !std::ptr::eq(write, later) => String::new(),
+            (true, _) => " A replaces B.".to_owned(),
+            (false, None) => format!(" {this}{place} knows nothing of {other}."),
+            (false, Some(_)) => format!(" {this}{place} is never read together with {other}."),
+        }
     }
 
     fn gone(&self, read: &'a Record) -> Event {
         let (subject, shows) = self.instead(&Shown::of(read));
         let (node, at) = (self.scene.answerer(read), time(read.recv_ns));
         let says = format!("At {at}, {node} answers a read {shows}. No later read shows A.");
-        self.step(read, subject, "A is gone", says)
+        self.step(read, subject, "a read misses A", says)
     }
 
     fn at_the_end(&self, shown: &Shown<'_>) -> Event {

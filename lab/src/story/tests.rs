@@ -126,7 +126,7 @@ fn a_write_of_the_losing_leader_is_followed_from_its_acknowledgement_to_the_read
         [
             "At 2.00 s, the network is cut, with b, c on one side and a on another. There is no evidence that this took effect.",
             "At 5.00 s, b tells a client that write A is safe. It has waited for 1 of the key's 3 copies. It answers as the leader, but a also says that it leads.",
-            "At 6.00 s, a, on the other side of the cut, acknowledges write B to the same key. B knows nothing of A.",
+            "At 6.00 s, a tells a client that write B is safe. B is on the other side of the cut, and knows nothing of A.",
             "Clients see A in 2 reads. b answers the last of them at 8.00 s.",
             "At 10.00 s, the cut heals, and messages can cross again.",
             "At 11.00 s, a answers a read with B and without A, so B has won. No later read shows A.",
@@ -147,7 +147,7 @@ fn without_a_final_read_the_judge_of_leaders_names_the_write() {
     let records =
         [old(put(1, "a", None)), old(put(3, "a", Some(1))), old(get(4, "a", &[3])), led_by("b", 2, get(11, "a", &[1]))];
     let story = told(&records, Some(cut()), &[], None).unwrap();
-    assert_eq!((at(&story, "A is acknowledged"), at(&story, "A is gone")), (Some(3.0), Some(11.0)));
+    assert_eq!((at(&story, "A is acknowledged"), at(&story, "a read misses A")), (Some(3.0), Some(11.0)));
     assert!(story.events.iter().all(|event| event.at.is_some()), "no final read is made up: {story:?}");
 }
 
@@ -158,7 +158,7 @@ fn a_read_that_shows_a_successor_of_the_write_is_not_the_one_that_misses_it() {
     for (successor, is_known) in [(put(3, "a", Some(1)), true), (blind, false)] {
         let records = [put(1, "a", None), put(2, "b", None), successor, get(4, "a", &[3]), get(5, "a", &[2])];
         let story = told(&records, None, &[], Some(&audit(&[1], &[2]))).unwrap();
-        assert_eq!((at(&story, "B is acknowledged"), at(&story, "A is gone")), (Some(2.0), Some(5.0)));
+        assert_eq!((at(&story, "B is acknowledged"), at(&story, "a read misses A")), (Some(2.0), Some(5.0)));
         assert_eq!(steps(&story)[0].contains("One later write builds on A"), is_known);
     }
 }
@@ -171,7 +171,7 @@ fn after_a_lost_disk_the_older_value_is_back_or_none_is_left() {
         steps(&told(&records, wipe(), &[], Some(&audit(&[3], after))).unwrap()).join("\n")
     };
     let (older, empty) = (story(&[1]), story(&[]));
-    for part in ["A will replace it.", "a fault begins: wipe a.", "No read ever shows A.", "with the older B again"] {
+    for part in ["A replaces B.", "a fault begins: wipe a.", "No read ever shows A.", "with the older B again"] {
         assert!(older.contains(part), "{part} in {older}");
     }
     assert!(empty.contains("a answers a read without any value.") && !empty.contains('B'), "{empty}");
@@ -181,7 +181,7 @@ fn after_a_lost_disk_the_older_value_is_back_or_none_is_left() {
 fn if_no_client_reads_again_only_the_final_read_shows_the_loss() {
     let records = [put(3, "a", None), put(4, "b", None), get(5, "b", &[4])];
     let story = told(&records, Some(cut()), &[], Some(&audit(&[3], &[4]))).unwrap();
-    assert_eq!(at(&story, "A is gone"), None, "the read at 5 s was on the other side");
+    assert_eq!(at(&story, "a read misses A"), None, "the read at 5 s was on the other side");
     let last = story.events.last().unwrap();
     assert_eq!((last.at, last.subject), (None, Some(Subject::Winner)));
     assert!(last.says.contains("with B and without A"), "{}", last.says);
@@ -206,7 +206,7 @@ fn a_lost_item_of_a_cart_loses_to_one_that_the_other_side_added_meanwhile() {
     let audit = WriteAudit { maps, lost_changes: vec![("k".to_owned(), 3)], ..WriteAudit::default() };
     let story = told(&records, Some(cut()), &[], Some(&audit)).unwrap();
     let times =
-        ["A is acknowledged", "B is acknowledged", "a read shows A", "A is gone"].map(|label| at(&story, label));
+        ["A is acknowledged", "B is acknowledged", "A is read", "a read misses A"].map(|label| at(&story, label));
     assert_eq!(times, [3.0, 4.0, 5.0, 12.0].map(Some));
 }
 
@@ -221,7 +221,7 @@ fn a_lost_increment_is_recognised_by_its_digit() {
     let maps = [("k".to_owned(), Entries::default())].into();
     let audit = WriteAudit { maps, lost_changes: vec![("k".to_owned(), 3)], ..WriteAudit::default() };
     let story = told(&records, None, &[], Some(&audit)).unwrap();
-    let times = ["A is acknowledged", "a read shows A", "A is gone"].map(|label| at(&story, label));
+    let times = ["A is acknowledged", "A is read", "a read misses A"].map(|label| at(&story, label));
     assert_eq!(times, [2.0, 4.0, 5.0].map(Some));
 }
 

@@ -157,6 +157,7 @@ grid:
   title: Many columns
   axes: [{name: a_very_long_name_of_an_axis, path: workload.keys, values: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 1000000]}]
   table: [{ask: Stale reads, show: staleness.rate}, {ask: Reads at worst, show: latency.get.p99_ms}]
+  charts: []
 ";
 
 /// The page of an experiment in which every number is as wide as it gets.

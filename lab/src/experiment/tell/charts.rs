@@ -58,7 +58,7 @@ fn chart(slice: &Slice, metric: &str, pooled: &[Pooled<'_>]) -> Option<Figure> {
     Some(Figure {
         id: format!("{}-{}", slice.spec.name, metric.replace(['.', '_'], "-")),
         title: format!("{}: {}", slice.spec.title, metrics::words(metric)),
-        says: says(metric, slice.labels.len()),
+        says: says(metric, slice.labels.len(), measured.iter().any(|(_, value)| value.interval.is_some())),
         x: Axis { label: axis(0), scale: Scale::Linear },
         y,
         bands: Vec::new(),
@@ -66,9 +66,10 @@ fn chart(slice: &Slice, metric: &str, pooled: &[Pooled<'_>]) -> Option<Figure> {
     })
 }
 
-fn says(metric: &str, axes: usize) -> String {
+fn says(metric: &str, axes: usize, has_intervals: bool) -> String {
     let what = meaning(metric);
     match axes {
+        1 if !has_intervals => format!("{what}, at each setting."),
         1 if unit_word(metric) == "%" => {
             format!("{what}, at each setting. A whisker shows where the true share lies with 95 % confidence.")
         }

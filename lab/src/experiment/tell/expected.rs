@@ -55,8 +55,8 @@ fn worded(expect: &ExpectSpec, row: Expectation, cells: &[&Pooled<'_>], cell_cou
     let cell = match cells.len() {
         0 => format!("no setting{condition}"),
         _ if cell_count == 1 => String::new(),
-        1..=FEW => cells.iter().map(|cell| cell.title.as_str()).collect::<Vec<_>>().join("\n"),
-        count if count == cell_count && condition.is_empty() => format!("all {count} settings"),
+        count if count == cell_count && count > 2 => format!("all {count} settings"),
+        1..=FEW => cells.iter().map(|cell| cell.title.as_str()).collect::<Vec<_>>().join(" and "),
         count => format!("{count} settings{condition}"),
     };
     let missing = cells.first().map(|cell| missing(expect, cell)).unwrap_or_default();

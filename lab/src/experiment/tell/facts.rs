@@ -1,7 +1,7 @@
 //! The settings of an experiment in words.
 //! Invariant: where a few cells differ, each value stands on a line of its own, with the cells that have it.
 
-use driftkv_load::plan::Reads;
+use driftkv_load::plan::{Arrivals, Pace, Reads};
 
 use super::{FEW, Pooled};
 use crate::experiment::explain::{axes, trouble};
@@ -28,7 +28,7 @@ pub(super) fn facts(experiment: &Experiment, pooled: &[Pooled<'_>], about: &Abou
         ("copies that a write waits for (W)", each(&|spec| schedule::quorums(spec).w.to_string())),
         ("reads", each(&|spec| reads(spec.request.read_mode).to_owned())),
         ("clients wait", each(&patience)),
-        ("load", each(&|spec| schedule::plan(spec, spec.seed).pace.to_string())),
+        ("load", each(&load)),
         ("keys", each(&|spec| spec.workload.keys.to_string())),
     ];
     let phases = spec.phases.iter().map(|of| (format!("phase “{}”", of.name), each(&|spec| phase(spec, &of.name))));
@@ -58,16 +58,35 @@ fn of_each(pooled: &[Pooled<'_>], told: &dyn Fn(&Spec) -> String) -> String {
     }
 }
 
-/// Under a leader, the node that is asked answers an eventual read from its own copy.
+/// The read mode may override R: under a leader, the node that is asked answers an eventual read from its own
+/// copy, and without one, a monotonic read waits for a majority.
 fn read_quorum(spec: &Spec) -> String {
-    let is_local = schedule::has_leader(spec) && spec.request.read_mode == Reads::Eventual;
-    if is_local { 1 } else { schedule::quorums(spec).r }.to_string()
+    let quorums = schedule::quorums(spec);
+    let count = match (schedule::has_leader(spec), spec.request.read_mode) {
+        (true, Reads::Eventual) => 1,
+        (false, Reads::Monotonic) => quorums.r.max(quorums.n / 2 + 1),
+        _ => quorums.r,
+    };
+    count.to_string()
+}
+
+fn load(spec: &Spec) -> String {
+    match schedule::plan(spec, spec.seed).pace {
+        Pace::Open { arrivals: Arrivals::Constant { rate }, .. } => {
+            format!("{rate} operations a second, evenly spaced")
+        }
+        Pace::Open { arrivals: Arrivals::Poisson { rate }, .. } => {
+            format!("{rate} operations a second, at random times")
+        }
+        Pace::Open { arrivals, .. } => format!("operations on a schedule: {arrivals}"),
+        Pace::Closed { .. } => format!("{} clients, each as fast as it gets answers", spec.workload.workers),
+    }
 }
 
 fn reads(mode: Reads) -> &'static str {
     match mode {
         Reads::Eventual => "eventual, so a read may be older than the one before",
-        Reads::Monotonic => "monotonic, so they ask a majority and should not go back in time",
+        Reads::Monotonic => "monotonic, so they should not go back in time",
         Reads::Linearizable => "linearizable, so they should return the newest value",
     }
 }

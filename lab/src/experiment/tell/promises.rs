@@ -8,14 +8,14 @@ use driftkv_judge::run_verdict::Property;
 
 use super::words::capital;
 use super::{FEW, Pooled};
-use crate::experiment::record::Promise;
+use crate::experiment::record::{Promise, RunRecord};
 use crate::report::model::{Kept, PromiseRow, Promises};
 
 /// Why an answer promises nothing although its cluster does.
-const WEAKER: &str = "a weaker quorum had answered, such as nodes that stood in for owners out of reach";
+const WEAKER: &str = "other nodes had stood in for the key's own, or too few had been asked";
 
-/// A promise of one run, with the title of its cell and its seed.
-type Placed<'a> = (&'a str, u64, &'a Promise);
+/// A promise of one run, with the title of its cell.
+type Placed<'a> = (&'a str, &'a RunRecord, &'a Promise);
 
 /// A column for each of a few cells. Many cells are divided by whether they make the promise.
 pub(super) fn table(pooled: &[Pooled<'_>]) -> Option<Promises> {
@@ -48,8 +48,8 @@ pub(super) fn table(pooled: &[Pooled<'_>]) -> Option<Promises> {
 /// A sentence for the first screen, if reads were stale although their cluster kept its promise of fresh reads.
 pub(super) fn excused(pooled: &[Pooled<'_>]) -> Option<String> {
     let count = |cell: &Pooled<'_>| -> u64 {
-        let promises = cell.runs.iter().flat_map(|run| &run.promises);
-        promises.filter(|promise| property(&promise.what) == Some(Property::Fresh)).map(|promise| promise.excused).sum()
+        let is_excused = |promise: &Promise| is_fresh(promise) && promise.excused > 0 && promise.broken == 0;
+        cell.runs.iter().filter(|run| run.promises.iter().any(is_excused)).map(|run| stale(run)).sum()
     };
     let cells: Vec<&Pooled<'_>> = pooled.iter().filter(|cell| count(cell) > 0).collect();
     let place = match cells.as_slice() {
@@ -64,11 +64,33 @@ pub(super) fn excused(pooled: &[Pooled<'_>]) -> Option<String> {
     Some(format!("{reads}{place} broke no promise, because {WEAKER}."))
 }
 
+fn is_fresh(promise: &Promise) -> bool {
+    property(&promise.what) == Some(Property::Fresh)
+}
+
+/// The stale reads of a run, as the other tables count them.
+fn stale(run: &RunRecord) -> u64 {
+    run.metrics.get("staleness.rate").and_then(|metric| metric.share).map_or(0, |(stale, _)| stale)
+}
+
+/// The promise of fresh reads is stricter than the measurement of stale ones. Says so if their counts differ.
+fn stricter(promises: &[Placed<'_>]) -> String {
+    let stale: u64 = promises.iter().map(|(_, run, _)| stale(run)).sum();
+    let is_more =
+        promises.iter().all(|(.., one)| is_fresh(one)) && sum(promises, |one| one.broken + one.excused) > stale;
+    match is_more {
+        true => {
+            format!(" Only {stale} of these count as stale reads, because the others showed a value that was no older.")
+        }
+        false => String::new(),
+    }
+}
+
 fn of<'a>(cells: &'a [Pooled<'_>], what: &str, is_made: bool) -> Vec<Placed<'a>> {
     let mut found = Vec::new();
     for (cell, run) in cells.iter().flat_map(|cell| cell.runs.iter().map(move |run| (cell, run))) {
         let promises = if is_made { &run.promises } else { &run.unpromised };
-        found.extend(promises.iter().filter(|one| one.what == what).map(|one| (cell.title.as_str(), run.seed, one)));
+        found.extend(promises.iter().filter(|one| one.what == what).map(|one| (cell.title.as_str(), *run, one)));
     }
     found
 }
@@ -79,11 +101,11 @@ fn sum(promises: &[Placed<'_>], count: fn(&Promise) -> u64) -> u64 {
 
 fn promised(promises: &[Placed<'_>], noun: &str) -> Option<Kept> {
     let outcome = promises.iter().map(|(.., promise)| promise.outcome).max()?;
-    let (title, seed, worst) = promises.iter().find(|(.., promise)| promise.outcome == outcome)?;
+    let (title, run, worst) = promises.iter().find(|(.., promise)| promise.outcome == outcome)?;
     let [broken, excused, all] =
         [sum(promises, |one| one.broken), sum(promises, |one| one.excused), sum(promises, |one| one.of)];
     let note = if worst.note.is_empty() { String::new() } else { format!(": {}", worst.note) };
-    let first = format!("first in {title}, seed {seed}{note}");
+    let first = format!("first in {title}, seed {}{note}", run.seed);
     let (word, says) = match (outcome, excused) {
         (Verdict::Holds, 0) if all == 0 => ("kept", "Nothing put it to the test.".to_owned()),
         (Verdict::Holds, 0) => ("kept", format!("in all {all} {noun}")),
@@ -91,18 +113,18 @@ fn promised(promises: &[Placed<'_>], noun: &str) -> Option<Kept> {
             ("kept where promised", format!("It failed in {excused} of {all} {noun}, but there {WEAKER}."))
         }
         (Verdict::Unknown, _) => ("unknown", first),
-        (Verdict::Violated, 0) => ("broken", format!("in {broken} of {all} {noun}, {first}")),
+        (Verdict::Violated, 0) => ("broken", format!("in {broken} of {all} {noun}, {first}.")),
         (Verdict::Violated, _) => {
             ("broken", format!("in {broken} of {all} {noun}, {first}. In {excused} more, {WEAKER}."))
         }
     };
-    Some(Kept { outcome: Some(outcome), word: word.to_owned(), says })
+    Some(Kept { outcome: Some(outcome), word: word.to_owned(), says: says + &stricter(promises) })
 }
 
 fn unpromised(promises: &[Placed<'_>], noun: &str) -> Option<Kept> {
     let says = match (sum(promises, |one| one.broken), sum(promises, |one| one.of)) {
         (0, _) => String::new(),
-        (broken, all) => format!("It failed in {broken} of {all} {noun}."),
+        (broken, all) => format!("It failed in {broken} of {all} {noun}.{}", stricter(promises)),
     };
     (!promises.is_empty()).then(|| Kept { outcome: None, word: "not promised".to_owned(), says })
 }
@@ -127,9 +149,7 @@ fn property(what: &str) -> Option<Property> {
 fn described(what: &str) -> (String, &'static str) {
     let (words, noun) = match property(what) {
         Some(Property::Written) => ("Reads return only values that somebody had written", "reads"),
-        Some(Property::Fresh) => {
-            ("No read is stale: it misses no write that was acknowledged before it began", "reads")
-        }
+        Some(Property::Fresh) => ("A read misses no write that was acknowledged before it began", "reads"),
         Some(Property::ReadYourWrites) => ("A client sees its own writes", "cases"),
         Some(Property::MonotonicReads) => ("A client sees again what it has seen before", "cases"),
         Some(Property::MonotonicForAll) => ("A client sees again what any client has seen before", "cases"),
@@ -137,10 +157,10 @@ fn described(what: &str) -> (String, &'static str) {
         Some(Property::WritesFollowReads) => ("Anyone who sees a write also sees what its client read before", "cases"),
         Some(Property::Linearizable) => ("Each key behaves as if there were only one copy (linearizable)", "keys"),
         Some(Property::OneLeader) => ("An older leader does no harm once there is a newer one", "answers"),
-        Some(Property::Revived) => ("What was removed from a map does not come back", "cases"),
+        Some(Property::Revived) => ("No read shows a removed item, not even for a moment", "reads"),
         Some(Property::Once) => ("In the end, no increment counts twice", "increments"),
         None if what.starts_with("every acknowledged write") => ("No acknowledged write is lost", "writes"),
-        None if what.contains("partition") => (what, "partitions"),
+        None if what.contains("partition") => ("After the run, all copies come to agree in time", "parts of the ring"),
         None => (what, "keys"),
     };
     (capital(words), noun)

@@ -128,14 +128,12 @@ fn about(slice: &Slice) -> Option<Vec<String>> {
 fn of_one(only: &Pooled<'_>, expectations: &[Expectation]) -> Vec<String> {
     let sentence = |(name, words): (String, String)| {
         let metric = only.metrics.get(&name)?;
-        let interval = metric.interval_text(&name);
-        let interval = if interval.is_empty() { interval } else { format!(" (95 %: {interval})") };
         // Most quorums do not promise linearizability. Say so, or readers wonder why the verdict
         // holds.
         let is_promised = expectations.iter().any(|row| row.expression.starts_with("promised: linearizable"));
         let is_free = name == "linearizable.invalid_keys" && metric.value > 0.0 && !is_promised;
         let free = if is_free { "; these quorums do not promise that" } else { "" };
-        Some(format!("{}: {}{interval}{free}.", capital(&words), metric.text(&name)))
+        Some(format!("{}: {}{free}.", capital(&words), metric.text(&name)))
     };
     let with_parts = HEADLINES.iter().flat_map(|(name, words)| {
         let whole = ((*name).to_owned(), (*words).to_owned());

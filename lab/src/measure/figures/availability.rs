@@ -20,7 +20,11 @@ pub(super) fn strip(run: &Run<'_>) -> Option<Figure> {
     };
     let mut lanes = vec![lane("all".to_owned(), &|_| true)];
     lanes.extend(Action::ALL.map(|kind| lane(kind.name().to_owned(), &|sample| sample.kind == kind)));
-    lanes.extend(run.sides.names().map(|side| lane(format!("side {side}"), &|sample| run.sides.has(side, sample))));
+    lanes.extend(
+        run.sides
+            .names()
+            .map(|side| lane(format!("side {}", side.replace('_', ", ")), &|sample| run.sides.has(side, sample))),
+    );
     let mut nodes: Vec<(&str, u16)> = (0..)
         .zip(&run.samples.targets)
         .map(|(place, target)| (run.sides.node(place).unwrap_or(target), place))

@@ -27,7 +27,7 @@ pub(super) fn violation(run: &Run<'_>) -> Option<Figure> {
     }
     let lanes = lanes.into_iter().map(|(session, ops)| OpLane { name: format!("session {session}"), ops }).collect();
     let says = format!(
-        "This key shows the worst violation of the run: {why}. Framed operations are part of it. The others are operations on the same key at about the same time."
+        "This key shows the worst violation of the run, whether or not it broke a promise: {why}. Framed operations are part of it. The others are operations on the same key at about the same time. A session is one client, and each value has a name such as 3.45."
     );
     let timeline = figure("timeline", &format!("Key {key}"), &says, axis("", Scale::Linear), Kind::Timeline { lanes });
     Some(Figure { x: time_axis(), bands: run.bands.clone(), ..timeline })

@@ -1,7 +1,7 @@
 //! A table of texts. Columns of numbers are aligned to the right. Rows beyond a limit are counted
 //! and not shown.
-//! Invariants: all texts are escaped. A table fits the page: long words and pairs of numbers may break,
-//! and a table with too many columns is continued below.
+//! Invariants: all texts are escaped. A table fits the page: lines may break between numbers, and a
+//! table with too many columns is continued below.
 //! Not here: which tables the page has.
 
 use std::fmt::Write;
@@ -11,8 +11,6 @@ use crate::report::escape::escape;
 
 /// The most columns that stand side by side, besides the first.
 const COLUMNS_MAX: usize = 6;
-/// A word with more letters may break.
-const LETTERS_MAX: usize = 14;
 /// A value with more letters may break.
 const VALUE_MAX: usize = 16;
 
@@ -64,7 +62,7 @@ impl Rows<'_> {
             table += "<thead><tr>";
             for (name, is_number) in columns.iter().filter_map(|(at, is)| Some((self.head.get(*at)?, *is))) {
                 let class = if is_number { " class=\"n\"" } else { "" };
-                let _ = write!(table, "<th scope=\"col\"{class}>{}</th>", breakable(name));
+                let _ = write!(table, "<th scope=\"col\"{class}>{}</th>", words(name));
             }
             table += "</tr></thead>";
         }
@@ -75,10 +73,10 @@ impl Rows<'_> {
                 let _ = match row.get(*column) {
                     None => Ok(()),
                     Some(cell) if *column == 0 && self.head.is_empty() => {
-                        write!(table, "<th scope=\"row\">{}</th>", breakable(cell))
+                        write!(table, "<th scope=\"row\">{}</th>", words(cell))
                     }
                     Some(cell) if *is_number => write!(table, "<td class=\"n\">{}</td>", measured(cell)),
-                    Some(cell) => write!(table, "<td>{}</td>", breakable(cell)),
+                    Some(cell) => write!(table, "<td>{}</td>", words(cell)),
                 };
             }
             table += "</tr>\n";
@@ -87,28 +85,12 @@ impl Rows<'_> {
     }
 }
 
-/// `text`, escaped. A long word may break after its punctuation, or else after some letters.
-pub(super) fn breakable(text: &str) -> String {
-    let mut marked = String::new();
-    for word in clipped(text).split_inclusive(char::is_whitespace) {
-        let (is_long, mut letters) = (word.chars().count() > LETTERS_MAX + 1, 0);
-        for piece in word.split_inclusive(|letter: char| {
-            letters = if letters == LETTERS_MAX || "._=/-".contains(letter) { 0 } else { letters + 1 };
-            is_long && letters == 0
-        }) {
-            marked += &(escape(piece) + "<wbr/>");
-        }
-        marked.truncate(marked.len() - "<wbr/>".len());
-    }
-    marked
-}
-
 /// Numbers with their units, escaped. A line breaks between a share and its counts, or between two values.
 pub(super) fn measured(text: &str) -> String {
     let apart = clipped(text).replace(" (", "\n(").replace(", ", ",\n").replace(" to ", " to\n");
     let piece = |piece: &str| match piece.len() <= VALUE_MAX {
         true => format!("<span>{}</span>", escape(piece)),
-        false => breakable(piece),
+        false => words(piece),
     };
     apart.lines().map(piece).collect::<Vec<_>>().join(" ")
 }

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::table::{breakable, measured};
+use super::table::measured;
 use super::{told, words};
 use crate::report::model::{Expectation, Kept, Promises};
 
@@ -13,7 +13,7 @@ pub(super) fn expectations(expectations: &[Expectation], are_code: bool, most: u
     let cell = if has_cells { "<th scope=\"col\">Where</th>" } else { "" };
     // The verdict comes first, so that a narrow screen shows it without scrolling.
     let mut table = format!(
-        "<div class=\"scroll\"><table><thead><tr><th scope=\"col\">Verdict</th><th scope=\"col\">Expected</th>{cell}\
+        "<div class=\"scroll\"><table class=\"verdicts\"><thead><tr><th scope=\"col\">Verdict</th><th scope=\"col\">Expected</th>{cell}\
          <th scope=\"col\" class=\"n\">Measured</th></tr></thead><tbody>\n"
     );
     // Expectations that hold are left out first.
@@ -25,13 +25,13 @@ pub(super) fn expectations(expectations: &[Expectation], are_code: bool, most: u
     let class = if are_code { " class=\"code\"" } else { "" };
     for Expectation { expression, cell, measured: value, interval, outcome, why } in shown {
         let (sign, word) = told(*outcome);
-        let cell = if has_cells { format!("<td>{}</td>", breakable(cell)) } else { String::new() };
+        let cell = if has_cells { format!("<td>{}</td>", words(cell)) } else { String::new() };
         let value = if value.is_empty() { "not measured".to_owned() } else { measured(value) };
         let interval = if interval.is_empty() { String::new() } else { small(&format!("95 % interval: {interval}")) };
         let _ = writeln!(
             table,
             "<tr><td class=\"{word}\">{sign} {word}</td><td{class}>{}{}</td>{cell}<td class=\"n\">{value}{interval}</td></tr>",
-            breakable(expression),
+            words(expression),
             small(why),
         );
     }
@@ -44,7 +44,7 @@ pub(super) fn expectations(expectations: &[Expectation], are_code: bool, most: u
 
 /// A table with a row for each promise and a column for each place.
 pub(super) fn promises(Promises { places, rows }: &Promises, most: usize) -> String {
-    let head: String = places.iter().map(|place| format!("<th scope=\"col\">{}</th>", breakable(place))).collect();
+    let head: String = places.iter().map(|place| format!("<th scope=\"col\">{}</th>", words(place))).collect();
     let mut table = format!(
         "<div class=\"scroll\"><table class=\"promises\"><thead><tr><th scope=\"col\">Promise</th>{head}</tr></thead><tbody>\n"
     );
@@ -67,5 +67,5 @@ fn cell(kept: Option<&Kept>) -> String {
 }
 
 fn small(text: &str) -> String {
-    if text.is_empty() { String::new() } else { format!("<small>{}</small>", breakable(text)) }
+    if text.is_empty() { String::new() } else { format!("<small>{}</small>", words(text)) }
 }

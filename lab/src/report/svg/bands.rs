@@ -13,7 +13,7 @@ const HEIGHT: f64 = 17.0;
 const EDGES_MAX: usize = 120;
 
 /// All positions of `bands`, which the x axis must cover.
-pub(super) fn values(bands: &[Band]) -> impl Iterator<Item = f64> + '_ {
+pub(super) fn values(bands: &[Band]) -> impl Iterator<Item = f64> + Clone + '_ {
     bands.iter().flat_map(|band| [band.from, band.to])
 }
 

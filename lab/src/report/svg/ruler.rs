@@ -70,6 +70,13 @@ impl Ruler {
         Self { scale, low, high, step, from, to, ends_whole }
     }
 
+    /// The same linear axis, but it ends at `end` if that is before its last tick. A lane that is blank
+    /// between the two would say that nothing happened, although nobody looked.
+    pub(super) fn ending_at(self, end: f64) -> Self {
+        let is_within = self.scale == Scale::Linear && self.low + self.step <= end && end < self.high;
+        if is_within { Self { high: end, ..self } } else { self }
+    }
+
     /// The position of `value`, or `None` if it has none.
     pub(super) fn place(&self, value: f64) -> Option<f64> {
         if self.scale == Scale::Nines && value == 1.0 {
@@ -101,7 +108,7 @@ impl Ruler {
 
     /// The ticks, from the lower end to the upper.
     pub(super) fn ticks(&self) -> Vec<Tick> {
-        let count = ((self.high - self.low) / self.step).round().clamp(1.0, 40.0) as usize;
+        let count = ((self.high - self.low) / self.step + 0.01).floor().clamp(1.0, 40.0) as usize;
         let mut ticks = Vec::new();
         for index in 0..=count {
             let value = self.low + index as f64 * self.step;

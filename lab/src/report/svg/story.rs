@@ -39,7 +39,9 @@ pub(super) fn draw(canvas: &mut Canvas, figure: &Figure, story: &Story) -> f64 {
     let last = story.numbered().find(|(_, event)| event.at.is_none());
     let right = WIDTH - frame::RIGHT - if last.is_some() { END } else { 0.0 };
     let times = story.events.iter().filter_map(|event| event.at).chain(bands::values(&figure.bands));
-    let ruler = Ruler::new(figure.x.scale, Base::Near, times, (left, right));
+    let ruler = Ruler::new(figure.x.scale, Base::Near, times.clone(), (left, right));
+    let known = story.lanes.iter().flat_map(|lane| lane.spans.iter().chain(&lane.unknown)).map(|span| span.to);
+    let ruler = known.reduce(f64::max).map_or(ruler, |end| ruler.ending_at(times.fold(end, f64::max)));
     let row = |act: Act, lane: Option<usize>| {
         let events = story.numbered().filter(|(_, event)| event.act == act && event.lane == lane);
         marks(events, &ruler, (left - MARK, right + MARK))
@@ -195,7 +197,7 @@ impl Mark<'_> {
         canvas.line("whisker", (self.at, middle), (self.x, out(STEM)));
         draw_mark(canvas, self.event.act, self.event.subject, (self.x, out(STEM + MARK / 2.0)));
         let (x, row) = self.label_at;
-        let class = if self.event.subject == Some(Subject::Lost) { "lb lost" } else { "lb" };
+        let class = if self.event.subject == Some(Subject::Lost) { "lb halo lost" } else { "lb halo" };
         let y = out(STEM + MARK + 2.0 + (row as f64 + 0.5) * LINE) + 4.0;
         canvas.text(class, Anchor::Middle, (x, y), &self.label, WIDTH / 2.0);
     }

@@ -23,7 +23,8 @@ pub(super) fn draw(canvas: &mut Canvas, figure: &Figure, lanes: &[Lane], means: 
     let spans = || lanes.iter().flat_map(|lane| &lane.spans);
     let unknown = || lanes.iter().flat_map(|lane| &lane.unknown);
     let times = spans().chain(unknown()).flat_map(|span| [span.from, span.to]).chain(bands::values(&figure.bands));
-    let ruler = Ruler::new(figure.x.scale, Base::Near, times, (left, right));
+    let ruler =
+        Ruler::new(figure.x.scale, Base::Near, times.clone(), (left, right)).ending_at(times.fold(f64::MIN, f64::max));
     let top = frame::draw_y_label(canvas, &figure.y.label);
     let filled = Sample::Class { class: "fl s0" };
     let top = match means {
@@ -50,15 +51,15 @@ pub(super) fn draw(canvas: &mut Canvas, figure: &Figure, lanes: &[Lane], means: 
 fn draw_lane(canvas: &mut Canvas, ruler: &Ruler, lane: &Lane, means: &str, (left, top): (f64, f64), column: f64) {
     canvas.text("tk", Anchor::End, (left - 8.0, top + DIGITS + BAR / 2.0 + 4.0), &lane.name, left - 8.0);
     let parts: Vec<Part> = lane.spans.iter().filter_map(|span| placed(span, ruler)).collect();
+    // There are at most as many spans as columns, unless spans overlap.
+    let most = ((WIDTH - left) / column) as usize + 2;
     let unknown: Vec<Part> = lane.unknown.iter().filter_map(|span| placed(span, ruler)).collect();
-    for part in merged(&unknown, column) {
+    for part in merged(&unknown, column).into_iter().take(most) {
         let place = Place { x: part.from, y: top + DIGITS, width: part.to - part.from, height: BAR };
         legend::hatch(canvas, place, &format!("{}: {}", lane.name, legend::UNKNOWN));
     }
     let mut free_from = left;
     let merged = merged(&parts, column);
-    // There are at most as many spans as columns, unless spans overlap.
-    let most = ((WIDTH - left) / column) as usize + 2;
     if merged.len() > most {
         canvas.note(format!(
             "{} of {} spans overlap and are not drawn. The table has more.",

@@ -264,3 +264,11 @@ fn one_long_name_among_short_ones_turns_none_of_them() {
     names[8] = "a long one too";
     assert!(bars(&names).contains("rotate"));
 }
+
+#[test]
+fn lanes_end_where_their_data_end() {
+    let lane = Lane { spans: vec![Span { from: 0.0, to: 14.02, share: 1.0, of: 1 }], ..Lane::default() };
+    let strip = Kind::Strip { lanes: vec![lane], means: "leads".to_owned() };
+    let drawn = svg(&Figure { bands: Vec::new(), ..figure(Scale::Linear, strip) });
+    assert!(drawn.contains(">14</text>") && !drawn.contains(">16</text>"), "{drawn}");
+}

@@ -49,6 +49,9 @@ fn text(html: &str) -> String {
 fn stale_reads_that_break_no_promise_are_counted_beside_the_promise_and_named_on_the_first_screen() {
     let told = split_brain(|runs| {
         runs[0].promises = vec![fresh(Verdict::Holds, 0, 2306, 8841)];
+        for run in runs.iter_mut().step_by(2) {
+            run.metrics.insert("staleness.rate".to_owned(), Metric::share(2306, 8841).unwrap());
+        }
         runs[1].promises = vec![fresh(Verdict::Holds, 0, 0, 5770)];
         runs[2].unpromised = vec![fresh(Verdict::Violated, 2400, 0, 8000)];
     });
@@ -57,7 +60,9 @@ fn stale_reads_that_break_no_promise_are_counted_beside_the_promise_and_named_on
     let kept: Vec<String> =
         promises.rows[0].kept.iter().flatten().map(|of| format!("{}: {}", of.word, of.says)).collect();
     assert!(kept[0].starts_with("kept where promised: It failed in 2306 of 8841 reads, but"), "{kept:?}");
-    assert_eq!(kept[1..], ["kept: in all 5770 reads", "not promised: It failed in 2400 of 8000 reads."]);
+    assert!(!kept[0].contains("Only"), "{kept:?}");
+    assert_eq!(kept[1], "kept: in all 5770 reads");
+    assert!(kept[2].starts_with("not promised: It failed in 2400 of 8000 reads. Only 2306 of these count as stale"));
     assert!(told.report.answers.last().unwrap().starts_with("2306 stale reads (leaderless) broke no promise"));
     let page = html(&told.report);
     assert!(!text(page.split_once("<section id=\"names\">").unwrap().0).contains("14611"));
