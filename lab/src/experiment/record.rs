@@ -6,6 +6,7 @@ use driftkv_judge::Verdict;
 use driftkv_judge::history::ReadError;
 use driftkv_judge::judges::Budget;
 use driftkv_judge::run_verdict::Judged;
+use driftkv_load::faults::nanos;
 use driftkv_load::run_dir::RunDir;
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +58,7 @@ pub struct RunRecord {
     pub trouble: Vec<String>,
     /// Reasons to doubt the numbers.
     pub warnings: Vec<String>,
-    /// Who led when, one lane for each node that did. Empty if the cluster has no leader.
+    /// Who led when, one lane for each node that did or may have. Empty if the cluster has no leader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub led: Vec<Lane>,
     /// The injected faults by their evidence, in seconds since the run began. Only with `led`.
@@ -142,7 +143,9 @@ impl RunRecord {
         let outcome = if trouble.is_empty() { worst } else { worst.max(Verdict::Unknown) };
         let figures = if with_figures { figures } else { Vec::new() };
         let run = format!("{:016x}", performed.outcome.run);
-        let led = measure::who_led(dir.path(), &run)?;
+        let names: Vec<&str> = nodes.iter().map(|(name, _)| name.as_str()).collect();
+        let (has_leader, end_ns) = (schedule::has_leader(&cell.spec), nanos(performed.outcome.elapsed));
+        let led = measure::who_led(dir.path(), &run, &names, has_leader, end_ns)?;
         let bands = if led.is_empty() { Vec::new() } else { measured.bands };
         let evidence = Evidence { nodes, led: &led, audit: performed.written.as_ref(), verdict: &measured.verdict };
         let lost_write = story::lost_write(dir.path(), evidence)?;

@@ -43,18 +43,28 @@ const APART: u64 = 1_000_000_000;
 /// The same for two answers that differ. A shorter gap is the usual time between two questions.
 const CHANGE: u64 = 250_000_000;
 
-/// A lane for each node that said that it led, with the times when it did and those for which it gave no
-/// answer. `run` is the run in `directory`.
+/// A lane for each of `nodes` that led or may have led until `end_ns`, with the times when it said so and those
+/// for which it gave no answer. `run` is the run in `directory`. If no node ever answered, there are lanes only
+/// if the cluster `has_leader`.
 /// Errors: the answers of the nodes cannot be read.
-pub fn who_led(directory: &Path, run: &str) -> Result<Vec<Lane>, ReadError> {
+pub fn who_led(
+    directory: &Path,
+    run: &str,
+    nodes: &[&str],
+    has_leader: bool,
+    end_ns: u64,
+) -> Result<Vec<Lane>, ReadError> {
     let answers = leadership::read(&leadership::beside(&directory.join(history::FILE)), run)?.unwrap_or_default();
-    Ok(lanes(&answers.into_iter().map(|(_, answer)| answer).collect::<Vec<_>>()))
+    let answers: Vec<Answer> = answers.into_iter().map(|(_, answer)| answer).collect();
+    Ok(if has_leader || !answers.is_empty() { lanes(&answers, nodes, end_ns) } else { Vec::new() })
 }
 
-fn lanes(answers: &[Answer]) -> Vec<Lane> {
-    let end_ns = answers.iter().map(|answer| answer.recv_ns).max().unwrap_or_default();
-    let leaders: BTreeSet<&str> = answers.iter().filter(|of| leads(of)).map(|answer| answer.node.as_str()).collect();
-    leaders.into_iter().map(|name| lane(name, answers, end_ns)).collect()
+fn lanes(answers: &[Answer], nodes: &[&str], end_ns: u64) -> Vec<Lane> {
+    let names: BTreeSet<&str> =
+        answers.iter().map(|answer| answer.node.as_str()).chain(nodes.iter().copied()).collect();
+    let may_have_led = |lane: &Lane| lane.unknown.iter().any(|span| span.to - span.from >= seconds(APART));
+    let lanes = names.into_iter().map(|name| lane(name, answers, end_ns));
+    lanes.filter(|lane| !lane.spans.is_empty() || may_have_led(lane)).collect()
 }
 
 fn lane(name: &str, answers: &[Answer], end_ns: u64) -> Lane {
@@ -72,7 +82,7 @@ fn lane(name: &str, answers: &[Answer], end_ns: u64) -> Lane {
         }
         (last_ns, has_led) = (answer.recv_ns, Some(leads(answer)));
     }
-    lane.unknown.extend((end_ns - last_ns >= CHANGE).then(|| span(last_ns, end_ns)));
+    lane.unknown.extend((end_ns.saturating_sub(last_ns) >= CHANGE).then(|| span(last_ns, end_ns)));
     lane
 }
 
@@ -116,13 +126,15 @@ mod tests {
         };
         let leader = [5, 10, 30, 35, 39, 40].map(|at| answer("a", at, Role::Leader));
         let follower = [37, 41, 45].map(|at| answer("a", at, Role::Follower));
-        let mut answers = [leader.as_slice(), &follower, &[answer("b", 60, Role::Follower)]].concat();
+        let steady = [1, 9, 18, 27, 36, 45, 54, 60].map(|at| answer("b", at, Role::Follower));
+        let mut answers = [leader.as_slice(), &follower, &steady].concat();
         answers.sort_by_key(|answer| answer.sent_ns);
         let times = |spans: &[Span]| spans.iter().map(|span| (span.from, span.to)).collect::<Vec<_>>();
-        let lanes = lanes(&answers);
-        let [lane] = lanes.as_slice() else { unreachable!("only a has led: {lanes:?}") };
+        let lanes = lanes(&answers, &["a", "b", "c"], 6_500_000_000);
+        let [lane, silent] = lanes.as_slice() else { unreachable!("b has certainly not led: {lanes:?}") };
+        assert_eq!((silent.name.as_str(), times(&silent.unknown)), ("c", vec![(0.0, 6.5)]));
         assert_eq!(times(&lane.spans), [(0.5, 1.0), (3.0, 3.5), (3.9, 4.0)]);
-        assert_eq!(times(&lane.unknown), [(0.0, 0.5), (1.0, 3.0), (4.5, 6.0)]);
+        assert_eq!(times(&lane.unknown), [(0.0, 0.5), (1.0, 3.0), (4.5, 6.5)]);
     }
 
     #[test]

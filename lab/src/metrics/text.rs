@@ -1,5 +1,5 @@
 //! Values of metrics as text, with the unit that the end of their name says.
-//! Invariant: a share without a hit is printed as less than 3/n (the rule of three), because n
+//! Invariant: in `text`, a share without a hit is printed as less than 3/n (the rule of three), because n
 //! tries cannot show that it is 0.
 
 use super::Metric;
@@ -33,6 +33,15 @@ impl Metric {
     pub fn value_text(&self, name: &str) -> String {
         let bound = if self.is_at_least { ">= " } else { "" };
         format!("{bound}{}", told(self.value, unit(name)))
+    }
+
+    /// Like `text`, but a share without a hit is 0. Beside an expectation or another share, that says more
+    /// than a limit by statistics.
+    pub fn counted_text(&self, name: &str) -> String {
+        match self.share {
+            Some((hits, all)) => format!("{} ({hits} of {all})", self.value_text(name)),
+            None => self.value_text(name),
+        }
     }
 
     /// The 95 % interval, or an empty text if it is not known.

@@ -67,7 +67,7 @@ fn nodes<'a>(trace: &Trace<'a>, scene: &Scene<'a>, cut: Option<&Period>) -> Vec<
     let won = trace.winner.iter().flat_map(|winner| winner.seen.iter().copied().chain([winner.write]));
     let records = trace.seen.iter().copied().chain([trace.lost]).chain(trace.gone).chain(won);
     let mut involved: Vec<&str> = records.map(|record| scene.answerer(record)).collect();
-    involved.extend(scene.evidence.led.iter().map(|lane| lane.name.as_str()));
+    involved.extend(scene.evidence.led.iter().filter(|lane| !lane.spans.is_empty()).map(|lane| lane.name.as_str()));
     let mut nodes: Vec<&str> = scene.evidence.nodes.iter().map(|(name, _)| name.as_str()).collect();
     if nodes.len() > LANES_MAX {
         nodes.retain(|node| involved.contains(node));

@@ -8,7 +8,7 @@ use crate::experiment::expression::{Expression, Known};
 use crate::experiment::read::Experiment;
 use crate::experiment::schedule;
 use crate::experiment::spec::ExpectSpec;
-use crate::metrics;
+use crate::metrics::{self, Metric};
 use crate::report::model::Expectation;
 
 /// An expectation as files and programs name it, and the same in words.
@@ -42,7 +42,7 @@ fn of_some(expect: &ExpectSpec, mut cells: Vec<&Pooled<'_>>, place: &str, cell_c
     match (rows.as_slice(), failed.is_empty()) {
         ([_], _) => rows,
         (_, true) => {
-            let (cell, measured) = (format!("{place}: each of {}", rows.len()), worst(expect, &cells));
+            let (cell, measured) = (format!("{place}: each of {}", rows.len()), worst(expect, &cells, Metric::text));
             vec![row(Expectation { cell, measured, ..empty(expect) }, &cells)]
         }
         (_, false) => failed,
@@ -62,7 +62,14 @@ fn worded(expect: &ExpectSpec, row: Expectation, cells: &[&Pooled<'_>], cell_cou
     let missing = cells.first().map(|cell| missing(expect, cell)).unwrap_or_default();
     let missing: Vec<String> = missing.into_iter().map(metrics::words).collect();
     let why = if missing.is_empty() { String::new() } else { format!("Not measured: {}", missing.join("; ")) };
-    Expectation { expression: capital(&expect.that.words()), cell, why, ..row }
+    let measured = match cells {
+        [only] => {
+            let value = |name: &str| Some(only.metrics.get(name)?.counted_text(name));
+            expect.that.names().into_iter().filter_map(value).collect::<Vec<_>>().join(", ")
+        }
+        _ => worst(expect, cells, Metric::value_text),
+    };
+    Expectation { expression: capital(&expect.that.words()), cell, measured, why, ..row }
 }
 
 /// The names in the expectation that the cell has no value for.
@@ -89,13 +96,13 @@ fn text(expect: &ExpectSpec) -> String {
 }
 
 /// The range over `cells` of the first measured metric in the expectation.
-fn worst(expect: &ExpectSpec, cells: &[&Pooled<'_>]) -> String {
+fn worst(expect: &ExpectSpec, cells: &[&Pooled<'_>], text: fn(&Metric, &str) -> String) -> String {
     let names = expect.that.names();
     let of = |name: &str| -> Option<String> {
         let mut values: Vec<_> = cells.iter().filter_map(|pooled| pooled.metrics.get(name)).collect();
         values.sort_by(|a, b| a.value.total_cmp(&b.value));
         let (first, last) = (values.first()?, values.last()?);
-        let (least, most) = (first.text(name), last.text(name));
+        let (least, most) = (text(first, name), text(last, name));
         Some(if least == most { least } else { format!("{least} to {most}") })
     };
     names.into_iter().find_map(of).unwrap_or_default()
@@ -103,9 +110,9 @@ fn worst(expect: &ExpectSpec, cells: &[&Pooled<'_>]) -> String {
 
 fn of_one(expect: &ExpectSpec, pooled: &Pooled<'_>) -> Expectation {
     let names = expect.that.names();
-    let measured: Vec<(&str, &crate::metrics::Metric)> =
+    let measured: Vec<(&str, &Metric)> =
         names.iter().filter_map(|name| Some((*name, pooled.metrics.get(*name)?))).collect();
-    let told = |text: &dyn Fn(&str, &crate::metrics::Metric) -> String| {
+    let told = |text: &dyn Fn(&str, &Metric) -> String| {
         let texts: Vec<String> = measured.iter().map(|(name, metric)| text(name, metric)).collect();
         texts.join(", ")
     };

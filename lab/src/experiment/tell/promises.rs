@@ -80,7 +80,9 @@ fn stricter(promises: &[Placed<'_>]) -> String {
         promises.iter().all(|(.., one)| is_fresh(one)) && sum(promises, |one| one.broken + one.excused) > stale;
     match is_more {
         true => {
-            format!(" Only {stale} of these count as stale reads, because the others showed a value that was no older.")
+            format!(
+                " Only {stale} of these count as stale reads, because the others showed a value that was no older than the write they missed."
+            )
         }
         false => String::new(),
     }
@@ -159,7 +161,9 @@ fn described(what: &str) -> (String, &'static str) {
         Some(Property::OneLeader) => ("An older leader does no harm once there is a newer one", "answers"),
         Some(Property::Revived) => ("No read shows a removed item, not even for a moment", "reads"),
         Some(Property::Once) => ("In the end, no increment counts twice", "increments"),
-        None if what.starts_with("every acknowledged write") => ("No acknowledged write is lost", "writes"),
+        None if what.starts_with("every acknowledged write") => {
+            ("At the end, no acknowledged write is lost and no value is wrong", "writes")
+        }
         None if what.contains("partition") => ("After the run, all copies come to agree in time", "parts of the ring"),
         None => (what, "keys"),
     };

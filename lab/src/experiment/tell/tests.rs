@@ -80,6 +80,7 @@ fn what_holds_everywhere_is_one_row_and_runs_of_a_cell_are_pooled() {
     assert_eq!(told.results.expectations, told.report.expectations, "programs get the names");
     let worded = told.report.worded.first().unwrap();
     assert_eq!((worded.expression.as_str(), worded.cell.as_str()), ("Stale reads: none", "R = 3 (Reads)"));
+    assert_eq!(worded.measured, "0 % (0 of 2000)", "an upper limit would seem to contradict “none”");
     assert_eq!((kept.measured.as_str(), kept.cell.as_str()), ("broken 0 of 80 times", "8 of 8 runs"));
     let three = told.results.cells.iter().find(|cell| cell.name == "reads_r=1").unwrap();
     assert_eq!(three.metrics.get("staleness.rate").unwrap().share, Some((60, 2_000)));
@@ -175,8 +176,7 @@ fn a_grid_tells_what_its_charts_show_what_was_varied_and_how_sure_it_is() {
     assert!(report.facts.contains(&varied), "{:?}", report.facts);
     let calm = ("phase “calm”".to_owned(), "0 to 2 s, nothing goes wrong".to_owned());
     assert!(report.facts.contains(&calm), "{:?}", report.facts);
-    let stale =
-        "Stale reads: least < 0.15 % (0 of 2000) (95 %: 0 to 0.1917 %) with R = 3 (Reads); most 3 % (60 of 2000)";
+    let stale = "Stale reads: least 0 % (0 of 2000) (95 %: 0 to 0.1917 %) with R = 3 (Reads); most 3 % (60 of 2000)";
     assert!(report.answers.iter().any(|answer| answer.starts_with(stale)), "{:?}", report.answers);
     assert!(report.warnings.iter().any(|warning| warning.contains("less than 95 %")), "{:?}", report.warnings);
 }

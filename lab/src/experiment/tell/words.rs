@@ -95,13 +95,8 @@ pub(super) fn side_by_side(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Ve
     let table = |slice: &Slice| {
         let columns = || slice.places.iter().filter_map(|(_, cell)| pooled.get(*cell));
         let row = |row: &RowSpec| {
-            let cell = |pooled: &Pooled<'_>| match pooled.metrics.get(&row.show) {
-                // A plain share with its counts says more here than a limit by statistics.
-                Some(metric) => match metric.share {
-                    Some((hits, all)) => format!("{} ({hits} of {all})", metric.value_text(&row.show)),
-                    None => metric.value_text(&row.show),
-                },
-                None => "–".to_owned(),
+            let cell = |pooled: &Pooled<'_>| {
+                pooled.metrics.get(&row.show).map_or_else(|| "–".to_owned(), |metric| metric.counted_text(&row.show))
             };
             std::iter::once(row.ask.clone()).chain(columns().map(cell)).collect()
         };
@@ -169,8 +164,8 @@ fn extremes(pooled: &[Pooled<'_>]) -> Vec<String> {
         measured.sort_by(|(a, _), (b, _)| a.value.total_cmp(&b.value));
         let ((least, at_least), (most, at_most)) = (measured.first()?, measured.last()?);
         let told = |metric: &Metric| match metric.interval_text(name) {
-            interval if interval.is_empty() => metric.text(name),
-            interval => format!("{} (95 %: {interval})", metric.text(name)),
+            interval if interval.is_empty() => metric.counted_text(name),
+            interval => format!("{} (95 %: {interval})", metric.counted_text(name)),
         };
         (measured.len() > 1 && least.value < most.value).then(|| {
             let (words, least, most) = (capital(words), told(least), told(most));

@@ -27,7 +27,11 @@ pub(super) fn expectations(expectations: &[Expectation], are_code: bool, most: u
         let (sign, word) = told(*outcome);
         let cell = if has_cells { format!("<td>{}</td>", words(cell)) } else { String::new() };
         let value = if value.is_empty() { "not measured".to_owned() } else { measured(value) };
-        let interval = if interval.is_empty() { String::new() } else { small(&format!("95 % interval: {interval}")) };
+        let interval = if interval.is_empty() {
+            String::new()
+        } else {
+            format!("<small>95 % interval: {}</small>", measured(interval))
+        };
         let _ = writeln!(
             table,
             "<tr><td class=\"{word}\">{sign} {word}</td><td{class}>{}{}</td>{cell}<td class=\"n\">{value}{interval}</td></tr>",

@@ -203,11 +203,15 @@ impl Mark<'_> {
     }
 }
 
-/// A write is a filled square and a read an open circle. Each has the letter of its write, or a dash.
+/// A write is a filled square and a read an open circle. Each has the letter of its write. A read that
+/// shows neither has that of the lost one, struck through.
 fn draw_mark(canvas: &mut Canvas, act: Act, subject: Option<Subject>, (x, y): (f64, f64)) {
     let colour = if subject == Some(Subject::Lost) { "lost" } else { "kept" };
     let (shape, radius, ink) = if act == Act::Write { ("wrote", 3.0, "on") } else { ("saw", MARK / 2.0, colour) };
     let place = Place { x: x - MARK / 2.0, y: y - MARK / 2.0, width: MARK, height: MARK };
     canvas.rect_with(&format!("{shape} {colour}"), place, &format!(" rx=\"{}\"", n(radius)), "");
-    canvas.text(&format!("lb {ink}"), Anchor::Middle, (x, y + 4.3), subject.map_or("–", Subject::letter), MARK);
+    canvas.text(&format!("lb {ink}"), Anchor::Middle, (x, y + 4.3), subject.unwrap_or(Subject::Lost).letter(), MARK);
+    if subject.is_none() {
+        canvas.line("whisker", (x - 7.0, y + 7.0), (x + 7.0, y - 7.0));
+    }
 }
