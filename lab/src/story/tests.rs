@@ -231,3 +231,10 @@ fn a_run_that_lost_nothing_has_no_story() {
     assert_eq!(told(&records, Some(cut()), &[], Some(&audit(&[], &[1]))), None);
     assert_eq!(told(&records, Some(cut()), &[], None), None);
 }
+
+#[test]
+fn a_write_that_a_cut_has_lost_is_told_rather_than_one_that_lost_a_race() {
+    let records = [put(3, "a", None), put(11, "a", None), get(12, "a", &[11]), put(13, "b", None), get(14, "a", &[13])];
+    let story = told(&records, Some(cut()), &[], Some(&audit(&[11, 3], &[13]))).unwrap();
+    assert_eq!(at(&story, "A is acknowledged"), Some(3.0));
+}

@@ -21,6 +21,8 @@ pub(super) enum Shown<'a> {
 /// What the history knows about one lost write.
 pub(super) struct Trace<'a> {
     pub(super) lost: &'a Record,
+    /// Whether it was acknowledged while the network was cut.
+    is_during_cut: bool,
     /// The reads that showed it, in the order of their ends.
     pub(super) seen: Vec<&'a Record>,
     /// How many acknowledged writes had seen it, directly or through others.
@@ -78,14 +80,29 @@ impl<'a> Trace<'a> {
             seen: showing(write).filter(|read| gone.is_none_or(|gone| read.recv_ns < gone.recv_ns)).collect(),
         });
         let is_heir = |write: &&&Record| write.status == Status::Ok && family.heirs.contains(name(write));
-        Some(Self { lost, seen, heirs: writes.iter().filter(is_heir).count(), gone, at_the_end, winner })
+        Some(Self {
+            lost,
+            is_during_cut: cut.is_some(),
+            seen,
+            heirs: writes.iter().filter(is_heir).count(),
+            gone,
+            at_the_end,
+            winner,
+        })
     }
 
-    /// Ranks stories: those with all parts first, then the plain ones, then those with more witnesses.
+    /// Ranks stories: those of a cut first, then those with all parts, then the plain ones, then those with
+    /// more witnesses.
     pub(super) fn clarity(&self) -> impl Ord + use<> {
         let parts = [self.gone.is_some(), !self.seen.is_empty(), self.winner.is_some()];
         let is_rival = self.winner.as_ref().is_some_and(|winner| !winner.is_older);
-        (parts.into_iter().filter(|is_there| *is_there).count(), is_rival, self.heirs == 0, self.seen.len())
+        (
+            self.is_during_cut,
+            parts.into_iter().filter(|is_there| *is_there).count(),
+            is_rival,
+            self.heirs == 0,
+            self.seen.len(),
+        )
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) fn figure(slice: &Slice, pooled: &[Pooled<'_>]) -> Option<Figure> {
     Some(Figure {
         id: format!("{}-leaders", slice.spec.name),
         title: "Who led, and when".to_owned(),
-        says: "What the nodes said about themselves in the first run of each cluster. Where two lanes of one cluster are filled at the same time, it had two leaders. Where a lane is blank, the node said that it does not lead. Nodes without a lane never led.".to_owned(),
+        says: "What the nodes said about themselves in the first run of each cluster. Where two lanes of one cluster are filled at the same time, it had two leaders. Where a lane is blank, the node said that it does not lead. Nodes that always said so have no lane.".to_owned(),
         x: axis("time since the run began (s)"),
         y: axis("cluster and node"),
         bands: with_leader.bands.clone(),
