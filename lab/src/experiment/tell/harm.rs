@@ -4,6 +4,7 @@
 
 use super::Pooled;
 use crate::experiment::schedule;
+use crate::experiment::spec::Spec;
 use crate::report::Figure;
 
 /// Metrics that count harm, with the words for one and for many. Of each kind the first that a cell has counts.
@@ -22,6 +23,15 @@ pub(super) fn counts(pooled: &[Pooled<'_>]) -> Vec<String> {
         count => Some(format!("{count} {many}")),
     };
     KINDS.into_iter().filter_map(told).collect()
+}
+
+/// A sentence for the first screen, if settings may lose writes and no final read looks for them.
+pub(super) fn unsought(pooled: &[Pooled<'_>]) -> Option<String> {
+    let is_unsought = |spec: &Spec| schedule::may_lose_writes(spec) && spec.measure.lost_writes.is_none();
+    pooled.iter().any(|cell| is_unsought(&cell.cell.spec)).then(|| {
+        "These settings can lose acknowledged writes. To count them all, add “measure: {lostWrites: 20s}” to the file."
+            .to_owned()
+    })
 }
 
 fn count(cell: &Pooled<'_>, names: &[&str]) -> u64 {

@@ -78,13 +78,11 @@ fn stricter(promises: &[Placed<'_>]) -> String {
     let stale: u64 = promises.iter().map(|(_, run, _)| stale(run)).sum();
     let is_more =
         promises.iter().all(|(.., one)| is_fresh(one)) && sum(promises, |one| one.broken + one.excused) > stale;
-    match is_more {
-        true => {
-            format!(
-                " Only {stale} of these count as stale reads, because the others showed a value that was no older than the write they missed."
-            )
-        }
-        false => String::new(),
+    const NO_OLDER: &str = "showed a value that was no older than the write they missed";
+    match stale {
+        _ if !is_more => String::new(),
+        0 => format!(" These do not count as stale reads, because they {NO_OLDER}."),
+        _ => format!(" Only {stale} of these count as stale reads, because the others {NO_OLDER}."),
     }
 }
 

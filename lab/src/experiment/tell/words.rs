@@ -52,7 +52,7 @@ pub(super) fn answers(
             "Data was lost or damaged, which these settings allow. Everything that was expected holds.".to_owned()
         }
         Verdict::Holds => "Everything that was expected holds.".to_owned(),
-        Verdict::Violated => format!("{failed} of {} expectations do not hold.", expectations.len()),
+        Verdict::Violated => format!("{failed} of {} expectations and promises do not hold.", expectations.len()),
         Verdict::Unknown if unknown == 0 => {
             "Inconclusive: something could not be done or seen. The first warnings say what.".to_owned()
         }
@@ -68,6 +68,7 @@ pub(super) fn answers(
         many => answers.extend(extremes(many)),
     }
     answers.extend(promises::excused(pooled));
+    answers.extend(harm::unsought(pooled));
     answers
 }
 

@@ -154,3 +154,16 @@ fn the_page_of_every_example_keeps_the_names_of_files_for_its_last_section() {
         }
     }
 }
+
+#[test]
+fn a_report_that_has_not_looked_for_lost_writes_says_how_to_if_the_settings_can_lose_them() {
+    let file = "name: x\nquestion: Q\ncluster: {replicas: 3, mode: Leader, unsafeLeadership: true}\nphases: [{name: a, for: 1s}]\n";
+    let advice = |file: &str| {
+        let answers = tell(&read(file), &[record("x", 1, 0)], &About::default()).report.answers.join("\n");
+        Some(answers.split_once("add “")?.1.split_once('”')?.0.to_owned())
+    };
+    let followed = format!("{file}{}", advice(file).unwrap());
+    assert!(read(&followed).spec.measure.lost_writes.is_some());
+    assert_eq!(advice(&followed), None);
+    assert_eq!(advice(&file.replace("true", "false")), None);
+}
