@@ -16,11 +16,15 @@ use crate::report::model::{Kind, Lane, Scale, Span};
 pub(super) fn strip(run: &Run<'_>) -> Option<Figure> {
     let lane = |name: String, is_wanted: &dyn Fn(&Sample) -> bool| {
         let spans = spans(&windows(&run.samples.all, run.setting, 0, is_wanted));
-        Lane { name, spans }
+        Lane { name, spans, unknown: Vec::new() }
     };
     let mut lanes = vec![lane("all".to_owned(), &|_| true)];
     lanes.extend(Action::ALL.map(|kind| lane(kind.name().to_owned(), &|sample| sample.kind == kind)));
-    lanes.extend(run.sides.names().map(|side| lane(format!("side {side}"), &|sample| run.sides.has(side, sample))));
+    lanes.extend(
+        run.sides
+            .names()
+            .map(|side| lane(format!("side {}", side.replace('_', ", ")), &|sample| run.sides.has(side, sample))),
+    );
     let mut nodes: Vec<(&str, u16)> = (0..)
         .zip(&run.samples.targets)
         .map(|(place, target)| (run.sides.node(place).unwrap_or(target), place))
