@@ -924,6 +924,8 @@ type GetReply struct {
 	Achieved      *Achieved `protobuf:"bytes,3,opt,name=achieved,proto3" json:"achieved,omitempty"`
 	By            *Answerer `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`                                             // missing in leaderless clusters
 	LayoutVersion uint64    `protobuf:"varint,5,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"` // of the node that was asked. If it is above that of your ring, call GetRing. 0: unknown
+	// The incarnations of the nodes that `achieved` counts. Empty if a release that does not report them served the request.
+	Nodes         []uint64 `protobuf:"fixed64,6,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -991,6 +993,13 @@ func (x *GetReply) GetLayoutVersion() uint64 {
 		return x.LayoutVersion
 	}
 	return 0
+}
+
+func (x *GetReply) GetNodes() []uint64 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
 }
 
 // Who answered, in a cluster with a leader.
@@ -1375,6 +1384,7 @@ type PutReply struct {
 	RequestId     []byte    `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	By            *Answerer `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`                                             // missing in leaderless clusters
 	LayoutVersion uint64    `protobuf:"varint,7,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"` // as in GetReply
+	Nodes         []uint64  `protobuf:"fixed64,8,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`                              // as in GetReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1456,6 +1466,13 @@ func (x *PutReply) GetLayoutVersion() uint64 {
 		return x.LayoutVersion
 	}
 	return 0
+}
+
+func (x *PutReply) GetNodes() []uint64 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
 }
 
 type UpdateRequest struct {
@@ -1776,6 +1793,7 @@ type MapReply struct {
 	WasApplied    bool      `protobuf:"varint,4,opt,name=was_applied,json=wasApplied,proto3" json:"was_applied,omitempty"`          // an earlier attempt of this update had already been applied
 	RequestId     []byte    `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`              // of an update
 	LayoutVersion uint64    `protobuf:"varint,6,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"` // as in GetReply
+	Nodes         []uint64  `protobuf:"fixed64,7,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`                              // as in GetReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1850,6 +1868,13 @@ func (x *MapReply) GetLayoutVersion() uint64 {
 		return x.LayoutVersion
 	}
 	return 0
+}
+
+func (x *MapReply) GetNodes() []uint64 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
 }
 
 type SessionRequest struct {
@@ -2292,13 +2317,14 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x02 \x01(\fR\trequestId\x12\"\n" +
-	"\rexpires_at_ms\x18\x03 \x01(\x04R\vexpiresAtMs\"\xd4\x01\n" +
+	"\rexpires_at_ms\x18\x03 \x01(\x04R\vexpiresAtMs\"\xea\x01\n" +
 	"\bGetReply\x12/\n" +
 	"\bsiblings\x18\x01 \x03(\v2\x13.driftkv.v1.SiblingR\bsiblings\x12\x18\n" +
 	"\acontext\x18\x02 \x01(\fR\acontext\x120\n" +
 	"\bachieved\x18\x03 \x01(\v2\x14.driftkv.v1.AchievedR\bachieved\x12$\n" +
 	"\x02by\x18\x04 \x01(\v2\x14.driftkv.v1.AnswererR\x02by\x12%\n" +
-	"\x0elayout_version\x18\x05 \x01(\x04R\rlayoutVersion\"\x93\x01\n" +
+	"\x0elayout_version\x18\x05 \x01(\x04R\rlayoutVersion\x12\x14\n" +
+	"\x05nodes\x18\x06 \x03(\x06R\x05nodes\"\x93\x01\n" +
 	"\bAnswerer\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1b\n" +
@@ -2333,7 +2359,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12\x19\n" +
 	"\bis_retry\x18\x06 \x01(\bR\aisRetry\x12-\n" +
-	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\"\xff\x01\n" +
+	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\"\x95\x02\n" +
 	"\bPutReply\x12\x18\n" +
 	"\acontext\x18\x01 \x01(\fR\acontext\x12\x1a\n" +
 	"\bsiblings\x18\x02 \x01(\rR\bsiblings\x120\n" +
@@ -2343,7 +2369,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12$\n" +
 	"\x02by\x18\x06 \x01(\v2\x14.driftkv.v1.AnswererR\x02by\x12%\n" +
-	"\x0elayout_version\x18\a \x01(\x04R\rlayoutVersion\"\x8d\x02\n" +
+	"\x0elayout_version\x18\a \x01(\x04R\rlayoutVersion\x12\x14\n" +
+	"\x05nodes\x18\b \x03(\x06R\x05nodes\"\x8d\x02\n" +
 	"\rUpdateRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12,\n" +
@@ -2366,7 +2393,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fH\x00R\x05value\x12\x16\n" +
 	"\x05count\x18\x03 \x01(\x12H\x00R\x05count\x12\"\n" +
 	"\rexpires_at_ms\x18\x04 \x01(\x04R\vexpiresAtMsB\x06\n" +
-	"\x04what\"\xf6\x01\n" +
+	"\x04what\"\x8c\x02\n" +
 	"\bMapReply\x12+\n" +
 	"\aentries\x18\x01 \x03(\v2\x11.driftkv.v1.EntryR\aentries\x120\n" +
 	"\bachieved\x18\x02 \x01(\v2\x14.driftkv.v1.AchievedR\bachieved\x12$\n" +
@@ -2375,7 +2402,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"wasApplied\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x05 \x01(\fR\trequestId\x12%\n" +
-	"\x0elayout_version\x18\x06 \x01(\x04R\rlayoutVersion\"\xd8\x02\n" +
+	"\x0elayout_version\x18\x06 \x01(\x04R\rlayoutVersion\x12\x14\n" +
+	"\x05nodes\x18\a \x03(\x06R\x05nodes\"\xd8\x02\n" +
 	"\x0eSessionRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12*\n" +
 	"\x03get\x18\x02 \x01(\v2\x16.driftkv.v1.GetRequestH\x00R\x03get\x12*\n" +

@@ -552,6 +552,7 @@ class GetReply(_message.Message):
     ACHIEVED_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     LAYOUT_VERSION_FIELD_NUMBER: _builtins.int
+    NODES_FIELD_NUMBER: _builtins.int
     context: _builtins.bytes
     """Opaque. Hand it back with the next put. Empty: nothing is known of the key."""
     layout_version: _builtins.int
@@ -566,6 +567,10 @@ class GetReply(_message.Message):
     def by(self) -> Global___Answerer:
         """missing in leaderless clusters"""
 
+    @_builtins.property
+    def nodes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The incarnations of the nodes that `achieved` counts. Empty if a release that does not report them served the request."""
+
     def __init__(
         self,
         *,
@@ -574,10 +579,11 @@ class GetReply(_message.Message):
         achieved: Global___Achieved | None = ...,
         by: Global___Answerer | None = ...,
         layout_version: _builtins.int = ...,
+        nodes: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "context", b"context", "layout_version", b"layout_version", "siblings", b"siblings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "context", b"context", "layout_version", b"layout_version", "nodes", b"nodes", "siblings", b"siblings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -776,6 +782,7 @@ class PutReply(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     LAYOUT_VERSION_FIELD_NUMBER: _builtins.int
+    NODES_FIELD_NUMBER: _builtins.int
     context: _builtins.bytes
     """Covers this write. Empty if the coordinator holds siblings that this client has not seen. Then
     read the key before the next put.
@@ -793,6 +800,10 @@ class PutReply(_message.Message):
     def by(self) -> Global___Answerer:
         """missing in leaderless clusters"""
 
+    @_builtins.property
+    def nodes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """as in GetReply"""
+
     def __init__(
         self,
         *,
@@ -803,10 +814,11 @@ class PutReply(_message.Message):
         request_id: _builtins.bytes = ...,
         by: Global___Answerer | None = ...,
         layout_version: _builtins.int = ...,
+        nodes: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "context", b"context", "layout_version", b"layout_version", "request_id", b"request_id", "siblings", b"siblings", "was_applied", b"was_applied"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "context", b"context", "layout_version", b"layout_version", "nodes", b"nodes", "request_id", b"request_id", "siblings", b"siblings", "was_applied", b"was_applied"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -943,6 +955,7 @@ class MapReply(_message.Message):
     WAS_APPLIED_FIELD_NUMBER: _builtins.int
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     LAYOUT_VERSION_FIELD_NUMBER: _builtins.int
+    NODES_FIELD_NUMBER: _builtins.int
     was_applied: _builtins.bool
     """an earlier attempt of this update had already been applied"""
     request_id: _builtins.bytes
@@ -961,6 +974,10 @@ class MapReply(_message.Message):
     def by(self) -> Global___Answerer:
         """missing in leaderless clusters"""
 
+    @_builtins.property
+    def nodes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """as in GetReply"""
+
     def __init__(
         self,
         *,
@@ -970,10 +987,11 @@ class MapReply(_message.Message):
         was_applied: _builtins.bool = ...,
         request_id: _builtins.bytes = ...,
         layout_version: _builtins.int = ...,
+        nodes: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "entries", b"entries", "layout_version", b"layout_version", "request_id", b"request_id", "was_applied", b"was_applied"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["achieved", b"achieved", "by", b"by", "entries", b"entries", "layout_version", b"layout_version", "nodes", b"nodes", "request_id", b"request_id", "was_applied", b"was_applied"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
