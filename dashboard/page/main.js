@@ -5,6 +5,7 @@
 //   tour/    the guided tour
 
 import { part } from "./base/dom.js";
+import { ignoreDoubleClicks } from "./base/forms.js";
 import { change, isLive, listen, state } from "./base/state.js";
 import { startWatching } from "./base/watch.js";
 import { drawCharts, startCharts } from "./panels/charts.js";
@@ -52,6 +53,7 @@ function draw() {
 
 listen(draw);
 document.addEventListener("scroll", markOverflows, { capture: true });
+ignoreDoubleClicks();
 startTheme();
 startRing(chooseNode);
 startRequests();

@@ -152,3 +152,19 @@ test("whoever leaves the tour leaves no cut behind", async ({ board, cluster }) 
   await board.button("Heal everything").waitFor({ state: "hidden" });
   assert((await cluster.plans("demo-0")).every((plan) => plan.state !== "active"));
 });
+
+test("a double click writes once, and skips nothing of the tour", async ({ board }) => {
+  await board.fill("Requests", { Key: "twice", Value: "x" });
+  await board.button("Put").dblclick();
+  await board.answered();
+  await board.request("Get");
+  assert.deepEqual(await board.values(), ["x"]);
+
+  await board.button("Take the tour").click();
+  await board.button("Put “bread”").click();
+  await board.button("Next").hover();
+  await board.page.mouse.down({ clickCount: 2 });
+  await board.page.mouse.up({ clickCount: 2 });
+  await board.button("Next").click();
+  await board.button("Leave the tour").click();
+});

@@ -37,7 +37,7 @@ pub fn text(paint: Paint, key: &Key, seen: &Inspection) -> String {
     }
     let (other, flag) = if seen.is_map { ("A value", "") } else { ("A counter, set or map", " --map") };
     let command = program::command(&format!("inspect {}{flag}", key.words()));
-    out + &format!("{other} of this name would be in another place:\n  {command}\n")
+    out + &format!("For another bucket, add --bucket. {other} of this name would be in another place:\n  {command}\n")
 }
 
 fn paragraph(paint: Paint, replica: &Replica) -> String {

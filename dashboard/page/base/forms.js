@@ -12,6 +12,17 @@ export function select(id) {
   return find(id, HTMLSelectElement);
 }
 
+/** Makes a double click on a button count once, because a second put would be a sibling. Only Add may be repeated. */
+export function ignoreDoubleClicks() {
+  const ignore = (/** @type {MouseEvent} */ event) => {
+    if (event.detail < 2 || !(event.target instanceof Element)) return;
+    if (!event.target.closest("button.button:not([value=add], #theme)")) return;
+    event.preventDefault();
+    event.stopPropagation();
+  };
+  document.addEventListener("click", ignore, { capture: true });
+}
+
 /**
  * Returns the radio buttons of this name.
  * @param {HTMLFormElement} form

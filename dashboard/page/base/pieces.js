@@ -99,7 +99,7 @@ export function problemNotice({ text, advice, maybeApplied }) {
   return notice(
     "critical",
     h("p", {}, prose(sentence(text))),
-    maybeApplied && h("p", {}, "The write may still become visible."),
+    maybeApplied && !text.includes("may become visible") && h("p", {}, "The write may still become visible."),
     advice && h("p", {}, prose(sentence(advice))),
   );
 }

@@ -56,6 +56,8 @@ function valueView({ value, valueBase64 }) {
  */
 function headline(op, { read, map }) {
   if (read) return ["No value", "One value"][read.siblings.length] ?? count(read.siblings.length, "sibling");
+  const [first, second] = map?.entries ?? [];
+  if (op === "mapGet" && first?.name === "" && first.count != null && !second) return "One counter";
   if (op === "mapGet") return count(map?.entries.length ?? 0, "entry", "entries");
   if (op === "delete" || op === "mapDelete") return "Deleted";
   return op === "mapRemove" ? "Removed" : op === "mapAdd" ? "Added" : "Written";

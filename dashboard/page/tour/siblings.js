@@ -57,6 +57,13 @@ const cut = {
     say(
       `We cut ${list(sides[0].toSorted())} off from the others, for five minutes at most. The cart then has owners on both sides.`,
     ),
+    say(
+      "Of a key's N owners, a get waits for R and a put for W. That is its ",
+      term("quorum"),
+      ". If too few owners are in reach, a ",
+      term("fallback"),
+      " can stand in for one.",
+    ),
   ],
   action: "Cut the network",
   cuts: true,
@@ -91,7 +98,7 @@ const diverge = {
   ],
   action: "Put milk and eggs",
   async act(run, snapshot) {
-    if (!run.isCut(snapshot)) throw new Stuck("The cut has ended, so the two writes would see each other.");
+    if (!run.isCut(snapshot)) throw new Stuck("The cut has ended, so both writes would reach all owners at once.");
     const nodes = run.sides.map(([first]) => first);
     const quorums = run.sides.map((side) => writeQuorum(run, side, snapshot));
     for (const [side, text] of [MILK, EGGS].entries()) {
@@ -184,6 +191,7 @@ const resolve = {
         " had seen both siblings, so it replaced them. One value is left, and nothing was lost.",
       ),
       say("That is the whole rule. A write replaces what it has seen, and becomes a sibling of what it has not."),
+      say("So siblings need no cut. Two writes after the same read are enough, and a cut only makes that likely."),
       say("Now try it yourself. A map or a counter merges without your help."),
       command(answer.command),
     ];

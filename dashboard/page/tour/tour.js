@@ -143,6 +143,8 @@ async function leave() {
   progress = null;
   part("tour").hidden = true;
   actionTabs.hide(false);
+  // What a person writes next must not meet the tour's cart.
+  if (run) chooseKey("", "");
   part("tour-start").focus();
   await run?.end();
 }

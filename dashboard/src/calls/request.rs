@@ -43,7 +43,12 @@ pub async fn send(watcher: &Watcher, picture: Picture, request: Request) -> Resu
     let line = |words: &str| watcher.cluster.command(Line::Request(words, endpoint));
     let command = order.command(&watcher.settings.context_flag, line);
     let began = Instant::now();
-    let (answer, nodes) = order.perform(client).await.map_err(|error| Problem::from(error).of_command(&command))?;
+    let (answer, nodes) = order.perform(client).await.map_err(|error| {
+        let problem = Problem::from(error).of_command(&command);
+        // People know the node by its name.
+        let text = endpoint.client.as_ref().map(|address| problem.text.replace(address.as_str(), &node.name));
+        Problem { text: text.unwrap_or(problem.text), ..problem }
+    })?;
     let took_ms = began.elapsed().as_micros() as f64 / 1e3;
     let owners = order.key.place(&picture).map(|place| place.primaries).unwrap_or_default();
     let participant = |incarnation: &u64| {

@@ -61,6 +61,7 @@ async function finish(scene) {
   await press(scene, board.button("Finish the tour"), "Enter");
   await board.region("Tour").waitFor({ state: "hidden" });
   assert(await hasFocus(board.button("Take the tour")), "the focus does not return");
+  assert.equal(await board.panel("Requests").getByLabel("Bucket").inputValue(), "");
   assert((await cluster.plans("demo-0")).every((plan) => plan.state !== "active"));
   await board.isWell();
 }
