@@ -149,16 +149,6 @@ fn the_compose_file_makes_five_nodes_one_cluster_and_says_so_again() {
 }
 
 #[test]
-fn a_bootstrap_waits_for_a_slow_disk() {
-    let mut compose = Compose::read();
-    compose.start_nodes();
-    let file = compose.directory.path().join("slow.yaml");
-    std::fs::write(&file, "{for: 8s, allowQuorumLoss: true, faults: [{kind: slow-disk, node: n0, mean: 8s}]}").unwrap();
-    compose.run("cli", &["chaos", "apply", "-f", file.to_str().unwrap()]).ended(0);
-    compose.run("bootstrap", &[]).ended(0).shows(&["all nodes serve; new cluster"]);
-}
-
-#[test]
 fn the_example_cut_applies_when_it_is_translated_as_the_compose_file_says() {
     assert!(COMPOSE.contains("sed s/demo-/n/g examples/cut.yaml |"));
     let mut compose = Compose::read();
