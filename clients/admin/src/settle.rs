@@ -73,7 +73,7 @@ pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, 
             let Fixed { mode, partitions, replication_factor } = fixed;
             let (cluster_id, mode) = (id.clone(), mode.into());
             let request = BootstrapRequest { cluster_id, partitions, replication_factor, members, mode };
-            bootstrap(nodes, &request).await?;
+            bootstrap(&admin_endpoints(nodes), &request).await?;
             Settled::Bootstrapped(id)
         }
         Some(id) => {
@@ -85,7 +85,7 @@ pub async fn settle<N: Candidate>(nodes: &[N], fixed: Fixed) -> Result<Settled, 
             let empty = pairs.filter(|(_, status)| status.cluster_id.is_empty()).map(|(node, _)| node.clone());
             // Later versions come from the peers.
             if layout.version == 1 {
-                bootstrap(&empty.collect::<Vec<_>>(), &request_of(layout)).await?;
+                bootstrap(&admin_endpoints(&empty.collect::<Vec<_>>()), &request_of(layout)).await?;
             }
             if !edits.is_empty() {
                 update(nodes, &statuses).await?;
@@ -260,8 +260,7 @@ fn check_members<N: Candidate>(nodes: &[N], statuses: &[StatusReply], layout: &L
     Ok(())
 }
 
-async fn bootstrap<N: Candidate>(nodes: &[N], request: &BootstrapRequest) -> Result<(), Error> {
-    let endpoints = admin_endpoints(nodes);
+async fn bootstrap(nodes: &[AdminEndpoint], request: &BootstrapRequest) -> Result<(), Error> {
     let request = request.clone();
     let question = move |mut client: AdminClient| {
         let request = request.clone();
@@ -269,7 +268,7 @@ async fn bootstrap<N: Candidate>(nodes: &[N], request: &BootstrapRequest) -> Res
     };
     let mut hashes = Vec::new();
     // Each node syncs its layout first, which takes long if many share a busy disk.
-    for (_, answer) in ask::ask_all_within(&endpoints, SERVING_MAX, question).await {
+    for (_, answer) in ask::ask_all_within(nodes, SERVING_MAX, question).await {
         hashes.push(answer?.layout_hash);
     }
     hashes.dedup();
@@ -287,5 +286,29 @@ fn request_of(layout: Layout) -> BootstrapRequest {
         replication_factor: layout.replication_factor,
         members: layout.members,
         mode: layout.mode,
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::{AdminEndpoint, BootstrapRequest, Error, ask, bootstrap};
+
+    #[tokio::test]
+    async fn a_bootstrap_still_waits_when_two_other_questions_have_given_up() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let nodes = [AdminEndpoint::new(&Default::default(), "n0", &silent.local_addr().unwrap().to_string())];
+        let request = BootstrapRequest::default();
+        let others = async {
+            for _ in 0..2 {
+                let answers = ask::statuses(&nodes).await;
+                assert!(answers.iter().all(|(_, answer)| matches!(answer, Err(Error::Silent { .. }))));
+            }
+        };
+        let has_given_up = tokio::select! {
+            _ = bootstrap(&nodes, &request) => true,
+            () = others => false,
+        };
+        assert!(!has_given_up);
     }
 }
