@@ -297,7 +297,7 @@ mod tests {
     #[tokio::test]
     async fn a_bootstrap_still_waits_when_two_other_questions_have_given_up() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let nodes = [AdminEndpoint::new(&Default::default(), "n0", &silent.local_addr().unwrap().to_string())];
+        let nodes = [AdminEndpoint::new(&Default::default(), "n0", silent.local_addr().unwrap().to_string())];
         let request = BootstrapRequest::default();
         let others = async {
             for _ in 0..2 {
