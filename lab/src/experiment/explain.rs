@@ -125,7 +125,7 @@ fn mix(spec: &Spec) -> String {
 fn afterwards(spec: &Spec) -> String {
     let measure = &spec.measure;
     let mut out = String::new();
-    if let Some(promise) = &measure.promise {
+    if let Some(promise) = schedule::promised(spec) {
         let names: Vec<&str> = promise.iter().map(|property| property.name()).collect();
         let what = if names.is_empty() { "only what every store promises".to_owned() } else { names.join(", ") };
         let _ = writeln!(out, "  judged    histories must keep {what}, instead of what the quorums promise");

@@ -209,7 +209,7 @@ fn setting(cell: &Cell, nodes: &[(String, String)]) -> measure::Setting {
         phases: phases.collect(),
         nodes: nodes.to_vec(),
         deadline: Some(cell.spec.request.timeout + cell.spec.request.retry.unwrap_or_default()),
-        expected: cell.spec.measure.promise.clone(),
+        expected: schedule::promised(&cell.spec),
         budget,
         ..usual
     }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use driftkv_judge::run_verdict::Property;
 use driftkv_load::client::Quorums;
 use driftkv_load::plan::{Action, Pace, Plan, Request, Shape, Until, Workload, Writes};
 use driftkv_proto::faults;
@@ -156,14 +157,24 @@ pub fn may_lose_writes(spec: &Spec) -> bool {
 
 /// A sentence that says why the settings allow lost writes. `None` if they do not.
 pub fn why_writes_may_be_lost(spec: &Spec) -> Option<&'static str> {
-    let conflicts = bucket(spec).and_then(|bucket| bucket.get("conflicts")?.as_str());
     let has_values = !spec.workload.mix.has_maps() || spec.workload.writes == Writes::Union;
     if is_unsafe(spec) {
         return Some("Its leaders need no votes, so there can be two, and only the writes of one are kept.");
     }
-    (conflicts == Some("LastWriteWins") && has_values).then_some(
+    (last_write_wins(spec) && has_values).then_some(
         "Of two values that know nothing of each other, its bucket keeps only the one that was written last.",
     )
+}
+
+/// What the histories must keep, unless that follows from the quorums. The judges of plain values demand siblings
+/// for concurrent writes, which a bucket does not promise if the last write wins there.
+pub fn promised(spec: &Spec) -> Option<Vec<Property>> {
+    let drops_siblings = last_write_wins(spec) && !has_leader(spec) && !spec.workload.mix.has_maps();
+    spec.measure.promise.clone().or_else(|| drops_siblings.then(|| vec![Property::Written]))
+}
+
+fn last_write_wins(spec: &Spec) -> bool {
+    bucket(spec).and_then(|bucket| bucket.get("conflicts")?.as_str()) == Some("LastWriteWins")
 }
 
 /// N, R and W of the cluster, whatever the requests ask for.

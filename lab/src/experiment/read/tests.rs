@@ -381,3 +381,18 @@ fn a_flag_takes_an_experiment_to_kubernetes_and_a_cluster_that_is_there_gives_it
     );
     assert!(explain(&found).contains("3 nodes of the KVCluster demo on Kubernetes, namespace shop"));
 }
+
+#[test]
+fn where_the_last_write_wins_plain_values_promise_no_siblings() {
+    let promised = |cluster: &str, workload: &str, measure: &str| {
+        let cluster = format!("{{replicas: 3, buckets: [{{name: b, conflicts: LastWriteWins}}]{cluster}}}");
+        let text = format!("{}workload: {{{workload}}}\n{measure}", SMALL.replace("{replicas: 3}", &cluster));
+        let promised = schedule::promised(&read(&text).unwrap().spec)?;
+        Some(promised.iter().map(|property| property.name()).collect::<Vec<_>>())
+    };
+    assert_eq!(promised("", "bucket: b", ""), Some(vec!["written"]));
+    assert_eq!(promised("", "bucket: b", "measure: {promise: [fresh]}"), Some(vec!["fresh"]));
+    assert_eq!(promised("", "keys: 5", ""), None);
+    assert_eq!(promised("", "bucket: b, mix: 'get=1,count=1'", ""), None);
+    assert_eq!(promised(", mode: Leader", "bucket: b", ""), None);
+}
