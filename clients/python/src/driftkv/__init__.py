@@ -39,7 +39,7 @@ from driftkv._errors import (
 from driftkv._maps import MapContent
 from driftkv._values import Versions
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "FOREVER",
