@@ -271,6 +271,19 @@ impl Admin for AdminApi {
         }
     }
 
+    async fn buckets(&self, _: Request<v1::BucketsRequest>) -> Result<Response<v1::BucketsReply>, Status> {
+        Err(Status::unimplemented("this node does not count its buckets"))
+    }
+
+    async fn damage(&self, _: Request<v1::DamageRequest>) -> Result<Response<v1::DamageReply>, Status> {
+        Err(Status::unimplemented("this node does not list damaged keys"))
+    }
+
+    async fn give_up(&self, request: Request<v1::GiveUpRequest>) -> Result<Response<v1::GiveUpReply>, Status> {
+        self.fence.admit(request.metadata())?;
+        Err(Status::unimplemented("this node does not give up keys"))
+    }
+
     async fn apply_faults(
         &self,
         request: Request<v1::ApplyFaultsRequest>,

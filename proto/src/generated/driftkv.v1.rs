@@ -2789,6 +2789,53 @@ pub struct StatusReply {
     /// missing: the node runs a release that reports them only as metrics
     #[prost(message, optional, tag = "36")]
     pub requests: ::core::option::Option<RequestStatus>,
+    /// missing: the node runs a release before 0.4.0
+    #[prost(message, optional, tag = "37")]
+    pub store: ::core::option::Option<StoreStatus>,
+}
+/// The log in which a node keeps its records.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoreStatus {
+    /// of the newest record of each key
+    #[prost(uint64, tag = "1")]
+    pub live_bytes: u64,
+    /// what compaction can free
+    #[prost(uint64, tag = "2")]
+    pub garbage_bytes: u64,
+    /// of empty files that are kept for new records
+    #[prost(uint64, tag = "3")]
+    pub spare_bytes: u64,
+    /// copied by compaction since the process started
+    #[prost(uint64, tag = "4")]
+    pub compacted_bytes: u64,
+    /// freed by compaction since the process started
+    #[prost(uint64, tag = "5")]
+    pub compacted_segments: u64,
+    /// checked since the process started
+    #[prost(uint64, tag = "6")]
+    pub scrubbed_bytes: u64,
+    /// since 1970, when the last pass ended; 0: none has since the process started
+    #[prost(uint64, tag = "7")]
+    pub last_scrub_ms: u64,
+    /// damaged records and other damaged places since the process started
+    #[prost(uint64, tag = "8")]
+    pub damage_found: u64,
+    /// whose record is damaged now
+    #[prost(uint64, tag = "9")]
+    pub keys_damaged: u64,
+    /// those of them of which no owner has a good copy
+    #[prost(uint64, tag = "10")]
+    pub keys_lost: u64,
+    #[prost(message, repeated, tag = "11")]
+    pub aside: ::prost::alloc::vec::Vec<AsideFolder>,
+}
+/// Old data that a node has moved aside when it started anew. It stays on the volume until a person deletes it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AsideFolder {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
 }
 /// The requests of clients that this node was asked since the process started.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3150,6 +3197,85 @@ pub struct HeldWrite {
     /// reads do not show this value or field, because a later write wins
     #[prost(bool, tag = "9")]
     pub is_hidden: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BucketsRequest {
+    /// the most buckets to name; 0: 1,000
+    #[prost(uint32, tag = "1")]
+    pub limit: u32,
+}
+/// Values and maps count alike. Hints do not count.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BucketsReply {
+    /// those with the most bytes first; fewer than `limit` if they take more than 3 MiB
+    #[prost(message, repeated, tag = "1")]
+    pub buckets: ::prost::alloc::vec::Vec<BucketSize>,
+    /// of all buckets that are not named
+    #[prost(uint64, tag = "2")]
+    pub other_keys: u64,
+    #[prost(uint64, tag = "3")]
+    pub other_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BucketSize {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// that have a value; an expired one counts until it is reaped
+    #[prost(uint64, tag = "2")]
+    pub keys: u64,
+    /// of all records, with their keys, version vectors and tombstones
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DamageRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DamageReply {
+    /// at most 1,000, and fewer if they take more than 3 MiB
+    #[prost(message, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<DamagedKey>,
+    /// of all damaged keys of this node
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DamagedKey {
+    /// the first 64 bits of its position on the ring
+    #[prost(fixed64, tag = "1")]
+    pub position: u64,
+    /// missing: the damage has taken the name too
+    #[prost(message, optional, tag = "2")]
+    pub name: ::core::option::Option<KeyName>,
+    /// all other owners have answered, and no good copy is known
+    #[prost(bool, tag = "3")]
+    pub is_lost: bool,
+    /// the owners that have not answered
+    #[prost(fixed64, repeated, tag = "4")]
+    pub waits_for: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyName {
+    #[prost(string, tag = "1")]
+    pub bucket: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub is_map: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GiveUpRequest {
+    /// at most 1,000; one at which no key is damaged is passed over
+    #[prost(fixed64, repeated, tag = "1")]
+    pub positions: ::prost::alloc::vec::Vec<u64>,
+    /// give up keys that may still heal too; otherwise they are passed over
+    #[prost(bool, tag = "2")]
+    pub force: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GiveUpReply {
+    /// how many were given up
+    #[prost(uint64, tag = "1")]
+    pub keys: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DigestRequest {
@@ -3735,6 +3861,64 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Inspect"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the keys and bytes of the largest buckets, as this node itself stores them. Reads no record.
+        pub async fn buckets(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BucketsRequest>,
+        ) -> std::result::Result<tonic::Response<super::BucketsReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Admin/Buckets");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Buckets"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the keys whose record on this node is damaged and has not healed yet. It shows their names, but no values.
+        pub async fn damage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DamageRequest>,
+        ) -> std::result::Result<tonic::Response<super::DamageReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Admin/Damage");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "Damage"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Has this node stop waiting for good copies of damaged keys. It keeps what the other owners have shown, or else
+        /// forgets the key. So acknowledged writes may be lost. The same request can be repeated.
+        pub async fn give_up(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GiveUpRequest>,
+        ) -> std::result::Result<tonic::Response<super::GiveUpReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/driftkv.v1.Admin/GiveUp");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("driftkv.v1.Admin", "GiveUp"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Injects faults. Refused unless the node was started with --allow-faults.
         pub async fn apply_faults(
             &mut self,
@@ -3907,6 +4091,22 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::InspectRequest>,
         ) -> std::result::Result<tonic::Response<super::InspectReply>, tonic::Status>;
+        /// Returns the keys and bytes of the largest buckets, as this node itself stores them. Reads no record.
+        async fn buckets(
+            &self,
+            request: tonic::Request<super::BucketsRequest>,
+        ) -> std::result::Result<tonic::Response<super::BucketsReply>, tonic::Status>;
+        /// Returns the keys whose record on this node is damaged and has not healed yet. It shows their names, but no values.
+        async fn damage(
+            &self,
+            request: tonic::Request<super::DamageRequest>,
+        ) -> std::result::Result<tonic::Response<super::DamageReply>, tonic::Status>;
+        /// Has this node stop waiting for good copies of damaged keys. It keeps what the other owners have shown, or else
+        /// forgets the key. So acknowledged writes may be lost. The same request can be repeated.
+        async fn give_up(
+            &self,
+            request: tonic::Request<super::GiveUpRequest>,
+        ) -> std::result::Result<tonic::Response<super::GiveUpReply>, tonic::Status>;
         /// Injects faults. Refused unless the node was started with --allow-faults.
         async fn apply_faults(
             &self,
@@ -4635,6 +4835,135 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = InspectSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Admin/Buckets" => {
+                    #[allow(non_camel_case_types)]
+                    struct BucketsSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::BucketsRequest>
+                    for BucketsSvc<T> {
+                        type Response = super::BucketsReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BucketsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::buckets(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BucketsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Admin/Damage" => {
+                    #[allow(non_camel_case_types)]
+                    struct DamageSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::DamageRequest>
+                    for DamageSvc<T> {
+                        type Response = super::DamageReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DamageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::damage(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DamageSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/driftkv.v1.Admin/GiveUp" => {
+                    #[allow(non_camel_case_types)]
+                    struct GiveUpSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::GiveUpRequest>
+                    for GiveUpSvc<T> {
+                        type Response = super::GiveUpReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GiveUpRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::give_up(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GiveUpSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
