@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from harness import ROOT, run
 
-RELEASE = "9fca1a606b69a28abf55c57a75965769f554c41e"
+RELEASE = "e11a56dfa01b4273c4465a22de39897a54130bbe"
 CONTRACT = ROOT / "proto/proto"
 
 
