@@ -48,11 +48,11 @@ sim: ## the simulator: SEEDS=20000 [FIRST=N], or SEED=7 TRACE=1; MODE=leader run
 planted: ## plants bugs one by one and shows what catches each
 	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
 
-bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=http, clients, maps, closed, move or reap measures one thing
+bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, move or reap measures one thing
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
-race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 of each loop, RACE_PEERS='etcd cassandra'; ONLY=grow, overwrite or cold measures the store of one node
+race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 of each loop, RACE_PEERS='etcd cassandra'; ONLY=grow, nodes, export, start, overwrite or cold measures driftkv alone
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
