@@ -17,6 +17,7 @@ mod look;
 pub mod maps;
 pub mod mistakes;
 mod secure;
+mod store;
 pub mod transfer;
 mod up;
 
@@ -29,6 +30,7 @@ pub use lab::{CheckArgs, LabCommand, LoadArgs};
 pub use layout::LayoutCommand;
 pub use look::{DashboardArgs, InspectArgs};
 pub use secure::SecureArgs;
+pub use store::{BucketsArgs, DamageArgs, DamageCommand, GiveUpArgs};
 pub use up::UpArgs;
 
 /// The end of `--help`. It lists the code of each `Exit` in `error.rs`.
@@ -160,6 +162,25 @@ pub enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Show the keys and bytes of each bucket
+    ///
+    /// The figures are those of one copy. The command adds up what the members store, and divides it by
+    /// the replication factor. It marks them as an estimate if a member does not answer or partitions
+    /// move. No record is read.
+    Buckets {
+        #[command(flatten)]
+        args: BucketsArgs,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// List the keys whose record is damaged on some node, or give up those that cannot heal
+    ///
+    /// A node heals a damaged record from the other owners by itself, so the list is usually empty. A
+    /// key is lost if all owners have answered, and no good copy is known. If its name is damaged too,
+    /// only its position on the ring is shown.
+    // Flags before `give-up` would be ignored, and the command would reach another cluster.
+    #[command(args_conflicts_with_subcommands = true)]
+    Damage(DamageArgs<Connection>),
     /// Serve a web page that shows the cluster and lets you experiment on it, until Ctrl-C
     ///
     /// The page is for a browser on this machine. The address that the command prints has a secret,

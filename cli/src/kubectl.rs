@@ -20,7 +20,7 @@ use kube::ResourceExt;
 use crate::error::Failure;
 use crate::program;
 use crate::style::one_line;
-use crate::{inspect, kv, layout, manual, maps, ring, transfer};
+use crate::{buckets, damage, inspect, kv, layout, manual, maps, ring, transfer};
 
 mod args;
 mod backup;
@@ -66,6 +66,14 @@ pub async fn run(args: Args) -> Result<(), Failure> {
         Command::Inspect(args) => {
             let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
             nodes.explain(inspect::run(&args, &nodes.endpoints()).await)
+        }
+        Command::Buckets(args) => {
+            let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
+            nodes.explain(buckets::run(&args, &nodes.endpoints()).await)
+        }
+        Command::Damage(args) => {
+            let nodes = reach_also(&which, Port::Admin, cluster::is_running).await?;
+            nodes.explain(damage::run(&args, &nodes.endpoints()).await)
         }
         Command::Dashboard(args) => dashboard::run(&which, &args).await,
         Command::Layout(command) => {

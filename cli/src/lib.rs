@@ -14,10 +14,12 @@
 mod args;
 mod backup;
 mod bootstrap;
+mod buckets;
 mod chaos;
 mod cluster_file;
 mod connector;
 mod context;
+mod damage;
 #[cfg_attr(not(feature = "dashboard"), path = "dashboard/absent.rs")]
 mod dashboard;
 mod demo;
@@ -139,6 +141,8 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Status(args) => status::run(&args).await,
         Command::Ring { args, connection } => ring::run(&args, &Endpoints::find(&connection)?).await,
         Command::Inspect { args, connection } => inspect::run(&args, &Endpoints::find(&connection)?).await,
+        Command::Buckets { args, connection } => buckets::run(&args, &Endpoints::find(&connection)?).await,
+        Command::Damage(args) => damage::run(&args, &Endpoints::find(args.connection())?).await,
         Command::Dashboard { args, connection } => dashboard::run(&args, &connection).await,
         Command::Layout(command) => layout::run(&command, &Endpoints::find(command.connection())?).await,
         Command::Backup(command) => backup::run(&command).await,

@@ -191,14 +191,6 @@ fn get_json(key: &Key, reply: &v1::GetReply) -> Value {
     json!(driftkv_json::Read::new(key.for_programs(), reply))
 }
 
-/// Adds to the fields of a value when it expires, unless that is 0.
-pub fn with_expiry(mut fields: Value, expires_at_ms: u64) -> Value {
-    if let Some(fields) = fields.as_object_mut().filter(|_| expires_at_ms > 0) {
-        fields.insert("expiresAtMs".to_owned(), expires_at_ms.into());
-    }
-    fields
-}
-
 fn put_json(key: &Key, reply: &v1::PutReply) -> Value {
     json!(driftkv_json::Written::new(key.for_programs(), reply))
 }

@@ -1,5 +1,5 @@
-//! `driftkv status`: one line per node, then what deserves a look: full disks, hints that wait, peers
-//! that are away, faults.
+//! `driftkv status`: one line per node, then what deserves a look: full disks, damaged keys, hints that
+//! wait, peers that are away, faults.
 //! Invariant: a node that does not answer has its line too. The command fails only if no node
 //! answers.
 
@@ -23,6 +23,7 @@ mod divergence;
 mod members;
 mod reaping;
 mod security;
+pub mod store;
 pub mod watch;
 
 use security::Summary;
@@ -204,14 +205,16 @@ pub fn text(paint: Paint, answers: &[Answer<StatusReply>]) -> String {
         + &concerns(paint, answers, usize::MAX)
 }
 
-/// A line for each failure, each full disk, each node that is away, and each node that hints wait for.
+/// A line for each failure, each full or damaged disk, each node that is away, and each node that hints wait for.
 fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> String {
     let (mut out, mut known) = (String::new(), known(answers));
     known.retain(|status| !is_apart(status));
     for failure in answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).map(Failure::from) {
         out += &format!("{}\n", paint.red(&wrapped(&failure.message, width)));
     }
-    for line in full(&known).into_iter().chain(indexes(&known)).chain(away(&known)).chain(hints(&known)) {
+    let lines =
+        [full(&known), store::aside(&known), store::damage(&known), indexes(&known), away(&known), hints(&known)];
+    for line in lines.concat() {
         out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
     }
     out
@@ -377,6 +380,7 @@ fn node_json(status: &StatusReply) -> Value {
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
+        "store": status.store.as_ref().map(store::json),
         "security": status.security.as_ref().map(security::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),
         "peers": peers.collect::<Vec<_>>(), "hints": hints.collect::<Vec<_>>(), "counters": status.counters,

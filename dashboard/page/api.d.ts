@@ -11,6 +11,7 @@ export interface Calls {
   snapshot: { takes: Nothing; gives: Snapshot };
   place: { takes: Subject; gives: Placement };
   inspect: { takes: Subject; gives: Inspected };
+  buckets: { takes: Nothing; gives: BucketSizes };
   request: { takes: Request; gives: Answer };
   preview: { takes: Disturbance; gives: Preview };
   apply: { takes: Disturbance; gives: Applied };
@@ -78,6 +79,28 @@ export interface Bucket {
   name: string;
   r: number | null;
   w: number | null;
+}
+
+/** What one bucket holds. */
+export interface BucketSize {
+  /** The bytes of all records, with their keys, version vectors and tombstones. */
+  bytes: number;
+  /** The keys that have a value or a map. An expired one counts until it is reaped. */
+  keys: number;
+  /** The name of the bucket. */
+  name: string;
+}
+
+/** What `driftkv buckets` prints. The figures are those of one copy. */
+export interface BucketSizes {
+  /** The 100 with the most bytes, the largest first. */
+  buckets: BucketSize[];
+  command: string;
+  /** All other buckets together. */
+  other: Size;
+  /** Why the figures are an estimate. Empty: they are none. */
+  reasons: string[];
+  total: Size;
 }
 
 export interface Disk {
@@ -305,6 +328,8 @@ export interface Node {
    * It is `asked` while the first answer is awaited.
    */
   state: string;
+  /** Null for a release before 0.4.0. */
+  store: Store | null;
   term: number | null;
   /** The names of the peers that it does not reach. */
   unreached: string[];
@@ -499,6 +524,14 @@ export interface Sibling {
   valueBase64?: string | null;
 }
 
+/** Keys and bytes of one copy. */
+export interface Size {
+  /** The bytes of all records, with their keys, version vectors and tombstones. */
+  bytes: number;
+  /** The keys that have a value or a map. An expired one counts until it is reaped. */
+  keys: number;
+}
+
 export interface Snapshot {
   bands: Band[];
   cluster: Facts;
@@ -516,6 +549,26 @@ export interface Snapshot {
   /** Null until a node has shown a layout. */
   ring: Ring | null;
   sentence: Sentence;
+}
+
+/** The log of a node. What was compacted, scrubbed and found counts from the start of its process. */
+export interface Store {
+  /** Old data in the folders `aside-1`, `aside-2` and so on. */
+  asideBytes: number;
+  /** What compaction has copied to free `compactedSegments`. */
+  compactedBytes: number;
+  compactedSegments: number;
+  /** Damaged records and other damaged places, whether they have healed or not. */
+  damageFound: number;
+  garbageBytes: number;
+  /** The keys that are damaged now. */
+  keysDamaged: number;
+  /** Those of them that cannot heal. */
+  keysLost: number;
+  /** When the last pass of scrubbing ended, by the node's clock. Null: none has. */
+  lastScrubMs: number | null;
+  liveBytes: number;
+  scrubbedBytes: number;
 }
 
 /** A key. It has `key` if it is text, or else `keyBase64`. */

@@ -8,6 +8,7 @@ import { part } from "./base/dom.js";
 import { ignoreDoubleClicks } from "./base/forms.js";
 import { change, isLive, listen, state } from "./base/state.js";
 import { startWatching } from "./base/watch.js";
+import { drawBuckets } from "./panels/buckets.js";
 import { drawCharts, startCharts } from "./panels/charts.js";
 import { drawEvents } from "./panels/events.js";
 import { drawFaults, startFaults, takeNode } from "./panels/faults.js";
@@ -44,6 +45,7 @@ function draw() {
     drawRing,
     drawNodes,
     drawReplicas,
+    drawBuckets,
     drawCharts,
     drawEvents,
   ];

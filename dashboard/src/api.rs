@@ -13,12 +13,12 @@ use serde::Serialize;
 use crate::Trouble;
 
 pub use calls::{
-    Answer, Applied, Disturbance, Fault, Heal, Healed, Inspected, Intent, LoadOrder, LoadPreview, Nothing, Op,
-    Participant, Placement, Preview, ReadMode, Request, Subject,
+    Answer, Applied, BucketSizes, Disturbance, Fault, Heal, Healed, Inspected, Intent, LoadOrder, LoadPreview, Nothing,
+    Op, Participant, Placement, Preview, ReadMode, Request, Subject,
 };
 pub use snapshot::{
     Band, Bucket, Disk, Duty, Event, Facts, Hints, Level, Load, Mode, Move, Node, Plan, PlannedFault, Point, Ring,
-    Sentence, Snapshot,
+    Sentence, Snapshot, Store,
 };
 
 /// Why a call has failed.

@@ -2,6 +2,7 @@
 //! Invariants: a call that has begun is finished, even if its page is closed. A snapshot never waits for one.
 //! Not here: who may call (`server`).
 
+mod buckets;
 mod faults;
 mod key;
 mod load;
@@ -51,6 +52,7 @@ impl Calls {
             "stopLoad" => json(parse(body).map(|Nothing {}| loads.stop())),
             "place" => json(self.call(body, async |it, picture| key::place(&picture, it)).await),
             "inspect" => json(self.call(body, |it, picture| key::inspect(watcher, picture, it)).await),
+            "buckets" => json(self.call(body, |Nothing {}, picture| buckets::count(watcher, picture)).await),
             "request" => json(self.call(body, |it, picture| request::send(watcher, picture, it)).await),
             "preview" => json(self.call(body, async |it, picture| faults::preview(watcher, &picture, &it)).await),
             "apply" => json(self.call(body, |it, picture| faults::apply(watcher, picture, it)).await),

@@ -18,6 +18,7 @@ use crate::words::{count, list, they};
 mod tests;
 
 const STATUS: &str = "status";
+const DAMAGE: &str = "damage";
 pub const HEAL: &str = "chaos clear";
 
 /// What the rules look at.
@@ -47,6 +48,7 @@ pub fn of(picture: &Picture, differing: usize) -> Sentence {
         case.network(),
         case.leader(),
         case.room(),
+        case.damage(),
         case.keys(),
         case.moves(),
         case.repair(),
@@ -234,6 +236,16 @@ impl Case<'_> {
             }
         };
         Some(sentence.advise("Raise the limit of the index, or add nodes.", STATUS))
+    }
+
+    fn damage(&self) -> Option<Sentence> {
+        if let Some(names) = self.those(|it| it.store.as_ref().is_some_and(|store| store.keys_lost > 0)) {
+            let text = they(&names, "has", "have") + " damaged keys that cannot heal.";
+            return Some(say(Level::Critical, text).advise("This command lists them, and says what to do.", DAMAGE));
+        }
+        let names = self.those(|it| it.store.as_ref().is_some_and(|store| store.keys_damaged > 0))?;
+        let text = they(&names, "has", "have") + " damaged keys.";
+        Some(say(Level::Warning, text).advise("They heal when their other owners answer.", DAMAGE))
     }
 
     fn keys(&self) -> Option<Sentence> {

@@ -5,7 +5,7 @@ use driftkv_admin::{ring, view};
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::{self, Layout, StatusReply};
 
-use crate::api::{Bucket, Disk, Duty, Facts, Hints, Mode, Move, Node, Plan, Ring};
+use crate::api::{Bucket, Disk, Duty, Facts, Hints, Mode, Move, Node, Plan, Ring, Store};
 use crate::differences::Differences;
 use crate::picture::{Hearing, Picture, Sight};
 use crate::sentence::HEAL;
@@ -80,6 +80,7 @@ pub fn node(picture: &Picture, sight: &Sight) -> Node {
         boot: status.map(|it| it.boot),
         keys: status.map(|it| it.keys),
         disk: status.and_then(disk),
+        store: status.and_then(|it| it.store.as_ref()).map(store),
         partitions: layout.owners.iter().filter(|owner| Some(**owner) == index).count(),
         duty: is_among(&layout.leaving)
             .then_some(Duty::Leaving)
@@ -97,6 +98,21 @@ pub fn node(picture: &Picture, sight: &Sight) -> Node {
 fn disk(status: &StatusReply) -> Option<Disk> {
     let v1::DiskStatus { bytes_total, bytes_free, is_full, .. } = *status.disk.as_ref()?;
     Some(Disk { bytes_stored: status.moves.as_ref().map(|moves| moves.bytes_stored), bytes_total, bytes_free, is_full })
+}
+
+fn store(told: &v1::StoreStatus) -> Store {
+    Store {
+        live_bytes: told.live_bytes,
+        garbage_bytes: told.garbage_bytes,
+        compacted_bytes: told.compacted_bytes,
+        compacted_segments: told.compacted_segments,
+        scrubbed_bytes: told.scrubbed_bytes,
+        last_scrub_ms: Some(told.last_scrub_ms).filter(|at_ms| *at_ms > 0),
+        damage_found: told.damage_found,
+        keys_damaged: told.keys_damaged,
+        keys_lost: told.keys_lost,
+        aside_bytes: told.aside.iter().map(|folder| folder.bytes).sum(),
+    }
 }
 
 pub fn ring(picture: &Picture, differences: &Differences) -> Option<Ring> {

@@ -104,6 +104,23 @@ test("every panel is accessible and fits into 1,024 pixels", async ({ board, tab
   await check();
 });
 
+test("the buckets are those of the command, and their names stay text", async ({ board, cluster, tab }) => {
+  const name = `<img src=x>${"long".repeat(30)}`;
+  for (const key of ["a", "b", "c"]) await cluster.driftkv("put", key, "v", "-w=3", `--bucket=${name}`);
+  await board.open("Buckets");
+  const row = board.panel("Buckets").getByRole("row", { name: /^<img src=x>long/ });
+  assert.equal(await textOf(row.getByRole("cell").first()), "3");
+  assert.match(await cluster.paste(await commandIn(board.panel("Buckets"))), /long +3 /);
+  assert.equal(await tab.page.getByRole("main").locator("img").count(), 0);
+  await tab.assertFits(1024);
+  await tab.assertAccessible();
+});
+
+test("the details of a node describe its log", async ({ board }) => {
+  await board.node("demo-1").click();
+  await shows(board.region("Details of demo-1"), /Garbage.*% of the log.*Compaction.*Scrubbing.*checked.*none found/s);
+});
+
 test("the theme follows the system and the switch", async ({ board, tab }) => {
   const paper = () => tab.page.evaluate(() => getComputedStyle(document.body).backgroundColor);
   const light = await paper();

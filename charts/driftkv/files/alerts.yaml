@@ -66,6 +66,45 @@ groups:
     annotations:
       summary: "{{ $labels.namespace }}/{{ $labels.pod }} refuses puts: the volume with {{ $labels.path }} is almost full"
       runbook_url: docs/troubleshooting.md#diskfull
+  - alert: DriftkvGarbageStays
+    expr: >-
+      sum by (namespace, pod) (driftkv_log_bytes{state="garbage"}) > 2 * sum by (namespace, pod) (driftkv_log_bytes{state="live"})
+      and sum by (namespace, pod) (driftkv_log_bytes{state="garbage"}) > 2 ^ 30
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: "Compaction does not keep up at {{ $labels.namespace }}/{{ $labels.pod }}: more than two thirds of its log are garbage"
+      runbook_url: docs/troubleshooting.md#garbage-stays
+  - alert: DriftkvScrubbingStalls
+    expr: >-
+      sum by (namespace, pod) (increase(driftkv_scrubbed_bytes_total[2d])) == 0
+      and sum by (namespace, pod) (min_over_time(driftkv_log_bytes{state="live"}[2d])) > 2 ^ 28
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} has checked none of its data for two days"
+      runbook_url: docs/troubleshooting.md#scrubbing-stalls
+  - alert: DriftkvDamageFound
+    expr: sum by (namespace, pod) (increase(driftkv_damage_found_total[1h])) > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} has found damage on its disk"
+      runbook_url: docs/troubleshooting.md#damage-was-found
+  - alert: DriftkvKeysDamaged
+    expr: max by (namespace, pod) (driftkv_damaged_keys{state="healing"}) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value }} damaged keys that wait for other owners"
+      runbook_url: docs/troubleshooting.md#keys-stay-damaged
+  - alert: DriftkvKeysLost
+    expr: max by (namespace, pod) (driftkv_damaged_keys{state="lost"}) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value }} damaged keys that cannot heal"
+      runbook_url: docs/troubleshooting.md#keys-are-lost
   - alert: DriftkvIndexFull
     expr: max by (namespace, pod) (driftkv_index_full) == 1
     for: 1m

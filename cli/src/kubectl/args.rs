@@ -10,8 +10,8 @@ use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 use crate::args::maps::MapsCommand;
 use crate::args::transfer::{ExportArgs, ImportArgs, KeysArgs};
 use crate::args::{
-    CONTEXT_FILE_ID, CONTEXT_ID, DashboardArgs, DeleteArgs, GetArgs, InspectArgs, LayoutCommand, Output, PutArgs,
-    RingArgs, parse_time,
+    BucketsArgs, CONTEXT_FILE_ID, CONTEXT_ID, DamageArgs, DashboardArgs, DeleteArgs, GetArgs, InspectArgs,
+    LayoutCommand, Output, PutArgs, RingArgs, parse_time,
 };
 use crate::style::shell;
 
@@ -143,6 +143,18 @@ pub enum Command {
     /// Unlike a read, this merges and repairs nothing, so it shows replicas that differ. The cluster
     /// must allow faults (allowFaults: true).
     Inspect(InspectArgs),
+    /// Show the keys and bytes of each bucket
+    ///
+    /// The figures are those of one copy. The command adds up what the members store, and divides it by
+    /// the replication factor. It marks them as an estimate if a member does not answer or partitions
+    /// move. No record is read.
+    Buckets(BucketsArgs),
+    /// List the keys whose record is damaged on some node, or give up those that cannot heal
+    ///
+    /// A node heals a damaged record from the other owners by itself, so the list is usually empty. A
+    /// key is lost if all owners have answered, and no good copy is known. If its name is damaged too,
+    /// only its position on the ring is shown.
+    Damage(DamageArgs<()>),
     /// Serve a web page that shows the cluster and lets you experiment on it, until Ctrl-C
     ///
     /// The page is for a browser on this machine, and reaches the nodes through port-forwards. Its

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::error::Failure;
 use crate::program;
+use crate::status::store;
 use crate::style::{self, bytes, one_line};
 
 /// How often a command looks at moving partitions.
@@ -49,18 +50,22 @@ pub async fn follow(
     let mut warning = Some(warning);
     let (began, mut heard, mut ticker) = (Instant::now(), Instant::now(), Ticker::default());
     let goes_on = format!("The change goes on. `{}` shows how far it is.", program::command("status"));
+    let mut aside = Vec::new();
     loop {
         let open = match View::look(nodes).await {
             Ok(view) if view.layout.version < version => format!("waiting for version {version} of the layout"),
             Ok(view) => {
                 heard = Instant::now();
+                aside = store::aside(&view.members().map(|(_, status)| status).collect::<Vec<_>>());
                 let Some(open) = open(&view, joiners, leavers) else { return Ok(view) };
                 open
             }
             Err(error) => Failure::from(error).message,
         };
         if heard.elapsed() >= SILENCE_MAX || limit.is_some_and(|limit| began.elapsed() >= limit) {
-            return Err(Failure::unavailable(format!("stopped waiting: {open}")).hint(goes_on));
+            return Err(Failure::unavailable(format!("stopped waiting: {open}"))
+                .hint(aside.join("\n"))
+                .and_hint(&goes_on));
         }
         if let Some(warning) = warning.take() {
             style::note(&one_line(warning));
@@ -99,6 +104,9 @@ pub fn line(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
     let blockers = blockers(members);
     if !blockers.is_empty() {
         line += &format!("; blocked by {} (not reached)", one_line(&blockers.join(", ")));
+    }
+    for words in store::full_disks(members) {
+        line += &format!("; {}", one_line(&words));
     }
     if members.iter().any(|status| status.hold.is_some()) {
         line += "; paused by a backup hold";

@@ -3,21 +3,20 @@
 //! Marks are only counted, so exports may be sorted, joined and added to. A file without marks is taken as it is.
 
 use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use super::record::whole_number;
 use crate::style::count;
 
 /// The field `export` of a record. Most records have the default, which is not written.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mark {
     /// Whether the record begins an export.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_first: bool,
     /// The number of keys in the export that this record ends.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "key_count")]
+    #[serde(deserialize_with = "key_count")]
     pub key_count: Option<u64>,
 }
 

@@ -7,16 +7,17 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use driftkv_json::ExportLine;
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::entry::What;
 use driftkv_proto::v1::{Entry, ListedKey};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::marks::Mark;
 use crate::key::Key;
 use crate::maps::entry;
-use crate::{show, style, token};
+use crate::{style, token};
 
 /// How much of a complaint is shown. It may quote a whole value.
 const COMPLAINT_CHARS_MAX: usize = 300;
@@ -89,28 +90,8 @@ impl Record {
 
     /// The line, with its end.
     pub fn line(&self, mark: Mark) -> String {
-        let sibling = |value: &Bytes| match std::str::from_utf8(value) {
-            Ok(text) if !text.contains('\0') => json!({ "value": text }),
-            _ => json!({ "valueBase64": token::of_bytes(value) }),
-        };
-        let mut fields = self.key.json();
-        if !self.is_map() {
-            let siblings = self.values.iter().map(|(value, at_ms)| show::with_expiry(sibling(value), *at_ms));
-            fields.insert("siblings".to_owned(), siblings.collect());
-        }
-        let mut text = Value::from(fields).to_string();
-        // The key comes first and the mark last, for scripts that find fields by their place in the line.
-        let mut append = |field: &str, value: Value| {
-            text.pop();
-            text += &format!(",\"{field}\":{value}}}");
-        };
-        if self.is_map() {
-            append("entries", self.entries.iter().map(entry::json).collect());
-        }
-        if mark != Mark::default() {
-            append("export", json!(mark));
-        }
-        style::json(&(text + "\n")).into_owned()
+        let (key, Mark { is_first, key_count }) = (self.key.for_programs(), mark);
+        ExportLine { key, values: &self.values, entries: &self.entries, is_first, key_count }.text()
     }
 
     /// Reads one JSON object.

@@ -9,11 +9,14 @@
 //! - [`settle`]: turns processes into a cluster
 //! - [`ring`]: where a key lives
 //! - [`inspect`]: what each node holds of a key
+//! - [`buckets`] and [`damage`]: what the members store, and what they have damaged
 //!
 //! Invariants: nothing here prints, and no token lives in a global.
 //! Not here: finding the nodes, and advice for people (`cli`).
 
 mod ask;
+pub mod buckets;
+pub mod damage;
 mod endpoint;
 mod error;
 pub mod health;

@@ -82,6 +82,10 @@ export function condition(node) {
     return { icon: "cross", text: `${node.state}${since}`, tone: node.state === "opening" ? "busy" : "critical" };
   }
   if (node.disk?.isFull) return { icon: "trouble", text: "disk full", tone: "critical" };
+  if (node.store?.keysDamaged) {
+    const text = count(node.store.keysDamaged, "damaged key");
+    return { icon: "trouble", text, tone: node.store.keysLost > 0 ? "critical" : "warning" };
+  }
   if (node.state !== "serving") return { icon: "clock", text: node.state, tone: "busy" };
   if (node.faults.length > 0) return { icon: "bolt", text: node.faults[0], tone: "warning" };
   if (!node.leads && node.behindMs != null && node.behindMs > BEHIND_MS) {

@@ -9,7 +9,7 @@ import { age, count, list, number, sentence, short, size } from "../base/words.j
 import { prepareFault } from "./faults.js";
 import { sendThrough } from "./requests.js";
 
-/** @import { Node, Snapshot } from "../api.js" */
+/** @import { Node, Snapshot, Store } from "../api.js" */
 
 /** @type {string | null} */
 let detailed = null;
@@ -65,7 +65,7 @@ function row(node) {
  * @param {Node} node
  * @param {Snapshot} snapshot
  */
-function details(node, { cluster }) {
+function details(node, { cluster, nowMs }) {
   const { name, disk } = node;
   const hints = node.hints.filter((kept) => kept.count > 0);
   const facts = {
@@ -74,6 +74,7 @@ function details(node, { cluster }) {
     Owns: count(node.partitions, "partition"),
     Holds: holdings(node),
     Disk: disk && `${size(disk.bytesFree)} free of ${size(disk.bytesTotal)}`,
+    ...(node.store && storeFacts(node.store, nowMs)),
     Term: node.term != null && `${node.term}, as ${node.leads ? "the leader" : "a follower"}`,
     Behind: !node.leads && node.behindMs != null && `by at most ${age(Math.max(node.behindMs, 1000))}`,
     "Cannot reach": list(node.unreached, 12),
@@ -101,4 +102,27 @@ function details(node, { cluster }) {
         cluster.allowsFaults && button("button.button.small", "Crash…", () => prepareFault("crash", name)),
       ),
   );
+}
+
+/**
+ * @param {Store} store
+ * @param {number} nowMs
+ */
+function storeFacts(store, nowMs) {
+  const { liveBytes, garbageBytes, compactedSegments, lastScrubMs, damageFound, keysDamaged, keysLost } = store;
+  const share = Math.round((100 * garbageBytes) / Math.max(liveBytes + garbageBytes, 1));
+  const compacted = `${count(compactedSegments, "segment")} freed, ${size(store.compactedBytes)} copied`;
+  const pass = lastScrubMs == null ? "no pass has ended" : `last pass ${age(nowMs - lastScrubMs)} ago`;
+  const damage = [
+    keysDamaged > 0 && `${count(keysDamaged, "key")} now`,
+    keysLost > 0 && `${number(keysLost)} lost`,
+    damageFound > 0 && `${count(damageFound, "place")} found`,
+  ];
+  return {
+    Garbage: `${size(garbageBytes)}, ${share} % of the log`,
+    Compaction: compactedSegments > 0 ? compacted : "none since its start",
+    Scrubbing: `${size(store.scrubbedBytes)} checked, ${pass}`,
+    Damage: damage.filter(Boolean).join(", ") || "none found",
+    "Old data": store.asideBytes > 0 && `${size(store.asideBytes)} moved aside`,
+  };
 }

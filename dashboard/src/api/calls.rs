@@ -1,5 +1,6 @@
 //! What the calls other than `snapshot` take and give.
 
+use driftkv_admin::buckets::{BucketSize, Size};
 use driftkv_admin::inspect::Inspection;
 use driftkv_json::{MapRead, Read, Written};
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,20 @@ pub struct Inspected {
     pub command: String,
     /// What `driftkv inspect -o json` prints.
     pub inspection: Inspection,
+}
+
+/// What `driftkv buckets` prints. The figures are those of one copy.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BucketSizes {
+    pub command: String,
+    /// The 100 with the most bytes, the largest first.
+    pub buckets: Vec<BucketSize>,
+    /// All other buckets together.
+    pub other: Size,
+    pub total: Size,
+    /// Why the figures are an estimate. Empty: they are none.
+    pub reasons: Vec<String>,
 }
 
 /// One attempt through one node. To resolve siblings, put a value with the context of the get that showed them.

@@ -7,8 +7,8 @@ use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::Value;
 
 use super::{
-    Answer, Applied, Disturbance, Heal, Healed, Inspected, Load, LoadOrder, LoadPreview, Nothing, Placement, Preview,
-    Problem, Request, Snapshot, Subject,
+    Answer, Applied, BucketSizes, Disturbance, Heal, Healed, Inspected, Load, LoadOrder, LoadPreview, Nothing,
+    Placement, Preview, Problem, Request, Snapshot, Subject,
 };
 
 const HEAD: &str = "\
@@ -40,6 +40,7 @@ fn declarations() -> String {
         schemas.call::<Nothing, Snapshot>("snapshot"),
         schemas.call::<Subject, Placement>("place"),
         schemas.call::<Subject, Inspected>("inspect"),
+        schemas.call::<Nothing, BucketSizes>("buckets"),
         schemas.call::<Request, Answer>("request"),
         schemas.call::<Disturbance, Preview>("preview"),
         schemas.call::<Disturbance, Applied>("apply"),

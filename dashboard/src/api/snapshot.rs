@@ -108,6 +108,8 @@ pub struct Node {
     pub boot: Option<u64>,
     pub keys: Option<u64>,
     pub disk: Option<Disk>,
+    /// Null for a release before 0.4.0.
+    pub store: Option<Store>,
     /// Copies of partitions that the layout gives it now.
     pub partitions: usize,
     pub duty: Option<Duty>,
@@ -140,6 +142,29 @@ pub struct Disk {
     pub bytes_total: u64,
     pub bytes_free: u64,
     pub is_full: bool,
+}
+
+/// The log of a node. What was compacted, scrubbed and found counts from the start of its process.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Store {
+    pub live_bytes: u64,
+    pub garbage_bytes: u64,
+    /// What compaction has copied to free `compactedSegments`.
+    pub compacted_bytes: u64,
+    pub compacted_segments: u64,
+    pub scrubbed_bytes: u64,
+    /// When the last pass of scrubbing ended, by the node's clock. Null: none has.
+    pub last_scrub_ms: Option<u64>,
+    /// Damaged records and other damaged places, whether they have healed or not.
+    pub damage_found: u64,
+    /// The keys that are damaged now.
+    pub keys_damaged: u64,
+    /// Those of them that cannot heal.
+    pub keys_lost: u64,
+    /// Old data in the folders `aside-1`, `aside-2` and so on.
+    pub aside_bytes: u64,
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -1,4 +1,4 @@
-use driftkv_proto::v1::{DiskStatus, HintStatus, Mode};
+use driftkv_proto::v1::{DiskStatus, HintStatus, Mode, StoreStatus};
 
 use super::{HEAL, Level, Picture, of};
 use crate::picture::Hearing;
@@ -30,6 +30,19 @@ fn all_is_well_only_once_every_member_has_answered() {
     assert_eq!(of(&Picture::default(), 0).level, Level::Busy);
     scene.statuses.pop();
     says(&mut scene, Level::Warning, "n4 does not answer, but every key still has a quorum.");
+}
+
+#[test]
+fn damage_is_told_until_it_has_healed_and_is_graver_if_it_cannot() {
+    let mut scene = Scene::new(3, 8);
+    let store =
+        |keys_damaged, keys_lost| Some(StoreStatus { keys_damaged, keys_lost, damage_found: 2, ..Default::default() });
+    scene.statuses[1].store = store(2, 0);
+    assert_eq!(says(&mut scene, Level::Warning, "n1 has damaged keys."), "damage");
+    scene.statuses[1].store = store(2, 1);
+    assert_eq!(says(&mut scene, Level::Critical, "n1 has damaged keys that cannot heal."), "damage");
+    scene.statuses[1].store = store(0, 0);
+    says(&mut scene, Level::Ok, "All is well: 3 nodes serve and reach each other.");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //!
 //! Invariant: bytes that are text stand in a field such as `key`, and all others in `keyBase64`.
 
+mod export;
 mod replies;
 mod update;
 pub mod words;
@@ -14,6 +15,7 @@ use driftkv_typed::shell::is_command;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+pub use export::ExportLine;
 pub use replies::{Entry, Key, MapRead, MapWritten, Page, Problem, Read, Written};
 pub use update::Update;
 

@@ -130,6 +130,7 @@ fn admin_rows(bootstrap: v1::BootstrapRequest) -> Vec<Row> {
         "id: slow\nfor: 1s\nfaults:\n- {kind: delay, from: n0, to: \"*\", law: exponential, mean: 1ms}\n".to_owned();
     let empty = ["GetLayout", "GetLayouts", "Meet", "Probe", "Status", "Digest", "Digests", "ClearFaults", "GetFaults"];
     let mut rows = Vec::from(empty.map(|method| admin(method, Code::Ok, Vec::new())));
+    rows.extend(["Buckets", "Damage", "GiveUp"].map(|method| admin(method, Code::Ok, Vec::new())));
     rows.extend([
         admin("Bootstrap", Code::Ok, bootstrap.encode_to_vec()),
         admin("EditLayout", Code::Ok, edit.encode_to_vec()),

@@ -340,6 +340,9 @@ impl Site {
             "Restore",
             "Peek",
             "Inspect",
+            "Buckets",
+            "Damage",
+            "GiveUp",
             "ApplyFaults",
         ] {
             assert!(has(&["user=\"(admin)\"", &format!("call={call:?} outcome=\"allowed\"")]), "{call}");
