@@ -118,12 +118,17 @@ impl Cluster {
 
     /// Starts all nodes without making them a cluster.
     pub fn launch(shape: Shape) -> Cluster {
+        let mut cluster = Cluster::prepare(shape);
+        cluster.nodes.iter_mut().for_each(NodeProcess::start);
+        cluster
+    }
+
+    /// Gives all nodes their ports and directories without starting them.
+    pub fn prepare(shape: Shape) -> Cluster {
         let home = TempDir::new().expect("a temporary directory");
         let nodes = (0..shape.nodes).map(|i| NodeProcess::new(home.path(), i, &shape)).collect();
         let cluster_id = Bytes::copy_from_slice(&rand::random::<u128>().to_be_bytes());
-        let mut cluster = Cluster { nodes, cluster_id, shape, home };
-        cluster.nodes.iter_mut().for_each(NodeProcess::start);
-        cluster
+        Cluster { nodes, cluster_id, shape, home }
     }
 
     /// Makes the nodes a cluster and waits until all serve.

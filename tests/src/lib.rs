@@ -11,6 +11,9 @@
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.
 //! - `small_disk` gives a test a file system that it may fill up.
+//! - `mounts` gives it real file systems, as root.
+//! - `segments` finds and damages the files of a node's log.
+//! - `numbered` writes and checks many keys, and `overwrites` does so while nodes fail.
 //! - `bench` is `make bench`, and `race` is `make race`.
 #![allow(clippy::indexing_slicing, clippy::expect_used, clippy::panic)]
 
@@ -20,11 +23,15 @@ pub mod cluster;
 pub mod dashboard;
 pub mod drivers;
 pub mod http;
+pub mod mounts;
+pub mod numbered;
+pub mod overwrites;
 pub mod page;
 pub mod ports;
 pub mod processors;
 pub mod proxy;
 #[cfg(feature = "race")]
 pub mod race;
+pub mod segments;
 pub mod skip;
 pub mod small_disk;

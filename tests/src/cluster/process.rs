@@ -28,7 +28,7 @@ pub struct NodeProcess {
     pub admin: SocketAddr,
     /// Address for metrics and HTTP health.
     pub metrics: SocketAddr,
-    /// Its data directory.
+    /// Its data directory from its next start on.
     pub data: PathBuf,
     /// The program that it runs from its next start on. With `None` it is that of this build.
     pub program: Option<PathBuf>,
@@ -50,7 +50,6 @@ impl NodeProcess {
         let mut arguments = Vec::new();
         let mut flag = |name: &str, value: String| arguments.extend([name.to_owned(), value]);
         flag("--name", name.clone());
-        flag("--data", data.display().to_string());
         flag("--listen-client", client.to_string());
         flag("--listen-peer", peer.to_string());
         flag("--listen-admin", admin.to_string());
@@ -84,6 +83,7 @@ impl NodeProcess {
         let errors: File = log.try_clone().expect("a second handle");
         let child = self
             .command()
+            .args([Path::new("--data"), &self.data])
             .args(&self.arguments)
             .args(self.folder.iter().flat_map(|folder| [Path::new("--security-dir"), folder]))
             .env("NO_COLOR", "1")

@@ -11,7 +11,9 @@ mod cluster;
 mod config;
 mod connections;
 mod crates;
+mod damage;
 mod faults;
+mod file_systems;
 mod full_disk;
 mod full_index;
 mod hostile;
@@ -25,6 +27,7 @@ mod reaping;
 mod rolling;
 mod seen;
 mod starts;
+mod store;
 mod storm;
 mod upgrade;
 
