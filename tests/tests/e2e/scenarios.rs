@@ -45,10 +45,7 @@ pub const ALONE: &[(&str, Scenario)] = &[
 ];
 
 /// The scenarios that need the programs of an earlier release. They run alone, too.
-pub const RELEASED: &[(&str, Scenario)] = &[
-    ("upgrade from the released operator and chart", released::upgrade),
-    ("a rollout from the released nodes stops where one cannot convert", released::refused_conversion),
-];
+pub const RELEASED: &[(&str, Scenario)] = &[("upgrade from the released operator and chart", released::upgrade)];
 
 /// The scenarios that need the CSI driver of `tests/e2e/run --csi`. They run alone, too.
 pub const CSI: &[(&str, Scenario)] = &[

@@ -1,12 +1,17 @@
-//! Proves that a serving cluster of the real programs of release 0.2.0 can be upgraded node by node.
+//! Proves that a serving cluster of the real programs of release 0.3.0 can be upgraded node by node.
 //! No request fails, no acknowledged write is lost, and the old command works with the new nodes.
 //! Quorums are strict, so every read must see every write.
 //! It starts `driftkv-node` processes on loopback. `make test-long` runs it, and so does
 //! `make test T=rolling`. Both first build that release with `tests/released/build`.
 
+mod back;
+mod closed;
 mod formats;
 mod maps;
+mod repair;
 
+use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -16,28 +21,26 @@ use serde_json::Value;
 
 use crate::members::load::{Load, listed};
 
-/// The programs of release 0.2.0 give this as their version.
-const OLD: &str = "0.1.0";
+const OLD: &str = "0.3.0";
 const NEW: &str = env!("CARGO_PKG_VERSION");
 /// How many writes the load makes in each state of the cluster.
 const WRITES: usize = 300;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
 async fn a_leaderless_cluster_is_upgraded_under_load() {
     upgrade(Shape::of(3)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
 async fn a_cluster_with_a_leader_is_upgraded_under_load() {
     upgrade(Shape::led(3)).await;
 }
 
 async fn upgrade(shape: Shape) {
     let _alone = crate::HEAVY.lock().await;
-    let shape = Shape { program: Some(released("driftkv-node")), ..shape.with("--sloppy", "false") };
-    let mut cluster = Cluster::start(shape).await;
+    let mut cluster = Cluster::start(old(shape)).await;
     cluster.all_reach_each_other().await;
     let (load, mut expected) = (Load::start(&cluster), [OLD; 3]);
     load.more(WRITES).await;
@@ -45,13 +48,14 @@ async fn upgrade(shape: Shape) {
     for index in 0..expected.len() {
         assert!(cluster.nodes[index].stop().success());
         load.more(WRITES).await;
-        cluster.nodes[index].program = None;
-        cluster.nodes[index].start();
-        cluster.all_serve().await;
-        cluster.all_reach_each_other().await;
+        start_new(&mut cluster, index).await;
         load.more(WRITES).await;
         expected[index] = NEW;
         shows_versions(&cluster, &expected);
+        for node in 0..expected.len() {
+            let acknowledged = load.keys();
+            assert!(listed(&cluster.client_of(node)).await.is_superset(&acknowledged), "n{node} of {expected:?}");
+        }
     }
     let p99 = load.p99(0);
     let keys = load.finish().await;
@@ -60,6 +64,42 @@ async fn upgrade(shape: Shape) {
     assert_eq!(cluster.replicas_identical().await, 3 * keys.len() as u64);
     assert_eq!(listed(&cluster.client(0)).await, keys);
     the_old_command_works(&cluster, keys.len());
+}
+
+/// The same shape with the old program and strict quorums.
+fn old(shape: Shape) -> Shape {
+    Shape { program: Some(released("driftkv-node")), ..shape.with("--sloppy", "false") }
+}
+
+/// One node of the old program that has the only copy of each key.
+fn old_and_alone() -> Shape {
+    old(Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1"))
+}
+
+/// Stops a node, and starts it with the new program.
+async fn upgrade_node(cluster: &mut Cluster, index: usize) {
+    assert!(cluster.nodes[index].stop().success());
+    start_new(cluster, index).await;
+}
+
+/// Starts a stopped node with the new program, and waits until it is back in its cluster.
+async fn start_new(cluster: &mut Cluster, index: usize) {
+    cluster.nodes[index].program = None;
+    cluster.nodes[index].start();
+    cluster.all_serve().await;
+    cluster.all_reach_each_other().await;
+}
+
+/// Every file below `path` with its content.
+fn files(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let Ok(entries) = fs::read_dir(path) else { return BTreeMap::from([(path.to_owned(), fs::read(path).unwrap())]) };
+    entries.flat_map(|entry| files(&entry.unwrap().path())).collect()
+}
+
+/// The offsets at which `mark` stands in `bytes`.
+fn places(bytes: &[u8], mark: &str) -> Vec<usize> {
+    let mark = mark.as_bytes();
+    (0..bytes.len()).filter(|at| bytes[*at] == mark[0] && bytes[*at..].starts_with(mark)).collect()
 }
 
 /// Fails unless the status has these versions, both with the old command and with the new one.

@@ -5,6 +5,7 @@
 
 mod from_0_1_0;
 mod from_0_2_0;
+mod from_0_3_0;
 mod offered;
 
 use base64::Engine as _;

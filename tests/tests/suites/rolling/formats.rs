@@ -1,123 +1,151 @@
-//! The conversion of what release 0.2.0 has stored, and the way back that `docs/upgrade.md` describes.
+//! How the new program takes over a log of format 3, and how release 0.3.0 treats a log of format 4.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
 use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_tests::binaries::program;
-use driftkv_tests::cluster::{Cluster, SOON, Shape};
+use driftkv_tests::cluster::{Cluster, NodeProcess, SOON, Shape, eventually};
 
-use super::{NEW, OLD, WRITES, released, run, shows_versions};
+use super::{WRITES, files, old, old_and_alone, places, released, run, start_new, upgrade_node};
 use crate::members::load::{Load, listed};
 
-fn old(shape: Shape) -> Shape {
-    Shape { program: Some(released("driftkv-node")), ..shape.with("--sloppy", "false") }
+/// How the old program refuses a directory.
+const REFUSAL: &str = "the data has format 4, which a newer release has written";
+const KEYS: usize = 100;
+/// Each value begins with this.
+const MARK: &str = "@value@";
+
+fn value(key: usize) -> String {
+    MARK.to_owned() + &format!("{key:08}").repeat(5_000)
 }
 
-/// Every file below `path` with its content.
-fn files(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let Ok(entries) = fs::read_dir(path) else { return BTreeMap::from([(path.to_owned(), fs::read(path).unwrap())]) };
-    entries.flat_map(|entry| files(&entry.unwrap().path())).collect()
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
-async fn the_old_program_leaves_a_log_alone_and_the_cluster_goes_back_node_by_node_under_load() {
-    let _alone = crate::HEAVY.lock().await;
-    let mut cluster = Cluster::start(old(Shape::of(3))).await;
-    cluster.all_reach_each_other().await;
-    let load = Load::start(&cluster);
-    for index in 0..3 {
-        load.more(WRITES).await;
-        assert!(cluster.nodes[index].stop().success());
-        cluster.nodes[index].program = None;
-        cluster.nodes[index].start();
-        cluster.all_serve().await;
-        cluster.all_reach_each_other().await;
-    }
-    shows_versions(&cluster, &[NEW; 3]);
-    for index in 0..3 {
-        load.more(WRITES).await;
-        cluster.hints_drained().await;
-        let node = &mut cluster.nodes[index];
-        assert!(node.stop().success());
-        node.program = Some(released("driftkv-node"));
-        let before = files(&node.data);
-        for flags in [&[][..], &["--start-anew"]] {
-            node.start_with(flags);
-            assert!(!node.ended(SOON).success() && node.log().contains("Is a directory"));
-            assert!(files(&node.data) == before, "the directory was changed");
-        }
-        fs::rename(&node.data, node.data.with_extension("new")).unwrap();
-        node.start();
-        let name = node.member().await.name;
-        run(&program("driftkv"), &cluster, &["layout", "replace", &name]);
-        cluster.settled().await;
-        cluster.all_serve().await;
-        cluster.all_reach_each_other().await;
-    }
-    shows_versions(&cluster, &[OLD; 3]);
-    let keys = load.finish().await;
-    assert_eq!(listed(&cluster.client(0)).await, keys);
-}
-
-#[tokio::test]
-#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
-async fn a_conversion_that_is_killed_again_and_again_loses_nothing() {
-    const KEYS: usize = 200;
-    let _alone = crate::HEAVY.lock().await;
-    let shape = Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1");
-    let mut cluster = Cluster::start(old(shape)).await;
-    let value = |key: usize| format!("{key:08}").repeat(10_000);
+/// Starts one node, and fills several segments.
+async fn filled(shape: Shape) -> Cluster {
+    let cluster = Cluster::start(shape).await;
     for key in 0..KEYS {
         cluster.client(0).put("b", key.to_string(), value(key), PutOptions::default()).await.unwrap();
     }
-    let holds_all = async |cluster: &Cluster| {
-        cluster.all_serve().await;
-        for key in 0..KEYS {
-            let read = cluster.client(0).get("b", key.to_string(), GetOptions::default()).await.unwrap();
-            assert!(read.siblings.len() == 1 && read.siblings[0].value == value(key), "key {key}");
-        }
-    };
-    let (data, mut returns) = (cluster.nodes[0].data.clone(), 0);
-    let has = |name: &str| data.join(name).exists();
-    let moments: [&dyn Fn() -> bool; 6] = [
-        &|| has("log/anchor"),
-        &|| has("log/000008.segment"),
-        &|| has("log/000016.segment"),
-        &|| has("LOCK.new") || has("LOCK/format-3"),
-        &|| has("LOCK/format-3"),
-        &|| !has("db"),
-    ];
-    for has_come in moments {
+    cluster
+}
+
+async fn holds_all(cluster: &Cluster) {
+    cluster.all_serve().await;
+    for key in 0..KEYS {
+        let read = cluster.client(0).get("b", key.to_string(), GetOptions::default()).await.unwrap();
+        assert!(read.siblings.len() == 1 && read.siblings[0].value == value(key), "key {key}");
+    }
+}
+
+/// Starts the old program with these flags too. Fails unless it refuses the directory and changes nothing in it.
+pub(super) fn is_refused(node: &mut NodeProcess, flags: &[&str]) {
+    let (before, refusals) = (files(&node.data), node.log().matches(REFUSAL).count());
+    node.program = Some(released("driftkv-node"));
+    node.start_with(flags);
+    assert!(!node.ended(SOON).success() && node.log().matches(REFUSAL).count() > refusals);
+    assert!(files(&node.data) == before, "the directory was changed");
+}
+
+#[tokio::test]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
+async fn the_old_program_refuses_format_4_and_changes_no_byte_even_with_start_anew() {
+    for first in [Some(released("driftkv-node")), None] {
+        let mut cluster = filled(Shape { program: first, ..old_and_alone() }).await;
+        upgrade_node(&mut cluster, 0).await;
+        cluster.nodes[0].kill();
+        is_refused(&mut cluster.nodes[0], &[]);
+        is_refused(&mut cluster.nodes[0], &["--start-anew"]);
+        start_new(&mut cluster, 0).await;
+        assert!(cluster.nodes[0].stop().success());
+        // The node keeps the flag from now on.
+        is_refused(&mut cluster.nodes[0], &[]);
+        start_new(&mut cluster, 0).await;
+        holds_all(&cluster).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
+async fn a_log_is_taken_over_without_a_second_copy() {
+    let copies = |data: &Path| files(data).values().map(|bytes| places(bytes, MARK).len()).sum::<usize>();
+    let mut cluster = filled(old_and_alone()).await;
+    cluster.nodes[0].kill();
+    let before = copies(&cluster.nodes[0].data);
+    start_new(&mut cluster, 0).await;
+    holds_all(&cluster).await;
+    assert!(cluster.nodes[0].stop().success());
+    // After a kill, a start copies the last frame, which may have one value.
+    assert!((KEYS..=before + 1).contains(&copies(&cluster.nodes[0].data)));
+}
+
+#[tokio::test]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
+async fn after_a_kill_in_the_first_start_the_old_program_serves_all_keys_or_refuses() {
+    let _alone = crate::HEAVY.lock().await;
+    // What a start has done so far shows in the names of the files and in the anchor.
+    let look = |log: &Path| (fs::read_dir(log).unwrap().count(), fs::read(log.join("anchor")).unwrap());
+    // Each of the two copies in the anchor names its format.
+    let is_taken_over = |anchor: &[u8]| anchor[8] == 4 && anchor[4_096 + 8] == 4;
+    for changes in 1..=5 {
+        let mut cluster = filled(old_and_alone()).await;
         let node = &mut cluster.nodes[0];
         node.kill();
+        let log = node.data.join("log");
+        let (mut seen, mut left, deadline) = (look(&log), changes, Instant::now() + SOON);
         node.program = None;
         node.start();
-        let deadline = Instant::now() + 4 * SOON;
-        while !has_come() && has("db") {
-            assert!(Instant::now() < deadline, "the conversion does not get on");
-            std::thread::yield_now();
+        while left > 0 && !is_taken_over(&seen.1) {
+            assert!(Instant::now() < deadline, "the start does not get on");
+            let now = look(&log);
+            left -= usize::from(now != seen);
+            seen = now;
         }
         node.kill();
-        if !has("LOCK/format-3") {
-            node.program = Some(released("driftkv-node"));
-            node.start();
+        node.program = Some(released("driftkv-node"));
+        node.start();
+        let has_refused = eventually("the old program serves or refuses", async || {
+            let is_serving = node.status().await.is_some_and(|status| status.state == "serving");
+            (is_serving || node.log().contains(REFUSAL)).then_some(!is_serving)
+        });
+        if !has_refused.await {
             holds_all(&cluster).await;
-            returns += 1;
         }
+        cluster.nodes[0].kill();
+        start_new(&mut cluster, 0).await;
+        holds_all(&cluster).await;
     }
-    assert!(returns > 0, "no kill came in time");
-    cluster.nodes[0].start();
-    holds_all(&cluster).await;
-    assert!(!has("db") && !has("db.converted"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the programs of release 0.2.0: make test T=rolling"]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
+async fn a_node_that_takes_new_keys_close_to_the_limit_of_its_index_still_does_after_the_upgrade() {
+    let _alone = crate::HEAVY.lock().await;
+    let mut cluster = Cluster::start(old_and_alone()).await;
+    let writers = (0..50).map(|writer| {
+        let client = cluster.client(0);
+        async move {
+            for key in 0..400 {
+                client.put("b", format!("{writer}-{key}"), "v", PutOptions::default()).await.unwrap();
+            }
+        }
+    });
+    futures_util::future::join_all(writers).await;
+    let bytes = eventually("the node reports its index", async || cluster.nodes[0].status().await?.index).await.bytes;
+    assert!(cluster.nodes[0].stop().success());
+    // New keys are refused from 90 % of the limit on.
+    cluster.nodes[0].start_with(&["--index-bytes-max", &(bytes * 100 / 89).to_string()]);
+    cluster.all_serve().await;
+    cluster.client(0).put("b", "before", "v", PutOptions::default()).await.unwrap();
+    upgrade_node(&mut cluster, 0).await;
+    cluster.replicas_identical().await;
+    cluster.client(0).put("b", "after", "v", PutOptions::default()).await.unwrap();
+    assert!(!cluster.nodes[0].log().contains("the index is full"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
 async fn snapshots_of_the_old_release_are_restored_by_the_new_one() {
     let _alone = crate::HEAVY.lock().await;
     let mut original = Cluster::start(old(Shape::of(3))).await;

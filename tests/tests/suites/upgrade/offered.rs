@@ -1,5 +1,5 @@
-//! Proves that every flag and every field of the KVCluster that release 0.2.0 offered is still there.
-//! `tests/fixtures/offered-0.2.0.txt` has a line for each: `COMMAND FLAG`, `FIELD TYPE`, or
+//! Proves that every flag and every field of the CRDs that a release offered is still there.
+//! The files `tests/fixtures/offered-*.txt` have a line for each: `COMMAND FLAG`, `FIELD TYPE`, or
 //! `FIELD = VALUE` for a value that a field allows.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,8 +8,12 @@ use std::process::Command;
 use driftkv_tests::binaries::program;
 use serde_json::Value;
 
-const OFFERED: &str = include_str!("../../../fixtures/offered-0.2.0.txt");
-const CRD: &str = include_str!("../../../../crds/driftkv.io_kvclusters.yaml");
+/// The flags, and the fields of the KVCluster.
+const OFFERED: &str =
+    concat!(include_str!("../../../fixtures/offered-0.2.0.txt"), include_str!("../../../fixtures/offered-0.3.0.txt"));
+const OFFERED_IN_KVBACKUP: &str = include_str!("../../../fixtures/offered-kvbackup-0.3.0.txt");
+const KVCLUSTER: &str = include_str!("../../../../crds/driftkv.io_kvclusters.yaml");
+const KVBACKUP: &str = include_str!("../../../../crds/driftkv.io_kvbackups.yaml");
 
 fn is_field(line: &&str) -> bool {
     line.starts_with("v1alpha1")
@@ -41,7 +45,7 @@ fn describe(path: &str, schema: &Value, lines: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn every_flag_of_release_0_2_0_is_still_offered() {
+fn every_released_flag_is_still_offered() {
     let mut today = BTreeMap::new();
     let is_missing = |line: &&str| {
         let (command, flag) = line.rsplit_once(' ').unwrap();
@@ -53,12 +57,17 @@ fn every_flag_of_release_0_2_0_is_still_offered() {
 }
 
 #[test]
-fn every_field_of_release_0_2_0_is_still_offered() {
-    let (crd, mut today): (Value, _) = (serde_saphyr::from_str(CRD).unwrap(), BTreeSet::new());
+fn every_released_field_is_still_offered() {
+    offers(KVCLUSTER, OFFERED);
+    offers(KVBACKUP, OFFERED_IN_KVBACKUP);
+}
+
+fn offers(crd: &str, offered: &str) {
+    let (crd, mut today): (Value, _) = (serde_saphyr::from_str(crd).unwrap(), BTreeSet::new());
     for version in crd["spec"]["versions"].as_array().unwrap() {
         describe(version["name"].as_str().unwrap(), &version["schema"]["openAPIV3Schema"], &mut today);
     }
     let (kept, missing): (Vec<&str>, Vec<&str>) =
-        OFFERED.lines().filter(is_field).partition(|line| today.contains(*line));
+        offered.lines().filter(is_field).partition(|line| today.contains(*line));
     assert!(missing.is_empty() && !kept.is_empty(), "no longer offered: {missing:#?}");
 }
