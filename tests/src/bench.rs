@@ -3,13 +3,15 @@
 //!
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
+//! - `leader`: what a leader costs.
 //! - `closed`: what TLS and a token cost.
 //! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
 //! - `clients`: each client beside its bare stub.
 //! - `moving`: a partition on its way to another node.
 //! - `reaping`: what is left of many deleted keys, and what their removal costs.
-//! - `usage`: processor time, bytes written and memory of a process.
+//! - `turns`: how two clusters are compared.
+//! - `usage`: processor time, bytes read and written, and memory of a process.
 //! - `echo`: what bare gRPC costs on this machine.
 //! - `disk`: how often this disk can sync.
 //! - `report`: the table, the targets and `target/bench.json`.
@@ -21,10 +23,12 @@ pub mod closed;
 pub mod disk;
 pub mod echo;
 pub mod http;
+pub mod leader;
 pub mod maps;
 pub mod moving;
 pub mod reaping;
 pub mod report;
 pub mod rest;
 pub mod runs;
+pub mod turns;
 pub mod usage;

@@ -4,7 +4,11 @@
 //! - `store`: what a store under load can do.
 //! - `driftkv`, `etcd`, `cassandra`: each starts three nodes on this machine.
 //! - `laps`: the load.
-//! - `lone`: one node alone, for the measurements of its store.
+//! - `routes`: which node of driftkv a request goes to.
+//! - `lone`: nodes that hold all keys, for the measurements of their store.
+//! - `flat`: what more keys and more nodes cost.
+//! - `starts`: how long a start takes, and what it reads.
+//! - `export`: how an export delays puts.
 //! - `table`: the results.
 //!
 //! `bin/race.rs` runs them in order.
@@ -12,8 +16,12 @@
 pub mod cassandra;
 pub mod driftkv;
 pub mod etcd;
+pub mod export;
+pub mod flat;
 pub mod laps;
 pub mod lone;
 pub mod processes;
+pub mod routes;
+pub mod starts;
 pub mod store;
 pub mod table;

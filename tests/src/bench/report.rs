@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::echo::Calibration;
 use super::rest::{Full, Idle};
-use super::runs::{Answers, Kind, Run};
+use super::runs::{Kind, Run};
 
 /// Everything that one `make bench` measured.
 #[derive(Clone, Debug, Serialize)]
@@ -19,8 +19,8 @@ pub struct Report {
     pub idle: Idle,
     /// The loops, one after the other.
     pub runs: Vec<Run>,
-    /// Some of the loops again, on a cluster with a leader.
-    pub led: Vec<Run>,
+    /// What a leader costs and buys.
+    pub led: super::leader::LeaderCosts,
     /// What TLS and a token cost.
     pub closed: super::closed::Costs,
     /// What a get over HTTP costs.
@@ -156,33 +156,6 @@ pub fn full_lines(full: &Full) -> String {
 }
 
 impl Report {
-    /// What a leader costs and buys: each loop of the cluster with a leader as a ratio to the same loop
-    /// without one.
-    pub fn beside(&self) -> String {
-        let mut lines =
-            "with a leader, as a ratio to without\n                                 ops/s  p50  p99  nodes CPU\n"
-                .to_owned();
-        for led in &self.led {
-            let is_same = |run: &&Run| (run.kind, run.in_flight) == (led.kind, led.in_flight);
-            let Some(run) = self.runs.iter().find(is_same) else { continue };
-            let what = match (led.kind, led.answers) {
-                (Kind::Puts, _) => "puts",
-                (_, Answers::Leader) => "gets of the leader",
-                (_, _) => "gets of the node asked",
-            };
-            let of = |of: fn(&Run) -> f64| of(led) / of(run).max(f64::MIN_POSITIVE);
-            lines += &format!(
-                "  {what:<22} {:>3} in flight  {:.2}  {:.2}  {:.2}  {:.2}\n",
-                led.in_flight,
-                of(|run| run.ops_per_s),
-                of(|run| run.p50_us as f64),
-                of(|run| run.p99_us as f64),
-                of(|run| run.nodes_cpu_us_per_op),
-            );
-        }
-        lines
-    }
-
     /// Each target with what was measured, and whether it is met.
     pub fn targets(&self) -> String {
         let echo = self.calibration.unary_echo_server_cpu_us_per_call;

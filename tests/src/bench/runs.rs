@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use driftkv_client::Connector;
 use driftkv_load::client::{self, LoadSummary, Progress, Reading, Sessions};
-use driftkv_load::plan::{Action, Distribution, Mix, Pace, Plan, Reads, Request, Until, Workload, Writes};
+use driftkv_load::plan::{Action, Distribution, Mix, Pace, Plan, Reads, Request, Routing, Until, Workload, Writes};
 use serde::Serialize;
 
 use super::usage::Usage;
@@ -90,6 +90,7 @@ pub struct Bench {
     keys: u64,
     value_bytes: usize,
     answers: Answers,
+    routing: Routing,
     runs: u64,
 }
 
@@ -104,6 +105,7 @@ impl Bench {
             keys,
             value_bytes,
             answers,
+            routing: Routing::Sticky,
             runs: 0,
         }
     }
@@ -111,6 +113,11 @@ impl Bench {
     /// Sets who answers from now on. The cluster must have a leader for that.
     pub fn answered_by(&mut self, answers: Answers) {
         self.answers = answers;
+    }
+
+    /// Sets which node each request goes to.
+    pub fn route(&mut self, routing: Routing) {
+        self.routing = routing;
     }
 
     /// Sets how the load reaches the nodes.
@@ -159,6 +166,7 @@ impl Bench {
             value_bytes: self.value_bytes,
             workers: in_flight,
             sessions: 1,
+            routing: self.routing,
             ..Workload::default()
         };
         let read_mode = if self.answers == Answers::Leader { Reads::Linearizable } else { Reads::Eventual };

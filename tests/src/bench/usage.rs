@@ -15,6 +15,10 @@ pub struct Usage {
     pub cpu_us: u64,
     /// Bytes written to disk.
     pub written_bytes: u64,
+    /// Bytes read from disk, with what the system has read ahead.
+    pub read_bytes: u64,
+    /// Bytes that calls of `read` have returned, also from the system's cache.
+    pub asked_bytes: u64,
     /// Memory that is resident now.
     pub resident_bytes: u64,
 }
@@ -30,6 +34,8 @@ impl Usage {
         Usage {
             cpu_us: (ticks(11) + ticks(12)) * TICK_US,
             written_bytes: field(&io, "write_bytes:"),
+            read_bytes: field(&io, "read_bytes:"),
+            asked_bytes: field(&io, "rchar:"),
             resident_bytes: field(&status, "VmRSS:") * 1024,
         }
     }
@@ -50,6 +56,8 @@ impl Sum for Usage {
         all.fold(Usage::default(), |a, b| Usage {
             cpu_us: a.cpu_us + b.cpu_us,
             written_bytes: a.written_bytes + b.written_bytes,
+            read_bytes: a.read_bytes + b.read_bytes,
+            asked_bytes: a.asked_bytes + b.asked_bytes,
             resident_bytes: a.resident_bytes + b.resident_bytes,
         })
     }
@@ -64,6 +72,8 @@ impl Sub for Usage {
         Usage {
             cpu_us: self.cpu_us.saturating_sub(before.cpu_us),
             written_bytes: self.written_bytes.saturating_sub(before.written_bytes),
+            read_bytes: self.read_bytes.saturating_sub(before.read_bytes),
+            asked_bytes: self.asked_bytes.saturating_sub(before.asked_bytes),
             resident_bytes: self.resident_bytes,
         }
     }

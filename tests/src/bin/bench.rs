@@ -6,7 +6,7 @@
 //! `ONLY=reap` deletes `BENCH_KEYS` keys instead, and waits for some minutes until they are gone.
 //! `ONLY=clients` measures only the clients, each beside its bare stub.
 //! `ONLY=closed` measures only what TLS and a token cost, and `ONLY=maps` only counters and maps.
-//! `ONLY=http` measures only what a get over HTTP costs.
+//! `ONLY=http` measures only what a get over HTTP costs, and `ONLY=leader` only what a leader costs.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,17 +17,17 @@ use driftkv_tests::bench::closed::costs;
 use driftkv_tests::bench::disk::syncs_per_second;
 use driftkv_tests::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
 use driftkv_tests::bench::http::http_costs;
+use driftkv_tests::bench::leader::leader_costs;
 use driftkv_tests::bench::maps::map_costs;
 use driftkv_tests::bench::moving::moved;
 use driftkv_tests::bench::reaping::reaped;
 use driftkv_tests::bench::report::{HEADER, Machine, Report, full_lines, idle_line, row};
 use driftkv_tests::bench::rest::{full, idle};
-use driftkv_tests::bench::runs::{Answers, Bench, Kind, Run};
+use driftkv_tests::bench::runs::{Bench, Kind, Run};
 use driftkv_tests::cluster::{Cluster, Shape};
 use driftkv_tests::drivers::rust;
 
 const IN_FLIGHT: [u32; 3] = [1, 64, 256];
-const LED_IN_FLIGHT: [u32; 2] = [1, 64];
 const CALIBRATED_IN_FLIGHT: usize = 64;
 const VALUE_BYTES: usize = 1_024;
 const FULL_VALUE_BYTES: usize = 100;
@@ -65,28 +65,6 @@ async fn loops(bench: &mut Bench, time: Duration) -> Vec<Run> {
     runs
 }
 
-/// The same loops on a cluster with a leader, with reads of the leader and reads of any node.
-async fn led_loops(keys: u64, time: Duration) -> Vec<Run> {
-    let cluster = Cluster::start(Shape::led(3)).await;
-    cluster.all_reach_each_other().await;
-    let mut bench = Bench::new(cluster, keys, VALUE_BYTES);
-    bench.answered_by(Answers::Leader);
-    println!("\nthe same with a leader: puts, then gets of the leader, then gets of the node that was asked");
-    println!("{} (every key for the first time)", row(&bench.fill(256, |_| ()).await));
-    let mut runs = Vec::new();
-    for (kind, answers) in
-        [(Kind::Puts, Answers::Leader), (Kind::Gets, Answers::Leader), (Kind::Gets, Answers::Follower)]
-    {
-        bench.answered_by(answers);
-        for in_flight in LED_IN_FLIGHT {
-            let run = bench.run(kind, in_flight, time).await;
-            println!("{}", row(&run));
-            runs.push(run);
-        }
-    }
-    runs
-}
-
 async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Result<Report, Failure> {
     let (time, echo_time) = (Duration::from_secs(seconds), Duration::from_secs(seconds.min(5)));
     let dir = tempfile::TempDir::new()?;
@@ -101,7 +79,8 @@ async fn measure(seconds: u64, keys: u64, full_keys: u64, move_mib: u64) -> Resu
     let idle_with_data = idle(bench.cluster(), time).await;
     println!("\n{}", idle_line(&idle_with_data, "after the loops"));
     drop(bench);
-    let led = led_loops(keys, time).await;
+    let led = leader_costs(keys, VALUE_BYTES, time).await;
+    println!("\n{led}");
     let closed = costs(keys, VALUE_BYTES, time).await;
     println!("\n{closed}\n");
     let http = http_costs(VALUE_BYTES, time).await;
@@ -152,6 +131,10 @@ async fn main() -> Result<(), Failure> {
         println!("{}", reaped(&cluster().await, keys, Duration::from_secs(seconds)).await);
         return Ok(());
     }
+    if env::var("ONLY").is_ok_and(|part| part == "leader") {
+        println!("{}", leader_costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
+        return Ok(());
+    }
     if env::var("ONLY").is_ok_and(|part| part == "closed") {
         println!("{}", costs(keys, VALUE_BYTES, Duration::from_secs(seconds)).await);
         return Ok(());
@@ -165,7 +148,7 @@ async fn main() -> Result<(), Failure> {
         return Ok(());
     }
     let report = measure(seconds, keys, number("BENCH_FULL_KEYS", 1_000_000)?, move_mib).await?;
-    println!("{}\n{}", report.beside(), report.targets());
+    println!("{}", report.targets());
     println!("{}", save(&report)?.display());
     Ok(())
 }

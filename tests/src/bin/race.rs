@@ -6,10 +6,19 @@
 //! the length of a value (1024), and `RACE_NODES` the number of nodes of driftkv (3 at least).
 //! `RACE_WARMUP_SECONDS` is how long Cassandra works before it is measured (900).
 //!
-//! `ONLY` measures the store instead. `grow` compares ten million keys of 100 bytes with a hundredth of them, on three
-//! nodes or with `RACE_NODES=1`. It needs `vmtouch`, and the right to lock 7 GiB of files in memory. `overwrite` and
-//! `cold` compare one node with the `driftkv-node` that `RACE_EARLIER` names. `cold` has a million keys, and needs the
-//! right to make a cgroup.
+//! `ONLY` measures driftkv alone instead:
+//!
+//! - `grow` compares ten million keys of 100 bytes with a hundredth of them, on three nodes or with `RACE_NODES=1`.
+//!   It needs `vmtouch`, and the right to lock 7 GiB of files in memory.
+//! - `nodes` compares `RACE_NODES` nodes (15) with three. `RACE_KEYS` is for three nodes (20000).
+//! - `export` compares puts during an export of a million keys with puts without one. `RACE_IN_FLIGHT` is `1 64`.
+//! - `start` compares the starts of one node of ten million keys of 100 bytes with those of an earlier node.
+//! - `overwrite` and `cold` compare one node with an earlier one. `cold` has a million keys, and needs the right to
+//!   make a cgroup.
+//!
+//! In the first four, both sides take turns for `RACE_ROUNDS` rounds (9, and 3 for `start`) of `RACE_SECONDS` (2).
+//! The earlier node is the program that `RACE_EARLIER` names, or else that in the folder `DRIFTKV_RELEASED`.
+//! `tests/released/build --release` makes such a folder.
 use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,13 +26,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use driftkv_tests::bench::runs::Kind;
+use driftkv_tests::cluster::Shape;
 use driftkv_tests::race::cassandra::Cassandra;
 use driftkv_tests::race::driftkv::Driftkv;
 use driftkv_tests::race::etcd::Etcd;
-use driftkv_tests::race::laps::{Course, Until};
-use driftkv_tests::race::lone;
+use driftkv_tests::race::export::export;
+use driftkv_tests::race::laps::{Course, Rounds, Until};
+use driftkv_tests::race::starts::starts;
 use driftkv_tests::race::store::Store;
 use driftkv_tests::race::table::{Entrant, compared, measured};
+use driftkv_tests::race::{flat, lone};
 
 /// The stores that driftkv can be compared with.
 const PEERS: [&str; 2] = ["etcd", "cassandra"];
@@ -95,21 +107,42 @@ fn save(entrants: &[Entrant]) -> Result<(), Failure> {
     Ok(())
 }
 
+fn in_flight(default: &str) -> Result<Vec<u64>, Failure> {
+    let text = env::var("RACE_IN_FLIGHT").unwrap_or_else(|_| default.to_owned());
+    let numbers = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
+    numbers.map_err(|_| "RACE_IN_FLIGHT takes numbers such as '1 64 256'".into())
+}
+
+/// The `driftkv-node` to compare with.
+fn earlier() -> Result<PathBuf, Failure> {
+    let released = || Some(Path::new(&env::var_os("DRIFTKV_RELEASED")?).join("bin/driftkv-node"));
+    let program = env::var_os("RACE_EARLIER").map(PathBuf::from).or_else(released).filter(|path| path.is_file());
+    let advice = "set DRIFTKV_RELEASED=$(tests/released/build --release), or RACE_EARLIER to a driftkv-node";
+    program.ok_or_else(|| format!("there is no node to compare with: {advice}").into())
+}
+
 async fn measure_store(part: &str) -> Result<String, Failure> {
-    let time = Duration::from_secs(number("RACE_SECONDS", 10)?.max(1));
-    let course = |keys, value_bytes| -> Result<Course, Failure> {
+    let time = |seconds| number("RACE_SECONDS", seconds).map(|seconds| Duration::from_secs(seconds.max(1)));
+    let count = |rounds| number("RACE_ROUNDS", rounds).map(|rounds| rounds.clamp(1, 1_000) as u32);
+    let rounds = Rounds { count: count(9)?, time: time(2)? };
+    let course = |keys, value_bytes, keys_min| -> Result<Course, Failure> {
         Ok(Course {
-            keys: number("RACE_KEYS", keys)?.max(100),
+            keys: number("RACE_KEYS", keys)?.max(keys_min),
             value_bytes: number("RACE_VALUE_BYTES", value_bytes)? as usize,
         })
     };
-    let earlier = env::var_os("RACE_EARLIER").map(PathBuf::from).filter(|path| path.is_file());
-    let earlier = earlier.ok_or("RACE_EARLIER must name the driftkv-node to compare with");
     Ok(match part {
-        "grow" => lone::grow(course(10_000_000, 100)?, time, if number("RACE_NODES", 3)? == 1 { 1 } else { 3 }).await,
-        "overwrite" => lone::overwrite(course(100_000, 1_024)?, time, &earlier?).await,
-        "cold" => lone::cold(course(1_000_000, 1_024)?, time, &earlier?).await,
-        _ => return Err(format!("ONLY takes grow, overwrite or cold, not {part}").into()),
+        "grow" => {
+            let nodes = if number("RACE_NODES", 3)? == 1 { 1 } else { 3 };
+            // Each worker needs a key of its own, also in the small cluster.
+            flat::grow(course(10_000_000, 100, 10_000)?, rounds, nodes).await
+        }
+        "nodes" => flat::nodes(course(20_000, 1_024, 100)?, rounds, number("RACE_NODES", 15)?.max(3) as usize).await,
+        "export" => export(course(1_000_000, 1_024, 100)?, rounds, &in_flight("1 64")?).await,
+        "start" => starts(course(10_000_000, 100, 100)?, count(3)?, &earlier()?).await,
+        "overwrite" => lone::overwrite(course(100_000, 1_024, 100)?, time(10)?, &earlier()?).await,
+        "cold" => lone::cold(course(1_000_000, 1_024, 100)?, time(10)?, &earlier()?).await,
+        _ => return Err(format!("ONLY takes grow, nodes, export, start, overwrite or cold, not {part}").into()),
     })
 }
 
@@ -123,16 +156,14 @@ async fn main() -> Result<(), Failure> {
     let warmup = Duration::from_secs(number("RACE_WARMUP_SECONDS", 900)?);
     let (value_bytes, nodes) = (number("RACE_VALUE_BYTES", 1_024)? as usize, number("RACE_NODES", 3)?.max(3) as usize);
     let course = Course { keys, value_bytes };
-    let in_flight = env::var("RACE_IN_FLIGHT").unwrap_or_else(|_| "1 64 256".to_owned());
-    let in_flight = in_flight.split_whitespace().map(str::parse).collect::<Result<_, _>>();
-    let in_flight = in_flight.map_err(|_| "RACE_IN_FLIGHT takes numbers such as '1 64 256'")?;
+    let in_flight = in_flight("1 64 256")?;
     let race = Race { course, kinds: kinds()?, in_flight, lap: Duration::from_secs(seconds), warmup };
     println!("{value_bytes}-byte values, {keys} keys, {seconds} s a loop\n");
     let peers = env::var("RACE_PEERS").unwrap_or_else(|_| "etcd cassandra".to_owned());
     if let Some(other) = peers.split_whitespace().find(|peer| !PEERS.contains(peer)) {
         return Err(format!("RACE_PEERS takes {}, not {other}", PEERS.join(" and ")).into());
     }
-    let ours = race.run("driftkv", Driftkv::start(keys, nodes).await?, Duration::ZERO).await?;
+    let ours = race.run("driftkv", Driftkv::start(keys, Shape::of(nodes)).await, Duration::ZERO).await?;
     let mut others = Vec::new();
     for peer in peers.split_whitespace() {
         match race.run_peer(peer).await {

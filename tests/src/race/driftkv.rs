@@ -1,41 +1,36 @@
-//! Nodes of this project, with the settings that they have by default: N=3, R=W=2.
+//! Nodes of this project, with the settings that they have by default: N=3, R=W=2. Requests are routed by the ring.
 
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
-use driftkv_proto::client::{GetOptions, PutOptions, Session};
+use driftkv_proto::client::{GetOptions, PutOptions};
 
+use super::routes::Routes;
 use super::store::{Store, missing, name};
 use crate::cluster::{Cluster, Shape};
 
 const BUCKET: &str = "race";
-/// How many requests a session may have in flight.
-const IN_FLIGHT: usize = 1_000;
 
 /// A cluster of driftkv.
 pub struct Driftkv {
     cluster: Cluster,
-    sessions: Vec<Session>,
+    routes: Routes,
     /// The context of the last put of each key, as a client keeps it that updates what it knows.
     contexts: Vec<Mutex<Bytes>>,
 }
 
 impl Driftkv {
-    /// Starts so many nodes, for keys below `keys`.
-    pub async fn start(keys: u64, nodes: usize) -> Result<Self, String> {
-        let cluster = Cluster::start(Shape::of(nodes)).await;
+    /// Starts the nodes, for keys below `keys`.
+    pub async fn start(keys: u64, shape: Shape) -> Self {
+        let cluster = Cluster::start(shape).await;
         cluster.all_reach_each_other().await;
-        let mut sessions = Vec::new();
-        for node in &cluster.nodes {
-            let session = Session::connect(&node.client.to_string(), IN_FLIGHT).await;
-            sessions.push(session.map_err(|error| error.to_string())?);
-        }
-        Ok(Self { cluster, sessions, contexts: (0..keys).map(|_| Mutex::default()).collect() })
+        let routes = Routes::connect(&cluster).await;
+        Self { cluster, routes, contexts: (0..keys).map(|_| Mutex::default()).collect() }
     }
 
-    /// Each key has its session, as a worker that writes it would have.
-    fn session(&self, key: u64) -> &Session {
-        &self.sessions[key as usize % self.sessions.len()]
+    /// How many requests the busiest node gets, as a multiple of an equal share.
+    pub fn imbalance(&self) -> f64 {
+        self.routes.imbalance()
     }
 }
 
@@ -53,14 +48,16 @@ impl Store for Driftkv {
         let known = &self.contexts[key as usize];
         let context = known.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let options = PutOptions { context, ..PutOptions::default() };
-        let reply = self.session(key).put(BUCKET, name(key), value, options).await;
+        let name = name(key);
+        let reply = self.routes.session(BUCKET, &name).put(BUCKET, name, value, options).await;
         let reply = reply.map_err(|error| error.to_string())?;
         *known.lock().unwrap_or_else(PoisonError::into_inner) = reply.context;
         Ok(())
     }
 
     async fn get(&self, key: u64) -> Result<(), String> {
-        let reply = self.session(key).get(BUCKET, name(key), GetOptions::default()).await;
+        let name = name(key);
+        let reply = self.routes.session(BUCKET, &name).get(BUCKET, name, GetOptions::default()).await;
         let reply = reply.map_err(|error| error.to_string())?;
         if reply.siblings.is_empty() { Err(missing(key)) } else { Ok(()) }
     }

@@ -2,6 +2,7 @@
 //! answer to the last one. Each key belongs to one worker, so no two requests write the same key at
 //! the same time.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -65,6 +66,35 @@ pub enum Until {
     Filled,
     /// This time is over.
     After(Duration),
+    /// This time is over, and each worker keeps a pace until then.
+    Paced {
+        /// The length of the loop.
+        time: Duration,
+        /// The time between two requests of a worker.
+        interval: Duration,
+    },
+}
+
+/// How two loads take turns.
+#[derive(Clone, Copy, Debug)]
+pub struct Rounds {
+    /// How many turns each has.
+    pub count: u32,
+    /// The length of a turn.
+    pub time: Duration,
+}
+
+impl Rounds {
+    /// When a turn ends.
+    pub fn until(self) -> Until {
+        Until::After(self.time)
+    }
+}
+
+impl fmt::Display for Rounds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "medians of {} rounds of {:?}", self.count, self.time)
+    }
 }
 
 /// What one worker did.
@@ -108,15 +138,19 @@ impl Course {
         let (mut done, began) = (Done::new(), Instant::now());
         let mut random = SmallRng::seed_from_u64(rand::random());
         let own = self.keys.saturating_sub(worker).div_ceil(workers);
-        let mut next = 0;
+        // The workers of a paced loop begin at random moments, so that their requests do not come in bursts.
+        let (mut next, phase) = (0, random.random::<f64>());
         loop {
+            if let Until::Paced { time, interval } = until {
+                tokio::time::sleep_until((began + interval.mul_f64(next as f64 + phase).min(time)).into()).await;
+            }
             let number = match until {
                 Until::Filled => next,
-                Until::After(_) => random.random_range(0..own.max(1)),
+                Until::After(_) | Until::Paced { .. } => random.random_range(0..own.max(1)),
             };
             let is_over = match until {
                 Until::Filled => next >= own,
-                Until::After(time) => began.elapsed() >= time,
+                Until::After(time) | Until::Paced { time, .. } => began.elapsed() >= time,
             };
             if is_over {
                 return done;

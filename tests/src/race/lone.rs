@@ -1,10 +1,8 @@
-//! The measurements of the store: `ONLY=grow`, `overwrite` and `cold`. Every node holds all keys.
+//! Nodes that each hold all keys, and two measurements of their store: `ONLY=overwrite` and `ONLY=cold`.
 
 use std::fmt::Write;
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,99 +11,100 @@ use driftkv_core::id::Key;
 use driftkv_core::store::{Space, Store as _};
 use driftkv_node::store::dir::DataDir;
 use driftkv_node::store::disk;
-use driftkv_proto::client::{GetOptions, PutOptions, Session};
+use driftkv_proto::client::{GetOptions, PutOptions};
 use driftkv_proto::v1::{Intent, ListRequest};
 use tokio::task::JoinHandle;
 
 use super::laps::{Course, Lap, Until};
+use super::routes::Routes;
 use super::store::{Store, missing, name};
 use crate::bench::moving::record;
-use crate::bench::reaping::used;
+use crate::bench::reaping::{keys_stored, used};
 use crate::bench::runs::Kind;
 use crate::cluster::{Cluster, Shape, within};
 
-const BUCKET: &str = "race";
-const IN_FLIGHT: u64 = 64;
-const MIB: f64 = (1 << 20) as f64;
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const BUCKET: &str = "race";
+pub(super) const IN_FLIGHT: u64 = 64;
+pub(super) const MIB: f64 = (1 << 20) as f64;
+const PATIENCE: Duration = Duration::from_secs(600);
 
-/// A connection to each node, and their processes.
-struct Lone(Vec<Session>, Vec<u32>);
+/// The way to one bucket of a cluster, and the processes of its nodes. Its puts have no context.
+pub(super) struct Lone {
+    routes: Routes,
+    bucket: &'static str,
+    pids: Vec<u32>,
+}
 
 impl Lone {
-    fn session(&self, key: u64) -> &Session {
-        &self.0[key as usize % self.0.len()]
+    pub(super) async fn connect(cluster: &Cluster, bucket: &'static str) -> Lone {
+        Lone { routes: Routes::connect(cluster).await, bucket, pids: cluster.pids() }
     }
 }
 
 impl Store for Lone {
     fn settings(&self) -> String {
-        format!("{} nodes", self.0.len())
+        format!("{} nodes", self.pids.len())
     }
 
     fn pids(&self) -> Vec<u32> {
-        self.1.clone()
+        self.pids.clone()
     }
 
     async fn put(&self, key: u64, value: Bytes) -> Result<(), String> {
-        let options = PutOptions { intent: Intent::OverwriteAll, ..PutOptions::default() };
-        self.session(key).put(BUCKET, name(key), value, options).await.map(drop).map_err(|error| error.to_string())
+        let (name, options) = (name(key), PutOptions { intent: Intent::OverwriteAll, ..PutOptions::default() });
+        let reply = self.routes.session(self.bucket, &name).put(self.bucket, name, value, options).await;
+        reply.map(drop).map_err(|error| error.to_string())
     }
 
     async fn get(&self, key: u64) -> Result<(), String> {
-        let reply =
-            self.session(key).get(BUCKET, name(key), GetOptions::default()).await.map_err(|error| error.to_string())?;
-        if reply.siblings.is_empty() { Err(missing(key)) } else { Ok(()) }
+        let name = name(key);
+        let reply = self.routes.session(self.bucket, &name).get(self.bucket, name, GetOptions::default()).await;
+        if reply.map_err(|error| error.to_string())?.siblings.is_empty() { Err(missing(key)) } else { Ok(()) }
     }
 }
 
-async fn start(program: Option<&Path>) -> Cluster {
-    let shape = Shape { program: program.map(Path::to_owned), ..Shape::of(1).replicated(1) };
-    Cluster::start(shape.with("--read-quorum", "1").with("--write-quorum", "1")).await
+/// One node that has the only copy of each key.
+pub(super) fn alone() -> Shape {
+    Shape::of(1).replicated(1).with("--read-quorum", "1").with("--write-quorum", "1")
 }
 
-async fn lap(cluster: &Cluster, course: Course, kind: Kind, until: Until) -> Lap {
-    let mut sessions = Vec::new();
-    for node in &cluster.nodes {
-        sessions.push(Session::connect(&node.client.to_string(), 1_000).await.expect("a session"));
-    }
-    let lap = course.lap(&Arc::new(Lone(sessions, cluster.pids())), kind, IN_FLIGHT, until).await;
+pub(super) async fn start(program: Option<&Path>) -> Cluster {
+    Cluster::start(Shape { program: program.map(Path::to_owned), ..alone() }).await
+}
+
+pub(super) async fn lap(cluster: &Cluster, course: Course, kind: Kind, until: Until) -> Lap {
+    let lap = course.lap(&Arc::new(Lone::connect(cluster, BUCKET).await), kind, IN_FLIGHT, until).await;
     assert_eq!(lap.why, None, "{} requests failed", lap.errors);
     lap
 }
 
-fn files(path: &Path) -> Vec<PathBuf> {
+pub(super) fn files(path: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(path) else { return vec![path.to_owned()] };
     entries.flatten().flat_map(|entry| files(&entry.path())).collect()
 }
 
-fn directory_mib(cluster: &Cluster) -> f64 {
+pub(super) fn directory_mib(cluster: &Cluster) -> f64 {
     used(&cluster.nodes[0].data) as f64 / MIB
 }
 
-/// Takes the node's files out of the system's cache.
-fn evict(cluster: &Cluster) {
-    for file in files(&cluster.nodes[0].data).into_iter().flat_map(File::open) {
+/// Takes the nodes' files out of the system's cache.
+pub(super) fn evict(cluster: &Cluster) {
+    for file in cluster.nodes.iter().flat_map(|node| files(&node.data)).flat_map(File::open) {
         file.sync_all().expect("a disk that works");
         #[cfg(target_os = "linux")]
         rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("a file that can leave the cache");
     }
 }
 
-async fn all_serve(cluster: &Cluster) {
+pub(super) async fn all_serve(cluster: &Cluster) {
     for node in &cluster.nodes {
         within(PATIENCE, "the node serves", async || node.status().await.filter(|status| status.state == "serving"))
             .await;
     }
 }
 
-/// Starts the stopped first node with nothing in the system's cache. Returns how long it takes to serve.
-async fn start_cold(cluster: &mut Cluster) -> Duration {
-    evict(cluster);
-    let began = Instant::now();
-    cluster.nodes[0].start();
-    all_serve(cluster).await;
-    began.elapsed()
+pub(super) async fn trees_built(cluster: &Cluster) {
+    within(PATIENCE, "the nodes have built their hash trees", async || keys_stored(cluster).await).await;
 }
 
 /// Waits until a node has at least so many keys, and returns how many it has.
@@ -134,60 +133,18 @@ fn fill(cluster: &Cluster, course: Course) {
     }
 }
 
-/// Keeps the files that the nodes have now in the system's cache. Some machines drop unused pages within seconds.
-struct Cached(Child);
-
-impl Cached {
-    fn new(cluster: &Cluster) -> Cached {
-        let mut command = Command::new("stdbuf");
-        command.args(["-oL", "vmtouch", "-l"]).args(cluster.nodes.iter().map(|node| &node.data));
-        let mut cached = Cached(command.stdout(Stdio::piped()).spawn().expect("stdbuf"));
-        let mut lines = cached.0.stdout.take().into_iter().flat_map(|out| BufReader::new(out).lines());
-        let is_locked = lines.any(|line| line.is_ok_and(|line| line.starts_with("LOCKED")));
-        assert!(is_locked, "this needs vmtouch, and the right to lock the nodes' files in memory");
-        cached
+/// Starts a cluster in which every node has all keys of `course`, and waits until it has built its hash trees.
+pub(super) async fn prefilled(shape: Shape, course: Course) -> Cluster {
+    let mut cluster = Cluster::start(shape).await;
+    for node in &mut cluster.nodes {
+        node.stop();
     }
-}
-
-impl Drop for Cached {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
-/// Compares `nodes` nodes of `course.keys` keys with as many of a hundredth of them.
-pub async fn grow(course: Course, time: Duration, nodes: usize) -> String {
-    let (mut out, mut figures) = (String::new(), Vec::new());
-    for course in [Course { keys: course.keys / 100, ..course }, course] {
-        let mut cluster = if nodes == 1 { start(None).await } else { Cluster::start(Shape::of(nodes)).await };
-        for node in &mut cluster.nodes {
-            node.stop();
-        }
-        fill(&cluster, course);
-        cluster.nodes.iter_mut().for_each(|node| node.start());
-        all_serve(&cluster).await;
-        cluster.nodes[0].stop();
-        let after_stop = start_cold(&mut cluster).await;
-        let cached = Cached::new(&cluster);
-        cluster.all_reach_each_other().await;
-        let get = lap(&cluster, course, Kind::Gets, Until::After(time)).await;
-        let put = lap(&cluster, course, Kind::Puts, Until::After(time)).await;
-        drop(cached);
-        cluster.nodes[0].kill();
-        let (after_kill, memory) = (start_cold(&mut cluster).await, get.resident_bytes_per_node as f64);
-        let (put, get) = (put.nodes_cpu_us_per_op, get.nodes_cpu_us_per_op);
-        let _ = writeln!(
-            out,
-            "{} keys: put {put:.1} us, get {get:.1} us; a node has {:.0} MiB of memory and {:.0} MiB of files, and serves {after_stop:.1?} after a stop and {after_kill:.1?} after a kill",
-            course.keys,
-            memory / MIB,
-            directory_mib(&cluster)
-        );
-        figures.push([put, get, memory, course.keys as f64]);
-    }
-    let (small, large) = (figures[0], figures[1]);
-    let (put, get, per_key) = (large[0] / small[0], large[1] / small[1], (large[2] - small[2]) / (large[3] - small[3]));
-    out + &format!("large / small: put {put:.2}, get {get:.2}; {per_key:.1} bytes of memory for each further key")
+    fill(&cluster, course);
+    cluster.nodes.iter_mut().for_each(|node| node.start());
+    all_serve(&cluster).await;
+    trees_built(&cluster).await;
+    cluster.all_reach_each_other().await;
+    cluster
 }
 
 /// Overwrites keys for four times `time` with this program and with `earlier`. The first time is not counted.
