@@ -159,6 +159,11 @@ fn exit_of(error: &KvError) -> Exit {
     }
 }
 
+/// Whether a damaged record is the cause. That has no code of its own, because earlier clients would not know it.
+pub fn is_damage(error: &KvError) -> bool {
+    error.code == ErrorCode::QuorumNotReached && error.message.contains("`driftkv damage`")
+}
+
 fn hint_of(error: &KvError) -> String {
     if let Some(refusal) = Refusal::of(error) {
         return mend(refusal);
@@ -174,6 +179,12 @@ fn hint_of(error: &KvError) -> String {
         ErrorCode::TooOld => "Allow a greater --max-age, or read with --mode linearizable.",
         ErrorCode::TooManySiblings => {
             return format!("Read it with `get`, then put the merged value with its {}.", program::context_flag());
+        }
+        _ if is_damage(error) => {
+            let give_up = program::command("damage give-up");
+            return format!(
+                "A lost key fails its requests, and listings of its bucket, until `{give_up}` accepts the loss."
+            );
         }
         ErrorCode::QuorumNotReached => {
             return format!(

@@ -1,17 +1,20 @@
 //! Answers operators.
 //! Not here: what each answer rests on.
 
-use bytes::Bytes;
-
-use crate::base::store::{Store, StoreError};
+use crate::base::id::Key;
+use crate::base::store::{Entry, Store, StoreError};
 use crate::cluster::change::Ask;
-use crate::data::part::read_part;
+use crate::data::causality::State;
+use crate::data::held::Held;
+use crate::data::index::{positions, walk};
+use crate::data::tree::partition_range;
 use crate::node::Node;
-use crate::shared::effect::{AdminReply, AdminRequest, Effect, NodeState, PartitionDigest, Status};
+use crate::serve::replica::Loaded;
+use crate::shared::effect::{AdminReply, AdminRequest, Effect, Inspected, NodeState, PartitionDigest, Peeked, Status};
 use crate::shared::outbox::Hold;
 
-/// How much is read to estimate the size of a record.
-const SAMPLE_BYTES: u32 = 32 << 10;
+/// From how many entries the size of a record is estimated.
+const SAMPLE_ENTRIES: usize = 1_024;
 
 impl Node {
     pub(crate) fn on_admin(
@@ -52,16 +55,56 @@ impl Node {
             AdminRequest::List(list) => return self.start_list(store, token, list),
             AdminRequest::Status => {
                 let mut status = Box::new(self.status());
-                status.moves.bytes_stored = self.bytes_stored(store)?;
+                status.moves.bytes_stored = self.bytes_stored(store);
+                status.keys_damaged = store.damaged_count();
                 AdminReply::Status(status)
             }
             AdminRequest::Digest(partition) => self.antientropy.trees.digest(partition),
             AdminRequest::Digests => AdminReply::Digests(self.digests().collect()),
-            AdminRequest::Peek(keys) => AdminReply::Peeked(self.peek(store, &keys)?),
-            AdminRequest::Inspect(key) => AdminReply::Inspected(Box::new(self.inspect(store, &key)?)),
+            AdminRequest::Peek(keys) => self.peek(store, &keys)?.map_or_else(damaged, AdminReply::Peeked),
+            AdminRequest::Inspect(key) => {
+                self.inspect(store, &key)?.map(Box::new).map_or_else(damaged, AdminReply::Inspected)
+            }
+            AdminRequest::Damage => self.healing.list(store, &self.shared)?,
+            AdminRequest::GiveUp(positions) => match self.healing.give_up(store, &self.shared, token, &positions) {
+                Ok(()) => return Ok(()),
+                Err(why) => AdminReply::Refused(why),
+            },
         };
         self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
         Ok(())
+    }
+
+    /// What this node stores under the keys that it owns. Asks no other node, and repairs nothing.
+    pub(crate) fn peek(&self, store: &dyn Store, keys: &[Key]) -> Loaded<Vec<Peeked>> {
+        let mut peeked = Vec::new();
+        for key in keys {
+            if !self.is_owner(key) {
+                peeked.push(Peeked::default());
+                continue;
+            }
+            let local = match self.load(store, key)? {
+                Ok(local) => local,
+                Err(entry) => return Ok(Err(entry)),
+            };
+            let values = local.record.state.live(self.shared.wall_ms()).into_iter().filter_map(|put| put.value);
+            peeked.push(Peeked { is_owned: true, is_known: local.is_present, values: values.collect() });
+        }
+        Ok(Ok(peeked))
+    }
+
+    /// All that this node holds of `key`. Asks no other node, and repairs nothing.
+    pub(crate) fn inspect(&self, store: &dyn Store, key: &Key) -> Loaded<Inspected> {
+        let held = |state: &State| Held::of(key, state, self.shared.leader().is_some(), self.shared.wall_ms());
+        let local = match self.load(store, key)? {
+            Ok(local) => local,
+            Err(entry) => return Ok(Err(entry)),
+        };
+        Ok(Ok(Inspected {
+            is_owner: self.is_owner(key),
+            record: local.is_present.then(|| held(&local.record.state)),
+            hints: self.hints.each(store, key)?.iter().map(|(target, state)| (*target, held(state))).collect(),
+        }))
     }
 
     pub(crate) fn status(&self) -> Status {
@@ -98,22 +141,27 @@ impl Node {
             restoring: self.shared.restoring(),
             partitions_dirty: self.antientropy.count_dirty(),
             keys: self.antientropy.trees.keys(),
+            keys_damaged: 0,
+            keys_lost: self.healing.count_lost(),
             in_flight: self.in_flight() as u64,
             counters: self.shared.outbox.counters.iter().map(|(name, count)| (*name, *count)).collect(),
         }
     }
 
-    /// Estimates the size of all records from the first few of one partition. Keys lie in random order.
-    fn bytes_stored(&self, store: &dyn Store) -> Result<u64, StoreError> {
-        let Some(digest) = self.digests().max_by_key(|digest| digest.keys) else { return Ok(0) };
-        let (sample, _) =
-            read_part(store, digest.partition, self.shared.settings.cluster.partitions, Bytes::new(), SAMPLE_BYTES)?;
-        let bytes: usize = sample.iter().map(|(key, record)| key.len() + record.len()).sum();
-        Ok((bytes / sample.len().max(1)) as u64 * self.antientropy.trees.keys())
+    /// Estimates the size of all records from the first entries of one partition. Keys lie in random order.
+    fn bytes_stored(&self, store: &dyn Store) -> u64 {
+        let Some(digest) = self.digests().max_by_key(|digest| digest.keys) else { return 0 };
+        let range = positions(partition_range(digest.partition, self.shared.settings.cluster.partitions));
+        let sizes: Vec<u64> = walk(store, range).take(SAMPLE_ENTRIES).map(|entry| entry.bytes.into()).collect();
+        sizes.iter().sum::<u64>() / sizes.len().max(1) as u64 * self.antientropy.trees.keys()
     }
 
     /// The digests of the partitions that this node reads. A copy that is under way differs from all others.
     fn digests(&self) -> impl Iterator<Item = PartitionDigest> {
         self.antientropy.trees.digests().filter(|digest| self.shared.is_primary(digest.partition, self.shared.me()))
     }
+}
+
+fn damaged(_: Entry) -> AdminReply {
+    AdminReply::Refused("this node's record of the key is damaged; `driftkv damage` shows its state".to_owned())
 }

@@ -3,17 +3,21 @@
 //! - `causality`: the values of a key, and how states merge
 //! - `map`: fields and counters that merge by themselves
 //! - `record`: how a key is stored
+//! - `store`: a store in memory, and the suite for all stores
 //! - `minting`: who may create which write event
 //! - `applied`: how a retry is recognised
 //! - `winner`: which value counts under a leader
+//! - `index`: walks over the entries of the store
 //! - `tree`, `part`: the hashes of a partition, and its records in parts
 
 pub(crate) mod applied;
 pub mod causality;
 pub mod held;
+pub(crate) mod index;
 pub mod map;
 pub(crate) mod minting;
 pub(crate) mod part;
 pub mod record;
+pub mod store;
 pub mod tree;
 pub(crate) mod winner;

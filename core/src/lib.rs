@@ -29,9 +29,9 @@ mod repair;
 mod serve;
 mod shared;
 
-pub use base::{buckets, codec, config, id, planted, store, time};
+pub use base::{buckets, codec, config, id, planted, time};
 pub use data::applied::Regrouper;
-pub use data::{causality, held, map, record, tree};
+pub use data::{causality, held, map, record, store, tree};
 pub use placement::{chain, layout, membership, ring};
 pub use serve::room;
 pub use shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put};

@@ -16,12 +16,13 @@
 //! This file has this rule and the loop. `node/inbound` hands each message to its protocol, and
 //! `node/operations` each timer, sync and answer to its operation. See `docs/design.md`, Durability.
 //!
-//! `hints`, `antientropy`, `peers` and `room` own their state, and borrow what they need from `shared`. A
+//! `hints`, `antientropy`, `healing`, `peers` and `room` own their state, and borrow what they need from `shared`. A
 //! new protocol does the same. The older ones are methods of `Node` in files of their own: `coordinator`,
 //! `lead`, `listing`, `replica`, `reap`, `admin`, and all of `cluster`.
 
 mod inbound;
 mod operations;
+mod reads;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -40,6 +41,7 @@ use crate::data::minting::Minting;
 use crate::placement::layout::Layout;
 use crate::placement::membership::Membership;
 use crate::repair::antientropy::AntiEntropy;
+use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
 use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
@@ -52,6 +54,10 @@ use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
+pub use reads::{Reads, Wanted};
+
+/// About the most that one tick writes to remove old notes of covered puts.
+const NOTES_REMOVAL_BYTES: usize = 16 << 10;
 
 /// One node's protocol state. Drive it with [`Node::run_batch`] and [`Node::synced`].
 pub struct Node {
@@ -69,6 +75,7 @@ pub struct Node {
     pub(crate) lists: BTreeMap<u64, ListOp>,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
+    pub(crate) healing: Healing,
     pub(crate) fetches: BTreeMap<u64, FetchOp>,
     pub(crate) puts: BTreeMap<u64, PutOp>,
     pub(crate) forwards: BTreeMap<u64, ForwardOp>,
@@ -109,6 +116,7 @@ impl Node {
             fence,
             chain: Chain::default(),
             lead: Lead::default(),
+            healing: Healing::default(),
             moves: Moves::default(),
             hold: BackupHold::load(store)?,
             lists: BTreeMap::new(),
@@ -158,6 +166,7 @@ impl Node {
                 self.step(store, early)?;
             }
         }
+        self.heal(store)?;
         self.covered.save(store);
         let commit = store.commit()?;
         for op in std::mem::take(&mut self.shared.opened) {
@@ -170,6 +179,11 @@ impl Node {
             leaving.extend(self.release(commit));
         }
         Ok((leaving, commit))
+    }
+
+    /// What `input` would read of the records if it were stepped now. This looks only at the index.
+    pub fn reads_of(&self, input: &Input, store: &dyn Store) -> Reads {
+        reads::of_input(self, input, store)
     }
 
     /// Notes that `commit` and all commits before it are durable. Returns the effects that waited
@@ -196,6 +210,7 @@ impl Node {
         [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake(), self.reap_wake()]
             .into_iter()
             .flatten()
+            .chain(self.healing.wake(&self.shared))
             .fold(housekeeping, Time::min)
     }
 
@@ -233,6 +248,11 @@ impl Node {
     /// Notes how many bytes are free on the volume now, and how many must stay free.
     pub fn look_at_disk(&mut self, free: u64, limit: u64) {
         self.room.look(free, limit);
+    }
+
+    /// Notes how many bytes the log still takes for certain. That is `u64::MAX` while the volume has space.
+    pub fn look_at_log(&mut self, room_bytes: u64) {
+        self.room.log.look(room_bytes);
     }
 
     /// Notes how much memory the index of the store takes now, and how much it may take.
@@ -347,6 +367,7 @@ impl Node {
             return Ok(());
         }
         self.tick_hold(store);
+        self.hints.notice_losses(store)?;
         for (op, to) in self.tick_stamps(store) {
             self.repeat_request(op, to);
         }
@@ -356,7 +377,10 @@ impl Node {
         self.shared.peers.tick(store, &mut self.shared.outbox);
         self.tick_lead(store)?;
         self.tick_chain(store)?;
-        self.covered.tick(store, self.shared.outbox.now)?;
+        // While the log has no room for their removal, old notes do not age.
+        if self.room.log.takes(NOTES_REMOVAL_BYTES) {
+            self.covered.tick(store, self.shared.outbox.now)?;
+        }
         self.tick_farewell(store);
         if !self.shared.is_former() {
             self.tick_fence();
@@ -369,8 +393,7 @@ impl Node {
         if !is_ready {
             return Ok(());
         }
-        let mut found = |place: &[u8], record: &_| self.reaping.backlog.find(place, record);
-        self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring, &mut found)?;
+        self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring);
         self.take_own_handoffs(store)?;
         self.tick_moves(store)?;
         self.tick_reaping(store)

@@ -100,6 +100,11 @@ impl Shared {
         at.plus(u64::from(timeout.min(self.settings.timeout_ms_max)))
     }
 
+    /// Until when a request with this deadline waits for a damaged record. Its client must still hear why it fails.
+    pub(crate) fn healing_deadline(&self, deadline: Time) -> Time {
+        self.now().plus(self.settings.replica_timeout_ms.min(self.now().until(deadline) / 2))
+    }
+
     /// The time left for a message, in milliseconds. It is at least 1, because 0 means no limit.
     pub(crate) fn remaining(&self, deadline: Time) -> u32 {
         u32::try_from(self.now().until(deadline)).unwrap_or(u32::MAX).max(1)

@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::anchor::{ANCHOR, Anchor};
-use crate::disk::Disk;
+use crate::anchor::Anchor;
+use crate::disk::{ANCHOR, Disk};
+use crate::index::Namer;
 use crate::planted::{Bug, planted};
-use crate::recover::{load_anchor, recover, segment_files};
-use crate::{Change, Error, Options, Writer, stored_bytes};
+use crate::recover::{list, load_anchor, recover};
+use crate::{Error, Found, Options, Writer, stored_bytes};
 
 /// How many bytes go into one frame.
 const FRAME_BYTES: u64 = 512 << 10;
@@ -43,10 +44,10 @@ pub fn convert(
 ) -> Result<Converted, Error> {
     let anchor = begin(&**disk, options, commit)?;
     let (_, mut writer) = recover(Arc::clone(disk), options, anchor, &|_, _| {})?;
-    let (mut changes, mut bytes) = (Vec::new(), 0);
+    let (namer, mut changes, mut bytes) = (Namer::new(options.shelves, anchor.secret), Vec::new(), 0);
     source(Pass::Copy, &mut |shelf, key, value| {
         bytes += stored_bytes(key.len(), value.len());
-        changes.push(Change { shelf, key, value: Some(value) });
+        changes.push(namer.put(shelf, (key, value)));
         if bytes >= FRAME_BYTES.min(options.segment_bytes / 8) {
             bytes = 0;
             writer.write(std::mem::take(&mut changes).iter(), commit, || {})?;
@@ -54,13 +55,13 @@ pub fn convert(
         Ok(())
     })?;
     writer.write(changes.iter(), commit, || {})?;
-    drop(writer);
+    writer.close()?;
     let anchor = load_anchor(&**disk)?.ok_or_else(|| disk.damaged(ANCHOR, 0, "it has vanished"))?;
     let (log, writer) = recover(Arc::clone(disk), options, anchor, &|_, _| {})?;
     let (mut keys, mut equal) = (0, 0);
     source(Pass::Compare, &mut |shelf, key, value| {
         keys += 1;
-        equal += u64::from(log.get(shelf, &key)? == Some(value));
+        equal += u64::from(log.get(shelf, &key)? == Found::Whole(value));
         Ok(())
     })?;
     if (equal, log.keys(), log.last_commit()) != (keys, keys, commit) && !planted(Bug::ComparisonSkipped) {
@@ -89,7 +90,7 @@ pub fn discard(disk: &dyn Disk) -> Result<(), Error> {
         return Err(Error::Conversion(format!("{} belongs to a log that is in use", disk.path(ANCHOR))));
     }
     // Order: the anchor goes last, because segments without one are damage.
-    for files in [segment_files(disk)?.into_keys().collect(), vec![ANCHOR]] {
+    for files in [list(disk)?.into_keys().filter(|file| *file != ANCHOR).collect(), vec![ANCHOR]] {
         files.into_iter().try_for_each(|file| disk.remove(file).map_err(disk.failed(file)))?;
         disk.sync_names().map_err(disk.failed(ANCHOR))?;
     }

@@ -3,44 +3,64 @@
 //! An entry has eight bytes of its key, which keep the keys in order, and a *print* of the whole key. The print
 //! is SipHash under the log's secret. Two keys are confused only if both agree, and nobody can look for such a pair.
 
+mod load;
 mod sorted;
 
 use std::collections::BTreeMap;
 
 use siphasher::sip::SipHasher13;
 
+pub(crate) use self::load::Loader;
 use self::sorted::Sorted;
-use crate::Shelf;
 use crate::disk::FileId;
-use crate::format::{ALIGNMENT, Body, Record};
+use crate::format::{ALIGNMENT, Record};
 use crate::planted::{Bug, planted};
+use crate::{Change, OnDamage, Pair, Shelf};
 
 /// The most memory that a key takes in a large index.
 pub const BYTES_PER_KEY: u64 = 42;
-/// The highest number that a file can have.
-pub(crate) const FILE_MAX: FileId = (1 << 18) - 1;
-/// A place has 29 bits for its offset and 17 for its length, both in steps of [`ALIGNMENT`].
+/// The highest number that a segment can have.
+pub(crate) const FILE_MAX: FileId = (1 << 16) - 1;
+/// Below the file and two flags, a place has 29 bits for its offset and 17 for its length, both in steps of
+/// [`ALIGNMENT`].
+const FILE_SHIFT: u32 = 48;
 const OFFSET_BITS: u32 = 29;
 const LENGTH_BITS: u32 = 17;
 /// From so many steps on, a length is rounded up to [`LARGE_STEP`] bytes.
 const LARGE: u64 = 1 << (LENGTH_BITS - 1);
 const LARGE_STEP: u64 = 32 << 10;
+/// The twins of a shelf lie on the shelf with this bit added.
+const TWINS: u8 = 0x80;
 
-/// Where a record is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Where a record is, and its flags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place(u64);
 
 impl Place {
     /// Stands for a deleted key.
     pub(crate) const NOWHERE: Place = Place(0);
 
-    pub(crate) fn new(file: FileId, offset: u64, bytes: u64) -> Place {
+    pub(crate) fn new(file: FileId, offset: u64, bytes: u64, flags: u8) -> Place {
         let length = if bytes / ALIGNMENT < LARGE { bytes / ALIGNMENT } else { LARGE + bytes.div_ceil(LARGE_STEP) };
-        Place((u64::from(file) << OFFSET_BITS | (offset / ALIGNMENT)) << LENGTH_BITS | length)
+        Place::in_file(file, (u64::from(flags % 4) << OFFSET_BITS | (offset / ALIGNMENT)) << LENGTH_BITS | length)
+    }
+
+    /// The inverse of [`Place::without_file`].
+    pub(crate) fn in_file(file: FileId, rest: u64) -> Place {
+        Place(u64::from(file) << FILE_SHIFT | rest)
+    }
+
+    /// The lower six bytes.
+    pub(crate) fn without_file(self) -> u64 {
+        self.0 % (1 << FILE_SHIFT)
     }
 
     pub(crate) fn file(self) -> FileId {
-        (self.0 >> (OFFSET_BITS + LENGTH_BITS)) as FileId
+        (self.0 >> FILE_SHIFT) as FileId
+    }
+
+    pub(crate) fn flags(self) -> u8 {
+        (self.without_file() >> (OFFSET_BITS + LENGTH_BITS)) as u8
     }
 
     pub(crate) fn offset(self) -> u64 {
@@ -54,18 +74,77 @@ impl Place {
     }
 }
 
-/// A shelf, and the first eight bytes of a key if that shelf has groups.
-pub(crate) type Group = (u8, u64);
-/// A group, and the next eight bytes of a key.
-pub(crate) type Rank = (Group, u64);
-/// The next eight bytes of a key, and its print.
-pub(crate) type Name = (u64, u64);
+/// What stands for a key in the index. Ids are in the order of their keys, unless they differ only in the print.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Id {
+    /// The shelf.
+    pub shelf: u8,
+    /// The first eight bytes of the key if that shelf has groups, and otherwise 0.
+    pub group: u64,
+    /// The next eight bytes.
+    pub prefix: u64,
+    /// A hash of the key.
+    pub print: u64,
+}
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry {
-    pub(crate) name: Name,
+impl Id {
+    /// The highest id on a shelf.
+    pub fn last_of(shelf: u8) -> Id {
+        Id { shelf, group: u64::MAX, prefix: u64::MAX, print: u64::MAX }
+    }
+
+    /// The id of the other copy of a record that is stored twice.
+    pub(crate) fn twin(self) -> Id {
+        Id { shelf: self.shelf ^ TWINS, ..self }
+    }
+
+    pub(crate) fn is_twin(self) -> bool {
+        self.shelf & TWINS != 0
+    }
+}
+
+/// What a record or a frame does to the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Value,
+    Lost,
+    /// Its tag is the horizon.
+    Grave,
+    /// A frame retires the file in the tag. It has no id.
+    Retirement,
+}
+
+/// All that a start needs to know of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Item {
+    pub(crate) kind: Kind,
+    pub(crate) id: Id,
     pub(crate) tag: u64,
     pub(crate) place: Place,
+}
+
+impl Item {
+    /// The item of the frame at `offset` of `file`, which retires the segment `retired`.
+    pub(crate) fn retirement(file: FileId, offset: u64, retired: FileId) -> Item {
+        Item { kind: Kind::Retirement, id: Id::default(), tag: retired.into(), place: Place::new(file, offset, 0, 0) }
+    }
+
+    /// What it changes in the index, if anything.
+    fn slot(&self) -> Option<Slot> {
+        let place = if self.kind == Kind::Grave { Place::NOWHERE } else { self.place };
+        (self.kind != Kind::Retirement).then_some(Slot { name: (self.id.prefix, self.id.print), tag: self.tag, place })
+    }
+}
+
+/// The prefix and the print of an id.
+type Name = (u64, u64);
+
+/// An entry as the index holds it.
+#[derive(Clone, Copy, Debug)]
+struct Slot {
+    name: Name,
+    tag: u64,
+    place: Place,
 }
 
 /// Computes what the index knows of keys and records.
@@ -80,66 +159,105 @@ impl Namer {
         Namer { shelves, hasher: SipHasher13::new_with_key(&secret.to_le_bytes()) }
     }
 
-    /// What orders a key. Of two keys, the smaller never has the larger rank.
-    pub(crate) fn rank(&self, shelf: u8, key: &[u8]) -> Rank {
+    fn shelf(&self, shelf: u8) -> Option<&Shelf> {
+        self.shelves.get(usize::from(shelf & !TWINS))
+    }
+
+    pub(crate) fn is_grouped(&self, shelf: u8) -> bool {
+        self.shelf(shelf).is_none_or(|shelf| shelf.is_grouped)
+    }
+
+    pub(crate) fn on_damage(&self, id: Id) -> OnDamage {
+        self.shelf(id.shelf).map_or(OnDamage::Report, |shelf| (shelf.on_damage)(id.group))
+    }
+
+    /// The lowest id that a key from `key` on can have.
+    pub(crate) fn lowest(&self, shelf: u8, key: &[u8]) -> Id {
         let mut start = [0; 16];
         start.iter_mut().zip(key).for_each(|(to, from)| *to = *from);
         let start = u128::from_be_bytes(start);
         let (first, second) = ((start >> 64) as u64, start as u64);
-        let is_grouped = self.shelves.get(usize::from(shelf)).is_some_and(|shelf| shelf.is_grouped);
-        if is_grouped { ((shelf, first), second) } else { ((shelf, 0), first) }
+        let (group, prefix) = if self.is_grouped(shelf) { (first, second) } else { (0, first) };
+        Id { shelf, group, prefix, print: 0 }
     }
 
-    pub(crate) fn name(&self, shelf: u8, key: &[u8]) -> (Group, Name) {
-        let (group, prefix) = self.rank(shelf, key);
-        (group, (prefix, if planted(Bug::PrefixIsKey) { 0 } else { self.hasher.hash(key) }))
+    pub(crate) fn label(&self, part: &[u8]) -> u32 {
+        self.hasher.hash(part) as u32
     }
 
-    pub(crate) fn tag(&self, shelf: u8, value: &[u8]) -> u64 {
-        self.shelves.get(usize::from(shelf)).map_or(0, |shelf| (shelf.tag)(value))
+    pub(crate) fn id(&self, shelf: u8, key: &[u8]) -> Id {
+        let hash = if planted(Bug::PrefixIsKey) { 0 } else { self.hasher.hash(key) };
+        let part = self.shelf(shelf).and_then(|shelf| shelf.labelled).map(|part| part(key));
+        let print = part.map_or(hash, |part| u64::from(self.label(part)) << 32 | hash >> 32);
+        Id { print, ..self.lowest(shelf, key) }
     }
 
-    /// The entry for a record at `offset` of `file`. That of a grave is [`Place::NOWHERE`].
-    pub(crate) fn entry(&self, record: &Record, file: FileId, offset: u64) -> (Group, Entry) {
-        let (group, name) = self.name(record.shelf, record.key);
-        let (tag, place) = match record.body {
-            Body::Value(value) => (self.tag(record.shelf, value), Place::new(file, offset, record.bytes())),
-            Body::Grave { .. } => (0, Place::NOWHERE),
+    fn describe(&self, shelf: u8, key: &[u8], value: &[u8]) -> (u64, u8) {
+        self.shelf(shelf).map_or((0, 0), |shelf| (shelf.describe)(key, value))
+    }
+
+    pub(crate) fn put(&self, shelf: u8, (key, value): Pair) -> Change {
+        let (id, (tag, flags)) = (self.id(shelf, &key), self.describe(shelf, &key, &value));
+        Change { id, pair: Some((key, value)), tag, flags }
+    }
+
+    /// The item for a record at `offset` of `file`. A filler has none.
+    pub(crate) fn item(&self, record: &Record, file: FileId, offset: u64) -> Option<Item> {
+        let (kind, id, (tag, flags)) = match *record {
+            Record::Value { shelf, key, value } => (Kind::Value, self.id(shelf, key), self.describe(shelf, key, value)),
+            Record::Lost { id, tag, flags, .. } => (Kind::Lost, id, (tag, flags)),
+            Record::Grave { id, horizon } => (Kind::Grave, id, (horizon, 0)),
+            Record::KeyedGrave { shelf, key, horizon } => (Kind::Grave, self.id(shelf, key), (horizon, 0)),
+            Record::Filler => return None,
         };
-        (group, Entry { name, tag, place })
+        Some(Item { kind, id, tag, place: Place::new(file, offset, record.bytes(), flags) })
     }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Index {
-    groups: BTreeMap<Group, Sorted>,
+    /// The entries of each shelf and group.
+    groups: BTreeMap<(u8, u64), Sorted>,
+    /// Twins count for neither of these.
     keys: u64,
     bytes: u64,
 }
 
 impl Index {
-    pub(crate) fn get(&self, (group, name): (Group, Name)) -> Option<Entry> {
-        self.groups.get(&group)?.get(name)
+    /// The tag and the place of a key.
+    pub(crate) fn get(&self, id: Id) -> Option<(u64, Place)> {
+        self.groups.get(&(id.shelf, id.group))?.get((id.prefix, id.print)).map(|slot| (slot.tag, slot.place))
+    }
+
+    /// Whether `item` is the newest record of its key.
+    pub(crate) fn has(&self, item: &Item) -> bool {
+        self.get(item.id).is_some_and(|(_, place)| place == item.place)
     }
 
     /// Adds, replaces or removes an entry. Returns the place of the one before it.
-    pub(crate) fn apply(&mut self, group: Group, entry: Entry) -> Option<Place> {
+    pub(crate) fn apply(&mut self, item: &Item) -> Option<Place> {
+        let (slot, group) = (item.slot()?, (item.id.shelf, item.id.group));
         let sorted = self.groups.entry(group).or_default();
-        let (bytes, is_gone) = (sorted.bytes(), entry.place == Place::NOWHERE);
-        let before = if is_gone { sorted.remove(entry.name) } else { sorted.insert(entry) };
-        self.bytes = self.bytes + sorted.bytes() - bytes;
-        self.keys = self.keys + u64::from(!is_gone) - u64::from(before.is_some());
+        let (bytes, is_gone) = (sorted.bytes(), slot.place == Place::NOWHERE);
+        let before = if is_gone { sorted.remove(slot.name) } else { sorted.insert(slot) };
+        if !item.id.is_twin() {
+            self.bytes = self.bytes + sorted.bytes() - bytes;
+            self.keys = self.keys + u64::from(!is_gone) - u64::from(before.is_some());
+        }
         if sorted.bytes() == 0 {
             self.groups.remove(&group);
         }
         before.map(|before| before.place)
     }
 
-    /// The ranks and places of all keys from the rank `(first, prefix)` on.
-    pub(crate) fn from(&self, (first, prefix): Rank) -> impl Iterator<Item = (Rank, Place)> {
-        self.groups.range(first..).flat_map(move |(group, sorted)| {
-            let entries = sorted.from((if *group == first { prefix } else { 0 }, 0));
-            entries.map(|entry| ((*group, entry.name.0), entry.place))
+    /// The ids, tags and places of all keys from `first` on.
+    pub(crate) fn from(&self, first: Id) -> impl Iterator<Item = (Id, u64, Place)> {
+        self.groups.range((first.shelf, first.group)..).flat_map(move |(&(shelf, group), sorted)| {
+            let is_first = (shelf, group) == (first.shelf, first.group);
+            let slots = sorted.from(if is_first { (first.prefix, first.print) } else { (0, 0) });
+            slots.map(move |&Slot { name: (prefix, print), tag, place }| {
+                (Id { shelf, group, prefix, print }, tag, place)
+            })
         })
     }
 
@@ -160,8 +278,8 @@ mod tests {
     #[test]
     fn a_place_keeps_its_numbers_and_rounds_only_large_lengths() {
         for (bytes, slack) in [(16, 0), (524_280, 0), (524_288, 0), (524_296, LARGE_STEP), (1 << 30, 0)] {
-            let place = Place::new(FILE_MAX, u64::from(u32::MAX) - 7, bytes);
-            assert_eq!((place.file(), place.offset()), (FILE_MAX, u64::from(u32::MAX) - 7));
+            let place = Place::new(FILE_MAX, u64::from(u32::MAX) - 7, bytes, 2);
+            assert_eq!((place.file(), place.offset(), place.flags()), (FILE_MAX, u64::from(u32::MAX) - 7, 2));
             assert!((bytes..=bytes + slack).contains(&place.bytes()), "{bytes}");
         }
     }

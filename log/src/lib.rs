@@ -2,73 +2,168 @@
 //! Bitcask (Sheehy and Smith, 2010), whose files are used again. `docs/formats.md` describes the files.
 //!
 //! [`open`] returns two halves for two threads. The [`Log`] reads and commits, and the [`Writer`] makes
-//! commits durable, cleans and checks.
+//! commits durable, compacts and scrubs. Other threads can look on through a [`Reader`].
 //!
 //! Invariants:
 //! - After a crash, the map is that of some commit from the last synced one on.
 //! - Nothing that fails its checksum is returned. Damage passes for a torn write only if no later frame is left.
-//! - At most one frame is not durable at any time.
+//! - A damaged record never gives way to an older one. If the log cannot tell what it has lost, it does not open.
+//! - At most one frame is not durable at any time, and no write touches a page with a durable frame.
 //!
-//! Reading order: `format`, `index`, `log`, `writer`, `recover`, `writer/clean`.
+//! Reading order: `format`, `header`, `index`, `log`, `writer`, `summary`, `recover`, `writer/compact`.
 
 mod anchor;
 mod convert;
 mod disk;
 mod format;
+mod header;
 mod index;
 mod log;
 mod planted;
+mod reader;
 mod recover;
+mod salvage;
 mod segments;
 mod shared;
+mod summary;
+mod survey;
 mod walk;
 mod writer;
 
 use bytes::Bytes;
 
 pub use convert::{Converted, Pass, Visit, convert, discard, is_in_force};
-pub use disk::{Disk, FileId, Folder};
+pub use disk::{Disk, FileId, Folder, Size, open_files_max};
 pub use format::stored_bytes;
-pub use index::BYTES_PER_KEY;
-pub use log::Log;
+pub use index::{BYTES_PER_KEY, Id};
+pub use log::{Log, Room};
+pub use reader::{Extent, Fetched, Reader};
 pub use recover::open;
+pub use salvage::{Gap, salvage};
 pub use writer::{Writer, Written};
 
-/// One of the maps in a log. Each has its own keys.
+/// One of the maps in a log. Each has its own keys. What its functions return is stored, so they must not change.
 ///
 /// The index knows eight bytes of each key. Scans are quick if few keys share them.
 #[derive(Clone, Copy, Debug)]
 pub struct Shelf {
     /// Whether the first eight bytes of a key name one of a few groups. The index then knows the next eight too.
     pub is_grouped: bool,
-    /// Takes a number from a value, which [`Log::tag`] returns without a read.
-    pub tag: fn(&[u8]) -> u64,
+    /// Takes a tag and two bits of flags from a key and its value. An [`Entry`] has them without a read.
+    pub describe: fn(&[u8], &[u8]) -> (u64, u8),
+    /// Takes a part of a key, whose hash becomes the upper half of [`Id::print`].
+    pub labelled: Option<Part>,
+    /// What damage means for the records of a group.
+    pub on_damage: fn(u64) -> OnDamage,
+}
+
+/// Takes a part of a key.
+pub type Part = fn(&[u8]) -> &[u8];
+
+/// What the log does about a damaged record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnDamage {
+    /// Reads say so until the key is written or deleted.
+    Report,
+    /// The key counts as deleted.
+    Forget,
+    /// Each record is stored twice, and the other copy is used. The loss of both is an error.
+    UseTwin,
 }
 
 /// How a log is opened.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// The shelves, which calls name by their place in this list. It must be the same at every start.
+    /// Up to four shelves, which calls name by their place in this list. It must be the same at every start.
     pub shelves: &'static [Shelf],
     /// The size of the segments of an empty log. It is a multiple of 4,096.
     pub segment_bytes_min: u64,
     /// The size up to which segments grow with the log. Only a log of more than a thousand has larger ones.
     pub segment_bytes: u64,
-    /// A random number. A new log keeps it, so that nobody can choose keys or values that confuse it.
+    /// A new random number at each start. A new log keeps it, so that nobody can choose keys or values that confuse it.
     pub secret: u128,
+    /// Whether to read every segment, and to refuse the log if a record that it must report is damaged.
+    pub checks_all: bool,
 }
 
-/// A put, or a delete if it has no value.
+/// A key and its value.
+pub type Pair = (Bytes, Bytes);
+
+/// What the index knows of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its name.
+    pub id: Id,
+    /// The tag from [`Shelf::describe`].
+    pub tag: u64,
+    /// The flags from there.
+    pub flags: u8,
+    /// The size of its record. That of a very large one is a little too high.
+    pub bytes: u64,
+    /// Whether damage was noticed.
+    pub is_damaged: bool,
+}
+
+/// The result of a read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Found<T> {
+    /// There is no such key.
+    Absent,
+    /// The record is as it was written.
+    Whole(T),
+    /// The record is damaged, and its group has [`OnDamage::Report`].
+    Damaged(Entry),
+}
+
+/// The figures of a log. From `compacted_bytes` on, they count since it was opened.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stats {
+    /// The records that the index points to.
+    pub live_bytes: u64,
+    /// The rest of the segments, without the room in the head.
+    pub garbage_bytes: u64,
+    /// The room in the head, the spares and the ballast.
+    pub spare_bytes: u64,
+    /// How many segments there are.
+    pub segments: u64,
+    /// What compaction has copied.
+    pub compacted_bytes: u64,
+    /// The segments that it has freed.
+    pub compacted_segments: u64,
+    /// What scrubbing has checked.
+    pub scrubbed_bytes: u64,
+    /// The passes that it has finished.
+    pub scrub_passes: u64,
+    /// Damaged records with [`OnDamage::Report`].
+    pub damaged_live: u64,
+    /// Damaged records that were overwritten or deleted, and damaged graves.
+    pub damaged_dead: u64,
+    /// Damaged headers, summaries, anchors and twins.
+    pub damaged_metadata: u64,
+    /// Damaged records with [`OnDamage::Forget`], for each shelf.
+    pub forgotten: [u64; 4],
+}
+
+/// A put, or a delete if it has no pair.
 #[derive(Clone, Debug)]
 struct Change {
-    shelf: u8,
-    key: Bytes,
-    value: Option<Bytes>,
+    id: Id,
+    pair: Option<Pair>,
+    tag: u64,
+    flags: u8,
 }
 
-/// Why a log cannot go on. After any of these, both halves must be dropped.
+/// Why a log cannot go on. After any of these but [`Error::Full`], both halves must be dropped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    /// The disk has no room. Nothing is lost, and the call may be repeated.
+    #[error("{path}: {error}")]
+    Full {
+        /// The file or folder.
+        path: String,
+        /// The system's error.
+        error: std::io::Error,
+    },
     /// The file system returned an error.
     #[error("{path}: {error}")]
     Io {

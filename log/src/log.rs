@@ -2,22 +2,22 @@
 //! A change stays in the *overlay* until it is durable, and reads look there first. So they see the open batch,
 //! and never wait for a sync.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use crate::index::{Place, Rank};
+use crate::format::{GRAVE_BYTES, PAGE};
+use crate::index::Id;
+use crate::reader::{Extent, Fetched, Reader};
 use crate::shared::{Commit, Shared, lock};
-use crate::{Change, Error};
+use crate::{Change, Entry, Error, Found, Pair, stored_bytes};
 
-/// A scan of so many keys is likely to be followed by the next one.
-const LONG_SCAN: usize = 32;
-/// How many keys ahead of such a scan a cold disk is read.
-const AHEAD: usize = 512;
+/// How many entries a scan takes from the index at once.
+const SCAN_ENTRIES: usize = 256;
+/// What two frames may need besides their records: their padding, and the filler before twins.
+const FRAMES_OVERHEAD: u64 = 4 * PAGE;
 
 /// The newest change of a key that is not durable.
 #[derive(Debug)]
@@ -25,147 +25,206 @@ struct Newest {
     commit: u64,
     /// Its position among the changes of that commit.
     position: usize,
-    value: Option<Bytes>,
+    change: Change,
+}
+
+/// Whether the disk has space for the next commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Room {
+    /// The space is reserved, so no other program can take it.
+    Reserved,
+    /// The next [`crate::Writer::sync`] tries to reserve it.
+    Wanted {
+        /// How many bytes of records are certain to fit until then.
+        reserved: u64,
+    },
+    /// The disk has refused more space.
+    Short {
+        /// How many bytes of records are still certain to fit.
+        reserved: u64,
+        /// How many bytes the disk had free.
+        free: u64,
+    },
 }
 
 /// Reads and commits. A shelf is named by its place in [`crate::Options::shelves`].
 pub struct Log {
-    shared: Arc<Shared>,
-    overlay: Vec<BTreeMap<Bytes, Newest>>,
+    reader: Reader,
+    overlay: BTreeMap<Id, Newest>,
     batch: Vec<Change>,
     /// The commits in the overlay.
     pending: VecDeque<Arc<Commit>>,
     last: u64,
     origin: u64,
-    /// The keys that were last read ahead.
-    ahead: RefCell<Option<RangeInclusive<Rank>>>,
+    /// What was read ahead for the open batch.
+    fetched: Fetched,
+}
+
+impl Change {
+    fn entry(&self) -> Option<Entry> {
+        let bytes = self.pair.as_ref().map(|(key, value)| stored_bytes(key.len(), value.len()))?;
+        Some(Entry { id: self.id, tag: self.tag, flags: self.flags, bytes, is_damaged: false })
+    }
 }
 
 impl Log {
-    pub(crate) fn new(shared: Arc<Shared>, shelves: usize, origin: u64) -> Log {
-        let (overlay, last) = ((0..shelves).map(|_| BTreeMap::new()).collect(), shared.synced.load(Ordering::Acquire));
-        Log { shared, overlay, batch: Vec::new(), pending: VecDeque::new(), last, origin, ahead: RefCell::default() }
+    pub(crate) fn new(shared: Arc<Shared>, origin: u64) -> Log {
+        let (last, (overlay, batch, pending, fetched)) = (shared.synced.load(Ordering::Acquire), Default::default());
+        Log { reader: Reader(shared), overlay, batch, pending, last, origin, fetched }
     }
 
-    fn newest(&self, shelf: u8, key: &[u8]) -> Option<&Option<Bytes>> {
-        Some(&self.overlay.get(usize::from(shelf))?.get(key)?.value)
+    fn shared(&self) -> &Shared {
+        &self.reader.0
+    }
+
+    /// A view of what is durable, for other threads.
+    pub fn reader(&self) -> &Reader {
+        &self.reader
+    }
+
+    /// The id of a key, whether it exists or not.
+    pub fn id(&self, shelf: u8, key: &[u8]) -> Id {
+        self.shared().namer.id(shelf, key)
+    }
+
+    /// The upper half of the print of all keys for which [`crate::Shelf::labelled`] returns `part`.
+    pub fn label(&self, part: &[u8]) -> u32 {
+        self.shared().namer.label(part)
     }
 
     /// The value under `key`. It costs at most one read.
-    pub fn get(&self, shelf: u8, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        if let Some(value) = self.newest(shelf, key) {
-            return Ok(value.clone());
-        }
-        let (name, disk) = (self.shared.namer.name(shelf, key), &*self.shared.disk);
-        let durable = lock(&self.shared.durable);
-        let Some(entry) = durable.index.get(name) else { return Ok(None) };
-        let (found, value) = durable.read(disk, entry.place)?;
-        Ok((found == key).then_some(value))
+    pub fn get(&self, shelf: u8, key: &[u8]) -> Result<Found<Bytes>, Error> {
+        Ok(match self.read(self.id(shelf, key), Extent::Whole)? {
+            Found::Whole((found, value)) if found == key => Found::Whole(value),
+            Found::Damaged(entry) => Found::Damaged(entry),
+            _ => Found::Absent,
+        })
     }
 
-    /// The tag of the value under `key`. It costs no read, so it does not notice damage.
-    pub fn tag(&self, shelf: u8, key: &[u8]) -> Option<u64> {
-        let namer = &self.shared.namer;
-        match self.newest(shelf, key) {
-            Some(value) => value.as_ref().map(|value| namer.tag(shelf, value)),
-            None => lock(&self.shared.durable).index.get(namer.name(shelf, key)).map(|entry| entry.tag),
+    /// The key and the value of `id`. They share their memory.
+    pub fn read(&self, id: Id, extent: Extent) -> Result<Found<Pair>, Error> {
+        match self.overlay.get(&id) {
+            Some(newest) => Ok(newest.change.pair.clone().map_or(Found::Absent, Found::Whole)),
+            None => self.reader.read_with(id, extent, &self.fetched),
         }
     }
 
-    /// Has the disk fetch the values of these keys together, if reads have lately waited for it. Otherwise
-    /// `keys` is not looked at.
-    pub fn announce(&self, shelf: u8, keys: impl Iterator<Item = Bytes>) {
-        if !self.shared.disk.is_cold() {
-            return;
-        }
-        for key in keys {
-            let durable = lock(&self.shared.durable);
-            if let Some(entry) = durable.index.get(self.shared.namer.name(shelf, &key)) {
-                self.announce_place(entry.place);
-            }
+    /// What the index knows of `id`. It costs no read, so it does not notice damage.
+    pub fn entry(&self, id: Id) -> Option<Entry> {
+        match self.overlay.get(&id) {
+            Some(newest) => newest.change.entry(),
+            None => self.shared().locate(id).map(|(entry, _)| entry),
         }
     }
 
-    /// The lock of the index must be held. Otherwise this could open a file that is just being removed.
-    fn announce_place(&self, place: Place) {
-        self.shared.disk.announce(place.file(), place.offset(), place.bytes());
+    /// Up to `limit` entries from `first` to `last`, both included. They cost no read.
+    pub fn entries(&self, first: Id, last: Id, limit: usize) -> Vec<Entry> {
+        if first > last {
+            return Vec::new();
+        }
+        let mut hidden = self.overlay.range(first..=last).map(|(id, _)| *id).peekable();
+        let mut is_current = |id: Id| {
+            while hidden.next_if(|hidden| *hidden < id).is_some() {}
+            hidden.peek() != Some(&id)
+        };
+        let durable = lock(&self.shared().durable);
+        let older = durable.index.from(first).take_while(|(id, ..)| *id <= last).filter(|(id, ..)| is_current(*id));
+        let mut entries: Vec<Entry> = older.take(limit).map(|found| durable.entry(found)).collect();
+        drop(durable);
+        let last = entries.last().filter(|_| entries.len() == limit).map_or(last, |entry| entry.id);
+        let count = entries.len();
+        entries.extend(self.overlay.range(first..=last).filter_map(|(_, newest)| newest.change.entry()).take(limit));
+        if entries.len() > count {
+            entries.sort_by_key(|entry| entry.id);
+            entries.truncate(limit);
+        }
+        entries
+    }
+
+    /// Up to `limit` entries of the shelf of `first` that are known to be damaged, from `first` on.
+    pub fn damaged(&self, first: Id, limit: usize) -> Vec<Entry> {
+        let durable = lock(&self.shared().durable);
+        let ids = durable.damaged.range(first..=Id::last_of(first.shelf)).filter(|id| !self.overlay.contains_key(id));
+        ids.filter_map(|id| Some(durable.locate(*id)?.0)).take(limit).collect()
+    }
+
+    /// How many of these a shelf has.
+    pub fn damaged_count(&self, shelf: u8) -> u64 {
+        let (durable, all) = (lock(&self.shared().durable), Id { shelf, ..Id::default() }..=Id::last_of(shelf));
+        durable.damaged.range(all).filter(|id| !self.overlay.contains_key(id)).count() as u64
     }
 
     /// Up to `limit` pairs in key order, from `from` (inclusive) to `to` (exclusive; `None` is the end).
-    pub fn scan(&self, shelf: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let Some(overlay) = self.overlay.get(usize::from(shelf)).filter(|_| to.is_none_or(|to| from < to)) else {
-            return Ok(Vec::new());
-        };
-        let range = (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded));
-        let newer = overlay.range::<[u8], _>(range).filter_map(|(key, new)| Some((key.clone(), new.value.clone()?)));
-        let is_wanted = |key: &[u8]| from <= key && to.is_none_or(|to| key < to) && !overlay.contains_key(key);
-        let mut pairs = self.scan_durable(shelf, (from, to), limit, is_wanted)?;
-        pairs.extend(newer.take(limit));
+    ///
+    /// Errors: also if a record in that range is [`Found::Damaged`].
+    pub fn scan(&self, shelf: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, Error> {
+        let namer = &self.shared().namer;
+        let last = to.map_or(Id::last_of(shelf), |to| Id { print: u64::MAX, ..namer.lowest(shelf, to) });
+        let (mut pairs, mut first, mut previous) = (Vec::new(), namer.lowest(shelf, from), None);
+        'all: loop {
+            let count = limit.saturating_sub(pairs.len()).min(SCAN_ENTRIES) + 2;
+            let entries = self.entries(first, last, count);
+            for Entry { id, .. } in
+                entries.iter().copied().filter(|entry| Some(entry.id) > previous).collect::<Vec<_>>()
+            {
+                // Only the keys themselves say in which order those with one prefix are, so all of them are read.
+                if pairs.len() >= limit && previous.is_none_or(|other| Id { print: id.print, ..other } != id) {
+                    break 'all;
+                }
+                match self.read(id, Extent::Whole)? {
+                    Found::Whole((key, value)) if from <= key && to.is_none_or(|to| key < to) => {
+                        pairs.push((key, value))
+                    }
+                    Found::Damaged(_) => return Err(self.damage_of(id)),
+                    _ => {}
+                }
+                (first, previous) = (id, Some(id));
+            }
+            if entries.len() < count {
+                break;
+            }
+        }
         pairs.sort_by(|a, b| a.0.cmp(&b.0));
         pairs.truncate(limit);
         Ok(pairs)
     }
 
-    /// At least the first `limit` durable pairs that are wanted, if there are so many, in no certain order.
-    fn scan_durable(
-        &self,
-        shelf: u8,
-        (from, to): (&[u8], Option<&[u8]>),
-        limit: usize,
-        is_wanted: impl Fn(&[u8]) -> bool,
-    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        let (namer, disk, durable) = (&self.shared.namer, &*self.shared.disk, lock(&self.shared.durable));
-        let last = to.map_or(((shelf, u64::MAX), u64::MAX), |to| namer.rank(shelf, to));
-        let entries = || durable.index.from(namer.rank(shelf, from)).take_while(|(rank, _)| *rank <= last);
-        if limit >= LONG_SCAN && disk.is_cold() {
-            self.read_ahead(namer.rank(shelf, from), entries().take(limit.min(AHEAD) + AHEAD));
-        }
-        let (mut entries, mut pairs) = (entries().peekable(), Vec::new());
-        while pairs.len() < limit && entries.peek().is_some() {
-            // Only the keys themselves say in which order those of one rank are, so all of them are read.
-            let (mut places, mut taken) = (Vec::new(), None);
-            let missing = limit - pairs.len();
-            while let Some((rank, place)) = entries.next_if(|(rank, _)| places.len() < missing || Some(*rank) == taken)
-            {
-                places.push(place);
-                if missing > 1
-                    && disk.is_cold()
-                    && !self.ahead.borrow().as_ref().is_some_and(|ahead| ahead.contains(&rank))
-                {
-                    self.announce_place(place);
-                }
-                taken = Some(rank);
-            }
-            for place in places {
-                pairs.extend(Some(durable.read(disk, place)?).filter(|(key, _)| is_wanted(key)));
-            }
-        }
-        Ok(pairs)
+    /// The error for a caller that cannot do without the damaged record `id`.
+    pub fn damage_of(&self, id: Id) -> Error {
+        let place = self.shared().locate(id).map(|(_, location)| location.place);
+        let (file, at) = place.map_or((0, 0), |place| (place.file(), place.offset()));
+        self.shared().disk.damaged(file, at, "a record does not match its checksum")
     }
 
-    /// Has another thread announce those of `entries` that it does not know yet.
-    fn read_ahead(&self, first: Rank, entries: impl Iterator<Item = (Rank, Place)>) {
-        let known = self.ahead.borrow().as_ref().filter(|ahead| ahead.contains(&first)).map(|ahead| *ahead.end());
-        let new: Vec<_> = entries.filter(|(rank, _)| Some(*rank) > known).collect();
-        let Some((last, _)) = new.last() else { return };
-        self.ahead.replace(Some(first..=*last));
-        let reads: Vec<_> = new.iter().map(|(_, place)| (place.file(), place.offset(), place.bytes())).collect();
-        self.shared.disk.announce_aside(&reads);
+    /// Reads a record for the open batch if that means no waiting. Returns whether a read of it will not wait.
+    pub fn fetch_cached(&mut self, id: Id, extent: Extent) -> bool {
+        self.overlay.contains_key(&id) || self.reader.fetch_cached(id, extent, &mut self.fetched)
     }
 
-    /// Puts a value in the open batch, or deletes the key if there is none. A key has at most 65,535 bytes.
-    pub fn set(&mut self, shelf: u8, key: Bytes, value: Option<Bytes>) {
-        assert!(usize::from(shelf) < self.overlay.len() && key.len() <= u16::MAX.into(), "no such shelf or key");
-        let Some(overlay) = self.overlay.get_mut(usize::from(shelf)) else { return };
-        let (commit, position) = (self.last + 1, self.batch.len());
-        let newest = overlay.entry(key.clone()).or_insert(Newest { commit, position, value: None });
-        if newest.commit != commit {
-            (newest.commit, newest.position) = (commit, position);
-        }
-        newest.value.clone_from(&value);
-        match self.batch.get_mut(newest.position) {
-            Some(change) => change.value = value,
-            None => self.batch.push(Change { shelf, key, value }),
+    /// Keeps what [`Reader::fetch`] has read until the end of the open batch.
+    pub fn keep(&mut self, fetched: Fetched) {
+        self.fetched.add(fetched);
+    }
+
+    /// Puts a value in the open batch. A key has at most 65,535 bytes.
+    pub fn put(&mut self, shelf: u8, key: Bytes, value: Bytes) {
+        assert!(key.len() <= u16::MAX.into(), "the key is too long");
+        self.change(self.shared().namer.put(shelf, (key, value)));
+    }
+
+    /// Deletes a key in the open batch.
+    pub fn delete(&mut self, id: Id) {
+        self.change(Change { id, pair: None, tag: 0, flags: 0 });
+    }
+
+    fn change(&mut self, change: Change) {
+        let commit = self.last + 1;
+        let same = self.overlay.get(&change.id).filter(|newest| newest.commit == commit);
+        let position = same.map_or(self.batch.len(), |newest| newest.position);
+        self.overlay.insert(change.id, Newest { commit, position, change: change.clone() });
+        match self.batch.get_mut(position) {
+            Some(earlier) => *earlier = change,
+            None => self.batch.push(change),
         }
     }
 
@@ -173,27 +232,41 @@ impl Log {
     /// it durable.
     pub fn commit(&mut self) -> u64 {
         self.forget_synced();
+        self.fetched = Fetched::default();
         if !self.batch.is_empty() {
             self.last += 1;
             let changes = std::mem::take(&mut self.batch);
-            let bytes =
-                changes.iter().map(|change| change.key.len() + change.value.as_ref().map_or(0, Bytes::len)).sum();
+            let pairs = changes.iter().filter_map(|change| change.pair.as_ref());
+            let bytes = pairs.map(|(key, value)| key.len() + value.len()).sum();
             let commit = Arc::new(Commit { number: self.last, changes, bytes });
-            lock(&self.shared.queue).push(Arc::clone(&commit));
+            lock(&self.shared().queue).push(Arc::clone(&commit));
             self.pending.push_back(commit);
         }
         self.last
     }
 
     fn forget_synced(&mut self) {
-        let synced = self.shared.synced.load(Ordering::Acquire);
+        let synced = self.shared().synced.load(Ordering::Acquire);
         while let Some(commit) = self.pending.pop_front_if(|commit| commit.number <= synced) {
             for change in &commit.changes {
-                let Some(overlay) = self.overlay.get_mut(usize::from(change.shelf)) else { continue };
-                if let Some((key, newer)) = overlay.remove_entry(&change.key).filter(|(_, new)| new.commit > synced) {
-                    overlay.insert(key, newer);
+                if let Some(newer) = self.overlay.remove(&change.id).filter(|newest| newest.commit > synced) {
+                    self.overlay.insert(change.id, newer);
                 }
             }
+        }
+    }
+
+    /// Says whether a commit with records of so many bytes would fit, beside those that are not durable yet.
+    pub fn room_for(&self, bytes: u64) -> Room {
+        let records = self.unsynced().map(|commit| commit.bytes as u64 + commit.changes.len() as u64 * GRAVE_BYTES);
+        let taken = records.sum::<u64>() + FRAMES_OVERHEAD;
+        let mut reservation = lock(&self.shared().reservation);
+        reservation.wanted = taken + bytes;
+        let reserved = reservation.reserved.saturating_sub(taken);
+        match reservation.short_at {
+            Some(free) => Room::Short { reserved, free },
+            None if reservation.wanted <= reservation.reserved => Room::Reserved,
+            None => Room::Wanted { reserved },
         }
     }
 
@@ -207,20 +280,24 @@ impl Log {
         self.origin > 0 && self.last == self.origin
     }
 
+    fn unsynced(&self) -> impl Iterator<Item = &Arc<Commit>> {
+        let synced = self.shared().synced.load(Ordering::Acquire);
+        self.pending.iter().filter(move |commit| commit.number > synced)
+    }
+
     /// The size of the keys and values that are committed and not yet durable.
     pub fn unsynced_bytes(&self) -> usize {
-        let synced = self.shared.synced.load(Ordering::Acquire);
-        self.pending.iter().filter(|commit| commit.number > synced).map(|commit| commit.bytes).sum()
+        self.unsynced().map(|commit| commit.bytes).sum()
     }
 
     /// The number of durable keys on all shelves.
     pub fn keys(&self) -> u64 {
-        lock(&self.shared.durable).index.keys()
+        lock(&self.shared().durable).index.keys()
     }
 
     /// The memory that these keys take in the index. The gaps that deleted keys leave do not count, because new keys
     /// fill them.
     pub fn index_bytes(&self) -> u64 {
-        lock(&self.shared.durable).index.bytes()
+        lock(&self.shared().durable).index.bytes()
     }
 }

@@ -10,15 +10,37 @@ pub(crate) enum Bug {
     NameNotSynced,
     /// Recovery trusts what it finds in the system's cache.
     RecoveryNotSynced,
+    /// Recovery only syncs the last frame, which writes nothing after a sync that has failed.
+    LastFrameOnlySynced,
+    /// Recovery writes the last frame again where it is.
+    LastFrameRewrittenInPlace,
+    /// The first save of the anchor replaces the older copy, although the newer one may not be durable.
+    OnlyGoodAnchorOverwritten,
+    /// Frames begin at sectors, so a write touches the page with the frames before it.
+    FramesSharePages,
+    /// Space that a file has is asked for again.
+    ReservesTwice,
+    /// No ballast is given back when a write finds the disk full.
+    BallastKept,
+    /// A commit that needs room waits for a segment with as much garbage as usual.
+    SmallGainsIgnored,
+    /// A record that fails its check is left out, so the one before it counts.
+    DamageRevealsOlder,
+    /// Damage that no summary explains is skipped.
+    GapsIgnored,
+    /// Compaction drops a damaged record without a trace.
+    LossForgotten,
+    /// Records that must be stored twice share a page.
+    TwinsSharePages,
     /// Checksums are the same in each use of a file.
     OldContentsCount,
     /// Keys are told apart only by the bytes that the index knows.
     PrefixIsKey,
-    /// Cleaning drops every grave.
+    /// Compaction drops every grave.
     GravesDropped,
-    /// Cleaning copies graves of keys that were put again.
+    /// Compaction copies graves of keys that were put again.
     GravesOutliveTheirKey,
-    /// Commits take the spare that is kept for cleaning.
+    /// Commits take the spare that is kept for compaction.
     LastSpareTaken,
     /// Records are not compared with their checksum.
     RecordsUnchecked,

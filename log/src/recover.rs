@@ -1,29 +1,55 @@
-//! Opens a log. It finds the head, checks every frame of every segment, and builds the index from their records.
+//! Opens a log. It finds the segments (`recover/find`), and builds the index from their summaries.
 //!
-//! Only the last frame of the head may be broken, because only that one may not have been synced.
-//! Invariant: nothing is written before everything has been checked.
+//! Invariant: nothing is written before everything has been checked, and a log of format 3 is not written before
+//! its first sync. Not here: making durable what was found (`writer/settle`).
+
+mod find;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
-use crate::anchor::{ANCHOR, Anchor};
-use crate::disk::{Disk, FileId};
-use crate::format::{Body, Header, SECTOR, Salt};
-use crate::index::{Entry, FILE_MAX, Group, Index, Namer};
-use crate::planted::{Bug, planted};
+use self::find::{find, find_headless};
+use crate::anchor::Anchor;
+use crate::disk::{ANCHOR, Disk, FileId, SUMMARIES, unless_full};
+use crate::index::{Id, Item, Kind, Loader, Namer};
 use crate::segments::{Segment, Segments};
-use crate::shared::{Durable, Shared};
-use crate::walk::{Step, Walk};
-use crate::writer::Spare;
-use crate::{Error, Log, Options, Writer};
+use crate::shared::{Durable, Shared, lock};
+use crate::summary::Summary;
+use crate::survey::{Contents, Survey};
+use crate::writer::Unsettled;
+use crate::{Error, Extent, Found, Log, OnDamage, Options, Reader, Writer};
 
-/// Entries reach the index in sorted batches of at least this many, which is several times as fast.
-const BATCH_MIN: u64 = 32_768;
+/// The files with their lengths.
+pub(crate) type Files = BTreeMap<FileId, u64>;
 
-/// The segment files with their lengths.
-type Files = BTreeMap<FileId, u64>;
+/// What to do about bytes of a file whose content is unknown.
+pub(crate) enum Gaps<'a> {
+    Refuse,
+    /// Go on without them.
+    Note(&'a mut Vec<(FileId, Range<u64>)>),
+}
 
-/// Opens the log in `disk`, or begins one if it has none. `progress` hears how many bytes of how many are read.
+impl Gaps<'_> {
+    fn found(&mut self, disk: &dyn Disk, file: FileId, range: Range<u64>, what: &'static str) -> Result<(), Error> {
+        match self {
+            Gaps::Refuse => return Err(disk.damaged(file, range.start, what)),
+            Gaps::Note(gaps) => gaps.push((file, range)),
+        }
+        Ok(())
+    }
+}
+
+/// A log that has been read.
+pub(crate) struct Recovered {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) segments: Segments,
+    /// The items of the head.
+    pub(crate) items: Vec<Item>,
+    pub(crate) unsettled: Unsettled,
+}
+
+/// Opens the log in `disk`, or begins one if it has none. `progress` hears how many bytes of how many are done.
 pub fn open(disk: Arc<dyn Disk>, options: Options, progress: &dyn Fn(u64, u64)) -> Result<(Log, Writer), Error> {
     let anchor = match load_anchor(&*disk)? {
         Some(anchor) if anchor.is_unfinished => return Err(Error::Unfinished),
@@ -35,172 +61,151 @@ pub fn open(disk: Arc<dyn Disk>, options: Options, progress: &dyn Fn(u64, u64)) 
 
 /// The anchor, or `None` if no log was ever begun.
 pub(crate) fn load_anchor(disk: &dyn Disk) -> Result<Option<Anchor>, Error> {
-    let files = disk.list().map_err(disk.failed(ANCHOR))?;
-    let anchor = if files.iter().any(|(file, _)| *file == ANCHOR) { Anchor::load(disk)? } else { None };
-    if anchor.is_none() && files.iter().any(|(file, _)| *file != ANCHOR) {
+    let files = list(disk)?;
+    let anchor = if files.contains_key(&ANCHOR) { Anchor::load(disk)? } else { None };
+    if anchor.is_none() && files.keys().any(|file| *file != ANCHOR) {
         return Err(disk.damaged(ANCHOR, 0, "it is missing or unreadable, although there are segments"));
     }
     Ok(anchor)
 }
 
-pub(crate) fn segment_files(disk: &dyn Disk) -> Result<Files, Error> {
-    let files = disk.list().map_err(disk.failed(ANCHOR))?;
-    Ok(files.into_iter().filter(|(file, _)| (1..=FILE_MAX).contains(file)).collect())
+pub(crate) fn list(disk: &dyn Disk) -> Result<Files, Error> {
+    Ok(disk.list().map_err(disk.failed(ANCHOR))?.into_iter().collect())
 }
 
 pub(crate) fn recover(
     disk: Arc<dyn Disk>,
     options: Options,
-    mut anchor: Anchor,
+    anchor: Anchor,
     progress: &dyn Fn(u64, u64),
 ) -> Result<(Log, Writer), Error> {
-    let files = segment_files(&*disk)?;
-    let (mut segments, commit) = find_segments(&*disk, &files, &anchor)?;
-    let namer = Namer::new(options.shelves, anchor.secret);
-    let mut durable = Durable::default();
-    durable.index = replay(&*disk, &namer, &mut segments, progress)?;
-    segments.all().for_each(|segment| durable.set_salt(segment.file, segment.salt));
-    settle(&*disk, &segments.head, &mut anchor)?;
-    let is_spare = |(file, _): &(FileId, u64)| *file != segments.head.file && !segments.sealed.contains_key(file);
-    let spares = files.into_iter().filter(is_spare).map(|(file, size)| Spare { file, size }).collect();
-    let shared =
-        Arc::new(Shared { disk, namer, durable: durable.into(), queue: Vec::new().into(), synced: commit.into() });
-    let mut writer = Writer::new(Arc::clone(&shared), options, anchor, segments);
-    writer.adopt(spares)?;
-    Ok((Log::new(shared, options.shelves.len(), anchor.origin), writer))
+    let mut recovered = read(disk, options, &anchor, &mut Gaps::Refuse, progress)?;
+    recovered.unsettled.unpaired = check_twins(&recovered.shared)?;
+    let log = Log::new(Arc::clone(&recovered.shared), anchor.origin);
+    let mut writer = Writer::new(recovered, options, anchor);
+    if !anchor.has_format_3() {
+        unless_full(writer.settle())?;
+    }
+    Ok((log, writer))
 }
 
-/// The segments of the log, and its last commit.
-fn find_segments(disk: &dyn Disk, files: &Files, anchor: &Anchor) -> Result<(Segments, u64), Error> {
-    let (mut found, mut newest) = (BTreeMap::new(), None::<(FileId, Header)>);
-    for (&file, &size) in files {
-        let Some(header) = read_header(disk, anchor.secret, file, size)? else { continue };
-        let (sequence, start) = (header.sequence, Header::bytes(header.ledger.len()));
-        let salt = Salt::new(anchor.secret, sequence);
-        found.insert(file, Segment { file, sequence, salt, size, start, end: start, ..Segment::default() });
-        if newest.as_ref().is_none_or(|(_, newest)| newest.sequence < sequence) {
-            newest = Some((file, header));
-        }
-    }
-    if newest.as_ref().map_or(0, |(_, header)| header.sequence) < anchor.sequence && !planted(Bug::AnchorIgnored) {
-        return Err(disk.damaged(ANCHOR, 0, "the newest segment that it names is missing or has lost its header"));
-    }
-    let Some((mut head, header)) = newest.and_then(|(file, header)| Some((found.remove(&file)?, header))) else {
-        return Ok((Segments::default(), anchor.origin));
-    };
-    if head.size < header.size {
-        return Err(disk.damaged(head.file, head.size, "the file was cut off"));
-    }
-    let (commit, retired) = find_end(disk, &mut head, header.commit)?;
-    if commit < anchor.commit && !planted(Bug::AnchorIgnored) {
-        return Err(disk.damaged(head.file, head.end, "commits from before the last stop are missing"));
-    }
-    // The file may have grown for a frame that was torn. A cut in that part would not be noticed, so it stays unused.
-    head.size = header.size.max(head.end);
-    let mut sealed = BTreeMap::new();
-    for entry in header.ledger.iter().filter(|entry| !retired.contains(&entry.file)) {
-        let segment = found.remove(&entry.file).filter(|segment| segment.sequence == entry.sequence);
-        let segment = segment.ok_or_else(|| disk.damaged(entry.file, 0, "it is missing, or has another header"))?;
-        sealed.insert(entry.file, Segment { end: entry.end, ..segment });
-    }
-    Ok((Segments { head, sealed }, commit))
-}
-
-fn read_header(disk: &dyn Disk, secret: u128, file: FileId, size: u64) -> Result<Option<Header>, Error> {
-    let claimed = Header::claims(&disk.read_vec(file, 0, SECTOR)?).map(|(_, bytes)| bytes);
-    let Some(bytes) = claimed.filter(|bytes| *bytes <= size) else { return Ok(None) };
-    Ok(Header::read(secret, file, &disk.read_vec(file, 0, bytes)?))
-}
-
-/// Sets the end of the head behind its last whole frame. Returns the last commit, and the files that it retires.
-fn find_end(disk: &dyn Disk, head: &mut Segment, mut commit: u64) -> Result<(u64, Vec<FileId>), Error> {
-    let (mut walk, mut retired) = (Walk::new(head.file, head.salt, head.start, head.size), Vec::new());
-    loop {
-        match walk.next(disk) {
-            Ok(Some(Step::Record(..))) => {}
-            Ok(Some(Step::Frame(frame))) => {
-                (head.end, commit) = (walk.at, frame.commit);
-                retired.extend(Some(frame.retired).filter(|file| *file != 0));
-            }
-            Ok(None) | Err(Error::Damaged { .. }) => break,
-            Err(error) => return Err(error),
-        }
-    }
-    // A frame is written only when the one before it is durable.
-    let mut rest = Walk::new(head.file, head.salt, head.end + SECTOR, head.size);
-    if rest.find_frame(disk)? && !planted(Bug::LaterFrameIgnored) {
-        return Err(disk.damaged(head.file, head.end, "this frame is broken, although a later one follows"));
-    }
-    Ok((commit, retired))
-}
-
-/// Builds the index, and counts what each segment holds.
-fn replay(
-    disk: &dyn Disk,
-    namer: &Namer,
-    segments: &mut Segments,
+/// Reads a log without writing anything.
+pub(crate) fn read(
+    disk: Arc<dyn Disk>,
+    options: Options,
+    anchor: &Anchor,
+    gaps: &mut Gaps,
     progress: &dyn Fn(u64, u64),
-) -> Result<Index, Error> {
-    let mut in_order: Vec<&mut Segment> = segments.sealed.values_mut().chain([&mut segments.head]).collect();
-    in_order.sort_by_key(|segment| segment.sequence);
-    let (mut read, total) = (0, in_order.iter().map(|segment| segment.end).sum());
-    let (mut index, mut batch, mut count) = (Index::default(), BTreeMap::<Group, Vec<Entry>>::new(), 0);
-    for segment in in_order {
-        progress(read, total);
-        let mut walk = segment.walk();
-        while let Some(step) = walk.next(disk)? {
-            let Step::Record(offset, record) = step else { continue };
-            if let Body::Grave { horizon } = record.body {
-                segment.add_grave(record.bytes(), horizon);
-            }
-            let (group, entry) = namer.entry(&record, segment.file, offset);
-            batch.entry(group).or_default().push(entry);
-            count += 1;
-            if count >= BATCH_MIN.max(index.keys() / 24) {
-                apply(&mut index, std::mem::take(&mut batch));
-                count = 0;
-            }
+) -> Result<Recovered, Error> {
+    let (namer, (durable, queue, synced, reservation, stats)) =
+        (Namer::new(options.shelves, anchor.secret), Default::default());
+    let shared = Arc::new(Shared { disk, namer, durable, queue, synced, reservation, stats });
+    let (mut segments, mut head, unsettled) = find(&shared, anchor, options.checks_all, gaps)?;
+    if matches!(gaps, Gaps::Note(_)) && segments.head.sequence < anchor.sequence {
+        head = find_headless(&shared, anchor, &unsettled.files, &mut segments)?.unwrap_or(head);
+    }
+    let (items, broken) = replay(&shared, anchor, options.checks_all, (&mut segments, head), gaps, progress)?;
+    for item in broken {
+        let newest = shared.locate(item.id).filter(|(_, newest)| newest.place == item.place);
+        let Some((_, location)) = newest else {
+            shared.note_damaged_dead(&item);
+            continue;
+        };
+        let is_refused = options.checks_all && matches!(gaps, Gaps::Refuse);
+        if is_refused && item.kind == Kind::Value && namer.on_damage(item.id) == OnDamage::Report {
+            return Err(shared.disk.damaged(
+                item.place.file(),
+                item.place.offset(),
+                "a record does not match its checksum",
+            ));
         }
-        read += segment.end;
+        shared.note_damaged_record(item.id, location);
     }
-    apply(&mut index, batch);
+    Ok(Recovered { shared, segments, items, unsettled })
+}
+
+/// What a sealed or closed segment holds.
+fn contents(shared: &Shared, anchor: &Anchor, segment: &Segment, checks_all: bool) -> Result<Contents, Error> {
+    let (disk, namer) = (&*shared.disk, &shared.namer);
+    if !checks_all {
+        return Contents::of(disk, anchor, namer, segment);
+    }
+    let survey = Survey::whole(disk, anchor, namer, segment)?;
+    disk.forget(segment.file);
+    Ok(survey.finish(Summary::read(disk, segment)?))
+}
+
+/// Builds the index, and counts what each segment holds. Returns the items of the head, and those of all records that
+/// were found damaged.
+fn replay(
+    shared: &Shared,
+    anchor: &Anchor,
+    checks_all: bool,
+    (segments, head): (&mut Segments, Contents),
+    gaps: &mut Gaps,
+    progress: &dyn Fn(u64, u64),
+) -> Result<(Vec<Item>, Vec<Item>), Error> {
+    let mut in_order: Vec<Segment> = segments.all().copied().collect();
+    in_order.sort_by_key(|segment| segment.sequence);
+    let (disk, mut done, total) = (&*shared.disk, 0, in_order.iter().map(|segment| segment.end).sum());
+    let (mut loader, mut durable, mut head) = (Loader::new(shared.namer), Durable::default(), Some(head));
+    let (mut items, mut broken, mut lost) = (Vec::new(), Vec::new(), Vec::new());
+    for (number, mut segment) in in_order.iter().copied().enumerate() {
+        progress(done, total);
+        if let Some(later) = in_order.get(number + 4) {
+            disk.announce(SUMMARIES + later.file, 0, later.end);
+        }
+        let head = head.take_if(|_| segment.file == segments.head.file);
+        let found = head.map_or_else(|| contents(shared, anchor, &segment, checks_all), Ok)?;
+        for range in found.unknown {
+            gaps.found(disk, segment.file, range, "no summary says what was there")?;
+        }
+        for item in &found.items {
+            segment.count(item);
+            loader.add(item);
+            lost.extend(Some(*item).filter(|item| item.kind == Kind::Lost));
+        }
+        if found.has_bad_summary {
+            shared.note_damaged_metadata(SUMMARIES + segment.file, "a summary is damaged, so its segment was read");
+        }
+        (segment.has_summary, segment.is_damaged) = (found.has_summary, segment.is_damaged || found.is_damaged);
+        durable.set_salt(segment.file, segment.salt);
+        segments.get_mut(segment.file).into_iter().for_each(|old| *old = segment);
+        broken.extend(found.broken);
+        (items, done) = (found.items, done + segment.end);
+    }
+    durable.index = loader.finish();
+    durable.damaged = lost.iter().filter(|item| durable.index.has(item)).map(|item| item.id).collect();
     let mut live = vec![0; segments.all().map(|segment| segment.file as usize + 1).max().unwrap_or(0)];
-    for (_, place) in index.from(((0, 0), 0)) {
+    durable.index.from(Id::default()).for_each(|(_, _, place)| {
         live.get_mut(place.file() as usize).into_iter().for_each(|live| *live += place.bytes());
-    }
+    });
     for segment in segments.sealed.values_mut().chain([&mut segments.head]) {
         segment.live = live.get(segment.file as usize).copied().unwrap_or(0);
     }
-    Ok(index)
+    *lock(&shared.durable) = durable;
+    Ok((items, broken))
 }
 
-fn apply(index: &mut Index, batch: BTreeMap<Group, Vec<Entry>>) {
-    for (group, mut entries) in batch {
-        // The sort is stable, so the entries of one key stay in the order of the log.
-        entries.sort_by_key(|entry| entry.name);
-        for entry in entries {
-            index.apply(group, entry);
+/// Reads all records that must be stored twice, so that a node never runs without one. Returns those that have no
+/// twin, as in format 3.
+fn check_twins(shared: &Arc<Shared>) -> Result<Vec<Id>, Error> {
+    let (reader, mut unpaired, mut next) = (Reader(Arc::clone(shared)), Vec::new(), Some(Id::default()));
+    while let Some(first) = next {
+        let Some((id, ..)) = lock(&shared.durable).index.from(first).next().filter(|(id, ..)| !id.is_twin()) else {
+            break;
+        };
+        let last = Id { prefix: u64::MAX, print: u64::MAX, ..id };
+        if shared.namer.on_damage(id) == OnDamage::UseTwin {
+            for entry in reader.entries(id, last, usize::MAX) {
+                reader.read(entry.id, Extent::Whole)?;
+                if reader.read(entry.id.twin(), Extent::Whole)? == Found::Absent {
+                    unpaired.push(entry.id);
+                }
+            }
         }
+        let next_shelf = Id { shelf: id.shelf + 1, ..Id::default() };
+        next = Some(id.group.checked_add(1).map_or(next_shelf, |group| Id { group, prefix: 0, print: 0, ..id }));
     }
-}
-
-/// Makes durable what was found, because a killed process leaves unsynced writes in the system's cache.
-fn settle(disk: &dyn Disk, head: &Segment, anchor: &mut Anchor) -> Result<(), Error> {
-    if planted(Bug::RecoveryNotSynced) {
-        return Ok(());
-    }
-    disk.sync(ANCHOR).and_then(|()| disk.sync_names()).map_err(disk.failed(ANCHOR))?;
-    if head.file != 0 {
-        disk.sync(head.file).map_err(disk.failed(head.file))?;
-    }
-    // A torn frame loses its header. Otherwise the next torn frame could happen to complete it.
-    if head.file != 0 && Walk::new(head.file, head.salt, head.end, head.size).find_frame(disk)? {
-        // A file that was cut short may end within that sector.
-        disk.write_synced(head.file, head.end, &vec![0; SECTOR.min(head.size - head.end) as usize])?;
-    }
-    if anchor.sequence < head.sequence {
-        anchor.sequence = head.sequence;
-        anchor.save(disk)?;
-    }
-    Ok(())
+    Ok(unpaired)
 }

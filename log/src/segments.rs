@@ -1,20 +1,29 @@
-//! The segments of a log, with how much of each is still needed. From that follows which one to clean.
+//! The segments of a log, with how much of each is still needed. From that follows which one to compact.
 //!
 //! A grave is needed as long as an older segment may have a value that it hides. So one old segment that stays full
-//! would keep all graves for ever. When they become too many, the oldest segment is therefore cleaned in any case.
+//! would keep all graves for ever. When they become too many, the oldest segment is therefore compacted in any case.
 
 use std::collections::BTreeMap;
 
+use crate::anchor::Anchor;
 use crate::disk::FileId;
-use crate::format::{SECTOR, Salt, Sealed};
-use crate::index::Place;
-use crate::walk::Walk;
+use crate::format::{GRAVE_BYTES, PAGE, Salt};
+use crate::header::Header;
+use crate::index::{Item, Kind, Place};
+use crate::planted::{Bug, planted};
+
+/// Shares are counted in so many parts.
+pub(crate) const WHOLE: u64 = 1_024;
+/// With room on the disk, so much of a log may be garbage. The log then has 1.75 times its live bytes.
+const GARBAGE_USUAL: u64 = WHOLE * 3 / 7;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Segment {
     pub(crate) file: FileId,
     pub(crate) sequence: u64,
     pub(crate) salt: Salt,
+    /// Its frames begin at multiples of this.
+    pub(crate) alignment: u64,
     /// The length of the file.
     pub(crate) size: u64,
     /// Where its first frame begins, and where its last one ends.
@@ -22,40 +31,76 @@ pub(crate) struct Segment {
     pub(crate) end: u64,
     /// The bytes of the records that the index points to.
     pub(crate) live: u64,
+    /// The size of its largest record.
+    pub(crate) largest: u64,
     /// The bytes of its graves, and the highest of their horizons.
     pub(crate) graves: u64,
     pub(crate) horizon: u64,
+    pub(crate) has_summary: bool,
+    pub(crate) is_damaged: bool,
+    /// Whether damage has taken graves from both the segment and its summary.
+    pub(crate) has_lost_graves: bool,
 }
 
 impl Segment {
-    pub(crate) fn walk(&self) -> Walk {
-        Walk::new(self.file, self.salt, self.start, self.end)
+    /// A segment without frames, whose header has a ledger of so many entries.
+    pub(crate) fn new(anchor: &Anchor, file: FileId, sequence: u64, size: u64, entries: usize) -> Segment {
+        let (salt, alignment) = (Salt::new(anchor.secret, sequence), anchor.alignment(sequence));
+        let start = Header::frames_start(entries, alignment);
+        Segment { file, sequence, salt, alignment, size, start, end: start, ..Segment::default() }
     }
 
-    pub(crate) fn add_grave(&mut self, bytes: u64, horizon: u64) {
-        (self.graves, self.horizon) = (self.graves + bytes, self.horizon.max(horizon));
+    /// Notes an item. What is live is counted elsewhere.
+    pub(crate) fn count(&mut self, item: &Item) {
+        self.largest = self.largest.max(item.place.bytes());
+        if item.kind == Kind::Grave {
+            (self.graves, self.horizon) = (self.graves + GRAVE_BYTES, self.horizon.max(item.tag));
+        }
     }
 
-    /// The most bytes that cleaning must copy, if the log begins with the sequence number `oldest`.
-    fn needed(&self, oldest: u64) -> u64 {
-        self.live + if oldest <= self.horizon && oldest < self.sequence { self.graves } else { 0 }
+    /// Whether its graves may hide something, if the log begins with the sequence number `oldest`.
+    pub(crate) fn needs_graves(&self, oldest: u64) -> bool {
+        oldest <= self.horizon && oldest < self.sequence
     }
 
-    /// Whether cleaning gains more than the frames that it writes cost. Otherwise it would never end.
-    fn is_worth_cleaning(&self, oldest: u64) -> bool {
-        (self.end - self.start).saturating_sub(self.needed(oldest)) >= self.size / 32 + 4 * SECTOR
+    /// The most bytes that compaction must copy.
+    pub(crate) fn needed(&self, oldest: u64) -> u64 {
+        self.live + if self.needs_graves(oldest) { self.graves } else { 0 }
+    }
+
+    /// Whether compaction gains more than the frames that it writes cost. Otherwise it would never end.
+    pub(crate) fn is_worth_compacting(&self, oldest: u64, need: Need) -> bool {
+        // Compaction leaves some room unused too, if the next record is large.
+        let used = if self.end < self.size / 2 { self.size } else { self.end }.saturating_sub(self.start);
+        let needed = self.needed(oldest);
+        let (pages, share) = if need == Need::Now && !planted(Bug::SmallGainsIgnored) { (3, 256) } else { (4, 32) };
+        used.saturating_sub(needed) >= pages * PAGE + needed / share
+    }
+
+    pub(crate) fn fits(&self, oldest: u64, room: Room) -> bool {
+        self.needed(oldest) <= room.total && self.largest.min(self.live) <= room.frame
     }
 }
 
 /// How badly space is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Need {
-    /// The log only must not grow too large for its live records.
-    Usual,
-    /// The disk is almost full, so every gain is worth its work.
-    Tight,
-    /// A commit waits for room.
+    /// With 0, the log only must not grow too large for its live records. With [`WHOLE`], the disk is almost full.
+    Pressure(u64),
+    /// The room for commits is running out, so every gain is worth its work.
     Now,
+}
+
+/// How many bytes of records fit into the space that the log has reserved.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    pub(crate) total: u64,
+    /// How many fit into one frame.
+    pub(crate) frame: u64,
+}
+
+impl Room {
+    pub(crate) const ENDLESS: Room = Room { total: u64::MAX, frame: u64::MAX };
 }
 
 /// The head and the sealed segments. A log that has just been created has none.
@@ -70,13 +115,12 @@ impl Segments {
         self.sealed.get_mut(&place.file()).unwrap_or(&mut self.head)
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Segment> {
-        self.sealed.values().chain([&self.head]).filter(|segment| segment.file != 0)
+    pub(crate) fn get_mut(&mut self, file: FileId) -> Option<&mut Segment> {
+        if file == self.head.file { Some(&mut self.head) } else { self.sealed.get_mut(&file) }
     }
 
-    /// The ledger for the segment that follows the head.
-    pub(crate) fn ledger(&self) -> Vec<Sealed> {
-        self.all().map(|segment| Sealed { sequence: segment.sequence, end: segment.end, file: segment.file }).collect()
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Segment> {
+        self.sealed.values().chain([&self.head]).filter(|segment| segment.file != 0)
     }
 
     /// The lowest sequence number of a segment other than `file`.
@@ -84,19 +128,28 @@ impl Segments {
         self.all().filter(|segment| segment.file != file).map(|segment| segment.sequence).min().unwrap_or(0)
     }
 
-    /// The segment to clean next, if any. Its needed bytes are at most `room`. `slack` is the size of a segment.
-    pub(crate) fn victim(&self, need: Need, room: u64, slack: u64) -> Option<Segment> {
+    /// The segment to compact next, if any. `slack` is the size of a segment.
+    pub(crate) fn victim(&self, need: Need, room: Room, slack: u64) -> Option<Segment> {
         let oldest = self.oldest_but(0);
         let sum = |of: &dyn Fn(&Segment) -> u64| self.all().map(of).sum::<u64>();
         let (size, live) = (sum(&|segment| segment.size), sum(&|segment| segment.live));
-        let is_wanted = need != Need::Usual || size > live + live / 4 * 3 + 2 * slack;
+        // A grave that is lost cannot be copied, so all that it may hide must go first.
+        let must_wait = |segment: &Segment| segment.has_lost_graves && segment.needs_graves(oldest);
+        let possible = self.sealed.values().filter(|segment| segment.fits(oldest, room) && !must_wait(segment));
+        let damaged = possible.clone().find(|segment| segment.is_damaged && need != Need::Now);
+        let share = |segment: &Segment| segment.needed(oldest) * WHOLE / segment.size.max(1);
+        let worthwhile = possible.clone().filter(|segment| segment.is_worth_compacting(oldest, need));
+        let best = worthwhile.min_by_key(|segment| (share(segment), segment.sequence));
+        let almost_empty = best.filter(|segment| share(segment) < WHOLE / 8);
         let has_many_graves = sum(&|segment| segment.needed(oldest) - segment.live) > live / 4 + slack;
-        let possible = self.sealed.values().filter(|segment| segment.needed(oldest) <= room);
-        let share = |segment: &&Segment| (segment.needed(oldest) * 1_024 / segment.size.max(1), segment.sequence);
-        let best = possible.clone().filter(|segment| segment.is_worth_cleaning(oldest)).min_by_key(share);
-        let almost_empty = best.filter(|segment| share(segment).0 < 1_024 / 8);
-        let first = possible.clone().find(|segment| segment.sequence == oldest);
-        let for_graves = first.filter(|_| has_many_graves && need != Need::Now);
-        almost_empty.or(for_graves).or(best.filter(|_| is_wanted)).copied()
+        let is_oldest_due = (has_many_graves || self.all().any(must_wait)) && need != Need::Now;
+        let for_graves = possible.clone().find(|segment| is_oldest_due && segment.sequence == oldest);
+        let is_wanted = |segment: &&Segment| match need {
+            Need::Now => true,
+            _ if size.saturating_sub(2 * slack) > live * WHOLE / (WHOLE - GARBAGE_USUAL) => true,
+            Need::Pressure(0) => false,
+            Need::Pressure(pressure) => share(segment) + GARBAGE_USUAL * (WHOLE - pressure) / WHOLE <= WHOLE,
+        };
+        damaged.or(almost_empty).or(for_graves).or(best.filter(is_wanted)).copied()
     }
 }

@@ -16,17 +16,49 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::disk::simulated::{Simulated, State};
-use crate::{Error, Log, Options, Shelf, Writer};
+use crate::{Error, Extent, Found, Id, Log, OnDamage, Options, Shelf, Writer};
 
-const SEGMENT: u64 = 16 << 10;
-const SHELVES: [Shelf; 2] = [Shelf { is_grouped: false, tag }, Shelf { is_grouped: true, tag }];
-const OPTIONS: Options = Options { shelves: &SHELVES, segment_bytes_min: SEGMENT, segment_bytes: SEGMENT, secret: 7 };
+const SEGMENT: u64 = 64 << 10;
+const SHELVES: [Shelf; 3] = [
+    Shelf {
+        is_grouped: false,
+        describe,
+        labelled: Some(|key| &key[..key.len().min(1)]),
+        on_damage: |_| OnDamage::Report,
+    },
+    Shelf { is_grouped: true, describe, labelled: None, on_damage: by_group },
+    Shelf { is_grouped: true, describe, labelled: None, on_damage: |_| OnDamage::Forget },
+];
+const OPTIONS: Options =
+    Options { shelves: &SHELVES, segment_bytes_min: SEGMENT, segment_bytes: SEGMENT, secret: 7, checks_all: false };
+
+/// A limit that no disk has free.
+const TIGHT: u64 = u64::MAX;
 
 type Map = BTreeMap<(u8, Bytes), Bytes>;
 type Finding = Result<(), String>;
 
-fn tag(value: &[u8]) -> u64 {
-    value.len() as u64
+fn describe(_: &[u8], value: &[u8]) -> (u64, u8) {
+    (value.len() as u64, value.len() as u8 % 4)
+}
+
+fn by_group(group: u64) -> OnDamage {
+    if group % 8 < 2 { OnDamage::Forget } else { OnDamage::UseTwin }
+}
+
+fn set(log: &mut Log, shelf: u8, key: Bytes, value: Option<Bytes>) {
+    match value {
+        Some(value) => log.put(shelf, key, value),
+        None => log.delete(log.id(shelf, &key)),
+    }
+}
+
+fn get(log: &Log, shelf: u8, key: &[u8]) -> Option<Bytes> {
+    match log.get(shelf, key).unwrap() {
+        Found::Whole(value) => Some(value),
+        Found::Absent => None,
+        Found::Damaged(entry) => panic!("{entry:?} is damaged"),
+    }
 }
 
 fn setting(name: &str, or: u64) -> u64 {
@@ -37,8 +69,10 @@ fn ensure(holds: bool, otherwise: impl FnOnce() -> String) -> Finding {
     if holds { Ok(()) } else { Err(otherwise()) }
 }
 
+/// Each start has another secret, as in a node.
 fn open(disk: &Arc<Simulated>) -> Result<(Log, Writer), Error> {
-    crate::open(disk.clone(), OPTIONS, &|_, _| {})
+    let secret = SmallRng::seed_from_u64(disk.state().calls).random();
+    crate::open(disk.clone(), Options { secret, ..OPTIONS }, &|_, _| {})
 }
 
 /// Each four keys share their first 16 bytes, as keys with the same MD5 would.
@@ -82,9 +116,9 @@ impl History {
             let keys = if rng.random_ratio(1, 4) { 60 } else { 6 };
             let (shelf, key) = (rng.random_range(0..2), key(rng.random_range(0..keys)));
             let bytes =
-                if rng.random_ratio(1, 150) { rng.random_range(0..2 * SEGMENT) } else { rng.random_range(0..700) };
+                if rng.random_ratio(1, 150) { rng.random_range(0..2 * SEGMENT) } else { rng.random_range(0..2_500) };
             let value = rng.random_ratio(3, 4).then(|| value(rng, bytes as usize));
-            log.set(shelf, key.clone(), value.clone());
+            set(log, shelf, key.clone(), value.clone());
             match value {
                 Some(value) => map.insert((shelf, key), value),
                 None => map.remove(&(shelf, key)),
@@ -93,11 +127,14 @@ impl History {
         self.maps.insert(log.commit(), Arc::new(map));
     }
 
-    /// Commits, syncs and cleans once.
+    /// Commits, syncs and compacts once.
     fn round(&mut self, log: &mut Log, writer: &mut Writer, rng: &mut SmallRng) -> Result<(), Error> {
         (0..rng.random_range(1..4)).for_each(|_| self.commit(log, rng));
         self.synced = writer.sync()?;
-        writer.clean(rng.random_ratio(1, 8))?;
+        if rng.random_ratio(1, 6) {
+            writer.review()?;
+        }
+        writer.compact(if rng.random_ratio(1, 8) { TIGHT } else { 0 })?;
         Ok(())
     }
 

@@ -1,105 +1,202 @@
-//! Reads a segment from front to back and checks all of it. Recovery, cleaning and scrubbing do that.
+//! Reads a segment from front to back and checks all of it. Behind damage it can find the next intact record.
 
 use crate::Error;
 use crate::disk::{Disk, FileId};
-use crate::format::{FRAME_HEADER, Frame, RECORD_HEADER, Record, SECTOR, Salt, fold};
+use crate::format::{ALIGNMENT, FRAME_HEADER, Frame, RECORD_HEADER, Record, Salt, fold};
+use crate::segments::Segment;
 
 /// How much is read at once.
 const CHUNK: u64 = 256 << 10;
 
-pub(crate) enum Step<'a> {
-    /// A record at this offset. Its frame may still turn out to be broken.
-    Record(u64, Record<'a>),
-    /// The end of a frame that is whole.
-    Frame(Frame),
-}
-
-/// A position in a segment.
-pub(crate) struct Walk {
+/// Reads a file in large pieces.
+pub(crate) struct Window {
     file: FileId,
-    salt: Salt,
-    pub(crate) at: u64,
     end: u64,
-    /// The frame that `at` is in, where its records end, and the fold of those before `at`.
-    frame: Option<(Frame, u64, u64)>,
-    /// `at` and the fold before the last record.
-    before: (u64, u64),
+    /// Whether a page that the disk cannot read is an error, as opposed to damage.
+    is_strict: bool,
     buffer: Vec<u8>,
     buffer_at: u64,
 }
 
+impl Window {
+    pub(crate) fn new(file: FileId, end: u64) -> Window {
+        Window { file, end, is_strict: false, buffer: Vec::new(), buffer_at: 0 }
+    }
+
+    /// At least `bytes` bytes from `at` on, unless the file ends before.
+    pub(crate) fn get(&mut self, disk: &dyn Disk, at: u64, bytes: u64) -> Result<&[u8], Error> {
+        let left = self.end.saturating_sub(at);
+        if at < self.buffer_at || at + bytes.min(left) > self.buffer_at + self.buffer.len() as u64 {
+            let (needed, bytes) = (bytes.min(left), bytes.max(CHUNK).min(left));
+            if left > bytes {
+                disk.announce(self.file, at + bytes, (4 * CHUNK).min(left - bytes));
+            }
+            // What a cut has taken fails every check, and is not asked for again.
+            let padded = |mut read: Vec<u8>, bytes: u64| {
+                read.resize(bytes as usize, u8::MAX);
+                read
+            };
+            self.buffer_at = at;
+            self.buffer = match self.is_strict {
+                false => padded(disk.read_around_damage(self.file, at, bytes)?, bytes),
+                // The unreadable page may lie beyond what is needed.
+                true => match disk.read_vec(self.file, at, bytes) {
+                    Ok(read) => padded(read, bytes),
+                    Err(_) => padded(disk.read_vec(self.file, at, needed)?, needed),
+                },
+            };
+        }
+        Ok(self.buffer.get((at - self.buffer_at) as usize..).unwrap_or_default())
+    }
+}
+
+pub(crate) enum Step<'a> {
+    /// A record at this offset. Its frame may still turn out to be broken.
+    Record(u64, Record<'a>),
+    /// The end of the frame that begins at `start`.
+    Frame {
+        start: u64,
+        frame: Frame,
+        /// Whether its records are intact, but not those of one write.
+        is_mixed: bool,
+        /// Whether only zeros follow it, up to where the next one begins.
+        is_padded: bool,
+    },
+    /// Nothing intact begins at [`Walk::at`]. Only [`Walk::skip_damage`] gets further.
+    Broken,
+}
+
+#[derive(Clone, Copy)]
+enum Position {
+    BetweenFrames,
+    /// `folded` is the fold of the records so far, unless some were skipped.
+    InFrame {
+        start: u64,
+        frame: Frame,
+        end: u64,
+        folded: Option<u64>,
+    },
+    /// The header of this frame is damaged.
+    InUnknownFrame,
+}
+
+/// A position in a segment.
+pub(crate) struct Walk {
+    window: Window,
+    salt: Salt,
+    alignment: u64,
+    pub(crate) at: u64,
+    position: Position,
+}
+
 impl Walk {
     /// Begins at the frame at `start`, and ends at `end`.
-    pub(crate) fn new(file: FileId, salt: Salt, start: u64, end: u64) -> Walk {
-        Walk { file, salt, at: start, end, frame: None, before: (start, 0), buffer: Vec::new(), buffer_at: 0 }
+    pub(crate) fn new(segment: &Segment, start: u64, end: u64) -> Walk {
+        let (window, position) = (Window::new(segment.file, end), Position::BetweenFrames);
+        Walk { window, salt: segment.salt, alignment: segment.alignment, at: start, position }
+    }
+
+    /// Makes a failed read an error. In the head, it could otherwise pass for a torn write.
+    pub(crate) fn strict(mut self) -> Walk {
+        self.window.is_strict = true;
+        self
     }
 
     pub(crate) fn next(&mut self, disk: &dyn Disk) -> Result<Option<Step<'_>>, Error> {
-        let (file, salt) = (self.file, self.salt);
-        if self.frame.is_none() && self.at < self.end {
-            let at = self.at;
-            let frame = self.frame_here(disk)?.ok_or_else(|| disk.damaged(file, at, "no frame begins here"))?;
-            self.at += FRAME_HEADER;
-            self.frame = Some((frame, self.at + frame.records_bytes, 0));
-        }
-        let (Some((frame, end, folded)), at) = (self.frame, self.at) else { return Ok(None) };
-        if at == end {
-            if folded != frame.fold {
-                return Err(disk.damaged(file, at, "the records before it are not those of their frame"));
+        if !self.is_in_frame() {
+            if self.at >= self.window.end {
+                return Ok(None);
             }
-            (self.frame, self.at) = (None, end.next_multiple_of(SECTOR));
-            return Ok(Some(Step::Frame(frame)));
+            match (self.frame_here(disk)?, self.position) {
+                (Some(frame), _) => {
+                    let (start, end) = (self.at, self.at + FRAME_HEADER + frame.records_bytes);
+                    (self.at, self.position) =
+                        (start + FRAME_HEADER, Position::InFrame { start, frame, end, folded: Some(0) });
+                }
+                (None, Position::BetweenFrames) => return Ok(Some(Step::Broken)),
+                (None, _) => {}
+            }
         }
-        let broken = || disk.damaged(file, at, "a record does not match its checksum");
-        self.load(disk, RECORD_HEADER)?;
-        let bytes =
-            Record::claimed_bytes(self.here()).filter(|bytes| at + bytes <= end.min(self.end)).ok_or_else(broken)?;
-        self.load(disk, bytes)?;
-        let here = self.buffer.get((at - self.buffer_at) as usize..).unwrap_or_default();
-        let (record, sum) = Record::read(salt, at, here).ok_or_else(broken)?;
-        (self.frame, self.at, self.before) = (Some((frame, end, fold(folded, sum))), at + bytes, (at, folded));
+        let at = self.at;
+        if let Position::InFrame { start, frame, end, folded } = self.position
+            && at == end
+        {
+            (self.at, self.position) = (end.next_multiple_of(self.alignment), Position::BetweenFrames);
+            let padding = self.window.get(disk, end, self.at - end)?;
+            let is_padded = padding.iter().take((self.at - end) as usize).fold(0, |all, byte| all | byte) == 0;
+            let is_mixed = folded.is_some_and(|folded| folded != frame.fold);
+            return Ok(Some(Step::Frame { start, frame, is_mixed, is_padded }));
+        }
+        let limit = self.limit();
+        let Some((record, sum)) = record_in(&mut self.window, disk, self.salt, at, limit)? else {
+            return Ok(Some(Step::Broken));
+        };
+        if let Position::InFrame { folded: Some(folded), .. } = &mut self.position {
+            *folded = fold(*folded, sum);
+        }
+        self.at += record.bytes();
         Ok(Some(Step::Record(at, record)))
     }
 
-    /// Has the next step return the same record as the last one.
-    pub(crate) fn unread(&mut self) {
-        self.at = self.before.0;
-        self.frame = self.frame.map(|(frame, end, _)| (frame, end, self.before.1));
+    /// Whether the header of a frame was read, and its end was not reached yet.
+    fn is_in_frame(&self) -> bool {
+        matches!(self.position, Position::InFrame { .. })
     }
 
-    /// Goes on to the next sector at which a frame begins, if there is one.
+    /// Goes on to the next intact record or frame, or to the end of this frame or of the segment.
+    pub(crate) fn skip_damage(&mut self, disk: &dyn Disk) -> Result<(), Error> {
+        let limit = self.limit();
+        match &mut self.position {
+            Position::InFrame { end, folded, .. } if *end == limit => *folded = None,
+            position => *position = Position::InUnknownFrame,
+        }
+        loop {
+            self.at = (self.at + ALIGNMENT).min(limit);
+            if self.at == limit
+                || (!self.is_in_frame() && self.frame_here(disk)?.is_some())
+                || record_in(&mut self.window, disk, self.salt, self.at, limit)?.is_some()
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Goes on to the next place at which a frame begins, if there is one.
     pub(crate) fn find_frame(&mut self, disk: &dyn Disk) -> Result<bool, Error> {
-        while self.at < self.end {
+        while self.at < self.window.end {
             if self.frame_here(disk)?.is_some() {
                 return Ok(true);
             }
-            self.at += SECTOR;
+            self.at += self.alignment;
         }
         Ok(false)
     }
 
-    fn frame_here(&mut self, disk: &dyn Disk) -> Result<Option<Frame>, Error> {
-        self.load(disk, FRAME_HEADER)?;
-        Ok(Frame::read(self.salt, self.at, self.here()))
-    }
-
-    fn here(&self) -> &[u8] {
-        self.buffer.get((self.at - self.buffer_at) as usize..).unwrap_or_default()
-    }
-
-    /// Makes [`Walk::here`] at least so long, unless the file ends before.
-    fn load(&mut self, disk: &dyn Disk, bytes: u64) -> Result<(), Error> {
-        if (self.here().len() as u64) < bytes {
-            let left = self.end.saturating_sub(self.at);
-            let bytes = bytes.max(CHUNK).min(left);
-            if left > bytes {
-                disk.announce(self.file, self.at + bytes, (4 * CHUNK).min(left - bytes));
-            }
-            self.buffer.resize(bytes as usize, 0);
-            let read = disk.read(self.file, self.at, &mut self.buffer).map_err(disk.failed(self.file))?;
-            self.buffer.truncate(read);
-            self.buffer_at = self.at;
+    /// Where the next record must have ended.
+    fn limit(&self) -> u64 {
+        match self.position {
+            Position::InFrame { end, .. } => end.min(self.window.end),
+            _ => self.window.end,
         }
-        Ok(())
     }
+
+    fn frame_here(&mut self, disk: &dyn Disk) -> Result<Option<Frame>, Error> {
+        if !self.at.is_multiple_of(self.alignment) {
+            return Ok(None);
+        }
+        Ok(Frame::read(self.salt, self.at, self.window.get(disk, self.at, FRAME_HEADER)?))
+    }
+}
+
+/// The intact record at `at` that ends by `limit`, with its checksum.
+pub(crate) fn record_in<'a>(
+    window: &'a mut Window,
+    disk: &dyn Disk,
+    salt: Salt,
+    at: u64,
+    limit: u64,
+) -> Result<Option<(Record<'a>, u64)>, Error> {
+    let claims = Record::claims(window.get(disk, at, RECORD_HEADER)?);
+    let Some((_, bytes)) = claims.filter(|(_, bytes)| at + bytes <= limit) else { return Ok(None) };
+    Ok(Record::read(salt, at, window.get(disk, at, bytes)?))
 }

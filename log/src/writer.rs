@@ -1,32 +1,36 @@
 //! The half of a log that writes. It appends a frame to the *head*, the newest segment, syncs it, and only then
 //! changes the index.
-//! Not here: where the room for a frame comes from (`room`), cleaning (`clean`) and scrubbing (`scrub`).
+//! Not here: the first writes after a start (`settle`), where the room for a frame comes from (`room`), the next
+//! segment (`seal`), compaction (`compact`) and scrubbing (`scrub`).
 
-mod clean;
+mod compact;
+mod draft;
 mod room;
 mod scrub;
+mod seal;
+mod settle;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use self::clean::Cleaning;
-pub(crate) use self::room::Spare;
+use self::compact::Compaction;
+use self::draft::{Draft, unplaced};
+use self::room::Space;
+use self::scrub::Scrub;
+pub(crate) use self::settle::Unsettled;
 use crate::anchor::Anchor;
-use crate::disk::FileId;
-use crate::format::{Body, FRAME_HEADER, Frame, Record, SECTOR};
-use crate::index::{Entry, Group, Place};
+use crate::disk::{FileId, unless_full};
+use crate::format::{FRAME_HEADER, PAGE, Record};
+use crate::index::{Id, Item, Kind};
 use crate::planted::{Bug, planted};
+use crate::recover::Recovered;
 use crate::segments::Segments;
 use crate::shared::{Shared, lock};
-use crate::walk::Walk;
-use crate::{Change, Error, Options};
+use crate::summary::Summary;
+use crate::{Change, Error, OnDamage, Options};
 
-/// A write ends at a page, because the system would first read a page that is written only in part.
-const PAGE: u64 = 4_096;
 /// The most that places can describe.
 const FRAME_BYTES_MAX: u64 = (2 << 30) - (1 << 20);
-/// A buffer that has grown beyond this is given back.
-const BUFFER_KEPT: usize = 2 << 20;
 
 /// What one sync made durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,80 +41,51 @@ pub struct Written {
     pub bytes: u64,
 }
 
-/// The records of a frame that is not written yet.
-#[derive(Debug, Default)]
-struct Draft {
-    bytes: Vec<u8>,
-    /// Their entries, with places that count from the start of the frame.
-    entries: Vec<(Group, Entry)>,
-    graves: u64,
-    horizon: u64,
-}
-
-impl Draft {
-    fn len(&self) -> u64 {
-        (self.bytes.len() as u64).max(FRAME_HEADER)
-    }
-
-    fn add(&mut self, shared: &Shared, record: &Record) {
-        let offset = self.len();
-        self.bytes.resize(offset as usize, 0);
-        record.write(&mut self.bytes);
-        self.entries.push(shared.namer.entry(record, 0, offset));
-        if let Body::Grave { horizon } = record.body {
-            (self.graves, self.horizon) = (self.graves + record.bytes(), self.horizon.max(horizon));
-        }
-    }
-
-    fn clear(&mut self) {
-        self.bytes.clear();
-        self.bytes.shrink_to(BUFFER_KEPT);
-        self.entries.clear();
-        self.entries.shrink_to(BUFFER_KEPT / 256);
-        (self.graves, self.horizon) = (0, 0);
-    }
-}
-
-/// Makes commits durable, cleans and scrubs. After an error it must not be used again, because a second sync may
-/// seem to succeed although data is lost.
+/// Makes commits durable, compacts and scrubs. After an error other than [`Error::Full`] it must not be used again,
+/// because a second sync may seem to succeed although data is lost. After that one, it writes everything again.
 pub struct Writer {
     shared: Arc<Shared>,
     options: Options,
     anchor: Anchor,
     segments: Segments,
-    spares: Vec<Spare>,
-    /// The size of new segments.
-    segment_bytes: u64,
+    /// The items of the head, which become its summary.
+    items: Vec<Item>,
+    /// The highest sequence number that this or an earlier process may have written to a file.
+    sequence: u64,
+    /// What must be done before the first write.
+    unsettled: Option<Unsettled>,
+    /// The records that still lack their twin.
+    unpaired: Vec<Id>,
+    space: Space,
     draft: Draft,
-    cleaning: Option<Cleaning>,
-    /// The bytes of commits since cleaning has last had its turn.
+    compaction: Option<Compaction>,
+    /// The bytes of commits since compaction has last had its turn.
     unpaid: u64,
     /// Whether a segment has begun or ended since a victim was last looked for.
     has_changed: bool,
-    /// The sequence number of the segment that is being scrubbed, and the position in it.
-    scrubbing: Option<(u64, Walk)>,
-    /// The sequence numbers up to which this pass has checked all segments, and at which it ends.
-    scrubbed: u64,
-    scrub_until: u64,
+    scrub: Scrub,
     last: Written,
 }
 
 impl Writer {
-    pub(crate) fn new(shared: Arc<Shared>, options: Options, anchor: Anchor, segments: Segments) -> Writer {
+    pub(crate) fn new(recovered: Recovered, options: Options, anchor: Anchor) -> Writer {
+        let Recovered { shared, segments, items, mut unsettled } = recovered;
         Writer {
             shared,
             options,
             anchor,
+            // An earlier process may have left frames in a segment that it never began. Their number is not known.
+            sequence: segments.head.sequence + u64::from(options.secret as u32),
             segments,
-            spares: Vec::new(),
-            segment_bytes: options.segment_bytes_min,
+            items,
+            unpaired: std::mem::take(&mut unsettled.unpaired),
+            unsettled: Some(unsettled),
+            space: Space::new(options.segment_bytes_min),
             draft: Draft::default(),
-            cleaning: None,
+            compaction: None,
             unpaid: 0,
             has_changed: true,
-            scrubbing: None,
-            scrubbed: 0,
-            scrub_until: 0,
+            scrub: Scrub::default(),
             last: Written::default(),
         }
     }
@@ -123,12 +98,23 @@ impl Writer {
     /// Does the same as [`Writer::sync`], and calls `hold` between the write and the wait for the disk.
     pub fn sync_held(&mut self, hold: impl FnOnce()) -> Result<u64, Error> {
         self.last = Written::default();
-        let commits = std::mem::take(&mut *lock(&self.shared.queue));
-        let Some(newest) = commits.last().map(|commit| commit.number) else { return Ok(self.synced()) };
-        let changes = || commits.iter().flat_map(|commit| &commit.changes);
-        self.write(changes(), newest, hold)?;
-        self.last = Written { records: changes().count() as u64, bytes: commits.iter().map(|c| c.bytes as u64).sum() };
-        Ok(newest)
+        let mut commits = std::mem::take(&mut *lock(&self.shared.queue));
+        let changes = commits.iter().flat_map(|commit| &commit.changes);
+        let outcome = match commits.last() {
+            Some(newest) => self.write(changes.clone(), newest.number, hold),
+            None => self.settle(),
+        };
+        if outcome.is_ok() {
+            self.last =
+                Written { records: changes.count() as u64, bytes: commits.iter().map(|c| c.bytes as u64).sum() };
+            self.reserve_wanted()?;
+        } else {
+            let mut queue = lock(&self.shared.queue);
+            commits.append(&mut queue);
+            *queue = commits;
+        }
+        self.publish_room();
+        outcome.map(|()| self.synced())
     }
 
     /// Makes `changes` durable as one frame.
@@ -138,15 +124,27 @@ impl Writer {
         commit: u64,
         hold: impl FnOnce(),
     ) -> Result<(), Error> {
-        let bytes = FRAME_HEADER + changes.clone().map(|change| record_of(change, 0).bytes()).sum::<u64>();
+        self.settle()?;
+        let namer = self.shared.namer;
+        let has_twin = |change: &Change| namer.on_damage(change.id) == OnDamage::UseTwin;
+        let size = |change: &Change| record_of(change, 0).0.bytes() << u8::from(has_twin(change));
+        let filler = if changes.clone().any(has_twin) { PAGE } else { 0 };
+        let bytes = FRAME_HEADER + filler + changes.clone().map(size).sum::<u64>();
         if bytes > FRAME_BYTES_MAX {
             return Err(Error::TooLarge(bytes));
         }
-        // Order: making room may move a value to a new head, and the horizon of its grave must not be lower.
-        self.make_room(bytes)?;
-        changes.for_each(|change| self.draft.add(&self.shared, &record_of(change, self.segments.head.sequence)));
-        self.unpaid += bytes;
-        self.append(commit, 0, hold)
+        let mut hold = Some(hold);
+        self.with_ballast(|writer| {
+            // Order: making room may move a value to a new head, and the horizon of its grave must not be lower.
+            writer.make_room(bytes)?;
+            for change in changes.clone() {
+                let (record, item) = record_of(change, writer.segments.head.sequence);
+                if has_twin(change) { writer.draft.add_pair(&record, item) } else { writer.draft.add(&record, item) }
+            }
+            writer.append(commit, 0, || hold.take().into_iter().for_each(|hold| hold()))
+        })?;
+        self.unpaid += bytes.next_multiple_of(PAGE);
+        Ok(())
     }
 
     /// What the last sync made durable. It is empty if there was nothing to write.
@@ -154,15 +152,52 @@ impl Writer {
         self.last
     }
 
-    /// Notes the last durable commit outside of the segments. Damage to it can then no longer pass for a torn write.
+    /// Does what is not urgent: it replaces spares, and has the next [`Writer::compact`] look for work. Call it a few
+    /// times a second, because small commits may free much without ending a segment.
+    pub fn review(&mut self) -> Result<(), Error> {
+        (self.has_changed, self.scrub.may_summarize) = (true, true);
+        self.when_there_is_room(|writer| {
+            writer.review_space()?;
+            if writer.anchor.is_uneven {
+                writer.anchor.save_both(&*writer.shared.disk)?;
+            }
+            writer.pair()
+        })?;
+        self.publish_sizes();
+        Ok(())
+    }
+
+    /// Runs work that can wait if the disk is full.
+    fn when_there_is_room<T>(
+        &mut self,
+        work: impl FnOnce(&mut Writer) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        let outcome = unless_full(self.settle().and_then(|()| work(self)));
+        self.draft.clear();
+        self.publish_room();
+        outcome
+    }
+
+    /// Notes the end of the log outside of the segments, and gives the head a summary. Damage to the last frame can
+    /// then no longer pass for a torn write. On a full disk, the next start does without that.
     pub fn close(mut self) -> Result<(), Error> {
-        self.anchor.commit = self.synced();
-        self.anchor.save(&*self.shared.disk)
+        let close = |writer: &mut Writer| {
+            let (disk, head) = (&*writer.shared.disk, writer.segments.head);
+            if head.end > head.start && Summary::write(disk, &head, &writer.items)? {
+                disk.sync_names().map_err(disk.failed(head.file))?;
+            }
+            (writer.anchor.commit, writer.anchor.sequence) = (writer.synced(), head.sequence);
+            (writer.anchor.end, writer.anchor.is_closed) = (head.end, !writer.space.is_head_abandoned);
+            writer.anchor.save_both(disk)
+        };
+        self.when_there_is_room(close).map(drop)
     }
 
     pub(crate) fn finish_conversion(mut self) -> Result<(), Error> {
+        self.settle()?;
         self.anchor.is_unfinished = false;
-        self.anchor.save_both(&*self.shared.disk)
+        self.anchor.save_both(&*self.shared.disk)?;
+        self.close()
     }
 
     fn synced(&self) -> u64 {
@@ -171,38 +206,49 @@ impl Writer {
 
     /// Writes the draft as a frame, for which the head must have room.
     fn append(&mut self, commit: u64, retired: FileId, hold: impl FnOnce()) -> Result<(), Error> {
-        let (disk, head, draft) = (&*self.shared.disk, self.segments.head, &mut self.draft);
-        let length = draft.len();
-        draft.bytes.resize(length as usize, 0);
-        Frame::seal(head.salt, head.end, &mut draft.bytes, commit, retired);
-        let end = (head.end + length).next_multiple_of(SECTOR);
-        let padded = end.next_multiple_of(PAGE).min(head.size).max(end);
-        draft.bytes.resize((padded - head.end) as usize, 0);
-        disk.write(head.file, head.end, &draft.bytes).map_err(disk.failed(head.file))?;
-        hold();
-        if !planted(Bug::FrameNotSynced) {
-            disk.sync(head.file).map_err(disk.failed(head.file))?;
-        }
-        self.segments.head.end = end;
-        self.segments.head.add_grave(draft.graves, draft.horizon);
+        let (disk, head) = (&*self.shared.disk, self.segments.head);
+        let (frame, items) = self.draft.seal(&head, commit, retired);
+        let written = disk.write(head.file, head.end, frame).and_then(|()| {
+            hold();
+            if planted(Bug::FrameNotSynced) { Ok(()) } else { disk.sync(head.file) }
+        });
+        let outcome = written.map_err(disk.failed_to_write(head.file));
+        self.space.is_starved |= matches!(outcome, Err(Error::Full { .. }));
+        outcome?;
+        self.segments.head.end += frame.len() as u64;
+        self.apply(items);
+        self.shared.synced.store(commit, Ordering::Release);
+        Ok(())
+    }
+
+    /// Changes the index for the items of a frame that is durable in the head.
+    fn apply(&mut self, mut items: Vec<Item>) {
         let mut durable = lock(&self.shared.durable);
-        for (group, mut entry) in draft.entries.drain(..) {
-            if entry.place != Place::NOWHERE {
-                entry.place = Place::new(head.file, head.end + entry.place.offset(), entry.place.bytes());
-                self.segments.head.live += entry.place.bytes();
+        for item in &items {
+            self.segments.head.count(item);
+            if matches!(item.kind, Kind::Value | Kind::Lost) {
+                self.segments.head.live += item.place.bytes();
             }
-            if let Some(before) = durable.index.apply(group, entry) {
+            if let Some(before) = durable.apply(item) {
                 self.segments.of(before).live -= before.bytes();
             }
         }
-        drop(durable);
-        self.shared.synced.store(commit, Ordering::Release);
-        draft.clear();
-        Ok(())
+        self.items.append(&mut items);
+    }
+
+    fn publish_sizes(&self) {
+        let sum = |of: fn(&crate::segments::Segment) -> u64| self.segments.all().map(of).sum::<u64>();
+        let (size, live) = (sum(|segment| segment.size), sum(|segment| segment.live));
+        let mut stats = lock(&self.shared.stats);
+        (stats.live_bytes, stats.garbage_bytes) = (live, size.saturating_sub(live + self.rest()));
+        (stats.spare_bytes, stats.segments) = (self.rest() + self.space.bytes(), sum(|_| 1));
     }
 }
 
-fn record_of(change: &Change, horizon: u64) -> Record<'_> {
-    let body = change.value.as_deref().map_or(Body::Grave { horizon }, Body::Value);
-    Record { shelf: change.shelf, key: &change.key, body }
+fn record_of(change: &Change, horizon: u64) -> (Record<'_>, Item) {
+    let &Change { id, tag, flags, .. } = change;
+    match &change.pair {
+        Some((key, value)) => (Record::Value { shelf: id.shelf, key, value }, unplaced(Kind::Value, id, tag, flags)),
+        None => (Record::Grave { id, horizon }, unplaced(Kind::Grave, id, horizon, 0)),
+    }
 }

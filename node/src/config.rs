@@ -14,6 +14,7 @@ mod memory;
 mod mode;
 mod ratio;
 mod rules;
+mod salvage;
 mod size;
 mod span;
 #[cfg(test)]
@@ -35,6 +36,7 @@ use driftkv_core::node::Settings;
 use crate::telemetry::LogFormat;
 pub use bucket::written as written_bucket;
 use flags::Flags;
+pub use salvage::Salvage;
 pub use traces::Traces;
 
 /// The exit code for a configuration that cannot be used.
@@ -42,7 +44,7 @@ pub const EXIT_USAGE: i32 = 2;
 
 /// The flags of `driftkv-node`, from which their reference is written.
 pub fn command_line() -> clap::Command {
-    Flags::command()
+    Flags::command().subcommand(Salvage::command()).args_conflicts_with_subcommands(true).disable_help_subcommand(true)
 }
 
 /// Everything that a node is configured with. Times are in milliseconds.
@@ -157,7 +159,7 @@ impl Config {
     /// Reads these arguments, of which the first is the program's name, the environment, and the
     /// file that they name.
     pub fn from_args(args: impl IntoIterator<Item = OsString>) -> Result<Config, LoadError> {
-        let command = Flags::command();
+        let command = command_line();
         let known: Vec<String> =
             command.get_arguments().filter_map(|flag| Some(flag.get_env()?.to_str()?.to_owned())).collect();
         let matches = command.mut_args(environment::without_empty_variable).try_get_matches_from(args)?;

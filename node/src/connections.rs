@@ -31,9 +31,8 @@ use crate::security::{PortKind, Security};
 pub use connection::{ConnectInfo, Connection};
 use greeting::{Greeter, Newcomer};
 
-/// How many open files are kept for the store, the listeners, and the streams of peers and
-/// operators.
-const FILES_KEPT: u64 = 1_024;
+/// How many open files are kept for the listeners and the streams of peers and operators, besides those of the log.
+const FILES_KEPT: u64 = 256;
 /// The limit on open files that we assume if the system has none.
 const FILES_UNLIMITED: u64 = 1 << 20;
 /// How many connections peers may have, and how many operators may have. It is enough for both
@@ -60,7 +59,7 @@ pub fn raise_file_limit() -> usize {
         }
     }
     let files = getrlimit(Resource::Nofile).current.unwrap_or(FILES_UNLIMITED);
-    usize::try_from(files.saturating_sub(FILES_KEPT).max(files / 4))
+    usize::try_from(files.saturating_sub(FILES_KEPT + driftkv_log::open_files_max()).max(files / 4))
         .unwrap_or(usize::MAX)
         .clamp(16, Semaphore::MAX_PERMITS)
 }

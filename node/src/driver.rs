@@ -26,10 +26,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::metrics::{Metrics, Operation};
 use crate::security::Permitted;
+use crate::store::monitor::Monitor;
 use crate::store::volume::Volume;
 
 mod engine;
 mod flights;
+mod parking;
+mod readers;
 mod sync;
 mod turning;
 mod watchdog;
@@ -211,6 +214,7 @@ pub struct Handle {
     turning: Turning,
     syncing: Turning,
     volume: Volume,
+    monitor: Monitor,
     metrics: Metrics,
 }
 
@@ -222,6 +226,7 @@ pub struct Inbox {
     turning: Turning,
     syncing: Turning,
     volume: Volume,
+    monitor: Monitor,
     metrics: Metrics,
 }
 
@@ -238,10 +243,11 @@ impl Handle {
             turning: Turning::default(),
             syncing: Turning::default(),
             volume: Volume::default(),
+            monitor: Monitor::default(),
             metrics: Metrics::default(),
         };
-        let Handle { layout_version, turning, syncing, volume, metrics, .. } = handle.clone();
-        (handle, Inbox { jobs: inbox, serving: state, layout_version, turning, syncing, volume, metrics })
+        let Handle { layout_version, turning, syncing, volume, monitor, metrics, .. } = handle.clone();
+        (handle, Inbox { jobs: inbox, serving: state, layout_version, turning, syncing, volume, monitor, metrics })
     }
 
     /// Hands over a client's request without waiting.
@@ -336,6 +342,11 @@ impl Handle {
     /// The volume with the data directory.
     pub fn volume(&self) -> &Volume {
         &self.volume
+    }
+
+    /// The figures of the log and of its buckets.
+    pub fn monitor(&self) -> &Monitor {
+        &self.monitor
     }
 }
 

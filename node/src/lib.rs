@@ -12,6 +12,7 @@
 //! - `api`: the services for clients, peers and operators
 //! - `security`: the certificates and rights of a closed node
 //! - `faults`, `metrics`, `traces`: what can be injected into a node and observed of it
+//! - `salvage`: the command that reads out a damaged data directory
 pub mod api;
 pub mod config;
 pub mod connections;
@@ -19,6 +20,7 @@ pub mod driver;
 pub mod faults;
 pub mod metrics;
 pub mod peers;
+pub mod salvage;
 pub mod security;
 pub mod server;
 pub mod store;

@@ -1,15 +1,18 @@
 //! `driftkv-node` is one node of a cluster.
 //! Exit codes: 0 means that it stopped in order, 1 that it failed, 2 that the configuration is
 //! wrong, 3 that the disk was rolled back and must not serve, and 4 that the data cannot be converted.
+use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use driftkv_node::config::Config;
+use driftkv_node::config::{Config, Salvage};
+use driftkv_node::salvage;
 use driftkv_node::server::{self, ServeError};
 use driftkv_node::store::anew;
 use driftkv_node::telemetry;
 use driftkv_proto::Opening;
+use driftkv_typed::shell::one_line;
 use driftkv_typed::terminal::ignores_hangup;
 use driftkv_typed::workers;
 use tokio::runtime::{Builder, Runtime};
@@ -29,6 +32,9 @@ fn main() -> ExitCode {
     // few of them. If the system refuses this, the node only needs more memory.
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
+    if let Some(flags) = Salvage::asked() {
+        return run_salvage(&flags);
+    }
     let config = Config::load().unwrap_or_else(|error| error.exit());
     if let Err(why) = telemetry::init(config.log_format, &config.log_level) {
         eprintln!("error: {why}");
@@ -48,6 +54,18 @@ fn main() -> ExitCode {
                 ServeError::CannotConvert(_) => Opening::EXIT_CANNOT_CONVERT,
                 _ => 1,
             })
+        }
+    }
+}
+
+fn run_salvage(flags: &Salvage) -> ExitCode {
+    // The file is written also if nobody reads stderr any more.
+    let mut tell = |line: String| drop(writeln!(std::io::stderr(), "{}", one_line(&line)));
+    match salvage::run(flags, &mut tell) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            tell(format!("error: {error}"));
+            ExitCode::from(if error.is_usage() { 2 } else { 1 })
         }
     }
 }

@@ -24,6 +24,7 @@ use crate::store::disk::Written;
 
 mod requests;
 pub mod scrape;
+pub mod store;
 #[cfg(test)]
 mod tests;
 
@@ -121,6 +122,7 @@ struct Inner {
     repairs: Family<Labels<1>, Counter>,
     stale_reads: Counter,
     hints: Family<Labels<1>, Counter>,
+    resolved: Family<Labels<1>, Counter>,
     events: Family<Labels<1>, Counter>,
     syncs: Counter,
     records: Counter,
@@ -158,6 +160,7 @@ impl Default for Inner {
             repairs: at_zero("kind", &["read_repair", "anti_entropy", "handoff"]),
             stale_reads: Counter::default(),
             hints: at_zero("result", &["stored", "delivered", "refused", "dropped"]),
+            resolved: at_zero("result", &["healed", "merged", "given_up"]),
             events: Family::default(),
             syncs: Counter::default(),
             records: Counter::default(),
@@ -180,6 +183,7 @@ impl Default for Inner {
         let words = "Gets that found a replica behind and repaired it";
         registry.register("stale_reads_repaired", words, inner.stale_reads.clone());
         registry.register("hints", "What became of hints", inner.hints.clone());
+        registry.register("damage_resolved", "What became of damaged live records", inner.resolved.clone());
         registry.register("events", "Other things that happened in the protocols", inner.events.clone());
         registry.register("syncs", "Syncs of the disk that had something to write", inner.syncs.clone());
         registry.register("synced_records", "Keys written or deleted by syncs", inner.records.clone());
@@ -270,6 +274,9 @@ impl Metrics {
             Event::HintStored(_) => count(&self.0.hints, "result", "stored"),
             Event::HintRefused(_) => count(&self.0.hints, "result", "refused"),
             Event::HintDropped(_) => count(&self.0.hints, "result", "dropped"),
+            Event::RecordHealed => count(&self.0.resolved, "result", "healed"),
+            Event::RecordMerged => count(&self.0.resolved, "result", "merged"),
+            Event::RecordGivenUp => count(&self.0.resolved, "result", "given_up"),
             Event::StaleRead => drop(self.0.stale_reads.inc()),
             other => count(&self.0.events, "event", other.counter()),
         }
@@ -307,6 +314,7 @@ fn result(failure: &Failure) -> &'static str {
         Failure::ShuttingDown { .. } => "shutting_down",
         Failure::DiskFull { .. } => "disk_full",
         Failure::IndexFull { .. } => "index_full",
+        Failure::Damaged { .. } => "damaged",
         Failure::RequestIdReused => "request_id_reused",
         Failure::Conflict => "conflict",
         Failure::TooOld { .. } => "too_old",

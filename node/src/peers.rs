@@ -254,6 +254,9 @@ pub(crate) fn size(envelope: &Envelope) -> usize {
         Message::Move(Move::CopyGive { states, notes, .. }) => {
             states.iter().chain(notes).map(|(key, value)| key.len() + value.len()).sum()
         }
+        Message::Move(Move::ListGive { part: Some(part), .. }) => {
+            part.states.iter().map(|listed| listed.key.len() + listed.state.len() + 16).sum()
+        }
         Message::ForwardReply { outcome, .. } => outcome.len(),
         Message::Reap(Reap::Offer(keys) | Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
             keys.iter().map(|candidate| candidate.key.bucket().len() + candidate.key.key().len() + 24).sum()

@@ -152,6 +152,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     if let Err(error) = handle.volume().watch(&config.data, config.disk_bytes_reserved) {
         tracing::warn!(%error, "the free space is not known: no put is refused before the disk is full");
     }
+    handle.monitor().watch(&config.data, store.reader());
     if lineage.is_on_trial() {
         tokio::spawn(finish_restore(lineage, handle.serving()));
     }

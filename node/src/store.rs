@@ -1,17 +1,24 @@
 //! The node's disk.
 //! - `dir`: the data directory with its lock and its incarnation; `anew`: empties it for a new member
-//! - `restore`: the new incarnation of a copy
-//! - `disk`: the store that core reads and writes, which is a log
+//! - `incarnation`: stores that twice; `restore`: the new incarnation of a restored directory
+//! - `disk`: the store that core reads and writes, which is a log; `syncer`: its half that writes
+//! - `uncached`: reads that another thread does for the engine
 //! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
 //! - `progress`: how far the opening is
-//! - `volume`: how much space is left
+//! - `volume`: how much space is left; `monitor`: the figures of the log and of its buckets
+//! - `salvage`: reads what is intact in a directory that does not open
 pub mod anew;
 pub mod convert;
 pub mod dir;
 pub mod disk;
+mod incarnation;
+pub mod monitor;
 mod old;
 pub mod progress;
 pub mod restore;
+pub mod salvage;
+mod syncer;
+pub mod uncached;
 pub mod volume;
 
 /// What an operator can do about a node whose data is gone. Nobody may start it on an older copy, because that
@@ -29,4 +36,4 @@ const NOT_LOST: &str = "This says nothing about the data, so --start-anew leaves
     the node again. To give the data up, create the file `start-anew` in the data directory";
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

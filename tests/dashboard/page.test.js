@@ -109,7 +109,7 @@ test("the buckets are those of the command, and their names stay text", async ({
   for (const key of ["a", "b", "c"]) await cluster.driftkv("put", key, "v", "-w=3", `--bucket=${name}`);
   await board.open("Buckets");
   const row = board.panel("Buckets").getByRole("row", { name: /^<img src=x>long/ });
-  assert.equal(await textOf(row.getByRole("cell").first()), "3");
+  await shows(row.getByRole("cell").first(), /^3$/);
   assert.match(await cluster.paste(await commandIn(board.panel("Buckets"))), /long +3 /);
   assert.equal(await tab.page.getByRole("main").locator("img").count(), 0);
   await tab.assertFits(1024);

@@ -82,6 +82,11 @@ impl Segment {
         content.windows(text.len()).enumerate().filter(|(_, here)| *here == text.as_bytes()).map(|(at, _)| at).collect()
     }
 
+    /// The last commit before it.
+    pub fn commit_before(&self) -> usize {
+        number(&self.content(), 16, 8)
+    }
+
     /// Its frames, in the order of their writes.
     pub fn frames(&self) -> Vec<Frame> {
         let content = self.content();

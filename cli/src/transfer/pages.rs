@@ -87,7 +87,7 @@ impl Pages {
 /// The failure of a command that has the flag `--node`. That flag helps only if some node runs.
 pub fn failure(args: &ListArgs, endpoints: &Endpoints, error: &KvError) -> Failure {
     let some_may_run = error.code != ErrorCode::Unspecified || endpoints.client.len() > 1;
-    if !(error.is_retriable() && some_may_run && args.node.is_none()) {
+    if !(error.is_retriable() && some_may_run && args.node.is_none()) || crate::error::is_damage(error) {
         return Failure::kv(error);
     }
     Failure::kv(error).and_hint(

@@ -263,6 +263,22 @@ pub enum Bug {
     CombiningForgetsWriters,
     /// Reaping forgets a writer of a map together with its dead items.
     ForgetsWritersWithDots,
+    /// A damaged record counts as absent (Damage).
+    DamageIsAbsent,
+    /// The version before a damaged record takes its place (Damage).
+    DamageShowsVersionBefore,
+    /// The first answer heals a record, however stale it is (Damage).
+    HealsFromOneOwner,
+    /// A merge leaves out the writes that this node still coordinates (Damage).
+    HealingForgetsOwnWrites,
+    /// A node mints under its old epoch after a merge (Damage).
+    MergeKeepsEpoch,
+    /// A reader grants a key whose record is damaged (Damage).
+    GrantsWhileDamaged,
+    /// Stand-ins count for a read although an owner has said that it is damaged (Damage).
+    StandInHidesDamage,
+    /// A part of a partition skips a damaged record (Damage).
+    PartPassesDamage,
 }
 
 #[cfg(feature = "planted")]

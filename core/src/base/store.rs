@@ -1,6 +1,6 @@
 //! What the protocols need of a disk: a small ordered store whose commits are atomic and numbered.
-//! There are two implementations, [`MemStore`] here and the disk in `node`. Both pass one suite
-//! (`store/contract.rs`). See `docs/design.md`, Storage.
+//! There are two implementations, `MemStore` and the disk in `node`. Both pass one suite
+//! (`data/store/contract.rs`). See `docs/design.md`, Storage.
 //!
 //! Invariants: reads see the writes of the current batch. After a crash, the commits that are left
 //! are a prefix of all commits, and each is whole.
@@ -9,10 +9,6 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::id::CommitNo;
-
-pub mod contract;
-mod mem;
-pub use mem::MemStore;
 
 /// The kinds of records, each with its own keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,21 +30,90 @@ pub struct StoreError(pub String);
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
 
-/// A synchronous ordered store; every method may block on a disk.
+/// How the index names a record of [`Space::Data`]. It does so without the key, which may be unreadable.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RecordId {
+    /// The first eight bytes of the storage key, big endian. Several keys may share them.
+    pub position: u64,
+    /// The [`Store::label`] of the key's bucket.
+    pub label: u32,
+    /// A hash of the whole key. Each store has its own.
+    pub print: u32,
+}
+
+/// What the index keeps of a record's content. `record::describe` computes it, and the disk stores it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Description {
+    /// What the record adds to its hash tree.
+    pub item_hash: u64,
+    /// Whether it has a value, even an expired one.
+    pub has_value: bool,
+    /// Whether reaping may ever have to look at it, whatever the settings and the time are.
+    pub may_need_reaping: bool,
+}
+
+/// What the index knows of a record without a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its name.
+    pub id: RecordId,
+    /// What it held when it was written. Damage does not change that.
+    pub description: Description,
+    /// About how many bytes a read of it costs.
+    pub bytes: u32,
+    /// Whether damage was noticed. A restart may forget that until the next read.
+    pub is_damaged: bool,
+}
+
+/// The result of a read in [`Space::Data`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Found<T> {
+    /// There is no such record.
+    Absent,
+    /// It is as it was written.
+    Whole(T),
+    /// There is a record, but it cannot be read. It stays so until its key is written or deleted, or it is discarded.
+    Damaged(Entry),
+}
+
+/// A synchronous ordered store. A method that returns a `Result` may block on a disk, and the others never do.
+/// All of them see the writes of the current batch.
+///
+/// Damage in [`Space::Data`] is reported. Damaged hints and notes of requests count as absent. The rest of
+/// [`Space::Meta`] is stored twice, and the loss of both copies is an error.
 pub trait Store {
-    /// The value under `key`. Writes of the current batch are included.
+    /// The value under `key`. A damaged record of [`Space::Data`] is an error here, so use [`Store::record`].
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
-    /// The state hash of the record under `key` in [`Space::Data`], if there is one and the store knows its hash
-    /// without a read. Such an answer does not check the record.
-    fn known_hash(&self, _key: &[u8]) -> Option<u64> {
-        None
-    }
+    /// The record under the storage key `key`.
+    fn record(&self, key: &[u8]) -> Result<Found<Bytes>, StoreError>;
+    /// The storage key and the record of `id`.
+    fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError>;
+    /// The storage key and the state hash of `id`. It reads only the start of a large record, so it may miss damage.
+    fn head(&self, id: RecordId) -> Result<Found<(Bytes, u64)>, StoreError>;
+    /// The storage key of a damaged record, if that is still known.
+    fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError>;
+    /// The name that a record under this storage key has or would have.
+    fn id_of(&self, key: &[u8]) -> RecordId;
+    /// A hash of a bucket as [`crate::id::Key::bucket`] has it. Several buckets may share one.
+    fn label(&self, bucket: &[u8]) -> u32;
+    /// The entry of `id`, if there is such a record.
+    fn entry(&self, id: RecordId) -> Option<Entry>;
+    /// Up to `limit` entries in the order of their ids, from `from` to the position `last`. Both are included.
+    fn entries(&self, from: RecordId, last: u64, limit: usize) -> Vec<Entry>;
+    /// Up to `limit` entries that are known to be damaged, in the order of their ids from `from` on.
+    fn damaged(&self, from: RecordId, limit: usize) -> Vec<Entry>;
+    /// How many entries are known to be damaged.
+    fn damaged_count(&self) -> u64;
+    /// How many hints were lost to damage since the store was opened.
+    fn lost_hints(&self) -> u64;
+    /// Deletes the record `id` in the current batch, without its key.
+    fn discard(&mut self, id: RecordId);
     /// Writes in the current batch.
     fn put(&mut self, space: Space, key: Bytes, value: Bytes);
     /// Deletes in the current batch.
     fn delete(&mut self, space: Space, key: Bytes);
     /// Up to `limit` pairs in key order, from `from` (inclusive) to `to` (exclusive; `None` means
-    /// to the end).
+    /// to the end). A damaged record of [`Space::Data`] is an error here, so use [`Store::entries`].
     fn scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError>;
     /// Ends the batch atomically and returns its number. An empty batch keeps the last number. The
     /// commit is not durable yet.

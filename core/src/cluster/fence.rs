@@ -218,7 +218,7 @@ fn read_marks(bytes: Bytes) -> Result<Vec<BootMark>, Malformed> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::base::store::MemStore;
+    use crate::data::store::MemStore;
 
     fn mark(boot: u32, nonce: u64, end: u64) -> BootMark {
         BootMark { boot, nonce, end: CommitNo(end) }

@@ -90,11 +90,15 @@ impl Node {
                 self.on_copy_ask(store, from, op, partition, cursor, bytes_max)?
             }
             Move::CopyGive { op, states, cursor, .. } if self.lists.contains_key(&op) => {
-                self.on_list_part(from, op, states, &cursor)
+                self.on_list_part(store, from, op, states, &cursor)?
             }
+            Move::ListAsk(ask) => self.on_list_ask(store, from, *ask)?,
+            Move::ListGive { op, part } => self.on_list_give(store, from, op, part)?,
             Move::CopyGive { op, states, notes, cursor } => {
                 self.on_copy_give(store, from, op, states, notes, cursor)?
             }
+            // These belong to healing.
+            Move::HealAsk { .. } | Move::HealGive { .. } => {}
             Move::Tell { version, progress } => self.on_progress(from, version, progress),
             Move::MemoryAsk => self.give_memories(from),
             Move::MemoryGive { seen, is_whole } => self.on_memories(store, from, seen, is_whole),
@@ -106,7 +110,9 @@ impl Node {
         if self.hold.is_some() && !planted(Bug::HoldIgnored) {
             return Ok(());
         }
-        self.tick_sweeps(store)?;
+        if self.may_sweep() {
+            self.tick_sweeps(store)?;
+        }
         self.ask_for_copies();
         self.tick_steward(store)
     }
@@ -116,8 +122,13 @@ impl Node {
         let layout =
             self.shared.layout.as_ref().filter(|_| self.shared.not_ready().is_none() && self.hold.is_none())?;
         let steward = (!layout.is_settled()).then_some(self.moves.steward.due);
-        let sweep = (!self.shared.leftovers.is_empty()).then_some(self.moves.sweep_at);
+        let sweep = (!self.shared.leftovers.is_empty() && self.may_sweep()).then_some(self.moves.sweep_at);
         [steward, sweep, self.moves.copies.wake(self.shared.now())].into_iter().flatten().min()
+    }
+
+    /// Whether the log has room for the removals of one step.
+    fn may_sweep(&self) -> bool {
+        self.room.log.takes(self.shared.settings.part_bytes as usize)
     }
 
     pub(crate) fn move_status(&self) -> MoveStatus {

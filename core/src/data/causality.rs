@@ -25,8 +25,10 @@ use crate::base::id::{ClusterId, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 
 mod expiry;
+mod outline;
 mod payload;
 pub(crate) use expiry::next_time;
+pub(crate) use outline::{GARBAGE_MARKED, Outline};
 pub use payload::{Item, Kind, Part, Payload, Sum};
 
 /// A state has this version if it can. Each actor then has a *floor*, below its live events, which have no gaps.
@@ -199,6 +201,18 @@ impl State {
     /// The same as [`State::dots`], but kept apart from the state.
     pub(crate) fn payloads(&self) -> Vec<(Dot, Payload)> {
         self.dots().map(|(dot, payload)| (dot, payload.clone())).collect()
+    }
+
+    /// The same state with empty values. It still says whether a read shows anything, and must never be stored.
+    pub(crate) fn without_values(mut self) -> State {
+        for (_, payload) in self.actors.values_mut().flat_map(|entry| &mut entry.dots) {
+            let is_whole = payload.item().is_some_and(|item| item.part == Part::Whole);
+            if let Some(value) = &mut payload.value {
+                let map = is_whole.then(|| State::decode(value.clone()).ok()).flatten();
+                *value = map.map(|map| map.without_values().encode()).unwrap_or_default();
+            }
+        }
+        self
     }
 
     /// How many dots carry more than one payload. This is 0 unless a dot was minted twice.

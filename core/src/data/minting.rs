@@ -190,7 +190,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::base::store::MemStore;
+    use crate::data::store::MemStore;
 
     fn payload(n: u128) -> Payload {
         Payload { request: RequestId(n), value: None, expires_ms: None, kind: Default::default() }

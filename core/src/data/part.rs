@@ -1,22 +1,24 @@
-//! Reads the records of a partition in parts of a limited size. Joiners copy a partition that way, listings
-//! read it, and a node that has given it away deletes it.
+//! Reads the records of a partition in parts of a limited size. Joiners copy a partition that way, and
+//! release 0.3.0 lists it. A node that heals a record reads one position.
 //!
 //! A *cursor* says where the next part begins, so whoever gives the parts remembers nothing between two.
+//!
+//! Invariant: no part passes a damaged record, because its receiver would take the key for absent.
+
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
-use crate::base::id::PartitionId;
-use crate::base::store::{Pair, Space, Store, StoreError, after};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Found, Pair, Store, StoreError};
+use crate::data::index::{position_of, walk};
 use crate::data::record::Stored;
-use crate::data::tree::partition_range;
 
 /// The first byte of a cursor says whether it is among the records or among the notes.
 const RECORDS: u8 = 0;
 pub(crate) const NOTES: u8 = 1;
 /// What a record costs besides its bytes. It keeps a part of many small records from holding up requests.
 pub(crate) const RECORD_COST: usize = 256;
-/// The most records that are read at once.
-const SCAN_MAX: usize = 128;
 
 /// The cursor that stands at a storage key.
 pub(crate) fn cursor_at(key: &[u8]) -> Bytes {
@@ -28,46 +30,46 @@ pub(crate) fn key_in(cursor: &Bytes) -> Option<Bytes> {
     (cursor.first() == Some(&RECORDS)).then(|| cursor.slice(1..))
 }
 
-/// The states in one part of a partition, and the cursor after them.
-pub(crate) fn read_states(
-    store: &dyn Store,
-    partition: PartitionId,
-    q: u32,
-    from: Bytes,
-    bytes_max: u32,
-) -> Result<(Vec<Pair>, Bytes), StoreError> {
-    let (records, next) = read_part(store, partition, q, from, bytes_max)?;
-    let state = |(key, record): Pair| Stored::read(&key, record).map(|stored| (key, stored.state));
-    let states = records.into_iter().map(state).collect::<Result<_, _>>()?;
-    Ok((states, next.map_or(Bytes::from_static(&[NOTES]), |next| cursor_at(&next))))
+/// The place on the ring at which the keys with these first 64 bits begin.
+pub(crate) fn start_of(position: u64) -> Bytes {
+    Bytes::copy_from_slice(&(u128::from(position) << 64).to_be_bytes())
 }
 
-/// About `bytes_max` bytes of the records of a partition from the key `from` on, and where more may follow.
-pub(crate) fn read_part(
+/// About `bytes_max` bytes of the states at `positions` from the key `from` on, and the cursor after them. There is no
+/// part if it would begin with a damaged record.
+pub(crate) fn read_states(
     store: &dyn Store,
-    partition: PartitionId,
-    q: u32,
-    from: Bytes,
+    positions: RangeInclusive<u64>,
+    from: &[u8],
     bytes_max: u32,
-) -> Result<(Vec<Pair>, Option<Bytes>), StoreError> {
-    let (start, end) = partition_range(partition, q);
-    let end = end.as_ref().map(<[u8; 16]>::as_slice);
-    let mut from = from.max(Bytes::copy_from_slice(&start));
-    let (mut records, mut bytes, mut limit) = (Vec::new(), 0, 1);
-    while end.is_none_or(|end| from < end) {
-        let pairs = store.scan(Space::Data, &from, end, limit)?;
-        let is_last = pairs.len() < limit;
-        for (key, record) in pairs {
-            bytes += key.len() + record.len() + RECORD_COST;
-            if bytes > bytes_max as usize && !records.is_empty() {
-                return Ok((records, Some(key)));
-            }
-            records.push((key, record));
+) -> Result<Option<(Vec<Pair>, Bytes)>, StoreError> {
+    let mut entries = walk(store, position_of(from).max(*positions.start())..=*positions.end()).peekable();
+    let (mut states, mut bytes) = (Vec::new(), 0);
+    while let Some(first) = entries.next() {
+        let end = || cursor_at(&start_of(first.id.position));
+        if bytes + first.bytes as usize + RECORD_COST > bytes_max as usize && !states.is_empty() {
+            return Ok(Some((states, end())));
         }
-        let Some((last, _)) = records.last().filter(|_| !is_last) else { break };
-        from = after(last);
-        // Records may be large, so only as many are read as are likely to fit.
-        limit = ((bytes_max as usize).saturating_sub(bytes) * records.len() / bytes + 1).min(SCAN_MAX).min(limit * 8);
+        // The entries of one position are not in the order of their keys.
+        let (mut records, others) = (Vec::new(), || entries.next_if(|next| next.id.position == first.id.position));
+        for entry in std::iter::once(first).chain(std::iter::from_fn(others)) {
+            match store.read(entry.id)? {
+                Found::Whole(record) => records.push(record),
+                Found::Damaged(_) if !planted(Bug::PartPassesDamage) => {
+                    return Ok((!states.is_empty()).then(|| (states, end())));
+                }
+                _ => {}
+            }
+        }
+        records.sort();
+        for (key, record) in records.into_iter().filter(|(key, _)| key.as_ref() >= from) {
+            bytes += key.len() + record.len() + RECORD_COST;
+            if bytes > bytes_max as usize && !states.is_empty() {
+                return Ok(Some((states, cursor_at(&key))));
+            }
+            let state = Stored::read(&key, record)?.state;
+            states.push((key, state));
+        }
     }
-    Ok((records, None))
+    Ok(Some((states, Bytes::from_static(&[NOTES]))))
 }

@@ -9,8 +9,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
 
 use crate::base::codec::{Malformed, Reader};
-use crate::base::store::StoreError;
-use crate::data::causality::{Epoch, State};
+use crate::base::id::Key;
+use crate::base::store::{Description, Store, StoreError};
+use crate::data::causality::{Epoch, Outline, State};
+use crate::data::tree::item_hash;
 
 const VERSION: u8 = 2;
 /// `version (1) | checksum (8) | state hash (8) | has epoch (1) | epoch (12)`
@@ -127,6 +129,26 @@ impl Record {
     pub fn hash_of(bytes: &[u8]) -> u64 {
         bytes.get(9..17).and_then(|b| b.try_into().ok()).map_or(0, u64::from_be_bytes)
     }
+}
+
+/// What the index keeps of the record under the storage key `place`. The disk stores the result, so a later release
+/// must be able to live with today's. Values are neither copied nor looked at.
+///
+/// A record that needs no reaping shows a value or an entry for ever.
+pub fn describe(place: &[u8], record: &[u8]) -> Description {
+    let outline = record.get(HEADER..).and_then(Outline::of);
+    Description {
+        item_hash: item_hash(place, Record::hash_of(record)),
+        has_value: outline.as_ref().is_some_and(Outline::has_value),
+        may_need_reaping: outline.is_none_or(|outline| outline.may_need_reaping(Key::is_map_at(place))),
+    }
+}
+
+/// Whether the index says that `place` has a record with the state hash `hash`. This reads nothing, so it misses damage
+/// that nobody has noticed. That is harmless if the caller holds the state itself.
+pub(crate) fn is_indexed(store: &dyn Store, place: &[u8], hash: u64) -> bool {
+    let entry = store.entry(store.id_of(place));
+    entry.is_some_and(|entry| !entry.is_damaged && entry.description.item_hash == item_hash(place, hash))
 }
 
 /// The checksum of the header and of the place where the record lies. The state has a hash of its

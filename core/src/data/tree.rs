@@ -8,6 +8,7 @@
 //! peers are trusted.
 
 use crate::base::id::PartitionId;
+use crate::data::index::position_of;
 
 /// The number of branches of a tree, and of leaves of a branch.
 pub const FANOUT: usize = 64;
@@ -43,17 +44,22 @@ impl Tree {
 
     /// Notes that the state hash of a key changed from `old` to `new`; 0 stands for absent.
     pub fn replace(&mut self, storage_key: &[u8], old: u64, new: u64) {
+        self.replace_item(position_of(storage_key), item_hash(storage_key, old), item_hash(storage_key, new));
+    }
+
+    /// The same for the [`item_hash`] of a key of which only the first 64 bits are known.
+    pub fn replace_item(&mut self, position: u64, old: u64, new: u64) {
         if old == new {
             return;
         }
-        let change = item_hash(storage_key, old) ^ item_hash(storage_key, new);
+        let change = old ^ new;
         self.keys = match (old, new) {
             (0, _) => self.keys.saturating_add(1),
             (_, 0) => self.keys.saturating_sub(1),
             _ => self.keys,
         };
         self.root ^= change;
-        let leaf = usize::from(leaf_of(storage_key, self.partitions));
+        let leaf = usize::from(leaf_at(position, self.partitions));
         let Some(branch) = self.branches.get_mut(leaf / FANOUT) else { return };
         branch.hash ^= change;
         if let Some(hash) = branch.leaves.get_or_insert_with(|| Box::new([0; FANOUT])).get_mut(leaf % FANOUT) {
@@ -94,19 +100,29 @@ impl PartialEq for Tree {
 impl Eq for Tree {}
 
 /// `xxh3_64(storage key | state hash)`; 0 for an absent key.
-fn item_hash(storage_key: &[u8], state_hash: u64) -> u64 {
+pub fn item_hash(storage_key: &[u8], state_hash: u64) -> u64 {
     if state_hash == 0 {
         return 0;
     }
-    twox_hash::XxHash3_64::oneshot(&[storage_key, &state_hash.to_be_bytes()].concat())
+    // Most keys are short, and each write hashes several.
+    let (mut short, hash) = ([0; 128], state_hash.to_be_bytes());
+    let Some(bytes) = short.get_mut(..storage_key.len() + hash.len()) else {
+        return twox_hash::XxHash3_64::oneshot(&[storage_key, &hash].concat());
+    };
+    let (key, rest) = bytes.split_at_mut(storage_key.len());
+    key.copy_from_slice(storage_key);
+    rest.copy_from_slice(&hash);
+    twox_hash::XxHash3_64::oneshot(bytes)
 }
 
 /// The leaf of a key within its partition: the 12 bits of the ring position that follow the
 /// partition's.
 pub fn leaf_of(storage_key: &[u8], partitions: u32) -> u16 {
-    let position = storage_key.first_chunk::<16>().map_or(0, |position| u128::from_be_bytes(*position));
-    let leaf = position.checked_shl(partitions.trailing_zeros()).unwrap_or_default() >> (u128::BITS - LEAF_BITS);
-    leaf as u16
+    leaf_at(storage_key.first_chunk::<16>().map_or(0, |position| position_of(position)), partitions)
+}
+
+fn leaf_at(position: u64, partitions: u32) -> u16 {
+    (position.checked_shl(partitions.trailing_zeros()).unwrap_or_default() >> (u64::BITS - LEAF_BITS)) as u16
 }
 
 /// The range of the storage keys of one leaf.
@@ -248,6 +264,14 @@ mod tests {
         assert_eq!(Some(start), end);
         assert_eq!(leaf_range(PartitionId(u32::MAX), 4, 0).0, start);
         assert_eq!(partition_range(PartitionId(0), 1), ([0; 16], None));
+    }
+
+    #[test]
+    fn an_item_hash_is_that_of_release_0_3_0_for_short_and_long_keys() {
+        for key in (0..200).map(|length| vec![7; length]) {
+            let expected = twox_hash::XxHash3_64::oneshot(&[&key[..], &9u64.to_be_bytes()].concat());
+            assert_eq!(super::item_hash(&key, 9), expected);
+        }
     }
 
     #[test]

@@ -5,8 +5,10 @@ use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
+use crate::data::index::position_of;
+use crate::repair::healing::partition_at;
 use crate::shared::effect::Event;
-use crate::shared::message::{Envelope, Message, Move};
+use crate::shared::message::{Envelope, Message, Move, Witness};
 use crate::shared::outbox::Hold;
 
 impl Node {
@@ -79,10 +81,8 @@ impl Node {
             Message::ReplicateRefused { op, reason } | Message::FetchRefused { op, reason } => {
                 self.on_refused(store, from, op, reason)?
             }
-            Message::Move(message)
-                if is_same_row || !matches!(message, Move::CopyAsk { .. }) || planted(Bug::CopiedBeforeAdoption) =>
-            {
-                self.on_move(store, from, message)?
+            Message::Move(message) if is_same_row || !message.asks_reader() || planted(Bug::CopiedBeforeAdoption) => {
+                self.on_part(store, from, message)?
             }
             Message::Reap(message) => self.on_reap(store, from, message)?,
             // These say something about one term only.
@@ -103,6 +103,30 @@ impl Node {
                     self.antientropy.on_message((store, &self.covered), &mut self.shared.outbox, ring, from, tree)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Healing shares its messages with the moves, so that release 0.3.0 understands them.
+    fn on_part(&mut self, store: &mut dyn Store, from: Incarnation, message: Move) -> Result<(), StoreError> {
+        match message {
+            Move::HealAsk { op, partition, from: place, item_hash } => {
+                let is_reader =
+                    self.shared.not_ready().is_none() && self.shared.is_primary(partition, self.shared.me());
+                if is_reader && partition_at(&self.shared, position_of(&place)) == partition {
+                    let witness = Box::new(self.healing.witness(store, &self.covered, &place, item_hash)?);
+                    self.shared.outbox.send(Hold::Batch, from, Message::Move(Move::HealGive { op, witness }));
+                }
+            }
+            Move::HealGive { op, witness } => self.healing.on_give(store, &mut self.shared, from, op, *witness),
+            Move::CopyGive { op, states, cursor, .. } if self.healing.has(op) => self.healing.on_give(
+                store,
+                &mut self.shared,
+                from,
+                op,
+                Witness { states, cursor, ..Witness::default() },
+            ),
+            other => self.on_move(store, from, other)?,
         }
         Ok(())
     }

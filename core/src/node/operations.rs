@@ -1,13 +1,17 @@
-//! Hands each timer, sync and answer to the protocol that owns the operation.
+//! Hands each timer, sync and answer to the protocol that owns the operation. Also gives healing what it needs of the
+//! operations, and stores its cures.
 //!
 //! Invariant: no `match` here has a wildcard, so a new owner does not compile before each has a line for it.
 
 use strum::VariantArray;
 
 use super::Node;
-use crate::base::id::{CommitNo, Incarnation};
+use crate::base::id::{CommitNo, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Store, StoreError};
+use crate::base::store::{RecordId, Store, StoreError};
+use crate::data::causality::State;
+use crate::repair::healing::{Cure, partition_at};
+use crate::serve::replica::Local;
 use crate::shared::message::{FetchReply, Refusal};
 use crate::shared::operation::{Operation, Owner};
 use crate::shared::outbox::Hold;
@@ -25,7 +29,13 @@ impl Node {
             Owner::Forward => self.on_forward_timer(op.number),
             Owner::List => self.on_list_timer(store, op.number)?,
             // These look at the clock in the ticks of their protocols.
-            Owner::Handoff | Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => {}
+            Owner::Handoff
+            | Owner::Copy
+            | Owner::Healing
+            | Owner::Comparison
+            | Owner::Round
+            | Owner::Change
+            | Owner::Progress => {}
         }
         Ok(())
     }
@@ -46,7 +56,13 @@ impl Node {
             // These need only hear of the sync.
             Owner::Lead | Owner::Change | Owner::Progress => {}
             // These wait for no commit.
-            Owner::Forward | Owner::List | Owner::Handoff | Owner::Copy | Owner::Comparison | Owner::Round => {}
+            Owner::Forward
+            | Owner::List
+            | Owner::Handoff
+            | Owner::Copy
+            | Owner::Healing
+            | Owner::Comparison
+            | Owner::Round => {}
         }
     }
 
@@ -58,7 +74,13 @@ impl Node {
             Owner::Lead => self.on_lead_stored_here(op.number),
             Owner::Change => self.on_chain_synced(op.number),
             Owner::Progress => self.on_progress_synced(op.number),
-            Owner::Forward | Owner::List | Owner::Handoff | Owner::Copy | Owner::Comparison | Owner::Round => {}
+            Owner::Forward
+            | Owner::List
+            | Owner::Handoff
+            | Owner::Copy
+            | Owner::Healing
+            | Owner::Comparison
+            | Owner::Round => {}
         }
     }
 
@@ -72,6 +94,7 @@ impl Node {
             Owner::List => self.lists.contains_key(&op),
             Owner::Handoff => self.hints.is_handing_over(op),
             Owner::Copy => self.awaits_part(op),
+            Owner::Healing => self.healing.has(op),
             // These get their answers in messages of their own.
             Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => false,
         })
@@ -93,6 +116,7 @@ impl Node {
             Owner::Forward
             | Owner::List
             | Owner::Copy
+            | Owner::Healing
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
@@ -116,6 +140,7 @@ impl Node {
             | Owner::List
             | Owner::Handoff
             | Owner::Copy
+            | Owner::Healing
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
@@ -140,12 +165,14 @@ impl Node {
             // The operation begins again when the new layout arrives.
             Owner::Put | Owner::Fetch | Owner::Handoff if reason == Refusal::NewerRow => {}
             Owner::Put => self.on_put_refused(store, from, op, reason)?,
+            Owner::Fetch if reason == Refusal::Damaged => self.on_fetch_damaged(store, op, from)?,
             Owner::Fetch => self.replace_in_fetch(store, op, from, true)?,
-            Owner::Lead => self.on_lead_refused(op),
+            Owner::Lead => self.on_lead_refused(op, from, reason),
             Owner::Handoff => self.hints.on_refused(op),
             Owner::Forward
             | Owner::List
             | Owner::Copy
+            | Owner::Healing
             | Owner::Comparison
             | Owner::Round
             | Owner::Change
@@ -165,10 +192,56 @@ impl Node {
             Owner::List => self.open_list(op, to),
             // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),
+            Owner::Healing => self.healing.open_question(op, to),
             Owner::Copy | Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => None,
         };
         if let Some(request) = request {
             self.shared.outbox.send(Hold::Batch, to, request);
         }
+    }
+
+    /// Lets healing go on. This comes at the end of each batch, so that damage is asked about as soon as it is met.
+    pub(super) fn heal(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        if self.healing.is_idle(store) || self.shared.not_ready().is_some() {
+            return Ok(());
+        }
+        for entry in self.healing.due(store, &self.shared) {
+            let own = self.states_under_way(store, entry.id);
+            self.healing.begin(&mut self.shared, entry, own);
+        }
+        for cure in self.healing.conclude(&mut self.shared) {
+            self.store_cure(store, cure)?;
+        }
+        self.healing.answer_orders(&mut self.shared);
+        Ok(())
+    }
+
+    /// The states of a record for which operations collect copies, and may have counted that of this node.
+    fn states_under_way(&self, store: &dyn Store, id: RecordId) -> Vec<(Key, State)> {
+        let is_it = |key: &Key| (key.position() >> 64) as u64 == id.position && store.id_of(&key.storage_key()) == id;
+        let puts = self.puts.values().filter(|op| is_it(&op.key)).map(|op| (&op.key, op.state_under_way()));
+        let reads = self.fetches.values().filter(|op| is_it(&op.key)).map(|op| (&op.key, op.state_under_way()));
+        let led =
+            self.lead.states_under_way().filter(|(key, _)| is_it(key)).map(|(key, state)| (key, Some(state.clone())));
+        puts.chain(reads).chain(led).filter_map(|(key, state)| Some((key.clone(), state?))).collect()
+    }
+
+    fn store_cure(&mut self, store: &mut dyn Store, Cure { entry, copies, event }: Cure) -> Result<(), StoreError> {
+        if !self.room.log.takes(copies.iter().map(|copy| copy.size()).sum()) {
+            self.healing.postpone(&self.shared, entry.id);
+            return Ok(());
+        }
+        self.discard_damaged(store, partition_at(&self.shared, entry.id.position), entry, event);
+        let mut local = Local::default();
+        for copy in copies {
+            let (key, state) = (&copy.key, &copy.state);
+            copy.applied.iter().filter(|put| state.knows(put.dot)).for_each(|put| self.covered.keep(store, key, put));
+            local = match self.shared.leader() {
+                Some(_) => self.keep_led(store, key, local, state, &copy.newest)?,
+                None => self.merge_data(store, key, local, state)?,
+            };
+            self.lead.forget(key);
+        }
+        Ok(())
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::*;
 use crate::base::config::ClusterConfig;
 use crate::base::id::{ClusterId, Key, RequestId};
-use crate::base::store::MemStore;
+use crate::data::store::MemStore;
 use crate::placement::chain::LEVEL;
 use crate::placement::layout::Member;
 use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
@@ -27,6 +27,9 @@ struct Net {
     /// Nodes that may halt, and why they did if they did.
     halts: BTreeMap<usize, Option<String>>,
     slow_link: Option<slow_links::SlowLink>,
+    counts: counted::Counts,
+    /// Whether the questions of listings and healing arrive as they do at release 0.3.0.
+    drops_filters: bool,
 }
 
 pub(crate) fn member(i: usize) -> Member {
@@ -60,6 +63,8 @@ impl Net {
             sent: Vec::new(),
             halts: BTreeMap::new(),
             slow_link: None,
+            counts: Default::default(),
+            drops_filters: false,
         };
         let members: Vec<Member> = (0..count).map(member).collect();
         let layout = Layout::first(ClusterId(9), 16, cluster.replication_factor, members).unwrap();
@@ -91,7 +96,11 @@ impl Net {
     }
 
     fn batch(&mut self, i: usize, inputs: impl IntoIterator<Item = Input>, queue: &mut VecDeque<(usize, Input)>) {
-        let (mut effects, commit) = self.nodes[i].run_batch(&mut self.stores[i], self.now, inputs).unwrap();
+        let inputs: Vec<Input> = inputs.into_iter().collect();
+        let foreseen = inputs.iter().map(|input| self.nodes[i].reads_of(input, &self.stores[i])).collect();
+        let mut store = counted::Counted::new(&mut self.stores[i], foreseen, self.counts);
+        let (mut effects, commit) = self.nodes[i].run_batch(&mut store, self.now, inputs).unwrap();
+        self.counts = store.finish();
         if !self.unsynced.contains(&i) {
             self.stores[i].sync_to(commit);
             effects.extend(self.nodes[i].synced(commit));
@@ -105,7 +114,11 @@ impl Net {
                 Effect::Reply { token, outcome } => {
                     assert!(self.replies.insert(token, outcome).is_none(), "two replies to {token}");
                 }
-                Effect::Send { to, envelope, .. } => {
+                Effect::Send { to, mut envelope, .. } => {
+                    if self.drops_filters {
+                        listing::drop_filter(&mut envelope.message);
+                        damage::drop_healing(&mut envelope.message);
+                    }
                     self.sent.push((i, to, envelope.message.clone()));
                     let target = to.0 as usize - 1;
                     let is_there = target < self.nodes.len();
@@ -269,7 +282,7 @@ fn a_node_shows_what_it_stores_itself_and_asks_nobody() {
     let away = owners[2];
     net.cut(away);
     net.put(owners[0], 1, put_of("v", 1));
-    let shown = |net: &Net, node: usize| net.nodes[node].peek(&net.stores[node], &[key()]).unwrap().remove(0);
+    let shown = |net: &Net, node: usize| net.nodes[node].peek(&net.stores[node], &[key()]).unwrap().unwrap().remove(0);
     let seen = Peeked { is_owned: true, is_known: true, values: vec![Bytes::from_static(b"v")] };
     assert_eq!(shown(&net, owners[0]), seen);
     assert_eq!(shown(&net, away), Peeked { is_owned: true, ..Peeked::default() }, "the write did not reach it");
@@ -277,7 +290,7 @@ fn a_node_shows_what_it_stores_itself_and_asks_nobody() {
         assert_eq!(shown(&net, stranger), Peeked::default(), "a node does not show its hints");
     }
     let sent = net.sent.len();
-    let held = |node: usize| net.nodes[node].inspect(&net.stores[node], &key()).unwrap();
+    let held = |node: usize| net.nodes[node].inspect(&net.stores[node], &key()).unwrap().unwrap();
     let hints: Vec<_> = (0..net.nodes.len()).flat_map(|node| held(node).hints).collect();
     assert_eq!(hints, [(net.nodes[away].shared.me(), held(owners[0]).record.unwrap())], "an inspection shows them");
     assert!(held(away).is_owner && held(away).record.is_none());
@@ -346,7 +359,7 @@ fn a_write_outlives_two_lost_primaries_and_its_hints_go_home() {
     net.heal(owners[2]);
     net.pass(5_000);
     for owner in owners {
-        let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().record;
+        let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().unwrap().record;
         assert_eq!(record.state.live_count(0), 1, "owner {owner}");
     }
     assert!(net.nodes.iter().all(|n| n.hints.iter().all(|(_, count, _)| count == 0)));
@@ -388,7 +401,7 @@ fn a_forward_that_the_network_doubled_mints_once_even_while_it_reads() {
     let forward = Input::Peer { from, at: net.now, envelope };
     net.input_all(to.0 as usize - 1, [forward.clone(), forward]);
     let owner = owners[0];
-    let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().record;
+    let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().unwrap().record;
     assert_eq!(record.state.dots().count(), 1, "{record:?}");
     let answers = net.sent.iter().filter(|(_, _, m)| matches!(m, Message::ForwardReply { .. }));
     assert_eq!(answers.count(), 1);
@@ -445,6 +458,8 @@ fn who_replaced_what_stand_ins_showed_does_not_call_that_strict() {
 
 mod bounds;
 mod copies;
+mod counted;
+mod damage;
 mod deletes;
 mod gets;
 mod index;
@@ -454,6 +469,7 @@ mod listing;
 mod liveness;
 mod maps;
 mod members;
+mod reads;
 mod reaping;
 mod refusals;
 mod retries;

@@ -6,8 +6,8 @@
 //! - The asker drives a round, and the other side keeps no memory of it. There is one round at a
 //!   time for each partition and peer. A round that is not answered expires (`patience`).
 //! - Partitions that may differ come first, but every second turn goes round all of them.
-//! - Building, listing, comparing and sending are limited in bytes as well as in number, so that
-//!   large records do not hold up the node.
+//! - Only the states that are sent are read whole. Listing and sending are limited in bytes as well as in
+//!   number, so that large records do not hold up the node.
 //!
 //! Invariant: a message of a round is taken only from an owner, and an answer only while its round
 //! is open.
@@ -23,11 +23,11 @@ use crate::base::config::Mode;
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
-use crate::base::store::{Pair, Space, Store, StoreError};
+use crate::base::store::{Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Covered};
 use crate::data::record::Stored;
-use crate::data::tree::{FANOUT, LEAVES, PrefixRange, Tree};
+use crate::data::tree::{FANOUT, Tree};
 use crate::placement::ring::Ring;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
@@ -41,9 +41,11 @@ mod patience;
 mod tests;
 mod trees;
 
-use compare::{KEYS_MAX, KeyHash, PARTS_MAX, PUSH_BYTES_MAX, differences, is_key_of, list_keys, part_range};
+use compare::{
+    KEYS_MAX, KeyHash, choose_parts, differences, differing_leaves, is_key_of, list_keys, ranges_of, wanted,
+};
 use patience::Patience;
-use trees::{BUILD_RECORDS, Trees};
+use trees::{BUILD_ENTRIES, Trees};
 
 /// The most rounds that this node has open at once.
 const EXCHANGES_MAX: usize = 8;
@@ -98,6 +100,12 @@ struct Round {
     number: u64,
 }
 
+/// What a message of a round makes this node read.
+pub(crate) enum Needs {
+    Heads(Vec<RecordId>),
+    Records(Vec<RecordId>),
+}
+
 impl AntiEntropy {
     pub(crate) fn new(settings: &Settings) -> AntiEntropy {
         AntiEntropy {
@@ -144,30 +152,23 @@ impl AntiEntropy {
         &self.completed
     }
 
-    /// Goes on building trees, and begins rounds if it is time. `found` sees each record that is read for a tree.
-    pub(crate) fn tick(
-        &mut self,
-        store: &dyn Store,
-        outbox: &mut Outbox,
-        peers: &Peers,
-        ring: &Ring,
-        found: &mut dyn FnMut(&[u8], &Bytes),
-    ) -> Result<(), StoreError> {
+    /// Goes on building trees, and begins rounds if it is time.
+    pub(crate) fn tick(&mut self, store: &dyn Store, outbox: &mut Outbox, peers: &Peers, ring: &Ring) {
         let now = outbox.now;
         self.exchanges.retain(|round, exchange| self.patience.waits_for(*round, *exchange, now));
         self.trees.verify_next(now, self.verify_interval_ms);
         // Under load there is a tick with every batch, and building at each of them would slow down
         // requests.
         let is_due = now >= self.next_build;
-        let mut budget = if is_due { BUILD_RECORDS } else { 0 };
+        let mut budget = if is_due { BUILD_ENTRIES } else { 0 };
         if is_due {
             self.next_build = now.plus(self.interval_ms);
         }
         while budget > 0
             && let Some(partition) = self.trees.next_pending()
         {
-            let (read, is_mismatch) = self.trees.build_step(store, partition, ring.partitions(), found)?;
-            budget = budget.saturating_sub(read);
+            let (cost, is_mismatch) = self.trees.build_step(store, partition, ring.partitions(), budget);
+            budget = budget.saturating_sub(cost);
             if is_mismatch {
                 outbox.observe(Event::TreeMismatch(partition));
             }
@@ -181,7 +182,6 @@ impl AntiEntropy {
                 self.begin_round(outbox, peers, ring);
             }
         }
-        Ok(())
     }
 
     /// The latest time at which the trees want a tick. It is soon if there is something to build or
@@ -303,7 +303,7 @@ impl AntiEntropy {
             }
             Message::TreeBranches { branches, .. } => self.on_branches(outbox, round, &branches),
             Message::TreeLeaves { leaves, .. } => self.on_leaves(store, outbox, round, &leaves)?,
-            Message::TreeKeys { leaves, keys, .. } => self.on_keys((store, covered), outbox, round, &leaves, keys)?,
+            Message::TreeKeys { leaves, keys, .. } => self.on_keys((store, covered), outbox, round, &leaves, &keys)?,
             Message::TreeWant { keys, .. } => self.on_want((store, covered), outbox, round, &keys)?,
             _ => true,
         };
@@ -311,6 +311,22 @@ impl AntiEntropy {
             outbox.observe(Event::MalformedMessage(from));
         }
         Ok(())
+    }
+
+    /// What `message` would read, by the index alone; `None` if nothing.
+    pub(crate) fn needs(&self, store: &dyn Store, q: u32, message: &Message) -> Option<Needs> {
+        match message {
+            Message::TreeLeaves { partition, round, leaves } => {
+                let differing = differing_leaves(self.trees.ready(*partition)?, leaves)?;
+                let parts = choose_parts(store, *partition, q, *round, &differing);
+                Some(Needs::Heads(parts.into_iter().flat_map(|(_, entries)| entries).map(|entry| entry.id).collect()))
+            }
+            Message::TreeKeys { partition, leaves, keys, .. } => {
+                Some(Needs::Records(differences(store, ranges_of(*partition, q, leaves, keys)?, keys).push))
+            }
+            Message::TreeWant { keys, .. } if keys.len() <= KEYS_MAX => Some(Needs::Records(wanted(store, keys))),
+            _ => None,
+        }
     }
 
     fn on_branches(&mut self, outbox: &mut Outbox, round: Round, theirs: &[u64]) -> bool {
@@ -340,21 +356,10 @@ impl AntiEntropy {
         round: Round,
         theirs: &[(u32, u64)],
     ) -> Result<bool, StoreError> {
-        if theirs.len() > LEAVES || theirs.iter().any(|(leaf, _)| *leaf as usize >= LEAVES) {
-            return Ok(false);
-        }
         let Round { peer, partition, q, number } = round;
         let Some(tree) = self.trees.ready(partition) else { return Ok(true) };
-        let mut branches: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
-        let mut differing = BTreeSet::new();
-        for (leaf, hash) in theirs {
-            let (branch, at) = (*leaf as usize / FANOUT, *leaf as usize % FANOUT);
-            let ours = branches.entry(branch).or_insert_with(|| tree.leaves(branch));
-            if ours.get(at) != Some(hash) {
-                differing.insert(*leaf);
-            }
-        }
-        let (leaves, keys) = list_keys(store, partition, q, number, differing)?;
+        let Some(differing) = differing_leaves(tree, theirs) else { return Ok(false) };
+        let (leaves, keys) = list_keys(store, choose_parts(store, partition, q, number, &differing))?;
         outbox.send(Hold::Batch, peer, Message::TreeKeys { partition, round: number, leaves, keys });
         Ok(true)
     }
@@ -365,17 +370,15 @@ impl AntiEntropy {
         outbox: &mut Outbox,
         round: Round,
         parts: &[u32],
-        theirs: Vec<KeyHash>,
+        theirs: &[KeyHash],
     ) -> Result<bool, StoreError> {
         let Round { peer, partition, q, number } = round;
-        let ranges: Option<BTreeSet<PrefixRange>> = parts.iter().map(|part| part_range(partition, q, *part)).collect();
-        let is_small = parts.len() <= PARTS_MAX && theirs.len() <= KEYS_MAX;
-        let (Some(ranges), true) = (ranges, is_small) else { return Ok(false) };
+        let Some(ranges) = ranges_of(partition, q, parts, theirs) else { return Ok(false) };
         if theirs.iter().any(|(key, _)| !is_key_of(key, partition, q)) {
             return Ok(false);
         }
         self.complete(number);
-        let found = differences(store, ranges, theirs.into_iter().collect())?;
+        let found = differences(store, ranges, theirs);
         if found.push.is_empty() && found.want.is_empty() {
             return Ok(true);
         }
@@ -398,17 +401,7 @@ impl AntiEntropy {
         if keys.len() > KEYS_MAX || keys.iter().any(|key| !is_key_of(key, round.partition, round.q)) {
             return Ok(false);
         }
-        let (mut pairs, mut bytes) = (Vec::new(), 0usize);
-        for key in keys {
-            if bytes >= PUSH_BYTES_MAX {
-                break;
-            }
-            if let Some(value) = store.get(Space::Data, key)? {
-                bytes = bytes.saturating_add(value.len());
-                pairs.push((key.clone(), value));
-            }
-        }
-        self.push_states((store, covered), outbox, round.peer, pairs)?;
+        self.push_states((store, covered), outbox, round.peer, wanted(store, keys))?;
         Ok(true)
     }
 
@@ -417,12 +410,13 @@ impl AntiEntropy {
         (store, covered): (&dyn Store, &Covered),
         outbox: &mut Outbox,
         to: Incarnation,
-        records: Vec<Pair>,
+        records: Vec<RecordId>,
     ) -> Result<(), StoreError> {
         if planted(Bug::AntiEntropySendsNothing) {
             return Ok(());
         }
-        for (storage_key, value) in records {
+        for id in records {
+            let Found::Whole((storage_key, value)) = store.read(id)? else { continue };
             let Some(key) = Key::from_storage_key(&storage_key) else {
                 return Err(StoreError(format!("damaged key of {} bytes", storage_key.len())));
             };

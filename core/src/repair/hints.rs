@@ -8,7 +8,7 @@
 //!   target has left the partition, all nodes of the partition must.
 //! - A hint that has no room in the budget is refused. The coordinator then cannot count it. If it
 //!   was surplus, anti-entropy compares the partition soon. Hints that were accepted are never
-//!   dropped.
+//!   dropped, but damage may take one.
 //!
 //! Invariants: a hint is deleted only if it still is exactly the state that its target
 //! acknowledged, because a newer write may have been merged into it on the way. No hint is for this
@@ -64,6 +64,8 @@ pub(crate) struct Hints {
     /// The handoffs that go to this node itself.
     own: Vec<Replicate>,
     next_pass: Time,
+    /// How many hints the store had lost to damage when they were last counted.
+    lost_count: u64,
 }
 
 #[derive(Debug, Default)]
@@ -91,19 +93,38 @@ impl Hints {
             in_flight: BTreeMap::new(),
             own: Vec::new(),
             next_pass: Time::default(),
+            lost_count: 0,
         };
+        hints.count(store)?;
+        Ok(hints)
+    }
+
+    /// Counts the hints anew if damage has taken some. Nobody knows whose they were.
+    pub(crate) fn notice_losses(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        if store.lost_hints() == self.lost_count {
+            return Ok(());
+        }
+        self.targets.values_mut().for_each(|held| (held.count, held.bytes) = (0, 0));
+        self.count(store)?;
+        self.targets.retain(|_, held| held.count > 0);
+        Ok(())
+    }
+
+    fn count(&mut self, store: &dyn Store) -> Result<(), StoreError> {
         let mut from = Bytes::new();
         loop {
             let pairs = store.scan(Space::Hints, &from, None, SCAN_CHUNK)?;
             for (key, value) in &pairs {
                 let (target, _) = parse(key)?;
-                hints.account(target, 0, size(key, value));
+                self.account(target, 0, size(key, value));
             }
             match pairs.last() {
                 Some((last, _)) if pairs.len() == SCAN_CHUNK => from = after(last),
-                _ => return Ok(hints),
+                _ => break,
             }
         }
+        self.lost_count = store.lost_hints();
+        Ok(())
     }
 
     /// `(target, hints, bytes)` of each target that has hints.

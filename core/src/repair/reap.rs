@@ -1,7 +1,7 @@
 //! Reaping drops the dead writers of a key. A key on which nothing lives so loses its record. See
 //! `docs/design.md`, Reaping.
 //!
-//! - Each reader knows which of its keys have something to drop (`reap/backlog`), and offers them.
+//! - Each reader knows which of its keys have something to drop (`reap/backlog`, `reap/scan`), and offers them.
 //! - The first member asks all members about them, under a new *mark* (`reap/round`).
 //! - Each member says once of which of them it holds no other state (`reap/grant`). From then on it takes
 //!   nothing that was sent before the mark (`reap/stamps`).
@@ -15,16 +15,20 @@ mod backlog;
 mod blockers;
 mod grant;
 mod round;
+mod scan;
 mod stamps;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
-use crate::base::store::{Space, Store, StoreError};
+use crate::base::store::{Found, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, State};
+use crate::data::index::walk;
 use crate::data::map::{self, Doubting};
 use crate::data::record::{Record, Stored};
 use crate::node::Node;
@@ -47,6 +51,7 @@ const GATHER_SHARE: u64 = 24;
 #[derive(Debug)]
 pub(crate) struct Reaping {
     pub(crate) backlog: Backlog,
+    scan: scan::Scan,
     blockers: blockers::Blockers,
     rounds: round::Rounds,
     refusals: stamps::Refusals,
@@ -65,6 +70,7 @@ impl Reaping {
     pub(crate) fn new(settings: &Settings, now: Time) -> Reaping {
         Reaping {
             backlog: Backlog::new(settings, now),
+            scan: scan::Scan::new(settings, now),
             blockers: Default::default(),
             rounds: Default::default(),
             refusals: Default::default(),
@@ -95,7 +101,8 @@ impl Node {
         from: Incarnation,
         message: Reap,
     ) -> Result<(), StoreError> {
-        if self.shared.not_ready().is_some() || !self.shared.is_member(from) {
+        // Without room in the log this node is silent, and the round waits for it.
+        if self.shared.not_ready().is_some() || !self.shared.is_member(from) || !self.room.log.takes(0) {
             return Ok(());
         }
         match message {
@@ -109,16 +116,12 @@ impl Node {
     }
 
     pub(crate) fn tick_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        self.reaping.scan.tick(store, &self.shared, &mut self.reaping.backlog)?;
         if self.shared.now() < self.reaping.tick_at {
             return Ok(());
         }
         self.reaping.tick_at = self.shared.now().plus(self.shared.settings.reap_interval_ms);
         self.reaping.backlog.expire();
-        if self.antientropy.trees.next_pending().is_none()
-            && let Some(partition) = self.reaping.backlog.take_missed()
-        {
-            self.antientropy.trees.read_again(partition);
-        }
         self.look_for_blockers();
         if !self.reaping.blockers.is_empty() {
             self.reaping.blocked_at = self.reaping.backlog.age;
@@ -133,7 +136,12 @@ impl Node {
     pub(crate) fn reap_wake(&self) -> Option<Time> {
         self.shared.not_ready().is_none().then_some(())?;
         let has_work = self.may_offer() || self.reaping.rounds.has_offers();
-        has_work.then_some(self.reaping.tick_at).into_iter().chain(self.stamps_wake()).min()
+        has_work
+            .then_some(self.reaping.tick_at)
+            .into_iter()
+            .chain(self.stamps_wake())
+            .chain(self.reaping.scan.wake())
+            .min()
     }
 
     fn may_offer(&self) -> bool {
@@ -154,10 +162,9 @@ impl Node {
             && let Some(position) = self.reaping.backlog.take_due()
         {
             left -= 1;
-            let end = position.checked_add(1).map(u64::to_be_bytes);
-            for (place, record) in
-                store.scan(Space::Data, &position.to_be_bytes(), end.as_ref().map(|end| &end[..]), 8)?
-            {
+            for entry in walk(store, position..=position).collect::<Vec<_>>() {
+                // A damaged record comes back into the backlog when it is healed.
+                let Found::Whole((place, record)) = store.read(entry.id)? else { continue };
                 // A key counts more than a value, because it travels in all messages of the round.
                 bytes += place.len() * 64 + record.len();
                 if let Some(key) = Key::from_storage_key(&place) {
@@ -182,7 +189,7 @@ impl Node {
         let (hash, state) = (stored.hash, stored.record()?.state);
         if self.combines(&key) && (!self.is_still(&key) || self.settle_stored(store, &key)?) {
             // The map waits again, for the notes that the move brings, or for repair to spread what has changed.
-            let local = self.load(store, &key)?;
+            let Ok(local) = self.load(store, &key)? else { return Ok(None) };
             self.reaping.backlog.note(&key.storage_key(), &local.record.state, local.hash);
             return Ok(None);
         }
@@ -208,7 +215,7 @@ impl Node {
 
     /// Settles the map that this node stores, with the notes that it has by now. Returns whether that changed it.
     fn settle_stored(&mut self, store: &mut dyn Store, key: &Key) -> Result<bool, StoreError> {
-        let mut local = self.load(store, key)?;
+        let Ok(mut local) = self.load(store, key)? else { return Ok(false) };
         let is_changed = !planted(Bug::GrantWithoutSettling) && self.settle(store, key, &mut local.record.state)?;
         if is_changed {
             self.save(store, key, local.hash, &local.record);
@@ -223,11 +230,16 @@ impl Node {
             self.reaping.grants.end_pauses(&key, self.shared.now());
             let may_drop =
                 self.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
-            let Some(stored) = self.stored(store, &key)?.filter(|stored| may_drop && stored.hash == hash) else {
+            let Some(stored) =
+                self.stored(store, &key)?.ok().flatten().filter(|stored| may_drop && stored.hash == hash)
+            else {
                 continue;
             };
             let Record { mut own_epoch, state } = stored.record()?;
             let next = self.reaped(&key, &state, expires_ms);
+            if self.room.log.admit(&key, next.size()).is_err() {
+                continue;
+            }
             let staying: BTreeSet<Actor> = next.writers().map(|(writer, _)| writer).collect();
             let dead: Vec<Actor> =
                 state.writers().map(|(writer, _)| writer).filter(|writer| !staying.contains(writer)).collect();

@@ -20,8 +20,10 @@ use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
+use crate::data::causality::State;
 use crate::node::Node;
 use crate::placement::layout::Leader;
+use crate::shared::effect::Origin;
 use crate::shared::operation::Owner;
 
 mod answer;
@@ -91,7 +93,12 @@ impl Lead {
         self.busy.keys().chain(self.parked.iter().map(|task| &task.key))
     }
 
-    /// The key was reaped. The next put reads it first, because another member may still have its record.
+    /// The states for which the leader collects a majority.
+    pub(crate) fn states_under_way(&self) -> impl Iterator<Item = (&Key, &State)> {
+        self.ops.values().filter_map(Op::state_under_way)
+    }
+
+    /// The key was reaped or healed. The next put reads it first, because another member may have another record.
     pub(crate) fn forget(&mut self, key: &Key) {
         self.own.remove(key);
     }
@@ -110,6 +117,8 @@ impl Node {
         let Some(leader) = self.shared.leader().filter(|leader| Some(*leader) != before) else { return };
         self.lead.lost_since = None;
         if !planted(Bug::PutOutlivesItsTerm) {
+            // Other nodes ask the next leader by themselves, also for what waits for a damaged record here.
+            self.lead.parked.retain(|task| matches!(task.origin, Origin::Client(_)));
             let own = self.end_tasks();
             let forwarded = self.take_back_forwards();
             own.into_iter().chain(forwarded).for_each(|task| self.park(task));

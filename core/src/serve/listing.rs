@@ -1,53 +1,88 @@
-//! Lists keys. One step reads a part of one partition from R primaries, as a joiner does (`part`),
-//! and merges what they show. The driver makes pages of such steps.
+//! Lists keys. One step asks R primaries for a part of one partition (`listing/source`), and merges what they show
+//! (`listing/fold`). The driver makes pages of such steps.
 //!
-//! Invariants: a step ends where the shortest of its answers ends. So each key in it was read from all R.
-//! The position at which the next step begins names no key, because it may be in any bucket.
+//! A peer of release 0.3.0 takes the question for that of a joiner, and answers with the records of all buckets.
+//!
+//! Invariants: a replica with a damaged record does not count for it. The position at which the next step begins
+//! names no key, because it may be in any bucket.
 
-use std::collections::BTreeMap;
+mod fold;
+pub(crate) mod source;
 
 use bytes::Bytes;
 
-use crate::base::id::{Incarnation, Key, PartitionId, position_between};
+use crate::base::id::{Incarnation, PartitionId, position_between};
 use crate::base::store::{Pair, Store, StoreError};
 use crate::base::time::Time;
-use crate::data::causality::State;
-use crate::data::part::{cursor_at, key_in, read_states};
+use crate::data::index::position_of;
+use crate::data::part::key_in;
+use crate::data::record::state_hash;
 use crate::data::tree::partition_range;
-use crate::data::{map, winner};
 use crate::node::Node;
-use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed, Shown};
-use crate::shared::message::{Message, Move};
+use crate::shared::Shared;
+use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed};
+use crate::shared::message::{ListAsk, ListPart, ListedState, Message, Move};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
+use fold::Fold;
 
 /// How many steps may be under way at one node.
 const STEPS_MAX: usize = 32;
 
+/// What stays the same when a step begins anew.
+#[derive(Debug)]
+struct Step {
+    token: u64,
+    list: List,
+    deadline: Time,
+    /// Parts are large, so at first only R primaries are asked. This says that they were not enough.
+    asks_all: bool,
+    takes_stubs: bool,
+}
+
 /// A step that is under way.
 #[derive(Debug)]
 pub(crate) struct ListOp {
-    token: u64,
-    list: List,
+    step: Step,
     pub(crate) partition: PartitionId,
-    deadline: Time,
+    /// How many primaries may answer.
+    primaries: usize,
     answered: Vec<Incarnation>,
-    states: BTreeMap<Bytes, State>,
-    /// The first key that one of the answers has left out.
-    end: Option<Bytes>,
+    /// The primaries whose part would begin with a damaged record.
+    damaged: Vec<Incarnation>,
+    fold: Fold,
+}
+
+/// The question with which a step of `list` begins.
+pub(crate) fn first_question(shared: &Shared, list: &List) -> ListAsk {
+    let partition = PartitionId::at((position_of(&list.from) >> 32) as u32, shared.settings.cluster.partitions);
+    let (from, filter, bytes_max) = (list.from.clone(), list.filter.clone(), shared.settings.part_bytes);
+    ListAsk { op: 0, partition, from, bytes_max, takes_stubs: filter.omits_values, filter }
+}
+
+impl Step {
+    fn question(&self, shared: &Shared, op: u64) -> ListAsk {
+        ListAsk { op, takes_stubs: self.takes_stubs, ..first_question(shared, &self.list) }
+    }
+}
+
+impl ListOp {
+    fn has_heard(&self, node: Incarnation) -> bool {
+        self.answered.contains(&node) || self.damaged.contains(&node)
+    }
+
+    fn failure(&self) -> Failure {
+        too_few(self.step.list.r, self.answered.len() as u32).blaming_damage(!self.damaged.is_empty())
+    }
 }
 
 impl Node {
     pub(crate) fn start_list(&mut self, store: &dyn Store, token: u64, list: List) -> Result<(), StoreError> {
         match self.quorum_of_list(&list) {
             Ok(r) => {
-                return self.ask_for_list(
-                    store,
-                    token,
-                    List { r, ..list },
-                    self.shared.deadline(self.shared.now(), 0),
-                    false,
-                );
+                let (deadline, takes_stubs) = (self.shared.deadline(self.shared.now(), 0), list.filter.omits_values);
+                let list = List { r, ..list };
+                return self.ask_for_list(store, Step { token, list, deadline, asks_all: false, takes_stubs });
             }
             Err(failure) => self.end_list(token, Err(failure)),
         }
@@ -65,104 +100,118 @@ impl Node {
         if list.is_local { Ok(1) } else { self.shared.quorum_of("r", list.r, usual) }
     }
 
-    /// Parts are large, so at first only R primaries are asked. `asks_all`: that was not enough.
-    fn ask_for_list(
-        &mut self,
-        store: &dyn Store,
-        token: u64,
-        list: List,
-        deadline: Time,
-        asks_all: bool,
-    ) -> Result<(), StoreError> {
-        let (me, op, q) =
-            (self.shared.me(), self.shared.outbox.new_op(Owner::List).number, self.shared.settings.cluster.partitions);
-        let position = list.from.first_chunk().map_or(0, |start| u32::from_be_bytes(*start));
-        let partition = PartitionId::at(position, q);
-        let mut asked = if list.is_local { vec![me] } else { self.shared.primaries(partition) };
+    fn ask_for_list(&mut self, store: &dyn Store, step: Step) -> Result<(), StoreError> {
+        let (me, op) = (self.shared.me(), self.shared.outbox.new_op(Owner::List).number);
+        let ask = step.question(&self.shared, op);
+        let partition = ask.partition;
+        let mut asked = if step.list.is_local { vec![me] } else { self.shared.primaries(partition) };
         let peers = &self.shared.peers;
         let may_answer = |node: &&Incarnation| **node == me || peers.is_reachable(**node) || peers.may_be_slow(**node);
-        let primaries = asked.iter().filter(may_answer).count() as u32;
-        if primaries < list.r {
-            self.end_list(token, Err(too_few(list.r, primaries)));
+        let primaries = asked.iter().filter(may_answer).count();
+        if primaries < step.list.r as usize {
+            self.end_list(step.token, Err(too_few(step.list.r, primaries as u32)));
             return Ok(());
         }
         asked.sort_by_key(|node| (*node != me, !self.shared.peers.is_reachable(*node)));
-        asked.truncate(if asks_all { usize::MAX } else { list.r as usize });
-        let (from, bytes_max) = (list.from.clone(), self.shared.settings.part_bytes);
-        let is_left_over = list.is_local && self.shared.is_sweeping(partition);
-        let (answered, states) = (Vec::new(), BTreeMap::new());
-        self.lists.insert(op, ListOp { token, list, partition, deadline, answered, states, end: None });
-        let patience_ms = self.shared.settings.replica_timeout_ms * if asks_all { 4 } else { 1 };
-        self.shared.timers.set(Owner::List.op(op), deadline.min(self.shared.now().plus(patience_ms)));
-        for node in asked {
-            if node != me {
-                let cursor = cursor_at(&from);
-                self.shared.outbox.send(
-                    Hold::Now,
-                    node,
-                    Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }),
-                );
-            } else if is_left_over {
-                self.on_list_part(me, op, Vec::new(), &Bytes::new());
-            } else {
-                let (states, cursor) = read_states(store, partition, q, from.clone(), bytes_max)?;
-                self.on_list_part(me, op, states, &cursor);
-            }
+        asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
+        let is_left_over = step.list.is_local && self.shared.is_sweeping(partition);
+        let patience_ms = self.shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };
+        self.shared.timers.set(Owner::List.op(op), step.deadline.min(self.shared.now().plus(patience_ms)));
+        let (answered, damaged) = (Vec::new(), Vec::new());
+        self.lists.insert(op, ListOp { step, partition, primaries, answered, damaged, fold: Fold::default() });
+        for node in asked.iter().filter(|node| **node != me) {
+            self.shared.outbox.send(Hold::Now, *node, Message::Move(Move::ListAsk(Box::new(ask.clone()))));
+        }
+        if !asked.contains(&me) {
+            return Ok(());
+        }
+        let q = self.shared.settings.cluster.partitions;
+        let part = if is_left_over { Some(ListPart::default()) } else { source::read_part(store, &ask, q)? };
+        self.on_list_give(store, me, op, part)
+    }
+
+    /// The question of this step that `to` has not answered.
+    pub(crate) fn open_list(&self, id: u64, to: Incarnation) -> Option<Message> {
+        let op = self.lists.get(&id).filter(|op| !op.has_heard(to))?;
+        Some(Message::Move(Move::ListAsk(Box::new(op.step.question(&self.shared, id)))))
+    }
+
+    pub(crate) fn on_list_ask(&mut self, store: &dyn Store, from: Incarnation, ask: ListAsk) -> Result<(), StoreError> {
+        if self.shared.not_ready().is_none() && self.shared.is_primary(ask.partition, self.shared.me()) {
+            let ask = ListAsk { bytes_max: ask.bytes_max.min(self.shared.settings.part_bytes), ..ask };
+            let part = source::read_part(store, &ask, self.shared.settings.cluster.partitions)?;
+            self.shared.outbox.send(Hold::Batch, from, Message::Move(Move::ListGive { op: ask.op, part }));
         }
         Ok(())
     }
 
-    /// The question of this step that `to` has not answered.
-    pub(crate) fn open_list(&self, op: u64, to: Incarnation) -> Option<Message> {
-        let ListOp { partition, list, .. } = self.lists.get(&op).filter(|step| !step.answered.contains(&to))?;
-        let (cursor, bytes_max) = (cursor_at(&list.from), self.shared.settings.part_bytes);
-        Some(Message::Move(Move::CopyAsk { op, partition: *partition, cursor, bytes_max }))
+    /// Takes the answer of a peer of release 0.3.0.
+    pub(crate) fn on_list_part(
+        &mut self,
+        store: &dyn Store,
+        from: Incarnation,
+        id: u64,
+        states: Vec<Pair>,
+        cursor: &Bytes,
+    ) -> Result<(), StoreError> {
+        let Some(op) = self.lists.get(&id) else { return Ok(()) };
+        let last = states.last().map_or(&op.step.list.from, |(key, _)| key);
+        let end = key_in(cursor).map(|next| position_between(last, &next));
+        let states = states.into_iter().map(|(key, state)| ListedState { key, hash: state_hash(&state), state });
+        self.on_list_give(store, from, id, Some(ListPart { states: states.collect(), end }))
     }
 
-    pub(crate) fn on_list_part(&mut self, from: Incarnation, id: u64, states: Vec<Pair>, cursor: &Bytes) {
-        let Some(op) = self.lists.get_mut(&id).filter(|op| !op.answered.contains(&from)) else { return };
-        for (key, state) in states {
-            let Ok(state) = State::decode(state) else {
-                return self.shared.outbox.observe(Event::MalformedMessage(from));
-            };
-            op.states.entry(key).or_default().merge(&state);
+    /// Takes an answer. It has no part if that would begin with a damaged record.
+    pub(crate) fn on_list_give(
+        &mut self,
+        store: &dyn Store,
+        from: Incarnation,
+        id: u64,
+        part: Option<ListPart>,
+    ) -> Result<(), StoreError> {
+        let Some(op) = self.lists.get_mut(&id).filter(|op| !op.has_heard(from)) else { return Ok(()) };
+        match part.map(|part| op.fold.add(part)) {
+            Some(Ok(())) => op.answered.push(from),
+            Some(Err(_)) => self.shared.outbox.observe(Event::MalformedMessage(from)),
+            None => op.damaged.push(from),
         }
-        op.end = op.end.take().into_iter().chain(key_in(cursor)).min();
-        op.answered.push(from);
-        if op.answered.len() >= op.list.r as usize
-            && let Some(op) = self.lists.remove(&id)
-        {
-            self.shared.timers.remove(Owner::List.op(id));
-            self.end_list(op.token, Ok(self.listed(&op)));
+        let r = op.step.list.r as usize;
+        let (is_read, is_hopeless) = (op.answered.len() >= r, op.primaries < r + op.damaged.len());
+        let is_over = is_read || is_hopeless || !(op.damaged.is_empty() || op.step.asks_all);
+        let Some(op) = is_over.then(|| self.lists.remove(&id)).flatten() else { return Ok(()) };
+        self.shared.timers.remove(Owner::List.op(id));
+        if is_read {
+            return self.finish_step(store, op);
         }
+        if is_hopeless {
+            self.end_list(op.step.token, Err(op.failure()));
+            return Ok(());
+        }
+        self.ask_for_list(store, Step { asks_all: true, ..op.step })
     }
 
-    fn listed(&self, op: &ListOp) -> Listed {
-        let whole = op.states.iter().take_while(|(key, _)| op.end.as_ref().is_none_or(|end| *key < end));
-        let live = |(key, state): (&Bytes, &State)| {
-            let (key, wall_ms) = (Key::from_storage_key(key)?, self.shared.wall_ms());
-            let shown = match (key.is_map(), self.shared.leader().is_some()) {
-                (false, false) => Shown::Values(state.live(wall_ms)),
-                (false, true) => Shown::Values(winner::live(state, wall_ms)),
-                (true, false) => Shown::Entries(map::entries(state, wall_ms)),
-                (true, true) => Shown::Entries(map::led_entries(state, wall_ms)),
-            };
-            (!shown.is_empty()).then_some((key, shown))
-        };
-        let (_, next_partition) = partition_range(op.partition, self.shared.settings.cluster.partitions);
-        let last = whole.clone().last().map_or(&op.list.from, |(key, _)| key);
-        let end = op.end.as_ref().map(|end| position_between(last, end));
-        let next = end.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
-        Listed { keys: whole.filter_map(live).collect(), next }
+    fn finish_step(&mut self, store: &dyn Store, op: ListOp) -> Result<(), StoreError> {
+        let (is_led, wall_ms) = (self.shared.leader().is_some(), self.shared.wall_ms());
+        match op.fold.listed(&op.step.list.filter, is_led, wall_ms) {
+            Some(Listed { keys, next }) => {
+                let (_, next_partition) = partition_range(op.partition, self.shared.settings.cluster.partitions);
+                let next = next.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
+                self.end_list(op.step.token, Ok(Listed { keys, next }));
+            }
+            None if op.step.takes_stubs => return self.ask_for_list(store, Step { takes_stubs: false, ..op.step }),
+            // A peer has sent a stub although it was not asked for one.
+            None => self.end_list(op.step.token, Err(too_few(op.step.list.r, 0))),
+        }
+        Ok(())
     }
 
     /// Begins a step anew whose answers are late. Its row may have changed, so the earlier ones do not count.
     pub(crate) fn on_list_timer(&mut self, store: &dyn Store, id: u64) -> Result<(), StoreError> {
         let Some(op) = self.lists.remove(&id) else { return Ok(()) };
-        if self.shared.now() < op.deadline {
-            return self.ask_for_list(store, op.token, op.list, op.deadline, true);
+        if self.shared.now() < op.step.deadline {
+            return self.ask_for_list(store, Step { asks_all: true, ..op.step });
         }
-        self.end_list(op.token, Err(too_few(op.list.r, op.answered.len() as u32)));
+        self.end_list(op.step.token, Err(op.failure()));
         Ok(())
     }
 

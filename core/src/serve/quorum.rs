@@ -35,6 +35,11 @@ impl Quorum {
         Quorum { moving: moving.to_vec(), ..Quorum::new(self.needed, self.is_sloppy) }
     }
 
+    /// From now on, stand-ins do not count.
+    pub fn make_strict(&mut self) {
+        self.is_sloppy = false;
+    }
+
     /// Whether a slot that moves has its own copy (`true`), that of a stand-in (`false`), or none.
     fn copy_of(&self, slot: Slot) -> Option<bool> {
         let answers = || slot.nodes().map(|node| self.owners.get(&node).map(|(is_own, _)| *is_own));

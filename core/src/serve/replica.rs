@@ -7,24 +7,26 @@
 //! - A map is settled after each merge, even if that has brought only notes (`map/settle`).
 //! - Until this node has passed the rollback fence, it answers no reads and takes no handoffs. It
 //!   keeps all other states that it is sent.
+//! - While its record of a key is damaged, it neither shows nor takes any state of that key (`repair/healing`).
 //!
-//! Invariant: a stored state only grows, until it is reaped. Its entry in the hash tree changes in the same
+//! Invariant: a stored state only grows, until it is reaped or damaged. Its entry in the hash tree changes in the same
 //! batch, and so do the notes of the puts that it covers (`applied`).
 
 use bytes::Bytes;
 
-use crate::base::id::{Incarnation, Key, RequestId};
+use crate::base::id::{Incarnation, Key, PartitionId, RequestId};
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Space, Store, StoreError};
+use crate::base::store::{Entry, Found, Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, Context, Dot, Payload, State};
-use crate::data::held::Held;
-use crate::data::record::{Encoded, Record, Stored, state_hash};
+use crate::data::part::start_of;
+use crate::data::record::{Encoded, Record, Stored, is_indexed, state_hash};
+use crate::data::tree::item_hash;
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
 use crate::serve::room;
-use crate::shared::effect::{Event, Inspected, Peeked};
+use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Hold;
 
@@ -35,20 +37,58 @@ pub(crate) struct Local {
     /// The hash of the record's state.
     pub(crate) hash: u64,
     /// Whether the key has a record.
-    is_present: bool,
+    pub(crate) is_present: bool,
 }
+
+/// The result of a read. The inner error is the entry of a damaged record, which is neither absent nor usable.
+pub(crate) type Loaded<T> = Result<Result<T, Entry>, StoreError>;
 
 impl Node {
     /// The record of `key` as it is stored, if there is one.
-    pub(crate) fn stored(&self, store: &dyn Store, key: &Key) -> Result<Option<Stored>, StoreError> {
+    pub(crate) fn stored(&self, store: &dyn Store, key: &Key) -> Loaded<Option<Stored>> {
         let place = key.storage_key();
-        store.get(Space::Data, &place)?.map(|bytes| Stored::read(&place, bytes)).transpose()
+        Ok(match store.record(&place)? {
+            Found::Whole(bytes) => Ok(Some(Stored::read(&place, bytes)?)),
+            Found::Damaged(entry) if !planted(Bug::DamageIsAbsent) => Err(entry),
+            _ => Ok(None),
+        })
     }
 
     /// The record of `key`, or an empty one if there is none.
-    pub(crate) fn load(&self, store: &dyn Store, key: &Key) -> Result<Local, StoreError> {
-        let Some(stored) = self.stored(store, key)? else { return Ok(Local::default()) };
-        Ok(Local { hash: stored.hash, record: stored.record()?, is_present: true })
+    pub(crate) fn load(&self, store: &dyn Store, key: &Key) -> Loaded<Local> {
+        Ok(match self.stored(store, key)? {
+            Ok(Some(stored)) => Ok(Local { hash: stored.hash, record: stored.record()?, is_present: true }),
+            Ok(None) => Ok(Local::default()),
+            Err(entry) => Err(entry),
+        })
+    }
+
+    /// The record of `key` into which `incoming` is to be merged. A damaged one is healed if it was that very state.
+    pub(crate) fn load_for(&mut self, store: &mut dyn Store, key: &Key, incoming: &State) -> Loaded<Local> {
+        let entry = match self.load(store, key)? {
+            Ok(local) => return Ok(Ok(local)),
+            Err(entry) => entry,
+        };
+        let is_same = item_hash(&key.storage_key(), incoming.hash()) == entry.description.item_hash;
+        if !is_same || self.room.log.admit(key, incoming.size()).is_err() {
+            self.healing.urge(entry.id);
+            return Ok(Err(entry));
+        }
+        self.discard_damaged(store, self.shared.partition_of(key), entry, Event::RecordHealed);
+        self.merge_data(store, key, Local::default(), incoming).map(Ok)
+    }
+
+    /// Removes a damaged record, and with it the epoch under which this node has minted.
+    /// What replaces it must be in the same batch.
+    pub(crate) fn discard_damaged(&mut self, store: &mut dyn Store, partition: PartitionId, entry: Entry, why: Event) {
+        store.discard(entry.id);
+        self.antientropy.trees.on_change(partition, entry.id.position, entry.description.item_hash, 0);
+        self.reaping.backlog.remove(&start_of(entry.id.position));
+        self.healing.forget(entry.id);
+        if why != Event::RecordHealed {
+            self.healing.forget_superseded();
+        }
+        self.shared.outbox.observe(why);
     }
 
     /// Stores a record in place of one with the hash `old_hash`. A record that knows nothing is deleted.
@@ -62,11 +102,14 @@ impl Node {
                 self.shared.outbox.observe(Event::DotCorrupt(partition));
             }
         }
+        if old_hash != 0 {
+            self.healing.note_superseded(item_hash(&storage_key, old_hash));
+        }
         self.reaping.backlog.note(&storage_key, &record.state, encoded.hash);
+        self.room.wrote(key, encoded.record.len());
         if record.state.is_empty() {
             store.delete(Space::Data, storage_key);
         } else {
-            self.room.wrote(encoded.record.len());
             store.put(Space::Data, storage_key, encoded.record.clone());
         }
         encoded
@@ -218,11 +261,16 @@ impl Node {
         if !ring.is_named(partition, owner) || (owner == me && !self.shared.stores(partition)) {
             return Ok(Err(Refusal::NotOwner));
         }
+        let is_record = owner == me || self.shared.leader().is_some();
+        let local = if is_record { self.load_for(store, &replicate.key, &incoming)? } else { Ok(Local::default()) };
+        let Ok(mut local) = local else { return Ok(Err(Refusal::Damaged)) };
         if !self.has_room_for(store, replicate, &incoming)? {
             return Ok(Err(Refusal::HintsFull));
         }
-        if owner == me && !self.room.index.takes_new(&incoming) && !self.load(store, &replicate.key)?.is_present {
-            return Ok(Err(Refusal::IndexFull));
+        if owner == me && !self.room.index.takes_new(&incoming) && !local.is_present {
+            // Under a leader, such a tombstone may beat a value of an earlier term.
+            let is_void = room::is_void(&incoming) && !replicate.key.is_map() && self.shared.leader().is_none();
+            return Ok(if is_void { Ok(()) } else { Err(Refusal::IndexFull) });
         }
         if is_recent {
             // The older items of a large map would crowd out all other requests.
@@ -236,13 +284,12 @@ impl Node {
         let applied: Vec<AppliedPut> =
             applied.into_iter().filter(|put| incoming.knows(put.dot) || planted(Bug::NoteWithoutItsDot)).collect();
         if self.shared.leader().is_some() {
-            return self.keep_led(store, &replicate.key, &incoming, &applied).map(Ok);
+            return self.keep_led(store, &replicate.key, local, &incoming, &applied).map(|_| Ok(()));
         }
         applied.iter().for_each(|put| self.covered.keep(store, &replicate.key, put));
         if owner != me {
             return self.keep_hint(store, owner, &replicate.key, &incoming);
         }
-        let mut local = self.load(store, &replicate.key)?;
         if replicate.purpose == Purpose::Repair && planted(Bug::RepairOverwrites) {
             local.record = Record::default();
         }
@@ -302,9 +349,12 @@ impl Node {
         if !self.room.index.takes_new(state) && self.hints.read(store, key)?.is_empty() {
             return Ok(Err(Refusal::IndexFull));
         }
+        if self.room.log.is_limited() && !self.room.takes_merge(key, state, &self.hints.read(store, key)?) {
+            return Ok(Err(Refusal::HintsFull));
+        }
         let kept = self.hints.keep(store, &mut self.shared.outbox, &mut self.covered, owner, key, state)?;
         if kept.is_ok() {
-            self.room.wrote(state.size());
+            self.room.wrote(key, state.size());
         }
         Ok(kept)
     }
@@ -331,10 +381,18 @@ impl Node {
         }
         let (hash, encoded) = match is_owner {
             // The index is enough to say that both hold the same.
-            true if fetch.request.is_none() && store.known_hash(&fetch.key.storage_key()) == Some(fetch.known_hash) => {
+            true if fetch.request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash) => {
                 (fetch.known_hash, Bytes::new())
             }
-            true => self.stored(store, &fetch.key)?.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
+            true => match self.stored(store, &fetch.key)? {
+                Ok(stored) => stored.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
+                Err(entry) => {
+                    self.healing.urge(entry.id);
+                    let refusal = Message::FetchRefused { op: fetch.op, reason: Refusal::Damaged };
+                    self.shared.outbox.send(Hold::Now, from, refusal);
+                    return Ok(());
+                }
+            },
             false => {
                 let encoded = self.hints.read(store, &fetch.key)?.encode();
                 (state_hash(&encoded), encoded)
@@ -360,54 +418,25 @@ impl Node {
 
     /// What this node holds of a key: its record if it is a primary, otherwise the merge of its
     /// hints.
-    pub(crate) fn read_local(&self, store: &dyn Store, key: &Key) -> Result<Local, StoreError> {
+    pub(crate) fn read_local(&self, store: &dyn Store, key: &Key) -> Loaded<Local> {
         if self.is_owner(key) {
             return self.load(store, key);
         }
         let state = self.hints.read(store, key)?;
-        Ok(Local { hash: state.hash(), record: Record { own_epoch: None, state }, is_present: false })
+        Ok(Ok(Local { hash: state.hash(), record: Record { own_epoch: None, state }, is_present: false }))
     }
 
-    /// What this node stores under the keys that it owns. Asks no other node, and repairs nothing.
-    pub(crate) fn peek(&self, store: &dyn Store, keys: &[Key]) -> Result<Vec<Peeked>, StoreError> {
-        let one = |key: &Key| {
-            if !self.is_owner(key) {
-                return Ok(Peeked::default());
-            }
-            let local = self.load(store, key)?;
-            let values = local
-                .record
-                .state
-                .live(self.shared.wall_ms())
-                .into_iter()
-                .filter_map(|payload| payload.value)
-                .collect();
-            Ok(Peeked { is_owned: true, is_known: local.is_present, values })
-        };
-        keys.iter().map(one).collect()
-    }
-
-    /// All that this node holds of `key`. Asks no other node, and repairs nothing.
-    pub(crate) fn inspect(&self, store: &dyn Store, key: &Key) -> Result<Inspected, StoreError> {
-        let held = |state: &State| Held::of(key, state, self.shared.leader().is_some(), self.shared.wall_ms());
-        let local = self.load(store, key)?;
-        Ok(Inspected {
-            is_owner: self.is_owner(key),
-            record: local.is_present.then(|| held(&local.record.state)),
-            hints: self.hints.each(store, key)?.iter().map(|(target, state)| (*target, held(state))).collect(),
-        })
-    }
-
-    fn is_owner(&self, key: &Key) -> bool {
+    pub(crate) fn is_owner(&self, key: &Key) -> bool {
         self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.shared.me()))
     }
 
     /// Whether the disk takes a state that another node sends. An almost full disk takes no value
     /// that is new to it.
     fn has_room_for(&self, store: &dyn Store, replicate: &Replicate, incoming: &State) -> Result<bool, StoreError> {
-        if self.room.takes_copy(replicate.state.len()) {
+        if self.room.takes_any_copy(replicate.state.len()) {
             return Ok(true);
         }
-        Ok(room::brings_no_value(incoming, &self.read_local(store, &replicate.key)?.record.state))
+        let known = self.read_local(store, &replicate.key)?.unwrap_or_default();
+        Ok(self.room.takes_merge(&replicate.key, incoming, &known.record.state))
     }
 }

@@ -1,33 +1,38 @@
-//! Decides which values the disk of this node still takes. Reads and deletes always go on.
+//! Decides which values the disk of this node still takes. Reads go on, and deletes do
+//! while the log has room for them (`room/log.rs`).
 //!
 //! - Below the limit, the node refuses every value that a client puts. A value also needs room
-//!   beyond the limit, because cleaning copies it before it frees the old copy,
+//!   beyond the limit, because compaction copies it before it frees the old copy,
 //!   and because other nodes may use the same volume.
 //! - The node takes the values that other nodes send it down to half of the limit. So a put that
 //!   its coordinator took succeeds, and hints and repairs arrive. The rest is for deletes
-//!   and for cleaning.
+//!   and for compaction.
 //! - After a refusal, more must be free than before it. Otherwise puts would fail and succeed in
-//!   turn while the log is cleaned.
+//!   turn while the log is compacted.
 //! - A peer that had no room for a value is not counted on for a second. Without enough other
 //!   nodes, a put is refused before it is written here.
 //!
 //! The driver looks at the volume from time to time, and what is written in between is deducted
 //! here. So no put waits for a look.
-//! Invariant: no client is refused a delete because the disk of its coordinator is full.
+//! Invariant: the limit on free space refuses no delete.
 //! Not here: the limit on the memory for keys (`room/index.rs`).
 
 mod index;
+mod log;
 
 use std::collections::BTreeMap;
 
-use crate::base::id::Incarnation;
+use crate::base::id::{Incarnation, Key};
 use crate::base::time::Time;
-use crate::data::causality::State;
+use crate::data::causality::{Context, Dot, State};
 use crate::shared::Shared;
-use crate::shared::effect::{Failure, Put, Reply};
+use crate::shared::effect::{Failure, Intent, Put, Reply};
 pub use index::IndexRoom;
+pub(crate) use index::is_void;
+use log::LogRoom;
+pub(crate) use log::WRITE_BYTES;
 
-/// How many copies of a value may be on the volume at a time: its record and the copy that cleaning
+/// How many copies of a value may be on the volume at a time: its record and the copy that compaction
 /// makes, or those of several nodes that share the volume.
 const COPIES: u64 = 4;
 /// How long a peer that had no room for a value is not counted on for others.
@@ -48,12 +53,21 @@ pub struct Room {
     others: BTreeMap<Incarnation, Time>,
     /// The room for new keys in memory.
     pub index: IndexRoom,
+    pub(crate) log: LogRoom,
+}
+
+/// What becomes of a put that is not refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Write,
+    /// It is a delete that covers nothing, and its tombstone has no room in an index. It succeeds without one.
+    Skip,
 }
 
 impl Default for Room {
     fn default() -> Room {
-        let (others, index) = (BTreeMap::new(), IndexRoom::default());
-        Room { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others, index }
+        let (others, index, log) = (BTreeMap::new(), IndexRoom::default(), LogRoom::default());
+        Room { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others, index, log }
     }
 }
 
@@ -87,8 +101,9 @@ impl Room {
         written > margin / 8 || (!self.is_full && self.needed > self.limit)
     }
 
-    /// Deducts a write.
-    pub(crate) fn wrote(&mut self, bytes: usize) {
+    /// Deducts a write of `key` with a state of this size.
+    pub(crate) fn wrote(&mut self, key: &Key, bytes: usize) {
+        self.log.wrote(key, bytes);
         self.free = self.free.saturating_sub(COPIES.saturating_mul(bytes as u64));
     }
 
@@ -105,7 +120,7 @@ impl Room {
 
     /// Whether a state of this size from another node fits.
     pub(crate) fn takes_copy(&self, bytes: usize) -> bool {
-        self.free >= (self.limit / 2).saturating_add(bytes as u64)
+        self.free >= (self.limit / 2).saturating_add(bytes as u64) && self.log.takes(bytes)
     }
 
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
@@ -123,10 +138,63 @@ impl Room {
         if count < put.w as usize { Err(Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 }) } else { Ok(()) }
     }
 
-    /// Whether disk and index take what a read of others found of a key. `known`: what this node holds of it.
-    pub(crate) fn takes_repair(&self, found: &State, known: &State) -> bool {
-        (self.takes_copy(found.size()) || brings_no_value(found, known))
-            && (!known.is_empty() || self.index.takes_new(found))
+    /// Judges a put at the moment of its write, because other writes may have come since it began. `context`: what its
+    /// client has seen. `local`: what this node holds. `seen`: what it has read of others, and not merged yet.
+    pub(crate) fn check_write(
+        &mut self,
+        shared: &Shared,
+        (put, context): (&Put, &Context),
+        local: &State,
+        seen: &State,
+    ) -> Result<Verdict, Failure> {
+        // A key that only this node lacks is not new.
+        let is_known = !context.0.is_empty() && (put.value.is_some() || put.intent == Intent::WithContext);
+        if local.is_empty() && seen.is_empty() && !is_known {
+            match self.index.check_new(shared, put) {
+                Err(_) if put.value.is_none() => return Ok(Verdict::Skip),
+                checked => checked?,
+            }
+        }
+        if self.log.is_limited() {
+            let is_covered = |dot| match put.intent {
+                Intent::Update | Intent::AddSibling => false,
+                _ if shared.leader().is_some() => true,
+                Intent::WithContext => context.covers(dot),
+                Intent::CreateOnly | Intent::OverwriteAll => seen.knows(dot),
+            };
+            let mut merged = local.clone();
+            // What was read is stored first, if it has news.
+            let news_bytes = if merged.merge(seen) { merged.size() } else { 0 };
+            let value_bytes = put.value.as_ref().map_or(0, |value| value.len());
+            self.log.admit(&put.key, news_bytes + size_without(merged, is_covered) + value_bytes)?;
+        }
+        Ok(Verdict::Write)
+    }
+
+    /// Whether a state of this size from another node fits, whatever this node holds of its key.
+    pub(crate) fn takes_any_copy(&self, bytes: usize) -> bool {
+        self.takes_copy(bytes) && !self.log.is_limited()
+    }
+
+    /// Whether the disk takes `incoming` from another node. `known`: what this node holds of `key`. An almost full disk
+    /// takes no value that is new to it.
+    pub(crate) fn takes_merge(&self, key: &Key, incoming: &State, known: &State) -> bool {
+        (self.takes_copy(incoming.size()) || brings_no_value(incoming, known))
+            && self.check_merge(key, incoming, known).is_ok()
+    }
+
+    /// Refuses to merge `incoming` into `known` if that changes it, and the log has no room for the result.
+    pub(crate) fn check_merge(&self, key: &Key, incoming: &State, known: &State) -> Result<(), Failure> {
+        if !self.log.is_limited() {
+            return Ok(());
+        }
+        let mut merged = known.clone();
+        if merged.merge(incoming) { self.log.admit(key, merged.size()) } else { Ok(()) }
+    }
+
+    /// Whether disk and index take what a read of others found of `key`. `known`: what this node holds of it.
+    pub(crate) fn takes_repair(&self, key: &Key, found: &State, known: &State) -> bool {
+        self.takes_merge(key, found, known) && (!known.is_empty() || self.index.takes_new(found))
     }
 
     /// Whether this node compares its data with that of others. With an almost full disk or a full
@@ -162,14 +230,19 @@ fn takers(shared: &Shared, put: &Put) -> impl Iterator<Item = Incarnation> {
     shared.primaries(partition).into_iter().chain(fallbacks)
 }
 
+fn size_without(mut state: State, is_covered: impl Fn(Dot) -> bool) -> usize {
+    state.retain(|dot, _| !is_covered(dot));
+    state.size()
+}
+
 /// Whether `incoming` has no value that is new to a node with the state `known`.
-pub(crate) fn brings_no_value(incoming: &State, known: &State) -> bool {
+fn brings_no_value(incoming: &State, known: &State) -> bool {
     incoming.dots().all(|(dot, payload)| payload.value.is_none() || known.knows(dot))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Room;
+    use super::{Key, Room};
 
     const LIMIT: u64 = 1_000;
 
@@ -182,7 +255,7 @@ mod tests {
     #[test]
     fn a_disk_without_a_limit_takes_everything() {
         let mut room = Room::default();
-        room.wrote(usize::MAX >> 8);
+        room.wrote(&Key::new("b", "k"), usize::MAX >> 8);
         assert!(room.admit(1 << 30).is_ok() && room.takes_copy(1 << 30));
         assert!(!room.is_full());
     }
@@ -223,11 +296,11 @@ mod tests {
     #[test]
     fn writes_count_between_two_looks_and_bring_the_next_one_forward() {
         let mut room = room(LIMIT + 8_000);
-        room.wrote(250);
+        room.wrote(&Key::new("b", "k"), 250);
         assert!(!room.is_outdated() && room.admit(1).is_ok());
-        room.wrote(1);
+        room.wrote(&Key::new("b", "k"), 1);
         assert!(room.is_outdated());
-        room.wrote(2_000);
+        room.wrote(&Key::new("b", "k"), 2_000);
         assert!(room.admit(1).is_err() && !room.takes_copy(1));
     }
 

@@ -11,12 +11,11 @@ mod failure;
 use bytes::Bytes;
 
 use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process};
-use crate::base::store::Store;
 use crate::base::time::Time;
 use crate::data::held::Held;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
-use crate::shared::message::{Class, Envelope, Message};
-pub use admin::{BackupHold, Blocker, List, Listed, MoveStatus, ReapStatus, Shown};
+use crate::shared::message::{Class, Envelope};
+pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatus, ReapStatus, Shown};
 pub use client::{Achieved, Answerer, Get, Intent, Put, ReadMode, Reply, Request};
 pub use event::Event;
 pub use failure::Failure;
@@ -38,25 +37,6 @@ pub enum Input {
     Admin { token: u64, request: AdminRequest },
     /// Time passed.
     Tick,
-}
-
-impl Input {
-    /// The storage key of the record that this input will probably read. A driver may fetch those of a batch together.
-    pub fn record_to_read(&self, store: &dyn Store) -> Option<Bytes> {
-        match self {
-            Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. } => {
-                Some(key.storage_key())
-            }
-            Input::Peer { envelope, .. } => match &envelope.message {
-                Message::Replicate(replicate) => Some(replicate.key.storage_key()),
-                Message::Fetch(fetch) => {
-                    Some(fetch.key.storage_key()).filter(|place| store.known_hash(place) != Some(fetch.known_hash))
-                }
-                _ => None,
-            },
-            _ => None,
-        }
-    }
 }
 
 /// What operators can ask of a node.
@@ -110,6 +90,10 @@ pub enum AdminRequest {
     Peek(Vec<Key>),
     /// All that this node holds of one key.
     Inspect(Key),
+    /// The records that this node cannot read.
+    Damage,
+    /// Replace the damaged records at these positions by what the readers that answer have, even if that is nothing.
+    GiveUp(Vec<u64>),
 }
 
 /// All that a node holds of one key.
@@ -229,6 +213,9 @@ pub struct Status {
     /// The member whose disk this is a copy of, while the node waits for the restore.
     pub restoring: Option<Incarnation>,
     pub keys: u64,
+    /// The records that cannot be read, and those of them that no reader can heal.
+    pub keys_damaged: u64,
+    pub keys_lost: u64,
     pub in_flight: u64,
     pub counters: Vec<(&'static str, u64)>,
 }
@@ -266,6 +253,13 @@ pub enum AdminReply {
     /// In the order of the keys that were asked for.
     Peeked(Vec<Peeked>),
     Inspected(Box<Inspected>),
+    /// At most 1,000 of `count` damaged records, the lost ones first.
+    Damage {
+        keys: Vec<DamagedKey>,
+        count: u64,
+    },
+    /// How many records were given up.
+    GaveUp(u64),
     Held(Option<BackupHold>),
     Listed(Result<Listed, Failure>),
     /// Nothing was changed.

@@ -141,6 +141,10 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
         Err(Failure::DeadlineExceeded { needed, primaries, fallbacks, maybe_applied }) => {
             counts(2, [u64::from(*needed), u64::from(*primaries), u64::from(*fallbacks)], *maybe_applied, "");
         }
+        // Earlier releases read this as a quorum that was not reached.
+        Err(Failure::Damaged { needed, primaries, fallbacks, maybe_applied }) => {
+            counts(1, [*needed, *primaries, *fallbacks].map(u64::from), *maybe_applied, "damaged")
+        }
         Err(Failure::Overloaded { in_flight }) => counts(3, [u64::from(*in_flight), 0, 0], false, ""),
         Err(Failure::InvalidArgument(text)) => counts(4, [0; 3], false, text),
         Err(Failure::TooLarge { what, bytes, bytes_max }) => counts(5, [*bytes, *bytes_max, 0], false, what),
@@ -232,6 +236,7 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
             let (context, by) = (r.bytes()?, read_answerer(&mut r)?);
             return Ok(Ok(Reply::Put { siblings: a, achieved, was_applied: flag, context, by }));
         }
+        1 if !said.is_empty() => Failure::Damaged { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
         1 => Failure::QuorumNotReached { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
         2 => Failure::DeadlineExceeded { needed: a, primaries: b, fallbacks: c, maybe_applied: flag },
         3 => Failure::Overloaded { in_flight: a },

@@ -14,6 +14,7 @@
 //!               C -> P, F    Replicate         P, F -> C    ReplicateAck | ReplicateRefused
 //! get           C -> P, F    Fetch             P, F -> C    FetchReply | FetchRefused
 //!               C -> P       Replicate(Repair)
+//! listing       C -> P       ListAsk           P -> C       ListGive
 //! handoff       F -> P       Replicate(Handoff)
 //!               P -> F       ReplicateAck, then F deletes its hint
 //! leader        node -> all  LeadAsk           all -> node  LeadTell
@@ -21,6 +22,8 @@
 //! move          J -> P       CopyAsk           P -> J       CopyGive
 //!               all -> S     Tell
 //!               J joins a partition, and S is the steward, who proposes the next steps
+//! healing       D -> P       HealAsk           P -> D       HealGive
+//!               D cannot read a record, and asks all other readers
 //! memory        new -> all   MemoryAsk         all -> new   MemoryGive
 //!               a new member learns what the others remember for the fence
 //! reap          P -> M       Offer
@@ -44,7 +47,7 @@ use bytes::Bytes;
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use crate::base::time::Time;
 use crate::placement::chain::{Ballot, Vote};
-pub use moves::{Move, Seen};
+pub use moves::{ListAsk, ListPart, ListedState, Move, Seen, Witness};
 pub use reap::{Candidate, Mark, Reap};
 
 /// Identifies a request that is traced across nodes (W3C Trace Context). Core neither reads nor
@@ -113,6 +116,8 @@ pub enum Refusal {
     HintsFull,
     /// It lacks the key, and its index has no room for another one.
     IndexFull,
+    /// Its record of the key is damaged, and not healed yet.
+    Damaged,
     /// The remaining time had passed before the disk was reached.
     Expired,
     /// The bytes were not a state.
@@ -339,6 +344,8 @@ impl Message {
             Message::Replicate(_) | Message::Forward { .. } => true,
             Message::FetchReply(reply) => reply.state.as_ref().is_some_and(|state| !state.is_empty()),
             Message::Move(Move::CopyGive { states, .. }) => !states.is_empty(),
+            Message::Move(Move::HealGive { witness, .. }) => !witness.states.is_empty(),
+            Message::Move(Move::ListGive { part: Some(part), .. }) => !part.states.is_empty(),
             _ => false,
         }
     }
@@ -355,7 +362,7 @@ impl Message {
             | Message::TreeLeaves { .. }
             | Message::TreeKeys { .. }
             | Message::TreeWant { .. } => Class::Background,
-            Message::Move(Move::CopyGive { .. }) => Class::Background,
+            Message::Move(Move::CopyGive { .. } | Move::ListGive { .. } | Move::HealGive { .. }) => Class::Background,
             // Requests must not wait behind a layout of a megabyte.
             Message::Accept { layout, .. } | Message::LayoutGive(layout) if layout.len() > LAYOUT_BYTES_FAST => {
                 Class::Background

@@ -23,6 +23,8 @@ pub(crate) enum Owner {
     Copy,
     /// A comparison of one partition with another replica.
     Comparison,
+    /// An attempt to heal a damaged record.
+    Healing,
     /// A round of reaping.
     Round,
     /// This node's own vote on a layout, or a layout on its way to the disk.

@@ -48,7 +48,8 @@ impl Rows {
         let partition = match message {
             Message::Replicate(replicate) => replicate.key.partition(q),
             Message::Fetch(fetch) => fetch.key.partition(q),
-            Message::Move(Move::CopyAsk { partition, .. }) => *partition,
+            Message::Move(Move::CopyAsk { partition, .. } | Move::HealAsk { partition, .. }) => *partition,
+            Message::Move(Move::ListAsk(ask)) => ask.partition,
             Message::Forward { put, .. } => match decode_forwarded_put(put.clone()) {
                 Ok(put) => put.key.partition(q),
                 Err(_) => return 1,

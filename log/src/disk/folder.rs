@@ -3,50 +3,63 @@
 //! random, or large and announced.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread;
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::time::{Duration, Instant};
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
 
-use super::{Disk, FileId};
+use super::{ANCHOR, BALLAST, Disk, FileId, SUMMARIES, Size};
 
-const ANCHOR: &str = "anchor";
-const SEGMENT_SUFFIX: &str = ".segment";
-/// How many files stay open. Others are opened for each call.
-const OPEN_MAX: usize = 768;
-/// For so many reads after one that had to wait, the folder counts as cold.
-const COLD_READS: u32 = 4_096;
-/// How many lists of reads may wait for the thread that announces them.
-const ASIDE_MAX: usize = 8;
+/// Where the system cannot read without waiting, a read that takes longer than this counts as one that has waited.
+const SLOW_READ: Duration = Duration::from_millis(1);
+/// The next so many reads are then expected to wait too.
+const COLD_READS: u32 = 256;
 /// Other accounts may not read the values.
 const MODE: u32 = 0o660;
 
-type Reads = Vec<(Arc<File>, u64, u64)>;
+/// How many files a log keeps open under this process's limit. Others are opened for each call.
+pub fn open_files_max() -> u64 {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    (limit / 2).min(768 + limit / 16).min(4_096)
+}
 
 /// The files of a log in a folder that exists.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
+    is_writable: bool,
     open: Mutex<BTreeMap<FileId, Arc<File>>>,
-    cold_reads: AtomicU32,
+    open_max: usize,
     /// Whether the file system can read without waiting.
     tells_of_waits: AtomicBool,
-    /// The way to a thread that begins when it is first needed, and ends with the folder.
-    aside: OnceLock<SyncSender<Reads>>,
+    cold_reads: AtomicU32,
+    prepared: Once,
 }
 
 impl Folder {
     /// Touches nothing yet.
     pub fn new(path: &Path) -> Folder {
-        let (open, cold_reads, aside) = Default::default();
-        Folder { path: path.to_owned(), open, cold_reads, tells_of_waits: AtomicBool::new(true), aside }
+        Folder {
+            path: path.to_owned(),
+            is_writable: true,
+            open: Mutex::default(),
+            open_max: open_files_max() as usize,
+            tells_of_waits: AtomicBool::new(true),
+            cold_reads: AtomicU32::new(0),
+            prepared: Once::new(),
+        }
+    }
+
+    /// A folder whose files are opened for reading only.
+    pub fn read_only(path: &Path) -> Folder {
+        Folder { is_writable: false, ..Folder::new(path) }
     }
 
     fn place(&self, file: FileId) -> PathBuf {
@@ -59,41 +72,42 @@ impl Folder {
 
     /// A file that is written stays open in any case, so that its sync reports every failed write.
     fn file(&self, id: FileId, is_written: bool) -> io::Result<Arc<File>> {
-        if let Some(file) = self.open().get(&id) {
+        // The lock is held throughout. Otherwise a file could be kept that another thread has just removed.
+        let mut open = self.open();
+        if let Some(file) = open.get(&id) {
             return Ok(Arc::clone(file));
         }
-        let file = Arc::new(File::options().read(true).write(true).open(self.place(id))?);
+        let file = Arc::new(File::options().read(true).write(self.is_writable).open(self.place(id))?);
         system::prepare(&file);
-        let mut open = self.open();
-        if is_written && open.len() >= OPEN_MAX {
+        if is_written && open.len() >= self.open_max {
             open.pop_last();
         }
-        if open.len() < OPEN_MAX {
+        if is_written || (id < SUMMARIES && open.len() < self.open_max) {
             open.insert(id, Arc::clone(&file));
         }
         Ok(file)
     }
 
-    /// Reads what the system's cache has, and notes whether that is less than was asked for.
-    fn read_cached(&self, file: &File, at: u64, into: &mut [u8]) -> usize {
-        if !self.tells_of_waits.load(Ordering::Relaxed) {
-            return 0;
+    fn kept(&self, id: FileId) -> Option<Arc<File>> {
+        self.open().get(&id).cloned()
+    }
+
+    /// What the name of the file leads to.
+    fn named(&self, id: FileId) -> io::Result<Option<Metadata>> {
+        match fs::metadata(self.place(id)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            outcome => outcome.map(Some),
         }
-        let outcome = system::read_cached(file, at, into);
-        match outcome {
-            Ok(_) => {
-                let left = self.cold_reads.load(Ordering::Relaxed);
-                self.cold_reads.store(left.saturating_sub(1), Ordering::Relaxed);
-            }
-            Err(Errno::AGAIN) => self.cold_reads.store(COLD_READS, Ordering::Relaxed),
-            Err(_) => self.tells_of_waits.store(false, Ordering::Relaxed),
-        }
-        outcome.unwrap_or(0)
     }
 }
 
 fn name(file: FileId) -> String {
-    if file == 0 { ANCHOR.to_owned() } else { format!("{file:06}{SEGMENT_SUFFIX}") }
+    match file {
+        ANCHOR => "anchor".to_owned(),
+        BALLAST.. => format!("{}.ballast", file - BALLAST),
+        SUMMARIES.. => format!("{:06}.summary", file - SUMMARIES),
+        _ => format!("{file:06}.segment"),
+    }
 }
 
 impl Disk for Folder {
@@ -102,8 +116,9 @@ impl Disk for Folder {
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             let found = entry.file_name().to_string_lossy().into_owned();
-            let id = found.strip_suffix(SEGMENT_SUFFIX).and_then(|number| number.parse().ok()).unwrap_or(0);
-            if name(id) == found {
+            let number: u16 = found.split('.').next().and_then(|number| number.parse().ok()).unwrap_or(0);
+            let ids = [0, SUMMARIES, BALLAST].map(|first| first + FileId::from(number));
+            if let Some(id) = ids.into_iter().find(|id| name(*id) == found) {
                 files.push((id, fs::metadata(entry.path())?.len()));
             }
         }
@@ -111,8 +126,29 @@ impl Disk for Folder {
         Ok(files)
     }
 
-    fn allocate(&self, file: FileId, bytes: u64) -> io::Result<()> {
-        let file = File::options().write(true).create(true).truncate(false).mode(MODE).open(self.place(file))?;
+    fn size(&self, file: FileId) -> io::Result<Size> {
+        let found = self.kept(file).map_or_else(|| self.named(file), |kept| kept.metadata().map(Some))?;
+        let size = |found: Metadata| Size { length: found.len(), reserved: found.len().min(found.blocks() * 512) };
+        Ok(found.map(size).unwrap_or_default())
+    }
+
+    fn is_named(&self, file: FileId) -> io::Result<bool> {
+        let Some(named) = self.named(file)? else { return Ok(false) };
+        self.kept(file).map_or(Ok(true), |kept| Ok(kept.metadata()?.ino() == named.ino()))
+    }
+
+    fn free(&self) -> u64 {
+        let found = statvfs(&self.path).ok().filter(|found| found.f_blocks > 0);
+        found.map_or(u64::MAX, |found| found.f_bavail.saturating_mul(found.f_frsize))
+    }
+
+    fn allocate(&self, id: FileId, bytes: u64) -> io::Result<()> {
+        if !self.is_writable {
+            return Err(ErrorKind::ReadOnlyFilesystem.into());
+        }
+        self.prepared.call_once(|| system::overwrite_in_place(&self.path));
+        let create = || File::options().write(true).create(true).truncate(false).mode(MODE).open(self.place(id));
+        let file = self.kept(id).map_or_else(|| create().map(Arc::new), Ok)?;
         let length = file.metadata()?.len();
         loop {
             match fallocate(&file, FallocateFlags::empty(), 0, bytes.max(length)) {
@@ -126,8 +162,7 @@ impl Disk for Folder {
     }
 
     fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> io::Result<usize> {
-        let file = self.file(file, false)?;
-        let mut filled = self.read_cached(&file, at, into);
+        let (file, began, mut filled) = (self.file(file, false)?, Instant::now(), 0);
         while let Some(rest) = into.get_mut(filled..).filter(|rest| !rest.is_empty()) {
             match file.read_at(rest, at + filled as u64) {
                 Ok(0) => break,
@@ -136,15 +171,36 @@ impl Disk for Folder {
                 Err(error) => return Err(error),
             }
         }
+        let left = self.cold_reads.load(Ordering::Relaxed).saturating_sub(1);
+        self.cold_reads.store(if began.elapsed() > SLOW_READ { COLD_READS } else { left }, Ordering::Relaxed);
         Ok(filled)
+    }
+
+    fn read_cached(&self, id: FileId, at: u64, into: &mut [u8]) -> Option<usize> {
+        if self.tells_of_waits.load(Ordering::Relaxed) {
+            let file = self.file(id, false).ok()?;
+            match system::read_cached(&file, at, into) {
+                Ok(read) if read == into.len() => return Some(read),
+                Ok(read) => return (at + read as u64 >= file.metadata().ok()?.len()).then_some(read),
+                Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM) => {
+                    self.tells_of_waits.store(false, Ordering::Relaxed);
+                }
+                Err(_) => return None,
+            }
+        }
+        (self.cold_reads.load(Ordering::Relaxed) == 0).then(|| self.read(id, at, into).ok())?
     }
 
     fn write(&self, file: FileId, at: u64, bytes: &[u8]) -> io::Result<()> {
         self.file(file, true)?.write_all_at(bytes, at)
     }
 
-    fn sync(&self, file: FileId) -> io::Result<()> {
-        self.file(file, true)?.sync_data()
+    fn sync(&self, id: FileId) -> io::Result<()> {
+        let file = self.file(id, true)?;
+        if id >= SUMMARIES {
+            self.open().remove(&id);
+        }
+        file.sync_data()
     }
 
     fn sync_names(&self) -> io::Result<()> {
@@ -152,15 +208,11 @@ impl Disk for Folder {
     }
 
     fn remove(&self, file: FileId) -> io::Result<()> {
-        self.open().remove(&file);
-        match fs::remove_file(self.place(file)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            outcome => outcome,
-        }
-    }
-
-    fn is_cold(&self) -> bool {
-        self.cold_reads.load(Ordering::Relaxed) > 0
+        let outcome = fs::remove_file(self.place(file));
+        // Closing frees the space, which takes too long to do it under the lock.
+        let kept = self.open().remove(&file);
+        drop(kept);
+        outcome.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
     }
 
     fn announce(&self, file: FileId, at: u64, bytes: u64) {
@@ -168,19 +220,6 @@ impl Disk for Folder {
         if let Ok(file) = self.file(file, false) {
             system::announce(&file, at, bytes);
         }
-    }
-
-    fn announce_aside(&self, reads: &[(FileId, u64, u64)]) {
-        let aside = self.aside.get_or_init(|| {
-            let (sender, lists) = sync_channel::<Reads>(ASIDE_MAX);
-            let announce =
-                move || lists.iter().flatten().for_each(|(file, at, bytes)| system::announce(&file, at, bytes));
-            // Without the thread, scans only take longer.
-            let _ = thread::Builder::new().name("driftkv-ahead".to_owned()).spawn(announce);
-            sender
-        });
-        let opened = reads.iter().filter_map(|(file, at, bytes)| Some((self.file(*file, false).ok()?, *at, *bytes)));
-        let _ = aside.try_send(opened.collect());
     }
 
     fn forget(&self, file: FileId) {
@@ -200,13 +239,24 @@ mod system {
     use std::fs::File;
     use std::io::IoSliceMut;
     use std::num::NonZeroU64;
+    use std::path::Path;
 
-    use rustix::fs::{Advice, OFlags, fadvise, fcntl_setfl};
+    use rustix::fs::{Advice, IFlags, OFlags, fadvise, fcntl_setfl, ioctl_getflags, ioctl_setflags};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
     pub(super) fn prepare(file: &File) {
         let _ = fadvise(file, 0, None, Advice::Random);
         let _ = fcntl_setfl(file, OFlags::NOATIME);
+    }
+
+    /// Asks btrfs not to copy on write in the files that `folder` gets from now on. Their space then stays reserved.
+    pub(super) fn overwrite_in_place(folder: &Path) {
+        if let Ok(folder) = File::open(folder)
+            && let Ok(flags) = ioctl_getflags(&folder)
+            && !flags.contains(IFlags::NOCOW)
+        {
+            let _ = ioctl_setflags(&folder, flags | IFlags::NOCOW);
+        }
     }
 
     pub(super) fn forget(file: &File) {
@@ -226,10 +276,13 @@ mod system {
 #[cfg(not(target_os = "linux"))]
 mod system {
     use std::fs::File;
+    use std::path::Path;
 
     use rustix::io::Errno;
 
     pub(super) fn prepare(_: &File) {}
+
+    pub(super) fn overwrite_in_place(_: &Path) {}
 
     pub(super) fn forget(_: &File) {}
 

@@ -6,22 +6,22 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::{Entry, Name};
+use super::{Name, Slot};
 
 const CHUNK: usize = 64;
 /// A chunk with its share of the tree above it.
-const CHUNK_BYTES: u64 = (CHUNK * size_of::<Entry>() + 80) as u64;
+const CHUNK_BYTES: u64 = (CHUNK * size_of::<Slot>() + 80) as u64;
 /// A neighbour with fewer free entries is not worth sharing with.
 const FREE_MIN: usize = 4;
 const FIRST: Name = (0, 0);
 
 /// Each chunk lies under the lowest name that it may hold. That is [`FIRST`] for the first one. None is empty.
 #[derive(Debug, Default)]
-pub(super) struct Sorted(BTreeMap<Name, Vec<Entry>>);
+pub(super) struct Sorted(BTreeMap<Name, Vec<Slot>>);
 
 /// Where `name` is, or would be. The loads do not depend on each other as in a binary search, so a chunk that is
 /// not in the processor's cache arrives at once.
-fn position(chunk: &[Entry], name: Name) -> usize {
+fn position(chunk: &[Slot], name: Name) -> usize {
     let start = 8 * chunk.iter().skip(7).step_by(8).filter(|entry| entry.name < name).count();
     start + chunk.iter().skip(start).take(8).filter(|entry| entry.name < name).count()
 }
@@ -31,18 +31,30 @@ impl Sorted {
         self.0.len() as u64 * CHUNK_BYTES
     }
 
-    pub(super) fn get(&self, name: Name) -> Option<Entry> {
+    /// Adds entries that are in order and above all others. The chunks differ in how full they are, so that they do
+    /// not all split at the same time later.
+    pub(super) fn append(&mut self, entries: &mut Vec<Slot>, is_last: bool) {
+        let mut rest = entries.as_slice();
+        while rest.len() >= CHUNK || (is_last && !rest.is_empty()) {
+            let (chunk, later) = rest.split_at((CHUNK - 1 - self.0.len() % 12).min(rest.len()));
+            self.store(chunk.first().filter(|_| !self.0.is_empty()).map_or(FIRST, |first| first.name), chunk);
+            rest = later;
+        }
+        *entries = rest.to_vec();
+    }
+
+    pub(super) fn get(&self, name: Name) -> Option<Slot> {
         let (_, chunk) = self.0.range(..=name).next_back()?;
         chunk.get(position(chunk, name)).filter(|entry| entry.name == name).copied()
     }
 
-    pub(super) fn from(&self, name: Name) -> impl Iterator<Item = &Entry> {
+    pub(super) fn from(&self, name: Name) -> impl Iterator<Item = &Slot> {
         let first = self.0.range(..=name).next_back().map_or(FIRST, |(first, _)| *first);
         self.0.range(first..).flat_map(|(_, chunk)| chunk).skip_while(move |entry| entry.name < name)
     }
 
     /// Returns the entry that had this name.
-    pub(super) fn insert(&mut self, entry: Entry) -> Option<Entry> {
+    pub(super) fn insert(&mut self, entry: Slot) -> Option<Slot> {
         let Some((&low, chunk)) = self.0.range_mut(..=entry.name).next_back() else {
             self.store(FIRST, &[entry]);
             return None;
@@ -62,7 +74,7 @@ impl Sorted {
         self.insert(entry)
     }
 
-    pub(super) fn remove(&mut self, name: Name) -> Option<Entry> {
+    pub(super) fn remove(&mut self, name: Name) -> Option<Slot> {
         let (&low, chunk) = self.0.range_mut(..=name).next_back()?;
         let at = position(chunk, name);
         chunk.get(at).filter(|entry| entry.name == name)?;
@@ -76,7 +88,7 @@ impl Sorted {
     }
 
     /// Takes out the chunk under `low`, and its smaller neighbour too if that has at most `other_max` entries.
-    fn join(&mut self, low: Name, other_max: usize) -> (Name, Vec<Entry>) {
+    fn join(&mut self, low: Name, other_max: usize) -> (Name, Vec<Slot>) {
         let neighbours = [self.0.range(..low).next_back(), self.0.range((Excluded(low), Unbounded)).next()];
         let smaller = neighbours.into_iter().flatten().min_by_key(|(_, chunk)| chunk.len());
         let other = smaller.filter(|(_, chunk)| chunk.len() <= other_max).map_or(low, |(other, _)| *other);
@@ -84,7 +96,7 @@ impl Sorted {
         (low.min(other), chunks.concat())
     }
 
-    fn store(&mut self, low: Name, entries: &[Entry]) {
+    fn store(&mut self, low: Name, entries: &[Slot]) {
         if !entries.is_empty() {
             let mut chunk = Vec::with_capacity(CHUNK);
             chunk.extend_from_slice(entries);
@@ -98,11 +110,11 @@ mod tests {
     use rand::rngs::SmallRng;
     use rand::{RngExt, SeedableRng};
 
-    use super::{BTreeMap, Entry, Sorted};
+    use super::{BTreeMap, Slot, Sorted};
     use crate::index::{BYTES_PER_KEY, Place};
 
-    fn entry(prefix: u64, tag: u64) -> Entry {
-        Entry { name: (prefix / 3, prefix % 3), tag, place: Place::NOWHERE }
+    fn entry(prefix: u64, tag: u64) -> Slot {
+        Slot { name: (prefix / 3, prefix % 3), tag, place: Place::NOWHERE }
     }
 
     #[test]

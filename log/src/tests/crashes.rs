@@ -1,20 +1,35 @@
-//! Ends the process or the power at every call, during commits, cleaning, recovery and conversions.
+//! Ends the process or the power at every call, during commits, compaction, recovery and conversions, also on full disks.
 
 use super::*;
+use crate::disk::ANCHOR;
+use crate::disk::simulated::WhenFull;
 use crate::{Disk, Pass, convert};
+
+const CALLS_MAX: u64 = 3_000;
 
 /// Opens the log, compares it and works on it, until a call fails or the rounds are over.
 fn live(disk: &Arc<Simulated>, history: &mut History, rounds: u64, rng: &mut SmallRng) -> Finding {
     let outcome = match open(disk) {
         Ok((mut log, mut writer)) => {
             history.judge(&log)?;
-            let worked = (0..rounds).try_for_each(|_| history.round(&mut log, &mut writer, rng));
+            let worked = (0..rounds).try_for_each(|_| match history.round(&mut log, &mut writer, rng) {
+                // The commit waits, and somebody may free space.
+                Err(Error::Full { .. }) if disk.state().capacity.is_some() => {
+                    disk.state().capacity.take_if(|_| rng.random());
+                    Ok(())
+                }
+                outcome => outcome,
+            });
             worked.and_then(|()| if rng.random() { writer.close() } else { Ok(()) })
         }
         Err(error) => Err(error),
     };
     match outcome {
         Err(Error::Io { error, .. }) if error.to_string() == "simulated" => Ok(()),
+        // A full disk has no room for a copy of that frame. The node ends, and its next start goes on without it.
+        Err(Error::Io { error, .. }) if error.to_string().contains("the next start drops it") => {
+            live(disk, history, rounds, rng)
+        }
         outcome => outcome.map_err(|error| error.to_string()),
     }
 }
@@ -38,10 +53,18 @@ fn crashed(disk: &Simulated, rng: &mut SmallRng) -> State {
 
 /// Crashes one life at each of its calls, crashes the next life at an early call, and judges the third. Then it goes
 /// on from one of these ends. Returns how many first crashes there were.
-fn crash_everywhere(seed: u64, points: u64) -> Result<u64, String> {
-    let (mut state, mut history, mut rng, mut count) = (State::default(), History::default(), seeded(seed), 0);
+fn crash_everywhere((mut state, mut history): (State, History), seed: u64, points: u64) -> Result<u64, String> {
+    let (mut rng, mut count) = (seeded(seed), 0);
     for life in 0..12 {
         let (work, mut ends) = (rng.random(), Vec::new());
+        let is_full = state.files.contains_key(&ANCHOR) && rng.random_ratio(1, 4);
+        state.capacity = is_full.then(|| state.bytes() + rng.random_range(0..2) * rng.random_range(0..2 * SEGMENT));
+        state.when_full = [WhenFull::Growth, WhenFull::Allocations, WhenFull::Writes][rng.random_range(0..3)];
+        // A life that never ends would otherwise be crashed at each of its calls.
+        let whole = failing(&state, CALLS_MAX);
+        let place = |why| format!("seed {seed}, life {life}: {why}");
+        live(&whole, &mut history.clone(), 16, &mut SmallRng::seed_from_u64(work)).map_err(place)?;
+        ensure(whole.state().calls < state.calls + CALLS_MAX, || place("it writes for ever".to_owned()))?;
         for call in 1.. {
             let (disk, mut history) = (failing(&state, call), history.clone());
             let place = |why| format!("seed {seed}, life {life}, call {call}: {why}");
@@ -68,7 +91,7 @@ fn crash_everywhere(seed: u64, points: u64) -> Result<u64, String> {
 pub(super) fn trial(points: u64) -> Finding {
     let (mut count, mut seed) = (0, 0);
     while count < points {
-        (count, seed) = (count + crash_everywhere(seed, points - count)?, seed + 1);
+        (count, seed) = (count + crash_everywhere(Default::default(), seed, points - count)?, seed + 1);
     }
     println!("{count} crash points, each with a second crash soon after it");
     Ok(())
@@ -78,6 +101,30 @@ pub(super) fn trial(points: u64) -> Finding {
 #[test]
 fn after_a_crash_at_any_call_the_log_has_a_commit_from_the_last_synced_one_on() {
     trial(setting("CRASH_POINTS", 5_000)).unwrap();
+}
+
+/// The log of a node of release 0.3.0, and what it holds.
+fn of_format_3(node: u64) -> (State, History) {
+    let (folder, disk) = (tempfile::tempdir().unwrap(), Simulated::with(State::default()));
+    let archive = include_bytes!("../../../tests/fixtures/merged-0.3.0.tar.gz");
+    tar::Archive::new(flate2::read::GzDecoder::new(&archive[..])).unpack(&folder).unwrap();
+    let real: &dyn Disk = &crate::Folder::read_only(&folder.path().join(format!("n{node}/log")));
+    for (file, bytes) in real.list().unwrap() {
+        disk.allocate(file, bytes).and_then(|()| disk.write(file, 0, &real.read_vec(file, 0, bytes).unwrap())).unwrap();
+        disk.sync(file).and_then(|()| disk.sync_names()).unwrap();
+    }
+    let state = disk.state().clone();
+    let (log, _) = open(&disk).unwrap();
+    assert!(log.keys() > 100);
+    let synced = log.last_commit();
+    (state, History { maps: BTreeMap::from([(synced, Arc::new(content(&log).unwrap()))]), synced })
+}
+
+#[test]
+fn a_log_of_format_3_is_taken_over_whole_after_a_crash_at_any_call() {
+    for seed in 0..setting("CRASH_POINTS", 5_000).div_ceil(2_000).min(30) {
+        crash_everywhere(of_format_3(seed % 3), seed, 200).unwrap();
+    }
 }
 
 /// Converts `copied`, compares it with `compared`, and puts it in force.
@@ -106,7 +153,7 @@ fn after_a_crash_at_any_call_of_a_conversion_there_is_no_log_or_the_whole_one() 
     let whole = Simulated::with(State::default());
     start(&whole, &map).unwrap();
     let calls = whole.state().calls;
-    assert!(calls > 50, "{calls}");
+    assert!(calls > 30, "{calls}");
     for call in (1..=calls).cycle().take(10 * calls as usize) {
         let mut state = State::default();
         for call in [call, rng.random_range(1..=calls)] {

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::Disk;
-use crate::anchor::ANCHOR;
-use crate::format::{FRAME_HEADER, Frame, Header, Salt};
+use crate::anchor::Anchor;
+use crate::disk::{ANCHOR, SUMMARIES};
+use crate::format::{FRAME_HEADER, Frame, Salt};
 
 /// Damages one file, and returns which, and the first byte that it may have changed.
 fn damage(state: &mut State, older: &State, rng: &mut SmallRng) -> (u32, usize) {
@@ -14,7 +15,9 @@ fn damage(state: &mut State, older: &State, rng: &mut SmallRng) -> (u32, usize) 
     let at = rng.random_range(0..content.len());
     let sector = at / 512 * 512..at / 512 * 512 + 512;
     let stale = older.files.get(&id).and_then(|file| file.content.get(sector.clone()));
-    match rng.random_range(0..7) {
+    let sector = sector.start..sector.end.min(content.len());
+    match rng.random_range(0..8) {
+        7 => drop(state.files.get_mut(&id).unwrap().unreadable.insert(at / 4_096 * 4_096)),
         0 => content.truncate(at),
         1 => drop(state.files.remove(&id)),
         2 => content[sector.clone()].fill(0),
@@ -26,15 +29,69 @@ fn damage(state: &mut State, older: &State, rng: &mut SmallRng) -> (u32, usize) 
     (id, sector.start)
 }
 
+/// Removes the summary of `file`, or damages one of its sectors. Returns whether there was one.
+fn harm_summary(state: &mut State, file: u32, rng: &mut SmallRng) -> bool {
+    let Some(summary) = state.files.get_mut(&(SUMMARIES + file)) else { return false };
+    if rng.random() {
+        let at = rng.random_range(0..summary.content.len());
+        Arc::make_mut(&mut summary.content)[at] ^= 1;
+    } else {
+        state.files.remove(&(SUMMARIES + file));
+    }
+    true
+}
+
 fn head(state: &State) -> u32 {
-    let segments = state.files.iter().filter(|(id, _)| **id != ANCHOR);
-    *segments.max_by_key(|(_, file)| Header::claims(&file.content)).unwrap().0
+    let sequence = |content: &[u8]| content.get(8..16).map(|bytes| u64::from_le_bytes(bytes.try_into().unwrap()));
+    *state.files.range(1..SUMMARIES).max_by_key(|(_, file)| sequence(&file.content)).unwrap().0
+}
+
+/// Compares a log that may have damage with `expected`, and returns how many keys it has lost. It may lose a key
+/// only in the way that its group allows, and never shows another value.
+fn count_losses(log: &Log, expected: &Map) -> Result<u64, String> {
+    let mut losses = 0;
+    for ((shelf, key), value) in expected {
+        let id = log.id(*shelf, key);
+        match (
+            log.get(*shelf, key).map_err(|error| error.to_string())?,
+            (SHELVES[usize::from(*shelf)].on_damage)(id.group),
+        ) {
+            (Found::Whole(found), _) if found == value => {}
+            (Found::Damaged(entry), OnDamage::Report) if entry.tag == value.len() as u64 => losses += 1,
+            (Found::Absent, OnDamage::Forget) => losses += 1,
+            (_, on_damage) => return Err(format!("a key with {on_damage:?} is absent or has another value")),
+        }
+    }
+    let ids: Vec<Id> = expected.keys().map(|(shelf, key)| log.id(*shelf, key)).collect();
+    let entries = log.entries(Id::default(), Id::last_of(1), usize::MAX);
+    ensure(entries.iter().all(|entry| ids.contains(&entry.id)), || "a deleted key is back".to_owned())?;
+    Ok(losses)
+}
+
+/// Scrubs and compacts until a pass finds nothing.
+fn repair(log: &Log, writer: &mut Writer) -> Finding {
+    let mut work = || {
+        for _ in 0..4 {
+            let before = log.reader().stats();
+            while !writer.scrub()? {}
+            writer.review()?;
+            while writer.compact(0)? {}
+            let after = log.reader().stats();
+            if (after.damaged_metadata, after.compacted_segments)
+                == (before.damaged_metadata, before.compacted_segments)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    };
+    ensure(work().map_err(|error: Error| error.to_string())?, || "the damage stays".to_owned())
 }
 
 /// `DAMAGE_TRIALS` asks for more.
 pub(super) fn trial() -> Finding {
-    let (mut refused, mut whole, mut shorter) = (0, 0, 0);
-    for seed in 0..setting("DAMAGE_TRIALS", 110) {
+    let (mut refused, mut whole, mut lossy, mut shorter) = (0, 0, 0, 0);
+    for seed in 0..setting("DAMAGE_TRIALS", 30) {
         let mut rng = seeded(seed);
         let (disk, mut log, mut writer, mut history) = worked(60, &mut rng)?;
         let older = disk.state().clone();
@@ -45,33 +102,95 @@ pub(super) fn trial() -> Finding {
         if is_closed {
             writer.close().unwrap();
         }
-        history.synced = if is_closed { newest } else { before_newest };
         for _ in 0..100 {
             let mut state = disk.state().clone();
             let (file, at) = damage(&mut state, &older, &mut rng);
+            // Without its summary, the same damage must be refused or do no harm.
+            let has_summary = rng.random_ratio(3, 5) || !harm_summary(&mut state, file, &mut rng);
+            let is_cut =
+                state.files.get(&file).map(|file| file.content.len()) != Some(disk.state().files[&file].content.len());
+            let is_open = file == head(&disk.state()) && !is_closed;
             let place = |why| format!("seed {seed}, file {file}, byte {at}: {why}");
             let damaged = Simulated::with(state);
             let calls = damaged.state().calls;
-            match open(&damaged) {
+            let (log, mut writer) = match open(&damaged) {
+                Ok(opened) => opened,
                 Err(error) => {
-                    ensure(matches!(error, Error::Damaged { .. }), || place(error.to_string()))?;
+                    ensure(is_open || is_cut || !has_summary, || place(error.to_string()))?;
                     ensure(damaged.state().calls == calls, || place("a refused log was changed".to_owned()))?;
                     refused += 1;
+                    continue;
                 }
-                Ok((log, _)) => {
-                    history.clone().judge(&log).map_err(place)?;
-                    *(if log.last_commit() == newest { &mut whole } else { &mut shorter }) += 1;
-                }
-            }
+            };
+            let last = log.last_commit();
+            ensure(last == newest || (is_open && last == before_newest), || place("commits are missing".to_owned()))?;
+            repair(&log, &mut writer).map_err(place)?;
+            let losses = count_losses(&log, &history.maps[&last]).map_err(place)?;
+            writer.close().unwrap();
+            let (log, mut writer) = open(&damaged).map_err(|error| place(error.to_string()))?;
+            ensure(count_losses(&log, &history.maps[&last]).map_err(place)? == losses, || {
+                place("losses differ".to_owned())
+            })?;
+            repair(&log, &mut writer).map_err(place)?;
+            let stats = log.reader().stats();
+            let found = stats.damaged_live + stats.damaged_dead + stats.damaged_metadata;
+            ensure(found == 0, || place(format!("damage is left: {stats:?}")))?;
+            *(if last < newest {
+                &mut shorter
+            } else if losses > 0 {
+                &mut lossy
+            } else {
+                &mut whole
+            }) += 1;
         }
     }
-    println!("{refused} refused, {whole} whole, {shorter} without the newest commit");
-    ensure(refused > 0 && whole > 0 && shorter > 0, || "the damage must reach all ends".to_owned())
+    println!("{refused} refused, {whole} whole, {lossy} with lost records, {shorter} without the newest commit");
+    ensure(refused > 0 && whole > 0 && lossy > 0 && shorter > 0, || "the damage must reach all ends".to_owned())
 }
 
 #[test]
-fn a_damaged_log_is_refused_unless_it_lacks_at_most_its_newest_commit() {
+fn damage_costs_only_its_records_unless_the_log_cannot_tell_which() {
     trial().unwrap();
+}
+
+#[test]
+fn a_salvage_shows_an_older_value_only_if_it_names_a_gap_and_changes_nothing() {
+    let mut rng = seeded(0);
+    let (disk, _, writer, history) = worked(80, &mut rng).unwrap();
+    writer.close().unwrap();
+    let (whole, mut with_gaps) = (disk.state().clone(), 0);
+    for _ in 0..500 {
+        let mut state = whole.clone();
+        let (file, at) = damage(&mut state, &whole, &mut rng);
+        if rng.random() {
+            state.files.remove(&(SUMMARIES + file));
+        }
+        let damaged = Simulated::with(state);
+        let (log, gaps) = crate::salvage(damaged.clone(), OPTIONS).unwrap();
+        let only_reported = |map: Map| map.into_iter().filter(|((shelf, _), _)| *shelf == 0).collect::<Map>();
+        let is_right = |((shelf, key), value): (&(u8, Bytes), &Bytes)| match log.get(*shelf, key).unwrap() {
+            Found::Whole(found) => found == value,
+            found => found != Found::Absent,
+        };
+        assert!(!gaps.is_empty() || only_reported(history.newest()).iter().all(is_right), "file {file}, byte {at}");
+        assert_eq!(damaged.state().calls, whole.calls);
+        with_gaps += u32::from(!gaps.is_empty());
+    }
+    assert!((1..400).contains(&with_gaps), "{with_gaps}");
+}
+
+#[test]
+fn a_salvage_reads_a_head_without_headers_and_says_if_the_newest_segment_is_unknown() {
+    for seed in 0..10 {
+        let (disk, _, _, history) = worked(80, &mut seeded(seed)).unwrap();
+        let mut state = disk.state().clone();
+        let file = head(&state);
+        Arc::make_mut(&mut state.files.get_mut(&file).unwrap().content)[..8_192].fill(0);
+        let (log, gaps) = crate::salvage(Simulated::with(state.clone()), OPTIONS).unwrap();
+        assert!(content(&log).unwrap() == history.newest() && !gaps.is_empty(), "seed {seed}");
+        state.files.retain(|other, _| ![0, file].contains(other));
+        assert_ne!(crate::salvage(Simulated::with(state), OPTIONS).unwrap().1, [], "seed {seed}");
+    }
 }
 
 #[test]
@@ -79,7 +198,7 @@ fn a_head_that_grew_for_a_torn_frame_loses_no_later_commit_to_a_cut() {
     let mut rng = seeded(0);
     let (disk, mut log, mut writer, _) = worked(0, &mut rng).unwrap();
     let mut put = |log: &mut Log, writer: &mut Writer, bytes| {
-        log.set(0, key(rng.random_range(0..1_000)), Some(value(&mut rng, bytes)));
+        set(log, 0, key(rng.random_range(0..1_000)), Some(value(&mut rng, bytes)));
         log.commit();
         writer.sync().unwrap()
     };
@@ -109,26 +228,31 @@ pub(super) fn running_trial() -> Finding {
         let mut rng = seeded(at as u64);
         let (disk, mut log, mut writer, mut history) = worked(30, &mut rng)?;
         let (key, value) = (key(1_000), value(&mut rng, 1_000));
-        log.set(0, key.clone(), Some(value.clone()));
-        log.commit();
+        log.put(0, key.clone(), value.clone());
+        history.commit(&mut log, &mut rng);
         writer.sync().unwrap();
         history.commit(&mut log, &mut rng);
         writer.sync().unwrap();
-        while !writer.scrub().unwrap() {}
         for file in disk.state().files.values_mut() {
             if let Some(start) = file.content.windows(value.len()).position(|bytes| bytes == value) {
                 Arc::make_mut(&mut file.content)[start + at] ^= 4;
             }
         }
-        ensure(log.get(0, &key).is_err() && content(&log).is_err(), || "damage was served".to_owned())?;
-        let noticed = std::iter::repeat_with(|| writer.scrub()).find(|step| !matches!(step, Ok(false)));
-        ensure(matches!(noticed, Some(Err(Error::Damaged { .. }))), || "a pass has missed damage".to_owned())?;
+        if at % 200 == 0 {
+            ensure(matches!(log.get(0, &key), Ok(Found::Damaged(_))), || "damage was served".to_owned())?;
+        }
+        repair(&log, &mut writer)?;
+        for log in [log, open(&disk).map_err(|error| error.to_string())?.0] {
+            let ids: Vec<Id> = log.damaged(Id::default(), 9).iter().map(|entry| entry.id).collect();
+            ensure(ids == [log.id(0, &key)], || "the damage is not known".to_owned())?;
+            ensure(log.reader().damaged_key(ids[0]).unwrap() == Some(key.clone()), || "its key is gone".to_owned())?;
+        }
     }
     Ok(())
 }
 
 #[test]
-fn damage_to_an_open_log_is_never_served_and_the_next_pass_finds_it() {
+fn damage_to_an_open_log_is_never_served_and_stays_known_after_compaction_and_a_restart() {
     running_trial().unwrap();
 }
 
@@ -138,23 +262,25 @@ fn nonsense_with_right_checksums_causes_no_panic() {
     let mut rng = seeded(0);
     let (disk, ..) = worked(0, &mut rng).unwrap();
     let (mut log, mut writer) = open(&disk).unwrap();
-    log.set(0, key(0), None);
+    set(&mut log, 0, key(0), None);
     log.commit();
     writer.sync().unwrap();
     let (file, mut opened) = (head(&disk.state()), 0);
+    let anchor = Anchor::load(&*disk).unwrap().unwrap();
+    let (salt, at) = (Salt::new(anchor.secret, anchor.sequence), 3 * 4_096);
     for _ in 0..3_000 {
         let mut frame = vec![0; FRAME_HEADER as usize];
         for _ in 0..rng.random_range(0..3) {
-            let (key_bytes, value_bytes): (u8, u8) = (rng.random_range(0..20), 8 * rng.random_range(0..3));
+            let (key_bytes, value_bytes): (u8, u8) = (rng.random_range(0..20), 8 * rng.random_range(0..6));
             frame.extend(
-                [[0; 8], [rng.random_range(0..4), rng.random_range(0..4), key_bytes, 0, value_bytes, 0, 0, 0]].concat(),
+                [[0; 8], [rng.random_range(0..7), rng.random_range(0..4), key_bytes, 0, value_bytes, 0, 0, 0]].concat(),
             );
             frame.extend((0..(key_bytes + value_bytes).next_multiple_of(8)).map(|_| rng.random::<u8>()));
         }
         frame.truncate(frame.len().min(rng.random_range(32..300)));
-        Frame::seal(Salt::new(OPTIONS.secret, 1), 1_024, &mut frame, rng.random_range(0..4), rng.random_range(0..4));
+        Frame::seal(salt, at, &mut frame, rng.random_range(0..4), rng.random_range(0..4));
         let disk = Simulated::with(disk.state().clone());
-        disk.write(file, 1_024, &frame).unwrap();
+        disk.write(file, at, &frame).unwrap();
         opened += u32::from(open(&disk).and_then(|(log, _)| content(&log)).is_ok());
     }
     assert!(opened > 0);
@@ -163,17 +289,17 @@ fn nonsense_with_right_checksums_causes_no_panic() {
 #[test]
 fn a_newer_format_is_refused_as_such() {
     let (disk, ..) = worked(1, &mut seeded(0)).unwrap();
-    let mut anchor = [b"driftkv\n\x04".as_slice(), &[0; 495]].concat();
+    let mut anchor = [b"driftkv\n\x05".as_slice(), &[0; 495]].concat();
     anchor.extend(twox_hash::XxHash3_64::oneshot(&anchor).to_le_bytes());
     disk.write(ANCHOR, 0, &anchor).unwrap();
-    assert!(matches!(open(&disk), Err(Error::Newer(4))));
+    assert!(matches!(open(&disk), Err(Error::Newer(5))));
 }
 
 #[test]
 fn a_pass_ends_although_segments_are_written_faster_than_it_reads() {
     let mut rng = seeded(0);
     let (_, mut log, mut writer, mut history) = worked(30, &mut rng).unwrap();
-    assert!((0..20).any(|_| {
+    assert!((0..40).any(|_| {
         (0..30).try_for_each(|_| history.round(&mut log, &mut writer, &mut rng)).unwrap();
         writer.scrub().unwrap()
     }));

@@ -1,75 +1,163 @@
 //! Finds the room for a frame. A frame is never split, so the head grows for a large one, and is followed by a
-//! *spare* for a small one. A spare is a file whose space is reserved, either new or cleaned.
+//! *spare* for a small one. A spare is a file whose space is reserved, either new or compacted.
 //!
-//! Invariant: no commit takes the last spare. It is kept for cleaning, which gives one back when it is done. So
-//! cleaning has its room even if another program fills the disk.
-
-use std::io::ErrorKind;
+//! Invariant: no commit takes the last spare. It is kept for compaction, which gives one back when it is done. So
+//! compaction has its room even if another program fills the disk.
+//!
+//! Some file systems need new space for every write. For those there is *ballast*: files that only take up space,
+//! and are removed one by one when a commit finds the disk full.
 
 use rustix::io::Errno;
 
-use super::{PAGE, Writer};
+use super::Writer;
 use crate::Error;
-use crate::disk::FileId;
-use crate::format::{Header, SECTOR, Salt};
+use crate::disk::{BALLAST, FileId};
+use crate::format::{FRAME_HEADER, PAGE};
+use crate::header::Header;
 use crate::index::FILE_MAX;
 use crate::planted::{Bug, planted};
-use crate::segments::Segment;
+use crate::recover::Files;
+use crate::segments::Room;
 use crate::shared::lock;
 
-/// One spare is for deletes on a full disk, and one for cleaning.
+/// One spare is for deletes on a full disk, and one for compaction.
 pub(super) const SPARES_MIN: usize = 2;
 /// More spares than this go back to the file system.
 pub(super) const SPARES_MAX: usize = 4;
 const SEGMENT_BYTES_MAX: u64 = 128 << 20;
+/// So many files of ballast have the size of one segment.
+const BALLAST_FILES: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Spare {
-    pub(crate) file: FileId,
-    pub(crate) size: u64,
+pub(super) struct Spare {
+    pub(super) file: FileId,
+    pub(super) size: u64,
+}
+
+/// The space that the log has besides its segments.
+#[derive(Debug, Default)]
+pub(super) struct Space {
+    /// The last one is used first.
+    pub(super) spares: Vec<Spare>,
+    /// The size of each file of ballast, which is 0 if it is absent.
+    ballast: [u64; BALLAST_FILES],
+    /// The size of new segments.
+    pub(super) segment_bytes: u64,
+    /// A file that is no part of the log, but must not be touched yet, or 0.
+    pub(super) held: FileId,
+    /// Whether the disk has refused a write within reserved space, and has not had room for the ballast since.
+    pub(super) is_starved: bool,
+    /// Whether the disk has refused the space for the commit that the log expects.
+    is_wanting: bool,
+    /// Whether the next segment has failed to begin, but may pass for the head at a start.
+    pub(super) is_head_abandoned: bool,
+}
+
+impl Space {
+    pub(super) fn new(segment_bytes: u64) -> Space {
+        Space { segment_bytes, ..Space::default() }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.spares.iter().map(|spare| spare.size).chain(self.ballast).sum()
+    }
+
+    pub(super) fn count_ballast(&mut self, files: &Files) {
+        for (file, size) in (BALLAST..).zip(&mut self.ballast) {
+            *size = files.get(&file).copied().unwrap_or(*size);
+        }
+    }
 }
 
 impl Writer {
-    /// Takes over the files that recovery has found beside the segments.
-    pub(crate) fn adopt(&mut self, spares: Vec<Spare>) -> Result<(), Error> {
-        self.resize_segments();
-        let head = self.segments.head;
-        if head.file != 0 {
-            // A copy of the folder may have holes in place of the reserved space.
-            self.allocate(head.file, head.size)?;
-        }
-        spares.into_iter().try_for_each(|spare| self.keep_spare(spare))?;
-        self.fill_spares(SPARES_MIN)
-    }
-
     /// The room at the end of the head.
     pub(super) fn rest(&self) -> u64 {
-        (self.segments.head.size / SECTOR * SECTOR).saturating_sub(self.segments.head.end)
+        let head = self.segments.head;
+        let size = if self.space.is_head_abandoned { 0 } else { head.size - head.size % head.alignment.max(1) };
+        size.saturating_sub(head.end)
+    }
+
+    /// Where the frames of the next few segments begin.
+    fn next_start(&self) -> u64 {
+        Header::frames_start(self.segments.sealed.len() + SPARES_MAX, PAGE)
+    }
+
+    fn capacity(&self, spare: &Spare) -> u64 {
+        (spare.size / PAGE * PAGE).saturating_sub(self.next_start())
+    }
+
+    /// What compaction can copy into the head and the spares.
+    pub(super) fn room(&self) -> Room {
+        let parts = || self.space.spares.iter().map(|spare| self.capacity(spare)).chain([self.rest()]);
+        let frame = self.space.spares.last().map_or(0, |spare| self.capacity(spare)).max(self.rest());
+        // Frames are padded, and may have a filler.
+        let total = parts().map(|bytes| bytes.saturating_sub(PAGE + bytes / 256)).sum::<u64>();
+        Room { total: total.saturating_sub(PAGE), frame: frame.saturating_sub(FRAME_HEADER) }
+    }
+
+    /// The size of the largest frame of commits for which space is reserved.
+    pub(super) fn reserved(&self) -> u64 {
+        match self.space.spares.as_slice() {
+            [] => 0,
+            [_] => self.rest(),
+            [.., next] => self.capacity(next).max(self.rest()),
+        }
+    }
+
+    pub(super) fn publish_room(&self) {
+        let Space { spares, is_starved, is_wanting, .. } = &self.space;
+        let is_short = *is_starved || *is_wanting || spares.len() < SPARES_MIN;
+        let (reserved, short_at) = match is_short {
+            true if *is_starved => (0, Some(0)),
+            _ => (self.reserved(), is_short.then(|| self.shared.disk.free())),
+        };
+        let mut reservation = lock(&self.shared.reservation);
+        (reservation.reserved, reservation.short_at) = (reserved, short_at);
+    }
+
+    /// Lets the next spare grow for the commit that the log expects.
+    pub(super) fn reserve_wanted(&mut self) -> Result<(), Error> {
+        let wanted = lock(&self.shared.reservation).wanted;
+        self.space.is_wanting = wanted > self.reserved() && self.spare_for(wanted, 1)?.is_none();
+        Ok(())
+    }
+
+    /// Runs `work`, and again after each file of ballast that it removes because the disk is full.
+    pub(super) fn with_ballast(&mut self, mut work: impl FnMut(&mut Writer) -> Result<(), Error>) -> Result<(), Error> {
+        loop {
+            let outcome = work(self);
+            let ballast = (BALLAST..).zip(&mut self.space.ballast).find(|(_, size)| **size > 0);
+            match (outcome, ballast.filter(|_| !planted(Bug::BallastKept))) {
+                (Err(Error::Full { .. }), Some((file, size))) => {
+                    let disk = &*self.shared.disk;
+                    *size = 0;
+                    tracing::warn!(file = disk.path(file), "the disk is full, so this reserve is given back");
+                    disk.discard(file)?;
+                    // The space may be free only when the removal is durable. The next write shows any error.
+                    let _ = disk.sync_names();
+                    self.draft.clear();
+                }
+                (outcome, _) => return outcome,
+            }
+        }
     }
 
     /// Makes room for a frame of commits.
     pub(super) fn make_room(&mut self, bytes: u64) -> Result<(), Error> {
-        // A crash may have interrupted the cleaning that took the last spare.
-        if self.spares.is_empty() && !planted(Bug::LastSpareTaken) {
-            self.clean_now()?;
+        // A crash may have interrupted the compaction that took the last spare.
+        if self.space.spares.is_empty() && !planted(Bug::LastSpareTaken) {
+            self.compact_now()?;
         }
         while !self.find_room(bytes, usize::from(!planted(Bug::LastSpareTaken)))? {
-            if !self.clean_now()? {
+            if !self.compact_now()? {
                 return Err(self.no_room());
             }
         }
         Ok(())
     }
 
-    fn no_room(&self) -> Error {
+    pub(super) fn no_room(&self) -> Error {
         self.shared.disk.failed(self.segments.head.file)(Errno::NOSPC.into())
-    }
-
-    /// How many bytes of records fit into the head and the spares.
-    pub(super) fn room(&self) -> u64 {
-        let header = Header::bytes(self.segments.sealed.len() + 2);
-        let spares: u64 = self.spares.iter().map(|spare| spare.size.saturating_sub(header)).sum();
-        (self.rest() + spares).saturating_sub(2 * SECTOR)
     }
 
     /// Returns whether the head has room for so many bytes now. It leaves `kept` spares.
@@ -80,45 +168,36 @@ impl Writer {
         }
         // The header does not show that a head has grown, so a cut there passes for a torn write. That may cost
         // only the newest frame, so no later one may fit.
-        let grown = (head.end + bytes).next_multiple_of(SECTOR);
-        if self.rest() > head.size / 8 && self.allocate(head.file, grown)? {
+        let grown = (head.end + bytes).next_multiple_of(head.alignment.max(1));
+        if self.rest() > head.size / 8 && self.shared.disk.reserve(head.file, grown)? {
             self.segments.head.size = grown;
             return Ok(true);
         }
-        self.fill_spares(SPARES_MIN)?;
-        let Some(&spare) = self.spares.get(kept..).and_then(<[Spare]>::last) else { return Ok(false) };
-        let size = spare.size.max((Header::bytes(self.segments.all().count()) + bytes).next_multiple_of(PAGE));
-        if size > spare.size && !self.allocate(spare.file, size)? {
-            return Ok(false);
-        }
-        self.spares.pop();
-        self.begin_segment(Spare { size, ..spare })?;
-        self.resize_segments();
+        self.roll(bytes, kept)
+    }
+
+    /// Begins a segment with room for so many bytes, and returns whether that was possible. It leaves `kept` spares.
+    pub(super) fn roll(&mut self, bytes: u64, kept: usize) -> Result<bool, Error> {
+        let Some(size) = self.spare_for(bytes, kept)? else { return Ok(false) };
+        self.begin_segment(self.segments.head.end, size)?;
         self.fill_spares(SPARES_MIN)?;
         Ok(true)
     }
 
-    /// Seals the head and makes `spare` the next one.
-    fn begin_segment(&mut self, Spare { file, size }: Spare) -> Result<(), Error> {
-        let (disk, secret, sequence) = (&*self.shared.disk, self.anchor.secret, self.segments.head.sequence + 1);
-        let header =
-            Header { sequence, commit: self.synced(), size, ledger: self.segments.ledger() }.write(secret, file);
-        // Order: the length is durable before the header that states it, and the segment before the anchor that
-        // demands it. The anchor is durable before a commit depends on the segment.
-        disk.sync(file).map_err(disk.failed(file))?;
-        disk.write_synced(file, 0, &header)?;
-        if !planted(Bug::NameNotSynced) {
-            disk.sync_names().map_err(disk.failed(file))?;
+    /// Makes the last spare large enough for a frame of so many bytes, and returns its size. It leaves `kept` spares.
+    pub(super) fn spare_for(&mut self, bytes: u64, kept: usize) -> Result<Option<u64>, Error> {
+        self.fill_spares(SPARES_MIN)?;
+        let (disk, needed) = (&*self.shared.disk, (self.next_start() + bytes).next_multiple_of(PAGE));
+        let Some(spare) = self.space.spares.get_mut(kept..).and_then(<[Spare]>::last_mut) else { return Ok(None) };
+        if !disk.is_named(spare.file).map_err(disk.failed(spare.file))? {
+            disk.discard(spare.file)?;
         }
-        self.anchor.sequence = sequence;
-        self.anchor.save(disk)?;
-        let (salt, start) = (Salt::new(secret, sequence), header.len() as u64);
-        lock(&self.shared.durable).set_salt(file, salt);
-        let head = Segment { file, sequence, salt, size, start, end: start, ..Segment::default() };
-        let sealed = std::mem::replace(&mut self.segments.head, head);
-        self.segments.sealed.extend((sealed.file != 0).then_some((sealed.file, sealed)));
-        self.has_changed = true;
-        Ok(())
+        let length = disk.size(spare.file).map_err(disk.failed(spare.file))?.length;
+        if length < spare.size.max(needed) && !disk.reserve(spare.file, spare.size.max(needed))? {
+            return Ok(None);
+        }
+        spare.size = spare.size.max(needed);
+        Ok(Some(spare.size))
     }
 
     /// Segments are a sixteenth of a small log, so that it takes little space, and a thousandth of a huge one, so that
@@ -127,55 +206,69 @@ impl Writer {
         let (options, total) = (self.options, self.segments.all().map(|segment| segment.size).sum::<u64>());
         let small = (total / 16).next_power_of_two().min(options.segment_bytes);
         let huge = (total / 1_024).next_power_of_two().min(SEGMENT_BYTES_MAX);
-        self.segment_bytes = small.max(huge).max(options.segment_bytes_min);
+        self.space.segment_bytes = small.max(huge).max(options.segment_bytes_min);
     }
 
     /// Keeps a file that is no longer part of the log as a spare, or removes it.
     pub(super) fn keep_spare(&mut self, spare: Spare) -> Result<(), Error> {
-        let size = spare.size.max(self.segment_bytes);
-        let is_needed = self.spares.is_empty() && size <= 2 * self.segment_bytes;
-        if is_needed || (self.spares.len() < SPARES_MAX && size <= self.segment_bytes + self.segment_bytes / 8) {
+        let (disk, Space { spares, segment_bytes, .. }) = (&*self.shared.disk, &mut self.space);
+        let size = spare.size.max(*segment_bytes);
+        // The space of a file that is removed may go to another program.
+        let is_needed = spares.len() < SPARES_MIN && (size <= 2 * *segment_bytes || disk.free() < size);
+        if is_needed || (spares.len() < SPARES_MAX && size <= *segment_bytes + *segment_bytes / 8) {
             for size in [size, spare.size] {
-                if size >= self.options.segment_bytes_min && self.allocate(spare.file, size)? {
-                    self.spares.push(Spare { size, ..spare });
+                if size >= self.options.segment_bytes_min && disk.reserve(spare.file, size)? {
+                    // The last spare may have grown for the next commit.
+                    spares.insert(0, Spare { size, ..spare });
                     return Ok(());
                 }
             }
         }
-        self.shared.disk.remove(spare.file).map_err(self.shared.disk.failed(spare.file))
+        disk.discard(spare.file)
     }
 
-    /// Gives back a spare from the time when the log was much larger.
-    pub(super) fn shrink_spares(&mut self) -> Result<(), Error> {
-        let large = self.spares.iter().position(|spare| spare.size > 2 * self.segment_bytes);
-        let Some(spare) = large.filter(|_| self.spares.len() > 1).map(|at| self.spares.remove(at)) else {
+    /// Gives back a spare that is too large, and replaces the spares and the ballast that a full disk has used up.
+    pub(super) fn review_space(&mut self) -> Result<(), Error> {
+        let (wanted, segment_bytes) = (lock(&self.shared.reservation).wanted, self.space.segment_bytes);
+        let large = self.space.spares.iter().position(|spare| spare.size > 2 * segment_bytes.max(wanted));
+        if let Some(at) = large.filter(|_| self.space.spares.len() > 1 && self.shared.disk.free() > segment_bytes) {
+            self.shared.disk.discard(self.space.spares.remove(at).file)?;
+        }
+        self.fill_spares(SPARES_MIN)?;
+        self.reserve_wanted()?;
+        let (disk, share) = (&*self.shared.disk, segment_bytes / BALLAST_FILES as u64);
+        // A disk that has only the space of the ballast left must not lose it again at once.
+        if disk.free() < 2 * segment_bytes {
             return Ok(());
-        };
-        self.shared.disk.remove(spare.file).map_err(self.shared.disk.failed(spare.file))
+        }
+        for (file, size) in (BALLAST..).zip(&mut self.space.ballast).filter(|(_, size)| **size != share) {
+            if std::mem::take(size) > share {
+                disk.discard(file)?;
+            }
+            if !disk.reserve(file, share)? {
+                return disk.discard(file);
+            }
+            *size = share;
+        }
+        self.space.is_starved = false;
+        Ok(())
     }
 
     /// Makes new spares as far as the disk allows.
     pub(super) fn fill_spares(&mut self, count: usize) -> Result<(), Error> {
-        while self.spares.len() < count {
+        // A starved disk needs its last bytes for writes, and spares would not give it any.
+        while self.space.spares.len() < count && (!self.space.is_starved || self.space.spares.is_empty()) {
+            let (disk, Space { spares, held, segment_bytes, .. }) = (&*self.shared.disk, &self.space);
             let is_used = |file: &FileId| {
-                let is_spare = self.spares.iter().any(|spare| spare.file == *file);
+                let is_spare = spares.iter().any(|spare| spare.file == *file) || file == held;
                 is_spare || self.segments.sealed.contains_key(file) || self.segments.head.file == *file
             };
             let file = (1..=FILE_MAX).find(|file| !is_used(file)).ok_or_else(|| self.no_room())?;
-            if !self.allocate(file, self.segment_bytes)? {
-                return self.shared.disk.remove(file).map_err(self.shared.disk.failed(file));
+            if !disk.reserve(file, *segment_bytes)? {
+                return disk.discard(file);
             }
-            self.spares.insert(0, Spare { file, size: self.segment_bytes });
+            self.space.spares.insert(0, Spare { file, size: self.space.segment_bytes });
         }
         Ok(())
-    }
-
-    /// Returns false if the disk is full.
-    fn allocate(&self, file: FileId, size: u64) -> Result<bool, Error> {
-        let disk = &*self.shared.disk;
-        match disk.allocate(file, size) {
-            Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(false),
-            outcome => outcome.map(|()| true).map_err(disk.failed(file)),
-        }
     }
 }

@@ -1,37 +1,155 @@
-//! Reads the whole log in small steps and checks it. Many requests are answered from the index alone, so damage
-//! could otherwise stay unnoticed until the other copies are gone too.
+//! Reads the whole log in small steps and checks it. A start reads only summaries, and many requests are answered
+//! from the index alone. So damage could otherwise stay unnoticed until the other copies are gone too.
+//! The same reading writes the summaries that are missing or damaged.
 
 use super::Writer;
 use crate::Error;
+use crate::anchor::Anchor;
+use crate::disk::{ANCHOR, SUMMARIES};
 use crate::planted::{Bug, planted};
+use crate::segments::Segment;
+use crate::shared::lock;
+use crate::summary::Summary;
+use crate::survey::Survey;
 
 /// How much one step reads.
 const STEP_BYTES: u64 = 512 << 10;
 
+#[derive(Default)]
+pub(super) struct Scrub {
+    /// The sequence numbers that this pass has still to check, the next one last. It is `None` between two passes.
+    left: Option<Vec<u64>>,
+    checking: Option<Survey>,
+    summarizing: Option<Survey>,
+    /// Whether it is worth looking for a segment without a summary.
+    pub(super) may_summarize: bool,
+}
+
 impl Writer {
     /// Checks the next part of the log. Returns true when a pass has ended. The next call begins another one.
     pub fn scrub(&mut self) -> Result<bool, Error> {
-        if self.scrubbed == 0 && self.scrubbing.is_none() {
-            // A pass that followed the head would never end under load.
-            self.scrub_until = self.segments.head.sequence;
+        Ok(self.when_there_is_room(Writer::scrub_step)? == Some(true))
+    }
+
+    fn scrub_step(&mut self) -> Result<bool, Error> {
+        if self.scrub.left.is_none() {
+            self.check_names()?;
+            // A pass that followed the head would never end under load. It begins where the last one has got to, so
+            // that a node that restarts often is checked all the same.
+            let mut left: Vec<u64> = self.segments.all().map(|segment| segment.sequence).collect();
+            left.sort_by_key(|sequence| std::cmp::Reverse((*sequence <= self.anchor.scrubbed, *sequence)));
+            self.scrub.left = Some(if planted(Bug::ScrubSkipped) { Vec::new() } else { left });
         }
-        let left =
-            self.segments.all().filter(|segment| (self.scrubbed + 1..=self.scrub_until).contains(&segment.sequence));
-        let Some(segment) = left.min_by_key(|segment| segment.sequence).filter(|_| !planted(Bug::ScrubSkipped)) else {
-            (self.scrubbed, self.scrubbing) = (0, None);
-            return Ok(true);
-        };
-        // Cleaning may have retired the segment that the last step was in.
-        let begun = self.scrubbing.take().filter(|(sequence, _)| *sequence == segment.sequence);
-        let mut walk = begun.map_or_else(|| segment.walk(), |(_, walk)| walk);
-        let pause_at = walk.at + STEP_BYTES;
-        while walk.at < pause_at {
-            if walk.next(&*self.shared.disk)?.is_none() {
-                self.scrubbed = segment.sequence;
-                return Ok(false);
+        let mut budget = STEP_BYTES;
+        while budget > 0 {
+            let Some(mut survey) = self.next_to_check()? else {
+                (self.scrub.left, self.anchor.scrubbed) = (None, 0);
+                lock(&self.shared.stats).scrub_passes += 1;
+                return Ok(true);
+            };
+            let began = survey.walk.at;
+            let is_done = survey.step(&*self.shared.disk, &self.shared.namer, budget)?;
+            lock(&self.shared.stats).scrubbed_bytes += survey.walk.at - began;
+            budget = budget.saturating_sub((survey.walk.at - began).max(STEP_BYTES / 16));
+            if is_done {
+                self.anchor.scrubbed = survey.segment.sequence;
+                self.conclude(survey)?;
+            } else {
+                self.scrub.checking = Some(survey);
             }
         }
-        self.scrubbing = Some((segment.sequence, walk));
         Ok(false)
+    }
+
+    fn with_sequence(&self, sequence: u64) -> Option<Segment> {
+        self.segments.all().find(|segment| segment.sequence == sequence).copied()
+    }
+
+    fn next_to_check(&mut self) -> Result<Option<Survey>, Error> {
+        // Compaction may have retired the segment that the last step was in.
+        let begun = self.scrub.checking.take().filter(|survey| self.with_sequence(survey.segment.sequence).is_some());
+        while let Some(sequence) = self.scrub.left.as_mut().filter(|_| begun.is_none()).and_then(Vec::pop) {
+            if let Some(segment) = self.with_sequence(sequence) {
+                return Survey::begin(&*self.shared.disk, &self.anchor, &segment).map(Some);
+            }
+        }
+        Ok(begun)
+    }
+
+    /// Checks that the next start would find the files that are in use. One that is still open can be rewritten.
+    fn check_names(&mut self) -> Result<(), Error> {
+        let disk = &*self.shared.disk;
+        if !Anchor::is_whole(disk)? {
+            self.shared.note_damaged_metadata(ANCHOR, "the anchor is missing or damaged, so it is written again");
+            self.anchor.save_both(disk)?;
+        }
+        let all = self.segments.sealed.values_mut().chain([&mut self.segments.head]);
+        for segment in all.filter(|segment| segment.file != 0 && !segment.is_damaged) {
+            if !disk.is_named(segment.file).map_err(disk.failed(segment.file))? {
+                self.shared
+                    .note_damaged_metadata(segment.file, "a segment was removed or replaced; it will be rewritten");
+                (segment.is_damaged, self.has_changed) = (true, true);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a part of a segment that has no summary. Returns whether there was one.
+    pub(super) fn summarize(&mut self) -> Result<bool, Error> {
+        if !self.scrub.may_summarize {
+            return Ok(false);
+        }
+        let disk = &*self.shared.disk;
+        let begun =
+            self.scrub.summarizing.take().filter(|survey| self.with_sequence(survey.segment.sequence).is_some());
+        let lacking = self.segments.sealed.values().find(|segment| !segment.has_summary && !segment.is_damaged);
+        let next = lacking.filter(|segment| disk.free() > 2 * segment.end);
+        let survey = begun.map(Ok).or_else(|| next.map(|next| Survey::begin(disk, &self.anchor, next)));
+        let Some(mut survey) = survey.transpose()? else {
+            self.scrub.may_summarize = false;
+            return Ok(false);
+        };
+        if survey.step(disk, &self.shared.namer, STEP_BYTES)? {
+            self.scrub.may_summarize = self.conclude(survey)?;
+        } else {
+            self.scrub.summarizing = Some(survey);
+        }
+        Ok(true)
+    }
+
+    /// Acts on what a survey has found. Returns false if the disk has no room for a summary.
+    fn conclude(&mut self, survey: Survey) -> Result<bool, Error> {
+        let (shared, surveyed) = (&*self.shared, survey.segment);
+        let Some(segment) = self.with_sequence(surveyed.sequence) else { return Ok(true) };
+        let is_head = segment.file == self.segments.head.file;
+        let summary = match is_head {
+            true => Summary::whole(self.items.clone(), segment.end),
+            false => Summary::read(&*shared.disk, &segment)?,
+        };
+        let found = survey.finish(summary);
+        for item in &found.broken {
+            match shared.locate(item.id).filter(|(_, newest)| newest.place == item.place) {
+                Some((_, location)) => drop(shared.note_damaged_record(item.id, location)),
+                None if segment.is_damaged => {}
+                None => shared.note_damaged_dead(item),
+            }
+        }
+        if found.is_damaged && found.broken.is_empty() && !segment.is_damaged {
+            shared.note_damaged_metadata(segment.file, "a segment is damaged; it will be rewritten");
+        }
+        if segment.has_summary && !found.has_summary {
+            shared.note_damaged_metadata(
+                SUMMARIES + segment.file,
+                "a summary is missing or damaged; it will be rewritten",
+            );
+        }
+        // A segment that has grown since the survey began is left for the next one.
+        let is_due = !found.has_summary && !found.is_damaged && surveyed.end == segment.end;
+        let is_written = is_due && Summary::write(&*shared.disk, &segment, &found.items)?;
+        if let Some(segment) = self.segments.get_mut(segment.file) {
+            (segment.has_summary, self.has_changed) = (!is_head && (found.has_summary || is_written), true);
+            segment.is_damaged |= found.is_damaged;
+        }
+        Ok(is_written || !is_due)
     }
 }

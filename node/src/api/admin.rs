@@ -1,4 +1,4 @@
-//! The `Admin` service of one node: bootstrap, layout, status, digests, stored values and faults.
+//! The `Admin` service of one node: bootstrap, layout, status, digests, stored values, damage and faults.
 //! Invariants: a bootstrap that contradicts this node's settings is refused before core sees it.
 //! Requests about faults do not pass through the engine, so that an operator can end a pause.
 //! Not here: who may call. `admin/gate.rs` checks tokens, and `admin/fence.rs` keeps out operators
@@ -8,6 +8,7 @@
 mod expected;
 mod fence;
 mod gate;
+mod store;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use driftkv_core::config::REPLICAS_MAX;
-use driftkv_core::effect::{AdminReply, AdminRequest, NodeState};
+use driftkv_core::effect::{AdminReply, AdminRequest, DamagedKey, NodeState};
 use driftkv_core::id::{Incarnation, PartitionId};
 use driftkv_proto::v1::admin_server::{Admin, AdminServer};
 use driftkv_proto::{FRAME_BYTES_MAX, v1};
@@ -89,6 +90,14 @@ impl AdminApi {
 }
 
 impl AdminApi {
+    /// Some of the damaged keys, and the number of all.
+    async fn damaged_keys(&self) -> Result<(Vec<DamagedKey>, u64), Status> {
+        match self.ask(AdminRequest::Damage).await? {
+            AdminReply::Damage { keys, count } => Ok((keys, count)),
+            _ => Err(wrong_kind()),
+        }
+    }
+
     async fn change_layout(&self, request: AdminRequest) -> Result<Response<v1::EditLayoutReply>, Status> {
         match self.ask(request).await? {
             AdminReply::Proposed { version, hash, is_new } => {
@@ -225,6 +234,7 @@ impl Admin for AdminApi {
                     displacement: self.identity.place.displacement().filter(|_| status.state == NodeState::Displaced),
                     security: self.identity.security.as_ref().map(Security::status),
                     requests: Some(self.handle.metrics().requests()),
+                    store: Some(store::status(self.handle.monitor(), &status)),
                     faults,
                     disk,
                     settings: self.settings.clone(),
@@ -271,17 +281,29 @@ impl Admin for AdminApi {
         }
     }
 
-    async fn buckets(&self, _: Request<v1::BucketsRequest>) -> Result<Response<v1::BucketsReply>, Status> {
-        Err(Status::unimplemented("this node does not count its buckets"))
+    async fn buckets(&self, request: Request<v1::BucketsRequest>) -> Result<Response<v1::BucketsReply>, Status> {
+        let (monitor, limit) = (self.handle.monitor().clone(), request.into_inner().limit);
+        let reply = tokio::task::spawn_blocking(move || store::buckets(&monitor, limit)).await;
+        reply.map(Response::new).map_err(|_| Status::unavailable("this node is stopping"))
     }
 
     async fn damage(&self, _: Request<v1::DamageRequest>) -> Result<Response<v1::DamageReply>, Status> {
-        Err(Status::unimplemented("this node does not list damaged keys"))
+        let (keys, count) = self.damaged_keys().await?;
+        Ok(Response::new(admin::damage_reply(keys, count)))
     }
 
     async fn give_up(&self, request: Request<v1::GiveUpRequest>) -> Result<Response<v1::GiveUpReply>, Status> {
         self.fence.admit(request.metadata())?;
-        Err(Status::unimplemented("this node does not give up keys"))
+        let force = request.get_ref().force;
+        let mut positions = admin::give_up(request.into_inner()).map_err(Status::invalid_argument)?;
+        if !force {
+            let (keys, _) = self.damaged_keys().await?;
+            positions.retain(|position| keys.iter().any(|key| key.position == *position && key.is_lost));
+        }
+        match self.ask(AdminRequest::GiveUp(positions)).await? {
+            AdminReply::GaveUp(keys) => Ok(Response::new(v1::GiveUpReply { keys })),
+            _ => Err(wrong_kind()),
+        }
     }
 
     async fn apply_faults(

@@ -20,7 +20,7 @@ use crate::security::{Pass, PortKind, Security};
 
 /// How many watches of health a port keeps. They need no token, so they must not take the places of sessions.
 const WATCHES_MAX: usize = 1_024;
-/// The calls of the admin port that change nothing and show no value. All others are audited.
+/// The calls of the admin port that change nothing and show no value or name of a key or bucket. All others are audited.
 const LOOKS: [&str; 7] =
     ["GetLayout", "GetLayouts", "Status", "Digest", "Digests", "GetFaults", "ServerReflectionInfo"];
 

@@ -2,7 +2,7 @@
 //! keeps the sync thread busy.
 //! Invariants: it takes no job while more than 64 MiB are committed but not durable. It steps
 //! nothing while an injected pause lasts.
-//! Not here: which effects must wait for a commit, which core decides (`docs/design.md`,
+//! Not here: inputs that must wait for the disk (`parking`), and which effects must wait for a commit, which core decides (`docs/design.md`,
 //! Durability).
 
 use std::collections::HashMap;
@@ -18,13 +18,14 @@ use driftkv_core::time::Time;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::flights::Flights;
+use super::parking::Parking;
 use super::sync::{Sync, die};
 use super::watchdog::Watchdog;
 use super::{Budget, Clock, Inbox, Job, Outcome, ReplyTo, Turning};
 use crate::faults::Faults;
 use crate::metrics::{Metrics, Operation, Stage};
 use crate::peers::Peers;
-use crate::store::disk::{DiskStore, Syncer};
+use crate::store::disk::{DiskStore, Room, Syncer};
 use crate::store::volume::{Space, Volume};
 use crate::telemetry;
 use crate::traces::Spans;
@@ -35,13 +36,15 @@ const BATCH_MAX: usize = 256;
 const UNSYNCED_BYTES_MAX: usize = 64 << 20;
 /// How often a stopping node checks whether it is idle.
 const STOP_POLL: Duration = Duration::from_millis(10);
+/// How long a stopping node waits for room on a full disk.
+const FULL_DISK_PATIENCE: Duration = Duration::from_secs(5);
 /// How often a node with a skewed clock checks whether the skew has changed.
 const SKEW_POLL: Duration = Duration::from_millis(50);
 
 /// How the engine ended.
 #[derive(Debug, PartialEq, Eq)]
 pub enum End {
-    /// It was told to stop, and its last commit is durable.
+    /// It was told to stop, and all that it has acknowledged is durable.
     Stopped,
     /// The rollback fence found that this incarnation must not serve again. The text says why.
     Halted(String),
@@ -82,6 +85,7 @@ pub struct Engine {
     node: Node,
     store: DiskStore,
     sync: Sync,
+    parking: Parking,
     synced: CommitNo,
     clock: Clock,
     jobs: mpsc::Receiver<Job>,
@@ -109,6 +113,7 @@ pub struct Engine {
 /// Why the engine woke.
 enum Wake {
     Jobs,
+    Read,
     Synced(CommitNo),
     Tick,
     Closed,
@@ -120,17 +125,19 @@ impl Engine {
     /// Errors: the store failed, and nothing was served.
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
         let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max } = parts;
-        let Inbox { jobs, serving, layout_version, turning, syncing, volume, metrics } = inbox;
+        let Inbox { jobs, serving, layout_version, turning, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(turning.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
         let synced = syncer.sync()?;
         syncing.rest();
-        let sync = Sync::start(syncer, faults.clone(), metrics.clone(), syncing, volume.clone()).map_err(no_thread)?;
+        let sync = Sync::start(syncer, faults.clone(), metrics.clone(), syncing, volume.clone(), monitor);
+        let (sync, parking) = (sync.map_err(no_thread)?, Parking::start(&store).map_err(no_thread)?);
         let mut engine = Engine {
             node,
             store,
             sync,
+            parking,
             synced,
             clock,
             jobs,
@@ -157,8 +164,8 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Runs until the engine is told to stop or must not go on. It blocks its thread while it reads
-    /// the disk.
+    /// Runs until the engine is told to stop or must not go on. It blocks its thread during the few reads
+    /// that could not be foreseen.
     pub async fn run(mut self) -> End {
         let mut jobs = Vec::with_capacity(BATCH_MAX);
         let mut may_go_on_at_once = false;
@@ -170,14 +177,19 @@ impl Engine {
                 tokio::task::yield_now().await;
             }
             let wake = self.wake(&mut jobs).await;
-            may_go_on_at_once = jobs.len() == BATCH_MAX || matches!(wake, Wake::Tick);
+            may_go_on_at_once = jobs.len() == BATCH_MAX || matches!(wake, Wake::Tick | Wake::Read);
             // A paused loop stands still and what arrives waits, as if the process got no processor
             // time.
             let _ = self.paused.wait_for(|paused| !paused).await;
             self.turning.work();
             match wake {
-                Wake::Synced(commit) => self.on_synced(commit),
-                Wake::Jobs | Wake::Tick => self.step(&mut jobs),
+                Wake::Synced(commit) => {
+                    self.on_synced(commit);
+                    if self.parking.waits_for_room() {
+                        self.step(&mut jobs);
+                    }
+                }
+                Wake::Jobs | Wake::Read | Wake::Tick => self.step(&mut jobs),
                 Wake::Closed => self.stop_at = Some(Instant::now()),
             }
             self.serving.send_if_modified(|serving| {
@@ -200,11 +212,12 @@ impl Engine {
         // While a skewed clock stands still, nothing becomes due, and no job arrives when it goes
         // on. So the loop must wake by itself.
         let at = if self.clock.is_skewed() { at.min(Instant::now() + SKEW_POLL) } else { at };
-        let has_room = self.store.unsynced_bytes() < UNSYNCED_BYTES_MAX;
+        let has_room = self.store.unsynced_bytes() + self.parking.unwritten_bytes() < UNSYNCED_BYTES_MAX;
         tokio::select! {
             biased;
             commit = self.sync.done() => Wake::Synced(commit),
             taken = self.jobs.recv_many(jobs, BATCH_MAX), if has_room => if taken > 0 { Wake::Jobs } else { Wake::Closed },
+            () = self.parking.read(), if has_room => Wake::Read,
             () = tokio::time::sleep_until(at.into()) => Wake::Tick,
         }
     }
@@ -217,17 +230,15 @@ impl Engine {
         self.node.set_displaced(self.peers.is_displaced());
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
-        let mut inputs: Vec<Input> = Vec::with_capacity(jobs.len() + 1);
-        let has_jobs = !jobs.is_empty();
-        for job in jobs.drain(..) {
-            inputs.extend(self.input(job, at));
-        }
+        let arrived: Vec<Input> = jobs.drain(..).filter_map(|job| self.input(job, at)).collect();
+        let (mut inputs, room) = self.parking.admit(arrived, &self.node, &mut self.store);
+        self.look_at_log(room);
+        let has_jobs = !inputs.is_empty();
         let is_tick = now >= self.tick_due.min(self.node.next_wake());
         if is_tick {
             inputs.push(Input::Tick);
             self.node.set_wall_at_zero(self.clock.wall_at_zero_ms());
         }
-        self.store.announce(inputs.iter().filter_map(|input| input.record_to_read(&self.store)));
         match self.node.run_batch(&mut self.store, now, inputs) {
             Ok((effects, commit)) => {
                 if has_jobs {
@@ -237,7 +248,7 @@ impl Engine {
                     }
                 }
                 self.deliver(effects);
-                if commit > self.synced {
+                if commit > self.synced || self.parking.waits_for_room() {
                     self.sync.ask();
                 }
                 if self.node.room().is_outdated() {
@@ -257,6 +268,10 @@ impl Engine {
     /// Tells core how much space is left, if there is a newer look at the volume.
     fn look_at_disk(&mut self) {
         let Some(Space { free, limit, .. }) = self.volume.take_news() else { return };
+        self.judge_disk(free, limit);
+    }
+
+    fn judge_disk(&mut self, free: u64, limit: u64) {
         let was_full = self.node.room().is_full();
         // The look did not see what is still to be written.
         self.node.look_at_disk(free.saturating_sub(self.store.unsynced_bytes() as u64), limit);
@@ -266,6 +281,18 @@ impl Engine {
             (false, true) => tracing::error!(free, needed, "the disk is full: puts are refused until more is free"),
             (true, false) => tracing::info!(free, needed, "the disk has space again: puts are taken"),
             _ => {}
+        }
+    }
+
+    /// Tells core how much the log still takes, if the disk has refused it more space.
+    fn look_at_log(&mut self, room: Room) {
+        let Room::Short { reserved, free } = room else { return self.node.look_at_log(u64::MAX) };
+        self.node.look_at_log(reserved);
+        // The last look at the volume may be a second old.
+        if let Some((_, space)) =
+            self.volume.space().filter(|(_, space)| free < space.free && !self.node.room().is_full())
+        {
+            self.judge_disk(free, space.limit);
         }
     }
 
@@ -388,7 +415,7 @@ impl Engine {
     }
 
     fn may_stop(&self) -> bool {
-        self.stop_at.is_some_and(|until| self.node.is_idle() || Instant::now() >= until)
+        self.stop_at.is_some_and(|until| (self.node.is_idle() && self.parking.is_empty()) || Instant::now() >= until)
     }
 
     /// Refuses the requests that are still in flight. Then it makes everything durable.
@@ -406,8 +433,13 @@ impl Engine {
         self.turning.rest();
         while self.synced < last {
             self.sync.ask();
-            let commit = self.sync.done().await;
-            self.on_synced(commit);
+            match tokio::time::timeout(FULL_DISK_PATIENCE, self.sync.done()).await {
+                Ok(commit) => self.on_synced(commit),
+                Err(_) if matches!(self.store.room_for(0), Room::Short { .. }) => {
+                    return tracing::warn!("the disk has no room for the last commit, of which nobody was told");
+                }
+                Err(_) => {}
+            }
         }
         self.sync.close().await;
     }

@@ -1,7 +1,7 @@
 //! The sync thread. Each time it is asked, it makes everything durable that is committed so far.
 //! In between, it looks after the log.
-//! Invariants: at most one sync runs at a time. A failed sync ends the process and is never
-//! retried, because a second attempt may seem to succeed although data is lost.
+//! Invariants: at most one sync runs at a time. A failed sync ends the process, because a second
+//! attempt may seem to succeed although data is lost. Only on a full disk is its frame written again.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{self as std_mpsc, RecvTimeoutError};
@@ -16,6 +16,7 @@ use super::Turning;
 use crate::faults::Faults;
 use crate::metrics::Metrics;
 use crate::store::disk::Syncer;
+use crate::store::monitor::Monitor;
 use crate::store::volume::Volume;
 
 /// The engine's end of the sync thread.
@@ -37,6 +38,7 @@ impl Sync {
         metrics: Metrics,
         turning: Turning,
         volume: Volume,
+        monitor: Monitor,
     ) -> std::io::Result<Sync> {
         let (asks, asked) = std_mpsc::sync_channel::<()>(1);
         let (finished, done) = mpsc::channel(1);
@@ -49,18 +51,24 @@ impl Sync {
                     Ok(()) => {
                         let began = Instant::now();
                         faults.before_sync()?;
-                        let commit = syncer.sync_held(|| {
-                            turning.rest();
-                            faults.hold_sync();
-                            turning.work();
-                        })?;
+                        let commit = syncer.sync_held(
+                            || {
+                                turning.rest();
+                                faults.hold_sync();
+                                turning.work();
+                            },
+                            || {
+                                turning.rest();
+                                turning.work();
+                            },
+                        )?;
                         metrics.synced(syncer.last(), began.elapsed());
                         let _ = finished.blocking_send(commit);
                     }
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => return syncer.close().map(|()| turning.rest()),
                 }
-                pause = syncer.upkeep(volume.is_full())?;
+                pause = syncer.upkeep(volume.space().map_or(0, |(_, space)| space.needed), &monitor)?;
                 turning.rest();
             }
         };

@@ -17,6 +17,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 
+use super::store::Figures;
 use crate::driver::Handle;
 use crate::faults::Faults;
 use crate::security::Security;
@@ -34,6 +35,8 @@ pub struct Snapshot {
     pub is_ready: bool,
     /// The data directory and its volume, or `None` if the volume is not watched.
     pub disk: Option<(String, Space)>,
+    /// The figures of the log.
+    pub store: Figures,
     /// The engine's status, or `None` if it did not answer.
     pub status: Option<Box<Status>>,
     /// How many injected faults of each kind affect this node. Kinds without any may be missing.
@@ -55,7 +58,8 @@ impl Snapshot {
             _ => None,
         };
         let disk = handle.volume().space().map(|(path, space)| (path.display().to_string(), space));
-        Snapshot { is_ready, disk, status, faults: faults.active_kinds(), queued: handle.queued(), security }
+        let store = Figures::of(handle.monitor());
+        Snapshot { is_ready, disk, store, status, faults: faults.active_kinds(), queued: handle.queued(), security }
     }
 
     fn registry(&self) -> Registry {
@@ -71,12 +75,14 @@ impl Snapshot {
         if let Some((path, space)) = &self.disk {
             tell_disk(&mut registry, path, *space);
         }
+        self.store.tell(&mut registry);
         if let Some((status, refusals)) = &self.security {
             tell_security(&mut registry, status, refusals);
         }
         if let Some(status) = &self.status {
             tell(&mut registry, status);
             tell_index(&mut registry, status.index);
+            tell_damage(&mut registry, status);
             tell_moves(&mut registry, status);
             tell_reaping(&mut registry, status);
         }
@@ -94,10 +100,7 @@ fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
 }
 
 fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&str, u64)]) {
-    let refusals = Family::<Labels, Counter>::default();
-    for &(reason, count) in refused {
-        refusals.get_or_create(&[("reason", reason.to_owned())]).inc_by(count);
-    }
+    let refusals = counters("reason", refused);
     registry.register("refusals", "Callers that were refused for want of TLS, a token or a right", refusals);
     let end = gauge(status.certificate_ends_ms / 1_000);
     registry.register_with_unit("certificate_end_timestamp", "When the node's certificate ends", Unit::Seconds, end);
@@ -153,6 +156,12 @@ fn tell(registry: &mut Registry, status: &Status) {
     registry.register("boots", "Starts of this data directory", gauge(status.boot.into()));
 }
 
+fn tell_damage(registry: &mut Registry, status: &Status) {
+    let keys = [("healing", status.keys_damaged.saturating_sub(status.keys_lost)), ("lost", status.keys_lost)];
+    let keys = family("state", keys.map(|(state, count)| (state.to_owned(), count)));
+    registry.register("damaged_keys", "Keys whose record on this node is damaged", keys);
+}
+
 fn tell_moves(registry: &mut Registry, status: &Status) {
     let moves = &status.moves;
     let words = "Copies of partitions in the cluster that move, or still have to";
@@ -192,13 +201,21 @@ fn tell_reaping(registry: &mut Registry, Status { reaping, peers, .. }: &Status)
     );
 }
 
-fn gauge(value: u64) -> Gauge {
+pub(super) fn gauge(value: u64) -> Gauge {
     let gauge = Gauge::default();
     gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
     gauge
 }
 
-fn family(label: &'static str, values: impl IntoIterator<Item = (String, u64)>) -> Family<Labels, Gauge> {
+pub(super) fn counters(label: &'static str, counts: &[(&str, u64)]) -> Family<Labels, Counter> {
+    let family = Family::<Labels, Counter>::default();
+    for &(value, count) in counts {
+        family.get_or_create(&[(label, value.to_owned())]).inc_by(count);
+    }
+    family
+}
+
+pub(super) fn family(label: &'static str, values: impl IntoIterator<Item = (String, u64)>) -> Family<Labels, Gauge> {
     let family = Family::<Labels, Gauge>::default();
     for (value, count) in values {
         family.get_or_create(&[(label, escaped(&value))]).set(i64::try_from(count).unwrap_or(i64::MAX));

@@ -3,13 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use driftkv_core::effect::{Achieved, Event, Failure, IndexStatus, NodeState, PeerStatus, Reply, Status};
 use driftkv_core::id::{CommitNo, Incarnation};
 use driftkv_core::layout::Leader;
+use driftkv_log::Stats;
 
 use super::scrape::Snapshot;
+use super::store::Figures;
 use super::{Metrics, Operation, Stage};
 use crate::store::disk::Written;
 use crate::store::volume::Space;
@@ -52,6 +54,8 @@ fn status() -> Status {
         partitions_built: 7,
         partitions_dirty: 0,
         keys: 100,
+        keys_damaged: 5,
+        keys_lost: 2,
         in_flight: 1,
         counters: Vec::new(),
     }
@@ -60,7 +64,10 @@ fn status() -> Status {
 fn snapshot(status: Option<Status>) -> Snapshot {
     let space = Space { total: 1_000, free: 60, limit: 100, needed: 112, is_full: true };
     let disk = Some(("/data".to_owned(), space));
+    let stats =
+        Stats { live_bytes: 70, garbage_bytes: 30, damaged_dead: 2, forgotten: [6, 0, 0, 0], ..Stats::default() };
     Snapshot {
+        store: Figures { stats, last_scrub: Some(UNIX_EPOCH + Duration::from_secs(9)), aside_bytes: 0 },
         is_ready: true,
         disk,
         status: status.map(Box::new),
@@ -82,6 +89,7 @@ fn used() -> Metrics {
     for event in [Event::FreshEpoch, Event::StaleRead, Event::ReadRepair(PEER), Event::HintDelivered(PEER)] {
         metrics.event(&event);
     }
+    metrics.event(&Event::RecordMerged);
     metrics.synced(Written { records: 3, bytes: 300 }, Duration::from_millis(1));
     metrics.synced(Written::default(), Duration::from_millis(1));
     metrics
@@ -139,7 +147,7 @@ fn the_table_in_the_docs_has_each_metric_with_its_type_and_labels_and_no_other()
 /// A family without a sample would be missing on the page, and so in every comparison.
 #[test]
 fn whatever_is_registered_is_on_the_page_that_the_table_is_compared_with() {
-    let sources = [include_str!("../metrics.rs"), include_str!("scrape.rs")];
+    let sources = [include_str!("../metrics.rs"), include_str!("scrape.rs"), include_str!("store.rs")];
     let registered: usize = sources.iter().map(|source| source.matches("registry.register").count()).sum();
     assert_eq!(families(&page()).len(), registered);
 }
@@ -189,6 +197,15 @@ fn a_page_says_what_was_recorded() {
         "driftkv_index_bytes{state=\"used\"} 95",
         "driftkv_index_bytes{state=\"limit\"} 100",
         "driftkv_jobs_queued 5",
+        "driftkv_log_bytes{state=\"live\"} 70",
+        "driftkv_log_bytes{state=\"garbage\"} 30",
+        "driftkv_last_scrub_timestamp_seconds 9",
+        "driftkv_damage_found_total{kind=\"dead\"} 2",
+        "driftkv_damage_found_total{kind=\"live\"} 0",
+        "driftkv_lost_records_total{kind=\"deduplication\"} 6",
+        "driftkv_damage_resolved_total{result=\"merged\"} 1",
+        "driftkv_damaged_keys{state=\"healing\"} 3",
+        "driftkv_damaged_keys{state=\"lost\"} 2",
     ] {
         assert!(page.lines().any(|found| found == line), "{line} is not in\n{page}");
     }

@@ -19,7 +19,7 @@ use crate::store::convert::layout_of_old_data;
 use crate::store::dir::{DataDir, DirError};
 use crate::store::disk::{self, DiskStore, Limits, OpenError, Syncer};
 use crate::store::progress::Progress;
-use crate::store::restore::{Lineage, failure_of_a_copy};
+use crate::store::restore::{Lineage, failure_of_a_copy, is_pending};
 
 /// How often the progress is read.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -96,7 +96,9 @@ fn open(config: &Config, clock: &Clock, progress: &Progress) -> Result<Opened, S
         let me = lineage.map_err(|error| dir_failed(config, error))?.incarnation;
         contradictions::check(Some(&layout), me, config)?;
     }
-    let limits = Limits { index_bytes_max: config.index_bytes_max };
+    let checks_all = is_pending(&config.data, config.restore.as_deref());
+    let (index_bytes_max, disk_bytes_reserved) = (config.index_bytes_max, config.disk_bytes_reserved);
+    let limits = Limits { index_bytes_max, disk_bytes_reserved, checks_all };
     let (mut store, syncer) = disk::open(&dir, limits, progress).map_err(|error| match error {
         OpenError::Store(error) => ServeError::Store(error),
         OpenError::CannotConvert(why) => ServeError::CannotConvert(why),

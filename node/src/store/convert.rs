@@ -21,8 +21,8 @@ use super::volume;
 
 /// The old data has this name while it is deleted.
 pub(super) const CONVERTED: &str = "db.converted";
-/// Besides its records, a log has a head, spares and the ends of its segments.
-const SPARE_SEGMENTS: u64 = 4;
+/// Besides its records, a log has a head, spares, ballast and the ends of its segments.
+const SPARE_SEGMENTS: u64 = 5;
 const OVERHEAD_SHARE: u64 = 8;
 const FOR_SPACE: &str = "Free some space or enlarge the volume, and start the node again. If the other nodes are well \
     and have copies of all its keys, you can instead delete the data directory, start the node, and run \
@@ -100,18 +100,21 @@ fn convert(
 ) -> Result<(), OpenError> {
     let (data, options) = (dir.path(), options(dir.path()));
     let size = measure(old, progress).map_err(|error| unopened(data, error))?;
-    let index_bytes = size.keys * BYTES_PER_KEY;
+    // A node takes new keys for certain only below seven eighths of its limit.
+    let index_bytes = (size.keys * BYTES_PER_KEY * 8).div_ceil(7);
     if index_bytes > limits.index_bytes_max {
         let (keys, needed, limit) = (size.keys, amount(index_bytes), amount(limits.index_bytes_max));
         let what = format!("The index of its {keys} keys needs {needed} of memory, and may take {limit}");
         return Err(refusal(data, &what, FOR_MEMORY));
     }
     let segment_bytes = (size.bytes / 8).clamp(options.segment_bytes_min, options.segment_bytes);
-    let needed = size.bytes + size.bytes / OVERHEAD_SHARE + SPARE_SEGMENTS * segment_bytes;
+    let log_bytes = size.bytes + size.bytes / OVERHEAD_SHARE + SPARE_SEGMENTS * segment_bytes;
+    let free = || volume::size(data).map_or(u64::MAX, |(_, free)| free);
+    let reserved = volume::size(data).map_or(0, |(total, _)| volume::limit_of(total, limits.disk_bytes_reserved));
+    let needed = free_bytes_needed(log_bytes, volume::bytes_in(&data.join(old::DB)), free(), reserved);
     let lacks_space = |free: u64| {
         refusal(data, &format!("That needs {} of free space, and {} are free", amount(needed), amount(free)), FOR_SPACE)
     };
-    let free = || volume::size(data).map_or(u64::MAX, |(_, free)| free);
     if free() < needed {
         return Err(lacks_space(free()));
     }
@@ -130,12 +133,17 @@ fn convert(
             let left = free();
             discard(data, &**disk)?;
             Err(match error {
-                Error::Io { error, .. } if error.kind() == ErrorKind::StorageFull => lacks_space(left),
+                Error::Full { .. } => lacks_space(left),
                 // The old data was read whole a moment ago, so this is no reason to take it for damaged.
                 error => refusal(data, &format!("That failed: {error}"), "Check the disk, and start the node again"),
             })
         }
     }
+}
+
+/// The log must fit beside the old data. A node that takes puts must also do so once the old data is gone.
+fn free_bytes_needed(log_bytes: u64, old_bytes: u64, free: u64, reserved: u64) -> u64 {
+    log_bytes + if free >= reserved { reserved.saturating_sub(old_bytes) } else { 0 }
 }
 
 fn amount(bytes: u64) -> String {
@@ -174,4 +182,17 @@ fn visit_all(old: &Old, size: Size, pass: Pass, visit: Visit, progress: &Progres
         progress.set(phase, done, size.bytes);
         visit(shelf(space), key, value)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::free_bytes_needed;
+
+    #[test]
+    fn a_conversion_leaves_the_reserve_free_if_it_was_free_before() {
+        let (log, free) = (50, 100);
+        assert_eq!(free_bytes_needed(log, 10, free, 80), 120, "only 60 would be free afterwards");
+        assert_eq!(free_bytes_needed(log, 90, free, 80), log, "the old data gives the reserve back");
+        assert_eq!(free_bytes_needed(log, 10, free, 101), log, "the node refuses puts already");
+    }
 }

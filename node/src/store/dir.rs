@@ -18,11 +18,12 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::convert::CONVERTED;
 use super::disk::LOG;
 use super::old::DB;
-use super::{LOST, restore};
+use super::{LOST, incarnation, restore};
 
 /// Whoever uses the directory locks this. It begins as a file, and becomes a folder with the log.
 const LOCK: &str = "LOCK";
-/// A file in that folder, because some tools do not copy an empty one.
+/// A file in that folder, because some tools do not copy an empty one. It is locked too, because network file
+/// systems keep the lock of a folder on one machine.
 const FORMAT: &str = "format-3";
 pub(super) const INCARNATION: &str = "incarnation";
 /// A file that exists once the first commit is durable. With it, an empty `log` means lost data and
@@ -71,9 +72,9 @@ pub enum DirError {
 pub struct DataDir {
     path: PathBuf,
     incarnation: Incarnation,
-    _lock: File,
-    /// The lock of the folder, if this process has put it in place of the file.
-    folder_lock: OnceLock<File>,
+    _locks: Vec<File>,
+    /// The locks of the folder and its file, if this process has put them in place of the first file.
+    folder_locks: OnceLock<[File; 2]>,
 }
 
 impl DataDir {
@@ -88,23 +89,17 @@ impl DataDir {
             return Err(DirError::Foreign(path.to_owned(), name));
         }
         make(path).map_err(io)?;
-        let lock = take(&path.join(LOCK)).map_err(|error| match error {
+        let refused = |error| match error {
             TryLockError::WouldBlock => DirError::Locked(path.to_owned()),
             TryLockError::Error(error) => io(error),
-        })?;
-        super::anew::obey(path).map_err(io)?;
-        let file = path.join(INCARNATION);
-        let incarnation = match fs::read_to_string(&file) {
-            Ok(text) => parse(&text).ok_or(DirError::Damaged(file))?,
-            Err(error) if error.kind() == std::io::ErrorKind::InvalidData => return Err(DirError::Damaged(file)),
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(io(error)),
-            // A path that we may not read is not the same as an absent one.
-            Err(_) if path.join(DB).try_exists().map_err(io)? || path.join(LOG).try_exists().map_err(io)? => {
-                return Err(DirError::NoIncarnation(path.to_owned()));
-            }
-            Err(_) => create(path).map_err(io)?,
         };
-        Ok(DataDir { path: path.to_owned(), incarnation, _lock: lock, folder_lock: OnceLock::new() })
+        let mut locks = vec![take(&path.join(LOCK)).map_err(refused)?];
+        if is_shut(path) {
+            locks.push(take(&path.join(LOCK).join(FORMAT)).map_err(refused)?);
+        }
+        super::anew::obey(path).map_err(io)?;
+        let incarnation = incarnation::repair_file(path).map_or_else(|| read_or_create(path), Ok)?;
+        Ok(DataDir { path: path.to_owned(), incarnation, _locks: locks, folder_locks: OnceLock::new() })
     }
 
     /// Turns `LOCK` into a folder, which the releases of formats 1 and 2 cannot open. They then end before they touch
@@ -115,11 +110,13 @@ impl DataDir {
             // An interrupted start may have left the folder, which will do.
             let _ = fs::remove_file(&draft);
             make(&draft)?;
-            File::create(draft.join(FORMAT))?.sync_all()?;
+            let file = File::create(draft.join(FORMAT))?;
+            file.sync_all()?;
+            file.try_lock()?;
             let folder = File::open(&draft)?;
             folder.sync_all()?;
             folder.try_lock()?;
-            let _ = self.folder_lock.set(folder);
+            let _ = self.folder_locks.set([folder, file]);
             if renameat_with(CWD, &draft, CWD, &lock, RenameFlags::EXCHANGE).is_err() {
                 // If another process makes the file in between, the renaming fails.
                 fs::remove_file(&lock).and_then(|()| fs::rename(&draft, &lock))?;
@@ -144,6 +141,21 @@ impl DataDir {
     /// The incarnation that the data belonged to when the directory was opened. A restore gives it another.
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
+    }
+}
+
+/// The incarnation in the file, or a fresh one if the directory `path` has no data.
+fn read_or_create(path: &Path) -> Result<Incarnation, DirError> {
+    let (file, io) = (path.join(INCARNATION), |error| DirError::Io { path: path.to_owned(), error });
+    match fs::read_to_string(&file) {
+        Ok(text) => parse(&text).ok_or(DirError::Damaged(file)),
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => Err(DirError::Damaged(file)),
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(io(error)),
+        // A path that we may not read is not the same as an absent one.
+        Err(_) if path.join(DB).try_exists().map_err(io)? || path.join(LOG).try_exists().map_err(io)? => {
+            Err(DirError::NoIncarnation(path.to_owned()))
+        }
+        Err(_) => create(path).map_err(io),
     }
 }
 

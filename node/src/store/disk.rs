@@ -1,19 +1,22 @@
 //! Implements core's `Store` with the crate `driftkv-log`, and decides whether a directory may be opened.
 //! Invariant: a directory that has had a commit never begins anew with an empty log.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
-use driftkv_core::record::Record;
-use driftkv_core::store::{Pair, Space, Store, StoreError};
-pub use driftkv_log::Written;
-use driftkv_log::{Disk, Folder, Log, Options, Shelf, Writer};
+use driftkv_core::node::Reads;
+use driftkv_core::record::{Record, describe};
+use driftkv_core::store::{Description, Entry, Found, Pair, RecordId, Space, Store, StoreError};
+use driftkv_core::tree::item_hash;
+use driftkv_log::{Disk, Extent, Folder, Id, Log, OnDamage, Options, Reader, Shelf, Stats};
+pub use driftkv_log::{Fetched, Room, Written};
 
 use super::dir::{self, DataDir};
 use super::progress::{Phase, Progress};
+pub use super::syncer::Syncer;
+use super::uncached::Uncached;
 use super::{LOST, NOT_LOST, anew, convert, volume};
 
 /// The folder of the log in the data directory.
@@ -21,33 +24,33 @@ pub const LOG: &str = "log";
 /// The shelves of `Meta`, `Data` and `Hints`. The keys of `Data` begin with their hash. Hints begin with their target,
 /// and `Meta` with a word.
 const SHELVES: [Shelf; 3] = [
-    Shelf { is_grouped: true, tag: |_| 0 },
-    Shelf { is_grouped: false, tag: Record::hash_of },
-    Shelf { is_grouped: true, tag: |_| 0 },
+    Shelf { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: on_damage_to_meta },
+    Shelf { is_grouped: false, describe: tag_and_flags, labelled: Some(bucket_in), on_damage: |_| OnDamage::Report },
+    Shelf { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
 ];
+pub(super) const DATA: u8 = 1;
+/// The flags of a record.
+pub(super) const HAS_VALUE: u8 = 1;
+const MAY_NEED_REAPING: u8 = 2;
 const SEGMENT_BYTES_MIN: u64 = 256 << 10;
 const SEGMENT_BYTES: u64 = 8 << 20;
 /// How many segments a small volume holds at least. So the spares of several nodes fit into the part that stays free.
 const SEGMENTS: u64 = 256;
-/// The time between two steps of scrubbing, and between two looks for something to clean.
-const UPKEEP_INTERVAL: Duration = Duration::from_millis(250);
-/// The pause between two passes of scrubbing. The first one waits too, because opening has checked everything.
-const SCRUB_PAUSE: Duration = Duration::from_secs(60);
 
-/// For so long after the disk was last full, cleaning still takes small gains. Otherwise it would stop as soon as
-/// a few puts fit again.
-const TIGHT_FOR: Duration = Duration::from_secs(60);
-
-/// What the store may use.
+/// How the store is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Data that would need a larger index is not converted. A log opens in any case.
     pub index_bytes_max: u64,
+    /// Data is not converted if less than this would stay free on the volume. `None` is the default of the volume.
+    pub disk_bytes_reserved: Option<u64>,
+    /// Whether every segment is read, and a damaged record refuses the start. A restore asks for that.
+    pub checks_all: bool,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { index_bytes_max: u64::MAX }
+        Limits { index_bytes_max: u64::MAX, disk_bytes_reserved: None, checks_all: false }
     }
 }
 
@@ -63,22 +66,74 @@ pub enum OpenError {
 }
 
 /// The store of one node. It belongs to the engine.
-pub struct DiskStore(Log);
+pub struct DiskStore(pub(super) Log);
 
-/// Makes commits durable, and looks after the log. It belongs to the sync thread.
-pub struct Syncer {
-    writer: Writer,
-    /// The data directory, until its first commit is durable and it gets its mark.
-    unmarked: Option<PathBuf>,
-    upkeep_at: Instant,
-    scrub_at: Instant,
-    tight_until: Instant,
+/// The damaged records that no other node has, and that count as absent.
+#[derive(Clone, Copy, Debug)]
+pub struct Forgotten {
+    /// Those that were kept for another node.
+    pub hints: u64,
+    /// Those by which retries are recognised.
+    pub notes: u64,
+}
+
+impl Forgotten {
+    /// Takes them from the figures of the log.
+    pub fn of(stats: &Stats) -> Forgotten {
+        let [notes, _, hints, _] = stats.forgotten;
+        Forgotten { hints, notes }
+    }
+}
+
+/// The notes of requests are many, and their loss only costs the recognition of retries.
+fn on_damage_to_meta(group: u64) -> OnDamage {
+    if group.to_be_bytes().starts_with(b"note") { OnDamage::Forget } else { OnDamage::UseTwin }
+}
+
+fn tag_and_flags(key: &[u8], record: &[u8]) -> (u64, u8) {
+    let Description { item_hash, has_value, may_need_reaping } = describe(key, record);
+    (item_hash, (u8::from(has_value) * HAS_VALUE) | (u8::from(may_need_reaping) * MAY_NEED_REAPING))
+}
+
+/// The name of the bucket in a storage key. Its values and its maps have the same one.
+pub(super) fn bucket_in(key: &[u8]) -> &[u8] {
+    let Some((length, rest)) = key.get(16..).and_then(<[u8]>::split_first_chunk) else { return &[] };
+    bucket_name(rest.get(..u32::from_be_bytes(*length) as usize).unwrap_or_default())
+}
+
+fn bucket_name(bucket: &[u8]) -> &[u8] {
+    bucket.strip_prefix(&[0xFF]).unwrap_or(bucket)
+}
+
+pub(super) fn log_id(RecordId { position, label, print }: RecordId) -> Id {
+    Id { shelf: DATA, group: 0, prefix: position, print: u64::from(label) << 32 | u64::from(print) }
+}
+
+fn record_id(id: Id) -> RecordId {
+    RecordId { position: id.prefix, label: (id.print >> 32) as u32, print: id.print as u32 }
+}
+
+fn entry(driftkv_log::Entry { id, tag, flags, bytes, is_damaged }: driftkv_log::Entry) -> Entry {
+    let (has_value, may_need_reaping) = (flags & HAS_VALUE != 0, flags & MAY_NEED_REAPING != 0);
+    let description = Description { item_hash: tag, has_value, may_need_reaping };
+    Entry { id: record_id(id), description, bytes: bytes as u32, is_damaged }
+}
+
+fn found<T, U>(
+    read: Result<driftkv_log::Found<T>, driftkv_log::Error>,
+    convert: impl FnOnce(T) -> U,
+) -> Result<Found<U>, StoreError> {
+    Ok(match read.map_err(failed("reading"))? {
+        driftkv_log::Found::Absent => Found::Absent,
+        driftkv_log::Found::Whole(whole) => Found::Whole(convert(whole)),
+        driftkv_log::Found::Damaged(damaged) => Found::Damaged(entry(damaged)),
+    })
 }
 
 pub(super) fn shelf(space: Space) -> u8 {
     match space {
         Space::Meta => 0,
-        Space::Data => 1,
+        Space::Data => DATA,
         Space::Hints => 2,
     }
 }
@@ -88,7 +143,13 @@ pub(super) fn options(path: &Path) -> Options {
     // Without an answer, nothing is known that speaks against large segments.
     let share = volume::size(path).map_or(u64::MAX, |(total, _)| total / SEGMENTS);
     let segment_bytes = 1 << share.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES).ilog2();
-    Options { shelves: &SHELVES, segment_bytes_min: SEGMENT_BYTES_MIN, segment_bytes, secret: rand::random() }
+    Options {
+        shelves: &SHELVES,
+        segment_bytes_min: SEGMENT_BYTES_MIN,
+        segment_bytes,
+        secret: rand::random(),
+        checks_all: false,
+    }
 }
 
 pub(super) fn unseen(path: &Path) -> impl Fn(std::io::Error) -> StoreError {
@@ -110,7 +171,7 @@ pub(super) fn unopened(path: &Path, error: impl std::fmt::Display) -> StoreError
     StoreError(format!("the database in {} cannot be opened: {error}. {advice}", path.display()))
 }
 
-fn failed(what: &'static str) -> impl Fn(driftkv_log::Error) -> StoreError {
+pub(super) fn failed(what: &'static str) -> impl Fn(driftkv_log::Error) -> StoreError {
     move |error| StoreError(format!("{what}: {error}"))
 }
 
@@ -126,33 +187,91 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
     }
     dir.shut_out_earlier_releases().and_then(|()| dir::make(&path)).map_err(&unseen)?;
     let read = |done, total| progress.set(Phase::Reading, done, total);
-    let (log, writer) = driftkv_log::open(Arc::new(folder), options(data), &read).map_err(|e| unopened(data, e))?;
-    let unmarked = match (log.last_commit(), is_written) {
-        (0, true) => return Err(gone(data).into()),
-        (0, false) => Some(data.to_owned()),
+    let options = Options { checks_all: limits.checks_all, ..options(data) };
+    let (log, writer) = driftkv_log::open(Arc::new(folder), options, &read).map_err(|e| unopened(data, e))?;
+    let has_commit = log.last_commit() > 0;
+    match (has_commit, is_written) {
+        (false, true) => return Err(gone(data).into()),
         // An older version left no mark, or the process ended between the commit and its mark.
-        (_, false) => dir::mark_written(data).map(|()| None).map_err(&unseen)?,
-        (_, true) => None,
-    };
-    let now = Instant::now();
-    Ok((DiskStore(log), Syncer { writer, unmarked, upkeep_at: now, scrub_at: now + SCRUB_PAUSE, tight_until: now }))
+        (true, false) => dir::mark_written(data).map_err(&unseen)?,
+        _ => {}
+    }
+    Ok((DiskStore(log), Syncer::new(writer, data.to_owned(), has_commit)))
 }
 
 impl Store for DiskStore {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.0.get(shelf(space), key).map_err(failed("reading"))
+        match self.0.get(shelf(space), key).map_err(failed("reading"))? {
+            driftkv_log::Found::Absent => Ok(None),
+            driftkv_log::Found::Whole(value) => Ok(Some(value)),
+            driftkv_log::Found::Damaged(damaged) => Err(failed("reading")(self.0.damage_of(damaged.id))),
+        }
     }
 
-    fn known_hash(&self, key: &[u8]) -> Option<u64> {
-        self.0.tag(shelf(Space::Data), key)
+    fn record(&self, key: &[u8]) -> Result<Found<Bytes>, StoreError> {
+        found(self.0.get(DATA, key), |record| record)
+    }
+
+    fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError> {
+        // Whoever keeps the key must not keep the whole record with it.
+        found(self.0.read(log_id(id), Extent::Whole), |(key, record)| (Bytes::copy_from_slice(&key), record))
+    }
+
+    fn head(&self, id: RecordId) -> Result<Found<(Bytes, u64)>, StoreError> {
+        let head = |(key, record): Pair| (Bytes::copy_from_slice(&key), Record::hash_of(&record));
+        let indexed = self.entry(id).map(|entry| entry.description.item_hash);
+        match found(self.0.read(log_id(id), Extent::Start), head)? {
+            // The checksum needs the whole record.
+            Found::Whole((key, hash)) if indexed != Some(item_hash(&key, hash)) => {
+                found(self.0.read(log_id(id), Extent::Whole), head)
+            }
+            start => Ok(start),
+        }
+    }
+
+    fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError> {
+        self.0.reader().damaged_key(log_id(id)).map_err(failed("reading"))
+    }
+
+    fn id_of(&self, key: &[u8]) -> RecordId {
+        record_id(self.0.id(DATA, key))
+    }
+
+    fn label(&self, bucket: &[u8]) -> u32 {
+        self.0.label(bucket_name(bucket))
+    }
+
+    fn entry(&self, id: RecordId) -> Option<Entry> {
+        self.0.entry(log_id(id)).map(entry)
+    }
+
+    fn entries(&self, from: RecordId, last: u64, limit: usize) -> Vec<Entry> {
+        let last = Id { shelf: DATA, group: 0, prefix: last, print: u64::MAX };
+        self.0.entries(log_id(from), last, limit).into_iter().map(entry).collect()
+    }
+
+    fn damaged(&self, from: RecordId, limit: usize) -> Vec<Entry> {
+        self.0.damaged(log_id(from), limit).into_iter().map(entry).collect()
+    }
+
+    fn damaged_count(&self) -> u64 {
+        self.0.damaged_count(DATA)
+    }
+
+    fn lost_hints(&self) -> u64 {
+        Forgotten::of(&self.0.reader().stats()).hints
+    }
+
+    fn discard(&mut self, id: RecordId) {
+        self.0.delete(log_id(id));
     }
 
     fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
-        self.0.set(shelf(space), key, Some(value));
+        self.0.put(shelf(space), key, value);
     }
 
     fn delete(&mut self, space: Space, key: Bytes) {
-        self.0.set(shelf(space), key, None);
+        self.0.delete(self.0.id(shelf(space), &key));
     }
 
     fn scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
@@ -179,59 +298,27 @@ impl DiskStore {
         self.0.index_bytes()
     }
 
-    /// Has the disk fetch these records together, if reads have lately waited for it. Otherwise `keys` is not
-    /// looked at.
-    pub fn announce(&self, keys: impl Iterator<Item = Bytes>) {
-        self.0.announce(shelf(Space::Data), keys);
-    }
-}
-
-impl Syncer {
-    /// Makes every commit so far durable and returns the newest one.
-    ///
-    /// Errors: the disk failed. The caller must abort the process and never retry.
-    pub fn sync(&mut self) -> Result<CommitNo, StoreError> {
-        self.sync_held(|| {})
+    /// Says whether a commit of so many bytes would fit, beside those that are not durable yet.
+    pub fn room_for(&self, bytes: u64) -> Room {
+        self.0.room_for(bytes)
     }
 
-    /// Does the same as [`Syncer::sync`], and calls `hold` between the write and the wait for the disk.
-    pub fn sync_held(&mut self, hold: impl FnOnce()) -> Result<CommitNo, StoreError> {
-        let commit = self.writer.sync_held(hold).map_err(failed("writing"))?;
-        if let Some(path) = self.unmarked.take_if(|_| commit > 0) {
-            dir::mark_written(&path).map_err(|error| StoreError(format!("marking the data directory: {error}")))?;
-        }
-        // Order: log this before anything is acknowledged. The last number in the log of a killed
-        // node was then durable.
-        tracing::trace!(commit, "synced");
-        Ok(CommitNo(commit))
+    /// Reads those of `reads` for the open batch that need no waiting, and returns what is left for another thread.
+    /// That is all of a scan, because even its reads from the cache would delay the batch.
+    pub fn fetch_cached(&mut self, reads: Reads) -> Option<Uncached> {
+        let records = reads.records.iter().map(|id| (log_id(*id), Extent::Whole));
+        let all = records.chain(reads.heads.iter().map(|id| (log_id(*id), Extent::Start)));
+        let ids: Vec<_> = all.filter(|(id, extent)| reads.is_scan || !self.0.fetch_cached(*id, *extent)).collect();
+        (!ids.is_empty()).then_some(Uncached { ids, if_wanted: reads.if_wanted, is_scan: reads.is_scan })
     }
 
-    /// What the last sync made durable. It is empty if there was nothing to write.
-    pub fn last(&self) -> Written {
-        self.writer.last()
+    /// Keeps what another thread has read until the end of the open batch.
+    pub fn keep(&mut self, fetched: Fetched) {
+        self.0.keep(fetched);
     }
 
-    /// Cleans and scrubs a little. Call it after each sync, and when the time that it returns has passed.
-    ///
-    /// Errors: as for [`Syncer::sync`], or the log is damaged.
-    pub fn upkeep(&mut self, is_full: bool) -> Result<Duration, StoreError> {
-        let now = Instant::now();
-        if now >= self.upkeep_at {
-            self.upkeep_at = now + UPKEEP_INTERVAL;
-            self.writer.review().map_err(failed("reserving space"))?;
-            if now >= self.scrub_at && self.writer.scrub().map_err(failed("scrubbing"))? {
-                self.scrub_at = now + SCRUB_PAUSE;
-            }
-        }
-        if is_full {
-            self.tight_until = now + TIGHT_FOR;
-        }
-        let has_more = self.writer.clean(now < self.tight_until).map_err(failed("cleaning"))?;
-        Ok(if has_more { Duration::ZERO } else { self.upkeep_at.saturating_duration_since(now) })
-    }
-
-    /// Ends the use of the log in order.
-    pub fn close(self) -> Result<(), StoreError> {
-        self.writer.close().map_err(failed("closing"))
+    /// A view of what is durable, for other threads.
+    pub fn reader(&self) -> Reader {
+        self.0.reader().clone()
     }
 }

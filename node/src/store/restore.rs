@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use driftkv_core::id::Incarnation;
 use driftkv_core::layout::Layout;
 
-use super::dir::{DataDir, INCARNATION, fresh, parse, write_whole};
-use super::{COPY_LOST, LOST};
+use super::dir::{DataDir, fresh, parse, write_whole};
+use super::{COPY_LOST, LOST, incarnation};
 
 /// A file with the incarnations that the data had before its restores, and the name of the last restore.
 pub(super) const DONE: &str = "restored";
@@ -97,7 +97,7 @@ impl Lineage {
         let Some(name) = &self.open else { return Ok(()) };
         let earlier: Vec<String> = self.earlier.iter().map(ToString::to_string).collect();
         write_whole(&self.path, DONE, &format!("{} {name}", earlier.join(",")))?;
-        write_whole(&self.path, INCARNATION, &self.incarnation.to_string())?;
+        incarnation::change(&self.path, self.incarnation)?;
         match fs::remove_file(self.path.join(BEGUN)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| File::open(&self.path)?.sync_all()),
@@ -107,9 +107,13 @@ impl Lineage {
 
 /// `failure` with the advice for a copy, if it reports lost data in `path` and the restore `asked` is still to be done.
 pub fn failure_of_a_copy(path: &Path, asked: Option<&str>, failure: &str) -> Option<String> {
-    let name = asked.map(str::trim).filter(|name| !name.is_empty())?;
-    let is_done = read(path, DONE).is_ok_and(|(_, last)| last == name);
-    (!is_done && failure.contains(LOST)).then(|| failure.replace(LOST, COPY_LOST))
+    (is_pending(path, asked) && failure.contains(LOST)).then(|| failure.replace(LOST, COPY_LOST))
+}
+
+/// Whether the restore `asked` is still to be done in `path`.
+pub fn is_pending(path: &Path, asked: Option<&str>) -> bool {
+    let name = asked.map(str::trim).filter(|name| !name.is_empty());
+    name.is_some_and(|name| !read(path, DONE).is_ok_and(|(_, last)| last == name))
 }
 
 /// The incarnations and the name in one of the two files. Both are empty if it is absent.

@@ -1,11 +1,13 @@
 //! Compares the disk with the contract of `Store` and with the store in memory, and restarts it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 use std::path::{Path, PathBuf};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
 use driftkv_core::store::{MemStore, Space, Store, contract};
+use driftkv_core::tree::item_hash;
+use driftkv_log::{Disk, Writer};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tempfile::TempDir;
@@ -24,6 +26,12 @@ fn open(path: &TempDir) -> (DataDir, DiskStore, Syncer) {
 
 pub(super) fn try_open(dir: &DataDir) -> Result<(DiskStore, Syncer), OpenError> {
     disk::open(dir, Limits::default(), &Progress::default())
+}
+
+/// A store on any disk, with the options that suit the volume of `path`.
+pub(crate) fn open_on(disk: Arc<dyn Disk>, path: &Path) -> (DiskStore, Writer) {
+    let (log, writer) = driftkv_log::open(disk, disk::options(path), &|_, _| {}).unwrap();
+    (DiskStore(log), writer)
 }
 
 /// Adds the files below `dir` that are not empty to `into`.
@@ -127,7 +135,7 @@ fn a_sync_tells_how_many_records_and_bytes_it_made_durable() {
     store.commit().unwrap();
     syncer.sync().unwrap();
     let size = bytes(0).len() as u64;
-    assert_eq!(syncer.last(), Written { records: 3, bytes: 5 * size }, "two pairs and a key");
+    assert_eq!(syncer.last(), Written { records: 3, bytes: 4 * size }, "two pairs and a delete");
     syncer.sync().unwrap();
     assert_eq!(syncer.last(), Written::default(), "there was nothing to do");
 }
@@ -143,7 +151,7 @@ fn a_directory_is_one_process_s_and_keeps_its_incarnation() {
 }
 
 #[test]
-fn a_damaged_or_missing_incarnation_is_refused() {
+fn a_damaged_or_missing_incarnation_without_a_copy_is_refused() {
     let path = TempDir::new().unwrap();
     drop(open(&path));
     std::fs::write(path.path().join("incarnation"), "nonsense").unwrap();
@@ -155,6 +163,26 @@ fn a_damaged_or_missing_incarnation_is_refused() {
         missing.to_string().contains("lost to its cluster"),
         "nobody is told to begin with an empty one: {missing}"
     );
+}
+
+#[test]
+fn each_copy_of_the_incarnation_is_repaired_from_the_other() {
+    let path = TempDir::new().unwrap();
+    let run = || {
+        let (dir, mut store, mut syncer) = open(&path);
+        store.put(Space::Data, bytes(1), bytes(1));
+        store.commit().and_then(|_| syncer.sync()).unwrap();
+        dir.incarnation()
+    };
+    let incarnation = run();
+    for file in ["incarnation", "log/incarnation"].map(|name| path.path().join(name)) {
+        let whole = std::fs::read_to_string(&file).unwrap();
+        let other_digit = if whole.starts_with('1') { "2" } else { "1" };
+        for damaged in [Some(format!("{other_digit}{}", &whole[1..])), Some("\0".repeat(whole.len())), None] {
+            damaged.map_or_else(|| std::fs::remove_file(&file), |text| std::fs::write(&file, text)).unwrap();
+            assert_eq!((run(), std::fs::read_to_string(&file).unwrap()), (incarnation, whole.clone()));
+        }
+    }
 }
 
 #[test]
@@ -193,16 +221,18 @@ fn the_hash_of_a_record_is_known_before_and_after_its_sync_and_after_a_restart()
     let (path, key) = (TempDir::new().unwrap(), bytes(1));
     let record = Bytes::from([&[0; 9][..], &77_u64.to_be_bytes(), b"rest"].concat());
     let (dir, mut store, mut syncer) = open(&path);
+    let indexed = |store: &DiskStore, key: &[u8]| Some(store.entry(store.id_of(key))?.description.item_hash);
+    let expected = Some(item_hash(&key, 77));
     store.put(Space::Data, key.clone(), record);
-    assert_eq!((store.known_hash(&key), store.known_hash(&bytes(2))), (Some(77), None));
+    assert_eq!((indexed(&store, &key), indexed(&store, &bytes(2))), (expected, None));
     store.commit().and_then(|_| syncer.sync()).and_then(|_| store.commit()).unwrap();
-    assert_eq!(store.known_hash(&key), Some(77));
+    assert_eq!(indexed(&store, &key), expected);
     drop((store, syncer, dir));
-    assert_eq!(open(&path).1.known_hash(&key), Some(77));
+    assert_eq!(indexed(&open(&path).1, &key), expected);
 }
 
 #[test]
-fn a_damaged_log_is_refused_by_file_and_place() {
+fn a_log_with_a_damaged_head_is_refused_by_file_and_place() {
     let path = TempDir::new().unwrap();
     let (dir, mut store, mut syncer) = open(&path);
     for n in 1..=2 {
@@ -212,10 +242,14 @@ fn a_damaged_log_is_refused_by_file_and_place() {
     drop((store, syncer));
     let head = path.path().join("log/000001.segment");
     let mut content = std::fs::read(&head).unwrap();
-    content[570] ^= 1;
+    let first_frame = 2 * 4_096;
+    content[first_frame + 58] ^= 1;
     std::fs::write(&head, content).unwrap();
     let why = try_open(&dir).map(drop).unwrap_err().to_string();
-    assert!(why.contains(&format!("{} is damaged at byte 512", head.display())) && why.contains("is lost"), "{why}");
+    assert!(
+        why.contains(&format!("{} is damaged at byte {first_frame}", head.display())) && why.contains("is lost"),
+        "{why}"
+    );
 }
 
 /// Root may read everything. A link to a name that is too long fails for every user.
@@ -268,10 +302,11 @@ fn a_sync_that_is_held_back_has_written_its_bytes() {
     let (_dir, mut store, mut syncer) = open(&path);
     store.put(Space::Data, bytes(1), bytes(1));
     let commit = store.commit().unwrap();
-    let mut is_written = false;
-    let durable = syncer.sync_held(|| {
+    let is_written = std::cell::Cell::new(false);
+    let hold = || {
         let head = std::fs::read(path.path().join("log/000001.segment")).unwrap();
-        is_written = head.windows(16).any(|found| found == [bytes(1), bytes(1)].concat());
-    });
-    assert_eq!((durable.unwrap(), is_written), (commit, true));
+        is_written.set(head.windows(16).any(|found| found == [bytes(1), bytes(1)].concat()));
+    };
+    let durable = syncer.sync_held(hold, || {});
+    assert_eq!((durable.unwrap(), is_written.get()), (commit, true));
 }

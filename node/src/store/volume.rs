@@ -16,7 +16,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LIMIT_MAX: u64 = 1 << 30;
 /// By default, one part in this many stays free on a small volume.
 const LIMIT_SHARE: u64 = 10;
-/// With fewer free inodes than this, a volume is full, because cleaning and other programs
+/// With fewer free inodes than this, a volume is full, because compaction and other programs
 /// need some for new files.
 const INODES_MIN: u64 = 256;
 
@@ -70,6 +70,21 @@ pub fn size(path: &Path) -> std::io::Result<(u64, u64)> {
     Ok((total, free.saturating_mul(found.f_frsize)))
 }
 
+/// The size of a file, or of all files below a folder. It follows no link.
+pub(super) fn bytes_in(path: &Path) -> u64 {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => {
+            std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| bytes_in(&entry.path())).sum()
+        }
+        found => found.map_or(0, |found| found.len()),
+    }
+}
+
+/// How many bytes of a volume of `total` bytes stay free, unless the operator has `asked` for another number.
+pub(super) fn limit_of(total: u64, asked: Option<u64>) -> u64 {
+    asked.unwrap_or_else(|| (total / LIMIT_SHARE).min(LIMIT_MAX))
+}
+
 /// Whether too few of a volume's inodes are free. Some file systems have no fixed number, and say 0.
 fn lacks_inodes(total: u64, free: u64) -> bool {
     free < INODES_MIN.min(total / LIMIT_SHARE)
@@ -105,7 +120,7 @@ impl Volume {
 
     fn look(&self, path: &Path, limit: Option<u64>) -> std::io::Result<()> {
         let (total, free) = size(path)?;
-        let limit = limit.unwrap_or_else(|| (total / LIMIT_SHARE).min(LIMIT_MAX));
+        let limit = limit_of(total, limit);
         let mut state = self.state();
         let needed = if state.space.is_full { state.space.needed } else { limit };
         state.space = Space { total, free, limit, needed, ..state.space };

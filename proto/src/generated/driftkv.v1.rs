@@ -1749,6 +1749,28 @@ pub struct CopyAsk {
     pub cursor: ::prost::bytes::Bytes,
     #[prost(uint32, tag = "4")]
     pub bytes_max: u32,
+    /// only from a listing; release 0.3.0 ignores it, and gives all records
+    #[prost(message, optional, tag = "10")]
+    pub listing: ::core::option::Option<ListFilter>,
+    /// only from a node that heals the record at the cursor: the item hash of that record
+    #[prost(fixed64, optional, tag = "11")]
+    pub damaged_item: ::core::option::Option<u64>,
+}
+/// What a listing wants.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFilter {
+    /// unset: all buckets
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub bucket: ::core::option::Option<::prost::bytes::Bytes>,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub prefix: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub omits_values: bool,
+    #[prost(bool, tag = "4")]
+    pub omits_maps: bool,
+    /// the hash will do for a large state that shows something for ever
+    #[prost(bool, tag = "5")]
+    pub takes_stubs: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CopyGive {
@@ -1763,6 +1785,52 @@ pub struct CopyGive {
     /// empty: this was the last part
     #[prost(bytes = "bytes", tag = "4")]
     pub cursor: ::prost::bytes::Bytes,
+    /// the answer to a listing, in place of the three fields above
+    #[prost(message, optional, tag = "10")]
+    pub listing: ::core::option::Option<ListPart>,
+    /// only in the answer to a node that heals a record
+    #[prost(message, optional, tag = "11")]
+    pub witness: ::core::option::Option<Witness>,
+}
+/// What a reader adds when it gives its first record at the position of a damaged one. Release 0.3.0 adds nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Witness {
+    /// the covered puts of that key
+    #[prost(bytes = "bytes", tag = "1")]
+    pub applied: ::prost::bytes::Bytes,
+    /// under a leader, those that its newest write has covered
+    #[prost(bytes = "bytes", tag = "2")]
+    pub newest: ::prost::bytes::Bytes,
+    /// it has stored the damaged state, and has lost nothing of it since
+    #[prost(bool, tag = "3")]
+    pub has_superseded: bool,
+    /// it cannot read its own record, so this answer does not count
+    #[prost(bool, tag = "4")]
+    pub is_damaged: bool,
+}
+/// The wanted keys of a partition, from the cursor of the question to `end`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPart {
+    #[prost(message, repeated, tag = "1")]
+    pub states: ::prost::alloc::vec::Vec<ListedState>,
+    /// a place on the ring; empty: the end of the partition
+    #[prost(bytes = "bytes", tag = "2")]
+    pub end: ::prost::bytes::Bytes,
+    /// the part would begin with a damaged record, so this answer does not count
+    #[prost(bool, tag = "3")]
+    pub is_damaged: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedState {
+    /// the storage key
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    /// of the state as it is stored
+    #[prost(fixed64, tag = "2")]
+    pub hash: u64,
+    /// with empty values unless they are wanted; empty: a stub
+    #[prost(bytes = "bytes", tag = "3")]
+    pub state: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CopyPair {
@@ -1866,6 +1934,9 @@ pub struct ReplicateRefused {
     /// without this field would take 3 for a full disk, and refuse overwrites too.
     #[prost(bool, tag = "3")]
     pub is_index_full: bool,
+    /// its record of the key is damaged; the reason is then 1
+    #[prost(bool, tag = "4")]
+    pub is_damaged: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fetch {
@@ -1910,6 +1981,9 @@ pub struct FetchRefused {
     pub op: u64,
     #[prost(uint32, tag = "2")]
     pub reason: u32,
+    /// its record of the key is damaged; the reason is then 1
+    #[prost(bool, tag = "3")]
+    pub is_damaged: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TreeRoot {

@@ -5,18 +5,23 @@
 
 use bytes::Bytes;
 use driftkv_core::config::{KEY_BYTES_CEILING, Mode};
-use driftkv_core::effect::{AdminRequest, BackupHold, NodeState, PartitionDigest, Peeked, PeerStatus, Status};
+use driftkv_core::effect::{
+    AdminRequest, BackupHold, DamagedKey, NodeState, PartitionDigest, Peeked, PeerStatus, Status,
+};
 use driftkv_core::id::{ClusterId, Incarnation, Key, PartitionId};
 use driftkv_core::layout::{Duty, Edit, Former, Layout, Member, Order, Restored, Slot};
 use driftkv_proto::v1;
+use prost::Message;
 
 use super::client;
 
 /// How many keys one peek may ask for.
 const PEEK_KEYS_MAX: usize = 1_000;
-/// How many bytes the values in the answer to a peek may have together. gRPC clients accept
+/// How many keys one request may give up.
+const GIVE_UP_KEYS_MAX: usize = 1_000;
+/// How many bytes the values or names in a reply may have together. gRPC clients accept
 /// messages of up to 4 MiB by default.
-const PEEK_BYTES_MAX: usize = 3 << 20;
+pub const REPLY_BYTES_MAX: usize = 3 << 20;
 
 /// What a node reports about itself that core does not know.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -319,12 +324,45 @@ pub fn peek(request: v1::PeekRequest) -> Result<Vec<Key>, String> {
 /// Errors: a sentence for the caller, if the reply would be too large.
 pub fn peek_reply(peeked: Vec<Peeked>) -> Result<v1::PeekReply, String> {
     let bytes: usize = peeked.iter().flat_map(|peeked| &peeked.values).map(Bytes::len).sum();
-    if bytes > PEEK_BYTES_MAX {
-        return Err(format!("the values have {bytes} bytes; allowed are {PEEK_BYTES_MAX}: ask for fewer keys"));
+    if bytes > REPLY_BYTES_MAX {
+        return Err(format!("the values have {bytes} bytes; allowed are {REPLY_BYTES_MAX}: ask for fewer keys"));
     }
     let key =
         |peeked: Peeked| v1::PeekedKey { is_owned: peeked.is_owned, is_known: peeked.is_known, values: peeked.values };
     Ok(v1::PeekReply { keys: peeked.into_iter().map(key).collect() })
+}
+
+/// The reply with as many of these `keys` as fit. The node has `count` damaged keys in all.
+pub fn damage_reply(keys: Vec<DamagedKey>, count: u64) -> v1::DamageReply {
+    let name = |key: Key| v1::KeyName {
+        bucket: String::from_utf8_lossy(&key.bucket_name()).into_owned(),
+        key: key.key().clone(),
+        is_map: key.is_map(),
+    };
+    let key = |DamagedKey { position, key, is_lost, waits_for }| v1::DamagedKey {
+        position,
+        name: key.map(name),
+        is_lost,
+        waits_for: waits_for.iter().map(|node| node.0).collect(),
+    };
+    let mut bytes = 0;
+    let fits = |key: &v1::DamagedKey| {
+        bytes += key.encoded_len();
+        bytes <= REPLY_BYTES_MAX
+    };
+    v1::DamageReply { keys: keys.into_iter().map(key).take_while(fits).collect(), count }
+}
+
+/// The positions of the keys that an operator gives up, each of them once.
+///
+/// Errors: a sentence for the operator, if there are too many. Nothing has changed.
+pub fn give_up(v1::GiveUpRequest { mut positions, .. }: v1::GiveUpRequest) -> Result<Vec<u64>, String> {
+    if positions.len() > GIVE_UP_KEYS_MAX {
+        return Err(format!("positions: there are {}; allowed are {GIVE_UP_KEYS_MAX}", positions.len()));
+    }
+    positions.sort_unstable();
+    positions.dedup();
+    Ok(positions)
 }
 
 fn peer(peer: PeerStatus) -> v1::PeerStatus {

@@ -125,6 +125,7 @@ pub fn error(failure: &Failure) -> v1::Error {
     let base = v1::Error { code, message, maybe_applied, ..v1::Error::default() };
     match *failure {
         Failure::QuorumNotReached { needed, primaries, fallbacks, .. }
+        | Failure::Damaged { needed, primaries, fallbacks, .. }
         | Failure::DeadlineExceeded { needed, primaries, fallbacks, .. } => {
             let got = primaries.saturating_add(fallbacks);
             v1::Error { needed, got, primaries, fallbacks, ..base }
@@ -157,7 +158,7 @@ fn achieved_to_wire(achieved: &Achieved, quorum: Quorum) -> v1::Achieved {
 
 fn code(failure: &Failure) -> ErrorCode {
     match failure {
-        Failure::QuorumNotReached { .. } => ErrorCode::QuorumNotReached,
+        Failure::QuorumNotReached { .. } | Failure::Damaged { .. } => ErrorCode::QuorumNotReached,
         Failure::DeadlineExceeded { .. } => ErrorCode::DeadlineExceeded,
         Failure::Overloaded { .. } => ErrorCode::Overloaded,
         Failure::InvalidArgument(_) => ErrorCode::InvalidArgument,

@@ -121,8 +121,13 @@ fn message_to_wire(message: Message) -> Wire {
         Message::Replicate(replicate) => Wire::Replicate(replicate_to_wire(replicate)),
         Message::ReplicateAck { op, state_hash } => Wire::ReplicateAck(v1::ReplicateAck { op, state_hash }),
         Message::ReplicateRefused { op, reason } => {
-            let is_index_full = reason == Refusal::IndexFull;
-            Wire::ReplicateRefused(v1::ReplicateRefused { op, reason: refusal_number(reason), is_index_full })
+            let (is_index_full, is_damaged) = (reason == Refusal::IndexFull, reason == Refusal::Damaged);
+            Wire::ReplicateRefused(v1::ReplicateRefused {
+                op,
+                reason: refusal_number(reason),
+                is_index_full,
+                is_damaged,
+            })
         }
         Message::Fetch(fetch) => Wire::Fetch(fetch_to_wire(fetch)),
         Message::FetchReply(reply) => Wire::FetchReply(v1::FetchReply {
@@ -133,9 +138,11 @@ fn message_to_wire(message: Message) -> Wire {
             as_fallback: reply.as_fallback,
             applied: reply.applied,
         }),
-        Message::FetchRefused { op, reason } => {
-            Wire::FetchRefused(v1::FetchRefused { op, reason: refusal_number(reason) })
-        }
+        Message::FetchRefused { op, reason } => Wire::FetchRefused(v1::FetchRefused {
+            op,
+            reason: refusal_number(reason),
+            is_damaged: reason == Refusal::Damaged,
+        }),
         Message::TreeRoot { partition, round, root } => {
             Wire::TreeRoot(v1::TreeRoot { partition: partition.0, round, root })
         }
@@ -206,6 +213,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         Wire::ReplicateRefused(m) if m.is_index_full => {
             Message::ReplicateRefused { op: m.op, reason: Refusal::IndexFull }
         }
+        Wire::ReplicateRefused(m) if m.is_damaged => Message::ReplicateRefused { op: m.op, reason: Refusal::Damaged },
         Wire::ReplicateRefused(m) => Message::ReplicateRefused { op: m.op, reason: refusal(m.reason)? },
         Wire::Fetch(m) => Message::Fetch(fetch_from_wire(m)?),
         Wire::FetchReply(m) => Message::FetchReply(FetchReply {
@@ -215,6 +223,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
             as_fallback: m.as_fallback,
             applied: m.applied,
         }),
+        Wire::FetchRefused(m) if m.is_damaged => Message::FetchRefused { op: m.op, reason: Refusal::Damaged },
         Wire::FetchRefused(m) => Message::FetchRefused { op: m.op, reason: refusal(m.reason)? },
         Wire::TreeRoot(m) => Message::TreeRoot { partition: PartitionId(m.partition), round: m.round, root: m.root },
         Wire::TreeSame(m) => Message::TreeSame { partition: PartitionId(m.partition), round: m.round },
@@ -336,7 +345,7 @@ pub fn request_id(bytes: &[u8]) -> Option<RequestId> {
 
 fn refusal_number(reason: Refusal) -> u32 {
     match reason {
-        Refusal::NotReady | Refusal::IndexFull => 1,
+        Refusal::NotReady | Refusal::IndexFull | Refusal::Damaged => 1,
         Refusal::NotOwner => 2,
         Refusal::HintsFull => 3,
         Refusal::Expired => 4,

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use driftkv_core::buckets::Buckets;
 use driftkv_core::config::KEY_BYTES_CEILING;
-use driftkv_core::effect::{List, Listed, Shown};
+use driftkv_core::effect::{Filter, List, Listed, Shown};
 use driftkv_core::id::{Key, position_between};
 use driftkv_core::map::{Content, Entry};
 use driftkv_proto::v1;
@@ -28,9 +28,6 @@ const TOKEN_BYTES: usize = 19;
 pub struct Page {
     /// The step that goes on where the page ends; `None` at the end of the ring.
     next: Option<List>,
-    /// `None`: all buckets.
-    bucket: Option<Bytes>,
-    prefix: Bytes,
     with_values: bool,
     with_maps: bool,
     limit: usize,
@@ -76,10 +73,10 @@ impl Page {
         let bytes_max = if reply_bytes_max == 0 { BYTES_MAX } else { BYTES_MAX.min(reply_bytes_max as usize) };
         let bucket = (!all_buckets).then(|| client::bucket(bucket));
         let r = if r > 0 { r } else { bucket.as_ref().and_then(|name| buckets.get(name)?.read_quorum).unwrap_or(0) };
+        // A listing with values must meet the maps that it would leave out.
+        let filter = Filter { bucket, prefix, omits_values: !with_values, omits_maps: !with_maps && !with_values };
         Ok(Page {
-            next: Some(List { from, r, is_local: this_node_only }),
-            bucket,
-            prefix,
+            next: Some(List { from, r, is_local: this_node_only, filter }),
             with_values,
             with_maps,
             limit: if limit == 0 { LIMIT_DEFAULT } else { limit } as usize,
@@ -100,10 +97,8 @@ impl Page {
     pub fn add(&mut self, Listed { keys, mut next }: Listed) -> Result<(), Invalid> {
         let Some(step) = self.next.take() else { return Ok(()) };
         for (key, shown) in keys {
-            if !self.takes(&key)? {
-                continue;
-            }
-            let listed = listed(&key, self.with_values.then_some(shown));
+            self.check(&key)?;
+            let listed = listed(&key, shown);
             let length = listed.encoded_len();
             let bytes = 1 + prost::length_delimiter_len(length) + length;
             if self.keys.len() == self.limit || (bytes > self.bytes_left && !self.keys.is_empty()) {
@@ -118,14 +113,9 @@ impl Page {
         Ok(())
     }
 
-    fn takes(&self, key: &Key) -> Result<bool, Invalid> {
-        let is_chosen = key.key().starts_with(&self.prefix)
-            && self.bucket.as_ref().is_none_or(|bucket| *bucket == key.bucket_name());
-        if !is_chosen || !key.is_map() || self.with_maps {
-            return Ok(is_chosen);
-        }
-        if !self.with_values {
-            return Ok(false);
+    fn check(&self, key: &Key) -> Result<(), Invalid> {
+        if self.with_maps || !key.is_map() {
+            return Ok(());
         }
         let why = format!(
             "the bucket {:?} has maps, which this listing would leave out; set it, or use a newer driftkv",
@@ -147,8 +137,8 @@ impl Page {
     }
 }
 
-/// `shown`: what the key holds, if values were asked for.
-fn listed(key: &Key, shown: Option<Shown>) -> v1::ListedKey {
+/// The wire form of a key. `shown`: what it holds, if values were asked for.
+pub fn listed(key: &Key, shown: Option<Shown>) -> v1::ListedKey {
     let (values, entries) = match shown {
         Some(Shown::Values(values)) => (values, Vec::new()),
         Some(Shown::Entries(entries)) => (Vec::new(), entries),

@@ -7,9 +7,10 @@ mod clients;
 mod pages;
 
 use bytes::Bytes;
+use driftkv_core::effect::Filter;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
 use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, Message, Purpose, Refusal, Replicate, Trace};
-use driftkv_core::message::{Candidate, Mark, Reap};
+use driftkv_core::message::{Candidate, ListAsk, ListPart, ListedState, Mark, Move, Reap, Witness};
 use driftkv_proto::v1;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use prost::Message as _;
@@ -86,9 +87,10 @@ fn small() -> impl Strategy<Value = Message> {
         (op(), bytes(), any::<u32>()).prop_map(|(op, put, remaining_ms)| Message::Forward { op, put, remaining_ms }),
         (op(), bytes()).prop_map(|(op, outcome)| Message::ForwardReply { op, outcome }),
         (op(), op()).prop_map(|(op, state_hash)| Message::ReplicateAck { op, state_hash }),
-        (op(), prop_oneof![refusal(), Just(Refusal::IndexFull)])
+        (op(), prop_oneof![refusal(), Just(Refusal::IndexFull), Just(Refusal::Damaged)])
             .prop_map(|(op, reason)| Message::ReplicateRefused { op, reason }),
-        (op(), refusal()).prop_map(|(op, reason)| Message::FetchRefused { op, reason }),
+        (op(), prop_oneof![refusal(), Just(Refusal::Damaged)])
+            .prop_map(|(op, reason)| Message::FetchRefused { op, reason }),
     ]
 }
 
@@ -137,9 +139,35 @@ fn reap() -> impl Strategy<Value = Message> {
     .prop_map(Message::Reap)
 }
 
+fn listing() -> impl Strategy<Value = Message> {
+    use proptest::{collection, option};
+    let ask = (any::<(u64, u32)>(), partition(), bytes(), option::of(bytes()), bytes(), any::<[bool; 3]>());
+    let ask =
+        ask.prop_map(|((op, bytes_max), partition, from, bucket, prefix, [omits_values, omits_maps, takes_stubs])| {
+            let filter = Filter { bucket, prefix, omits_values, omits_maps };
+            Move::ListAsk(Box::new(ListAsk { op, partition, from, bytes_max, filter, takes_stubs }))
+        });
+    let state = (bytes(), any::<u64>(), bytes()).prop_map(|(key, hash, state)| ListedState { key, hash, state });
+    let end = option::of(any::<[u8; 16]>().prop_map(|end| Bytes::copy_from_slice(&end)));
+    let part = (collection::vec(state, 0..4), end).prop_map(|(states, end)| ListPart { states, end });
+    let give = (any::<u64>(), option::of(part)).prop_map(|(op, part)| Move::ListGive { op, part });
+    prop_oneof![ask, give].prop_map(Message::Move)
+}
+
+fn healing() -> impl Strategy<Value = Message> {
+    let ask = (any::<[u64; 2]>(), partition(), bytes());
+    let ask = ask.prop_map(|([op, item_hash], partition, from)| Move::HealAsk { op, partition, from, item_hash });
+    let states = proptest::collection::vec((bytes(), bytes()), 0..2);
+    let give = (any::<u64>(), states, [bytes(), bytes(), bytes()], any::<[bool; 2]>());
+    let give = give.prop_map(|(op, states, [cursor, applied, newest], [has_superseded, is_damaged])| Move::HealGive {
+        op,
+        witness: Box::new(Witness { states, cursor, applied, newest, has_superseded, is_damaged }),
+    });
+    prop_oneof![ask, give].prop_map(Message::Move)
+}
+
 fn envelope() -> impl Strategy<Value = Envelope> {
-    let message =
-        prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap()];
+    let message = prop_oneof![3 => small(), 1 => replicate(), 1 => fetch(), 1 => fetch_reply(), 2 => tree(), 2 => reap(), 2 => listing(), 1 => healing()];
     let trace = proptest::option::of((1..u128::MAX, 1..u64::MAX).prop_map(|(id, span)| Box::new(Trace { id, span })));
     let envelope = (any::<u64>(), any::<(u32, u64)>(), any::<u64>(), trace, 1..u64::MAX, mark(), message);
     envelope.prop_map(|(layout_version, (boot, nonce), synced, trace, row, stamp, message)| Envelope {
@@ -183,6 +211,28 @@ fn refused(message: Wire) -> &'static str {
 }
 
 #[test]
+fn without_its_new_field_the_question_of_a_listing_asks_for_the_records_from_its_key_on() {
+    let (op, partition, bytes_max) = (1, PartitionId(2), 3);
+    let ask = ListAsk { op, partition, from: "key".into(), bytes_max, filter: Filter::default(), takes_stubs: true };
+    let mut sent = crate::moves::to_wire(Move::ListAsk(Box::new(ask)));
+    if let Some(v1::r#move::Kind::CopyAsk(ask)) = &mut sent.kind {
+        ask.listing = None;
+    }
+    assert_eq!(crate::moves::from_wire(sent), Ok(Move::CopyAsk { op, partition, cursor: "\0key".into(), bytes_max }));
+}
+
+#[test]
+fn without_its_new_field_the_question_of_healing_asks_for_one_record() {
+    let (op, partition) = (1, PartitionId(2));
+    let mut sent = crate::moves::to_wire(Move::HealAsk { op, partition, from: "key".into(), item_hash: 0 });
+    if let Some(v1::r#move::Kind::CopyAsk(ask)) = &mut sent.kind {
+        ask.damaged_item = None;
+    }
+    let cursor = "\0key".into();
+    assert_eq!(crate::moves::from_wire(sent), Ok(Move::CopyAsk { op, partition, cursor, bytes_max: 1 }));
+}
+
+#[test]
 fn an_envelope_without_a_message_is_refused() {
     assert_eq!(from_wire(v1::Envelope::default()), Err(Malformed("envelope without a known message")));
 }
@@ -199,8 +249,8 @@ fn boot_counts_beyond_32_bits_are_refused_wherever_they_stand() {
 #[test]
 fn unknown_numbers_and_wrong_lengths_are_refused() {
     for reason in [0, 7, u32::MAX] {
-        refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason, is_index_full: false }));
-        refused(Wire::FetchRefused(v1::FetchRefused { op: 1, reason }));
+        refused(Wire::ReplicateRefused(v1::ReplicateRefused { op: 1, reason, ..Default::default() }));
+        refused(Wire::FetchRefused(v1::FetchRefused { op: 1, reason, is_damaged: false }));
     }
     refused(Wire::Replicate(v1::Replicate { purpose: 4, ..Default::default() }));
     for length in [1, 15, 17] {

@@ -21,6 +21,7 @@ mod acknowledged_writes_stay;
 pub mod backups_are_whole;
 mod copies_are_kept;
 mod copies_go_by_their_row;
+pub mod damage_heals;
 mod deleted_values_stay_away;
 mod forwarded_once;
 mod hints_go_home;
@@ -75,6 +76,8 @@ pub struct Judge {
     pub is_reaping: bool,
     /// What was reaped.
     pub reaps: nothing_is_revived::Reaps,
+    /// What was damaged.
+    pub damage: damage_heals::Damage,
     grants: reaping_keeps_the_rules::Grants,
     forwards: forwarded_once::Forwards,
     layouts: layouts_are_agreed::Layouts,
@@ -95,6 +98,7 @@ impl Judge {
             has_moves: false,
             is_reaping: false,
             reaps: Default::default(),
+            damage: Default::default(),
             grants: Default::default(),
             facts: Facts::new(layout, config),
             breaches: Vec::new(),
@@ -187,6 +191,8 @@ impl Judge {
         self.all(Invariant::MembersKeepTheRules, broken);
         let broken = self.grants.sends(from, envelope, &self.facts);
         self.all(Invariant::ReapingKeepsTheRules, broken);
+        let broken = self.damage.sends(from, message, &self.facts);
+        self.all(Invariant::DamageHeals, broken);
         let broken = self.layouts.sends(from, envelope);
         self.all(Invariant::VotesAreOnDisk, broken);
         self.with_values(|values, facts| values.sends(message, facts));
@@ -202,7 +208,7 @@ impl Judge {
                 &State::decode(replicate.state.clone()).expect("a node sends whole states"),
             );
         }
-        let broken = self.retries.sends(from, to, message);
+        let broken = self.retries.sends(from, to, message, &self.facts);
         self.all(Invariant::RetriesAreRecognised, broken);
         let broken = self.shown.sends(from, to, message, &self.facts);
         self.all(Invariant::NothingUnsyncedShows, broken);
@@ -220,7 +226,7 @@ impl Judge {
 
     /// Shows the oracle for maps the writes that a node has committed.
     pub fn wrote_values(&mut self, node: usize, writes: &[Write]) {
-        for write in writes {
+        for write in writes.iter().filter(|write| !is_discard(write)) {
             self.with_values(|values, facts| values.wrote(node, write, facts));
         }
     }
@@ -239,6 +245,7 @@ impl Judge {
             }
             self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::wrote(node, write, &self.facts));
             if self.is_reaping
+                && !is_discard(write)
                 && let Some((key, old, dropped)) = self.reaps.wrote(node, write, &mut self.facts)
             {
                 self.all(Invariant::ReapingKeepsTheRules, self.grants.reaped(node, &key, &old, &dropped, &self.facts));
@@ -259,6 +266,7 @@ impl Judge {
             let broken = hints_go_home::check(node, write, &self.facts);
             self.all(Invariant::HintsGoHome, broken);
         }
+        self.all(Invariant::DamageHeals, self.damage.wrote(node, writes, &self.facts));
     }
 
     fn count_copies(&mut self) {
@@ -269,6 +277,7 @@ impl Judge {
     /// These writes of a node now survive every crash.
     pub fn synced(&mut self, node: usize, writes: &[Write]) {
         self.facts.note_synced(node, writes);
+        self.damage.synced(node, writes);
         if self.has_moves && writes.iter().any(|write| write.space == Space::Data && write.new.is_none()) {
             self.count_copies();
         }
@@ -281,6 +290,7 @@ impl Judge {
     /// A node reports an event.
     pub fn observes(&mut self, node: usize, event: Event) {
         self.values.iter_mut().for_each(|values| values.observes(event));
+        self.damage.observes(event);
         self.all(Invariant::MembersKeepTheRules, members_keep_the_rules::observes(node, event, &self.facts));
         let broken = self.layouts.unread(event);
         self.all(Invariant::EveryMemberReadsIt, broken);
@@ -364,4 +374,9 @@ impl Judge {
             self.all(Invariant::OneRequestOneWrite, one_request_one_write::check(key, state, &self.facts));
         }
     }
+}
+
+/// Whether a write removes a damaged record. That is no reaping, and `damage_heals` judges what follows.
+fn is_discard(write: &Write) -> bool {
+    write.was_damaged && write.new.is_none()
 }

@@ -4,6 +4,7 @@
 //! changes of the layout (`operators`) and of the members (`keeper`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
 //! In others, disks are copied (`slips`). Runs with maps have a course of their own (`maps`).
+//! Every kind of run can have damaged records too (`damage`).
 
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
@@ -16,6 +17,7 @@ use crate::world::{World, layout};
 mod backup;
 mod clients;
 mod converge;
+mod damage;
 mod faults;
 mod forger;
 mod history;
@@ -29,6 +31,7 @@ mod sequel;
 mod shape;
 mod slips;
 use clients::Clients;
+use damage::Damage;
 use faults::Faults;
 pub(crate) use forger::FORGED;
 use forger::Forger;
@@ -78,7 +81,7 @@ impl Mode {
     }
 }
 
-/// The options for watching a run. They do not change the run.
+/// The kind of a run, and the options for watching it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Watch {
     /// Keeps a trace line for each event.
@@ -87,6 +90,8 @@ pub struct Watch {
     pub only: Option<Invariant>,
     /// The kind of cluster.
     pub mode: Mode,
+    /// Whether records, hints and notes are damaged.
+    pub has_damage: bool,
 }
 
 /// The numbers of a run.
@@ -111,6 +116,8 @@ pub struct Counts {
     pub restored: usize,
     /// What happened to maps.
     pub values: ValueCounts,
+    /// Records that were damaged, healed from one copy, merged and given up, and lost hints and groups of notes.
+    pub damage: [usize; 6],
 }
 
 impl Counts {
@@ -123,6 +130,7 @@ impl Counts {
         self.layouts += other.layouts;
         self.restored += other.restored;
         self.values.add(other.values);
+        self.damage.iter_mut().zip(other.damage).for_each(|(sum, more)| *sum += more);
         self.reaped.iter_mut().zip(other.reaped).for_each(|(sum, more)| *sum += more);
         self.gone.iter_mut().zip(other.gone).for_each(|(sum, more)| *sum += more);
     }
@@ -145,7 +153,12 @@ pub fn key(n: u32) -> Key {
 
 /// Runs `seed`. The error says what is wrong, including a panic, and how to replay the run.
 pub fn check(seed: u64, mode: Mode) -> Result<Counts, String> {
-    let outcome = std::panic::catch_unwind(|| run(seed, Watch { mode, ..Watch::default() }));
+    check_with(seed, mode, false)
+}
+
+/// The same, with damage if `has_damage`.
+pub fn check_with(seed: u64, mode: Mode, has_damage: bool) -> Result<Counts, String> {
+    let outcome = std::panic::catch_unwind(|| run(seed, Watch { mode, has_damage, ..Watch::default() }));
     let why = match outcome {
         Ok(outcome) => match outcome.breaches.first() {
             None => return Ok(outcome.counts),
@@ -153,7 +166,8 @@ pub fn check(seed: u64, mode: Mode) -> Result<Counts, String> {
         },
         Err(_) => "panics".to_owned(),
     };
-    Err(format!("seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={}", mode.name()))
+    let damage = if has_damage { " DAMAGE=1" } else { "" };
+    Err(format!("seed {seed} {why}\n  replay it with: make sim SEED={seed} TRACE=1 MODE={}{damage}", mode.name()))
 }
 
 /// Runs `seed` to its end, or to the first violation.
@@ -175,12 +189,14 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
     let (mut keeper, mut slips) = (Keeper::new(shape), Slips::new(shape));
+    let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
         forger.act(&mut world);
         keeper.act(&mut world);
         slips.act(&mut world);
+        damage.act(&mut world);
         operators.act(&mut world);
         if !slips.needs_calm() {
             faults.disturb(&mut world);
@@ -194,6 +210,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         converge::converge(&mut world, shape.keys, |world| {
             clients.only_hear(world);
             keeper.mend(world);
+            damage.mend(world);
         });
         Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper }.play(&mut world);
         for what in clients.history.broken() {
@@ -210,6 +227,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
         restored: world.judge.was_restored().into(),
+        damage: world.judge.damage.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }
@@ -222,11 +240,13 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
     let (mut keeper, mut slips) = (Keeper::new(shape), Slips::new(shape));
+    let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         keeper.act(&mut world);
         slips.act(&mut world);
+        damage.act(&mut world);
         match &mut hunt {
             Some(hunt) => hunt.disturb(&mut world),
             None => {
@@ -240,6 +260,7 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
         converge::settle(&mut world, shape.keys, |world| {
             clients.hear(world, false);
             keeper.mend(world);
+            damage.mend(world);
         });
         Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper }.play(&mut world);
         clients.judge(&mut world);
@@ -250,6 +271,7 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
         restored: world.judge.was_restored().into(),
+        damage: world.judge.damage.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }

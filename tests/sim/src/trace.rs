@@ -208,6 +208,12 @@ pub fn message(message: &Message) -> String {
             let states: Vec<String> = states.iter().map(|(_, state)| state_of(state)).collect();
             format!("CopyGive {} {} and {} notes", short(*op), states.join(" "), notes.len())
         }
+        Message::Move(Move::HealGive { op, witness }) => {
+            let states: Vec<String> = witness.states.iter().map(|(_, state)| state_of(state)).collect();
+            let (is_damaged, has_superseded) = (witness.is_damaged, witness.has_superseded);
+            format!("HealGive {} {} damaged {is_damaged} superseded {has_superseded}", short(*op), states.join(" "))
+        }
+        Message::Move(Move::HealAsk { op, partition, .. }) => format!("HealAsk {} {}", short(*op), partition.0),
         Message::LayoutGive(_) => "LayoutGive".to_owned(),
         Message::TreeBranches { partition, .. } => format!("TreeBranches {}", partition.0),
         Message::TreeLeaves { partition, leaves, .. } => format!("TreeLeaves {} {}", partition.0, leaves.len()),

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use driftkv_core::causality::State;
 use driftkv_core::config::{ClusterConfig, Mode};
-use driftkv_core::effect::{AdminRequest, Failure, Input, Reply};
-use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key};
+use driftkv_core::effect::{AdminRequest, DamagedKey, Failure, Input, Reply};
+use driftkv_core::id::{ClusterId, CommitNo, Incarnation, Key, RequestId};
 use driftkv_core::layout::{Layout, Member};
 use driftkv_core::node::Settings;
 use driftkv_core::record::Record;
-use driftkv_core::store::{Space, Store};
+use driftkv_core::store::Space;
 use driftkv_core::time::Time;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -25,6 +25,7 @@ use crate::trace::Trace;
 pub mod backups;
 pub mod buckets;
 pub mod copies;
+mod damage;
 pub mod disk;
 mod events;
 pub mod faults;
@@ -94,6 +95,10 @@ pub struct World {
     pub rng: SmallRng,
     /// The answers to clients that have not been taken yet, with their tokens.
     pub replies: Vec<(u64, Result<Reply, Failure>)>,
+    /// The damaged keys that nodes have listed for operators, and that have not been taken yet.
+    pub damage_lists: Vec<(usize, Vec<DamagedKey>)>,
+    /// The key of each put that was sent.
+    pub requests: BTreeMap<RequestId, Key>,
     /// The trace of the run.
     pub trace: Trace,
     /// Observes every event and checks the invariants.
@@ -155,6 +160,8 @@ impl World {
             now: Time(1),
             rng: SmallRng::seed_from_u64(seed),
             replies: Vec::new(),
+            damage_lists: Vec::new(),
+            requests: BTreeMap::new(),
             trace,
             judge,
             seed,
@@ -250,7 +257,7 @@ impl World {
         let owners = self.judge.facts.layout.owners_of(key.partition(PARTITIONS)).map(|m| index(m.incarnation));
         let place = key.storage_key();
         let state = |node: usize| {
-            let bytes = self.machines[node].disk.get(Space::Data, &place).expect("the store works");
+            let bytes = self.disk(node).written(Space::Data).get(&place).cloned();
             (node, bytes.map(|b| Record::decode(&place, b).expect("a whole record").state).unwrap_or_default())
         };
         owners.map(state).collect()
@@ -259,9 +266,9 @@ impl World {
     /// The hints that all members hold, as (holder, target, bytes).
     pub fn hints(&self) -> Vec<(usize, usize, usize)> {
         let held = |(node, machine): (usize, &Machine)| {
-            let hints = machine.disk.scan(Space::Hints, b"", None, usize::MAX).expect("the store works");
-            let one = move |(key, value): (Bytes, Bytes)| (node, hint_target(&key), value.len());
-            hints.into_iter().map(one).collect::<Vec<_>>()
+            let hints = machine.disk.written(Space::Hints);
+            let one = move |(key, value): (&Bytes, &Bytes)| (node, hint_target(key), value.len());
+            hints.iter().map(one).collect::<Vec<_>>()
         };
         self.members().into_iter().map(|node| (node, &self.machines[node])).flat_map(held).collect()
     }

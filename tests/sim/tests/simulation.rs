@@ -1,5 +1,5 @@
 //! Runs the simulator over many seeds, and checks that it is deterministic.
-use driftkv_sim::run::{Counts, Mode, Watch, check, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Watch, check, check_with, run, scenes};
 
 fn hold(seeds: impl Iterator<Item = u64>) {
     let broken: Vec<String> = seeds.filter_map(|seed| check(seed, Mode::Leaderless).err()).collect();
@@ -63,6 +63,14 @@ fn five_hundred_seeds_with_maps_keep_their_promises() {
 }
 
 #[test]
+fn a_hundred_seeds_of_each_mode_outlive_damage() {
+    let mut all = Counts::default();
+    let runs = Mode::ALL.into_iter().flat_map(|mode| (0..100).map(move |seed| check_with(seed, mode, true)));
+    let broken: Vec<String> = runs.filter_map(|run| run.map(|counts| all.add(counts)).err()).collect();
+    assert!(broken.is_empty() && all.damage.iter().all(|count| *count > 10), "{all:?}; {}", broken.join("\n"));
+}
+
+#[test]
 fn every_scene_with_maps_ends_well() {
     for name in scenes::names() {
         let breaches = scenes::play(name, Watch::default()).map(|outcome| outcome.breaches);
@@ -107,7 +115,7 @@ fn a_rolled_back_disk_may_keep_a_reaped_value_that_its_node_never_shows() {
 
 #[test]
 fn the_same_seed_gives_the_same_trace() {
-    let watch = Watch { is_traced: true, only: None, mode: Mode::Members };
+    let watch = Watch { is_traced: true, mode: Mode::Members, ..Watch::default() };
     for seed in 0..5 {
         let (first, second) = (run(seed, watch), run(seed, watch));
         assert!(first.trace.len() > 100, "seed {seed}: {} lines", first.trace.len());
@@ -118,7 +126,7 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 fn watching_a_run_does_not_change_it() {
     for seed in 0..5 {
-        let watched = run(seed, Watch { is_traced: true, only: None, mode: Mode::Members });
+        let watched = run(seed, Watch { is_traced: true, mode: Mode::Members, ..Watch::default() });
         assert_eq!(run(seed, Watch { mode: Mode::Members, ..Watch::default() }).counts, watched.counts, "seed {seed}");
     }
 }

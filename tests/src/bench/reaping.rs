@@ -101,7 +101,7 @@ pub async fn reaped(cluster: &Cluster, keys: u64, rest: Duration) -> Reaped {
         let own = (worker..keys).step_by(WORKERS as usize).map(|number| number.to_string());
         workers.spawn(put_all(session.clone(), own.collect()));
     }
-    // Cleaning frees space while the deletes arrive, so the directories are largest before them.
+    // Compaction frees space while the deletes arrive, so the directories are largest before them.
     let (written, most) = (workers.join_all().await, bytes());
     written.into_iter().map(delete_all).collect::<JoinSet<()>>().join_all().await;
     let (deleted, began) = (cpu_s(), Instant::now());

@@ -6,10 +6,13 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod advice;
+mod aside;
 mod backup;
+mod buckets;
 mod check;
 mod closed;
 mod compose;
+mod damage;
 mod dashboard;
 mod data;
 mod experiments;
@@ -37,6 +40,7 @@ mod program;
 mod reach;
 mod refused_starts;
 mod resize;
+mod salvage;
 mod threads;
 mod tokens;
 mod transfer;

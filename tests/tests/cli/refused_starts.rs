@@ -60,7 +60,7 @@ fn a_node_has_its_data_after_a_refused_restore_and_after_errors_of_the_system() 
     let second = incarnation();
     fs::write(&trial, format!("{} meant\n", second.trim())).unwrap();
     fs::write(data.join("incarnation"), &first).unwrap();
-    fs::remove_file(data.join("restored")).unwrap();
+    ["restored", "log/incarnation"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
     for flags in [&[][..], &["--restore", "meant"]] {
         assert_eq!((read(&start(flags)), incarnation()), (b"kept".to_vec(), second.clone()));
     }

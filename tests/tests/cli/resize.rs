@@ -73,7 +73,9 @@ fn directories_that_were_deleted_damaged_and_rolled_back_are_replaced_and_no_wri
     replace(&up, "t-0");
 
     let up = up.restart(|path| {
-        fs::write(data(path, "t-1").join("incarnation"), "damaged").unwrap();
+        for copy in ["incarnation", "log/incarnation"] {
+            fs::write(data(path, "t-1").join(copy), "damaged").unwrap();
+        }
         copy(&data(path, "t-2"), &path.join("older"));
     });
     up.wait_for_line("2 of 3 members serve");

@@ -181,8 +181,8 @@ async fn fill_alone(other: &Path) {
 }
 
 #[test]
-fn deletes_go_on_when_another_program_takes_all_space_and_a_node_that_must_end_says_why() {
-    let name = "full_disk::deletes_go_on_when_another_program_takes_all_space_and_a_node_that_must_end_says_why";
+fn deletes_go_on_when_another_program_takes_all_space_until_they_are_refused_with_the_reason() {
+    let name = "full_disk::deletes_go_on_when_another_program_takes_all_space_until_they_are_refused_with_the_reason";
     let Some(place) = small_disk::enter(name, "24m") else { return };
     Runtime::new().unwrap().block_on(take_all(&place.join("other")));
 }
@@ -192,7 +192,7 @@ async fn take_all(other: &Path) {
     let mut cluster = Cluster::start(shape).await;
     let client = cluster.client(0);
     client.put("b", "small", "v", PutOptions::default()).await.unwrap();
-    // The log is on the same disk. It must have room for the last words.
+    // The log is on the same disk. It must have room for what a failed test shows.
     let log = File::options().write(true).open(cluster.nodes[0].data.with_extension("log")).unwrap();
     fallocate(&log, FallocateFlags::KEEP_SIZE, 0, 1 << 20).unwrap();
     let mut file = File::create(other).unwrap();
@@ -209,18 +209,17 @@ async fn take_all(other: &Path) {
     cluster.all_serve().await;
     assert_eq!(client.get("b", "small", GetOptions::default()).await.unwrap().siblings.len(), 1);
 
+    let client = client.once();
     for n in 0.. {
-        if client.delete("b", format!("more-{n}"), quick.clone()).await.is_err() {
+        if let Err(refused) = client.delete("b", format!("more-{n}-{}", "k".repeat(500)), PutOptions::default()).await {
+            assert_eq!((refused.code, refused.maybe_applied), (ErrorCode::DiskFull, false), "{refused}");
             break;
         }
     }
-    assert!(!cluster.nodes[0].ended(SOON).success());
-    let log = cluster.nodes[0].log();
-    let says_why = |line: &str| line.contains("the store failed") && line.contains("No space left on device");
-    assert!(log.lines().any(says_why), "{log}");
+    assert_eq!(client.get("b", "small", GetOptions::default()).await.unwrap().siblings.len(), 1);
     fs::remove_file(other).unwrap();
-    cluster.nodes[0].start();
-    cluster.all_serve().await;
+    eventually("puts are taken again", async || client.put("b", "again", "v", quick.clone()).await.ok()).await;
+    assert_eq!(cluster.nodes[0].status().await.unwrap().boot, 2, "the node did not end by itself");
     assert_eq!(client.get("b", "small", GetOptions::default()).await.unwrap().siblings.len(), 1);
 }
 
@@ -251,10 +250,10 @@ async fn fill_and_delete() {
         client.delete("", format!("k{number}"), all).await.unwrap();
     }
     let (began, deleted) = (Instant::now(), keys / 3 * VALUE_BYTES as u64);
-    let is_freed = |disk: &DiskStatus| !disk.is_full && disk.bytes_free > full + deleted / 2;
-    let free = within(FULL_FOR, "most of the space is free", async || disk(&cluster, 0).await.filter(is_freed))
-        .await
-        .bytes_free;
+    // Compaction stops before twice the reserve is free.
+    let is_freed = |disk: &DiskStatus| !disk.is_full && disk.bytes_free > disk.bytes_total / 10 * 3 / 2;
+    let free =
+        within(FULL_FOR, "there is enough room", async || disk(&cluster, 0).await.filter(is_freed)).await.bytes_free;
     println!(
         "{} MiB deleted of {keys} keys; {} MiB more are free after {:.0?}",
         deleted >> 20,

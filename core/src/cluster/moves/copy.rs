@@ -224,7 +224,8 @@ impl Node {
             return Ok(());
         };
         for (key, state) in states.into_iter().filter(|_| !planted(Bug::CursorWithoutRecords)) {
-            let local = self.load(store, &key)?;
+            // The part is asked for again. A copy that heals the record need not have what the part brings.
+            let Ok(local) = self.load_for(store, &key, &state)? else { return Ok(()) };
             self.merge_data(store, &key, local, &state)?;
         }
         self.covered.import(store, notes)?;

@@ -14,7 +14,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::shared::effect::{Failure, Input, Origin};
-use crate::shared::message::{Envelope, Message, Move, Refusal};
+use crate::shared::message::{Envelope, Message, Refusal};
 use crate::shared::outbox::Hold;
 
 /// How many bytes of requests may wait for a layout, and what each one counts besides its state.
@@ -48,7 +48,7 @@ impl Node {
                 Message::Forward { put, .. } => put.len(),
                 _ => 0,
             };
-        let may_wait = is_step || matches!(envelope.message, Message::Move(Move::CopyAsk { .. }));
+        let may_wait = is_step || matches!(&envelope.message, Message::Move(message) if message.asks_reader());
         let early = &mut self.moves.early;
         if may_wait && is_early && early.bytes + bytes <= EARLY_BYTES_MAX {
             if early.requests.is_empty() {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::store::{Store, StoreError};
+use crate::data::index::positions;
 use crate::data::part::{NOTES, RECORD_COST, read_states};
 use crate::data::tree::partition_range;
 use crate::node::Node;
@@ -36,7 +37,9 @@ impl Node {
             let cursor = next.map(|next| Bytes::from([&[NOTES], &next[..]].concat())).unwrap_or_default();
             Move::CopyGive { op, states: Vec::new(), notes, cursor }
         } else {
-            let (states, cursor) = read_states(store, partition, q, at, bytes_max)?;
+            // Silence makes the other node ask again, and by then the record is usually healed.
+            let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
+            let Some((states, cursor)) = part else { return Ok(()) };
             Move::CopyGive { op, states, notes: Vec::new(), cursor }
         };
         self.shared.outbox.send(Hold::Batch, from, Message::Move(part));

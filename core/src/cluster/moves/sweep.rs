@@ -12,7 +12,9 @@ use super::{facts, place};
 use crate::base::id::PartitionId;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
-use crate::data::part::read_part;
+use crate::data::index::{position_of, positions, visit};
+use crate::data::part::{RECORD_COST, start_of};
+use crate::data::tree::partition_range;
 use crate::node::Node;
 use crate::placement::layout::{Layout, Slot};
 
@@ -45,6 +47,7 @@ impl Node {
             if was_dropped && own_slot(before).is_some() && !planted(Bug::LeftoversKept) {
                 store.put(Space::Meta, place(SWEEP, partition), Bytes::from_static(&[1]));
                 self.shared.leftovers.insert(partition, Bytes::new());
+                self.healing.forget_superseded();
             }
         }
         self.plan_trees();
@@ -62,13 +65,20 @@ impl Node {
         let Some(ring) = self.shared.ring.as_ref().filter(|_| now >= self.moves.sweep_at) else { return Ok(()) };
         let Some((partition, cursor)) = self.shared.leftovers.pop_first() else { return Ok(()) };
         self.moves.sweep_at = now.plus(STEP_MS);
-        let (records, next) = read_part(store, partition, ring.partitions(), cursor, self.shared.settings.part_bytes)?;
-        for (place, _) in records {
-            self.reaping.backlog.remove(&place);
-            store.delete(Space::Data, place);
+        let all = positions(partition_range(partition, ring.partitions()));
+        let (mut ids, mut bytes) = (Vec::new(), 0);
+        let next = visit(store, position_of(&cursor).max(*all.start())..=*all.end(), |entry| {
+            ids.push(entry.id);
+            bytes += entry.bytes as usize + RECORD_COST;
+            bytes < self.shared.settings.part_bytes as usize
+        });
+        for id in ids {
+            self.reaping.backlog.remove(&start_of(id.position));
+            self.healing.forget(id);
+            store.discard(id);
         }
         match next {
-            Some(next) => drop(self.shared.leftovers.insert(partition, next)),
+            Some(next) => drop(self.shared.leftovers.insert(partition, start_of(next))),
             None => store.delete(Space::Meta, place(SWEEP, partition)),
         }
         if self.shared.stores(partition) {

@@ -13,10 +13,10 @@ use crate::base::id::RequestId;
 use crate::base::time::Time;
 
 /// The first byte after the request id says with these bits what follows.
-const HAS_VALUE: u8 = 1;
-const HAS_EXPIRING_VALUE: u8 = 2;
-const IS_TIMED: u8 = 4;
-const IS_ITEM: u8 = 8;
+pub(super) const HAS_VALUE: u8 = 1;
+pub(super) const HAS_EXPIRING_VALUE: u8 = 2;
+pub(super) const IS_TIMED: u8 = 4;
+pub(super) const IS_ITEM: u8 = 8;
 /// The most bytes that an item needs besides its name.
 const ITEM_BYTES: usize = 4 + 8 + 1 + 44;
 

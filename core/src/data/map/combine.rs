@@ -36,7 +36,12 @@ pub(crate) fn ripe_at(state: &State, garbage_max: usize) -> Option<u64> {
         let surplus = tallies.saturating_sub(1);
         (useful, garbage) = (useful - surplus, garbage + 2 * surplus);
     }
-    if garbage >= garbage_max.min(GARBAGE_FREE + useful) { Some(0) } else { expiry(first_end_ms) }
+    if is_wasteful(garbage, useful, garbage_max) { Some(0) } else { expiry(first_end_ms) }
+}
+
+/// Whether so many useless dots and writers are worth a round.
+pub(crate) fn is_wasteful(garbage: usize, useful: usize, garbage_max: usize) -> bool {
+    garbage >= garbage_max.min(GARBAGE_FREE + useful)
 }
 
 /// The latest expiry in `state` that is not after `wall_ms`, or 0. The members must agree that it has passed.

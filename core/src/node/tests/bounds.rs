@@ -102,7 +102,7 @@ fn invented_writers_stop_at_a_limit_and_the_key_stays_usable() {
         let context = net.get(0, 50, false).1;
         net.put(0, 51, Put { context, ..put_of("honest", 51) });
         assert_eq!(net.get(1, 52, false).0, [super::value("honest")]);
-        let record = net.nodes[owners[0]].load(&net.stores[owners[0]], &super::key()).unwrap().record;
+        let record = net.nodes[owners[0]].load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
         assert_eq!(record.state.writer_count(), 8_192);
     }
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{Net, envelope_of, put_of, value};
 use crate::base::config::ClusterConfig;
 use crate::base::id::{CommitNo, Incarnation};
-use crate::base::store::MemStore;
+use crate::data::store::MemStore;
 use crate::node::Node;
 use crate::placement::chain::LEVEL;
 use crate::shared::effect::{Effect, Input, Intent, Put};

@@ -3,7 +3,8 @@
 use super::{Net, five, key, put_of, value};
 use crate::base::config::{ClusterConfig, Mode};
 use crate::base::id::Key;
-use crate::base::store::Store;
+use crate::base::store::{Space, Store};
+use crate::data::map::{Change, Edit, Update};
 use crate::shared::effect::{Failure, Intent, Put};
 
 const LIMIT: u64 = 1_000;
@@ -19,7 +20,7 @@ fn is_refused(net: &Net, token: u64) -> bool {
 }
 
 fn holds(net: &Net, node: usize) -> bool {
-    net.nodes[node].stored(&net.stores[node], &key()).unwrap().is_some()
+    net.nodes[node].stored(&net.stores[node], &key()).unwrap().unwrap().is_some()
 }
 
 fn three(mode: Mode) -> Net {
@@ -116,4 +117,39 @@ fn peers_at_their_limit_stop_new_keys_before_they_are_written_and_no_overwrite()
     assert!(is_refused(&net, 3) && net.stores[0].last_commit() == before, "{:?}", net.replies[&3]);
     net.put(0, 4, Put { intent: Intent::OverwriteAll, w: 3, ..put_of("b", 4) });
     assert!(net.replies[&4].is_ok(), "{:?}", net.replies[&4]);
+}
+
+#[test]
+fn at_the_limit_a_delete_of_an_absent_key_succeeds_and_writes_nothing() {
+    for mode in [Mode::Leaderless, Mode::Leader] {
+        let mut net = three(mode);
+        fill(&mut net, &[0, 1, 2], NEARLY);
+        net.put(0, 1, Put { value: None, intent: Intent::OverwriteAll, ..put_of("", 1) });
+        net.pass(100);
+        let context = net.get(1, 2, true).1;
+        net.put(1, 3, Put { value: None, context, ..put_of("", 3) });
+        let remove = Update::Changes(vec![Change { name: "n".into(), edit: Edit::Remove }]).encode();
+        net.put(2, 4, Put { key: Key::map("b", "k"), value: Some(remove), intent: Intent::Update, ..put_of("", 4) });
+        net.pass(100);
+        assert!(net.replies[&1].is_ok() && net.replies[&3].is_ok() && is_refused(&net, 4), "{:?}", net.replies);
+        assert!(net.stores.iter().all(|store| store.written(Space::Data).is_empty()), "{mode:?}");
+    }
+}
+
+#[test]
+fn a_replica_at_its_limit_keeps_a_tombstone_only_if_it_covers_something() {
+    for mode in [Mode::Leaderless, Mode::Leader] {
+        let mut net = three(mode);
+        let full = (0..3).find(|node| !net.nodes[*node].leads()).unwrap();
+        let (other_node, delete) = ((full + 1) % 3, |put| Put { value: None, intent: Intent::OverwriteAll, ..put });
+        fill(&mut net, &[full], LIMIT);
+        net.put(other_node, 1, put_of("a", 1));
+        net.pass(100);
+        net.put(other_node, 2, delete(Put { w: 3, ..other(2) }));
+        net.pass(100);
+        assert!(net.replies[&2].is_ok() && net.stores[full].written(Space::Data).is_empty(), "{:?}", net.replies);
+        net.put(other_node, 3, delete(put_of("", 3)));
+        net.pass(100);
+        assert!(net.replies[&3].is_ok() && holds(&net, full), "{mode:?}: {:?}", net.replies);
+    }
 }

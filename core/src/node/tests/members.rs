@@ -59,7 +59,7 @@ impl Net {
     fn list(&mut self, node: usize, is_local: bool) -> Vec<Key> {
         let (mut keys, mut next) = (Vec::new(), Some(Bytes::new()));
         while let Some(from) = next {
-            let reply = self.admin(node, AdminRequest::List(List { from, r: 0, is_local }));
+            let reply = self.admin(node, AdminRequest::List(List { from, is_local, ..List::default() }));
             let AdminReply::Listed(Ok(listed)) = reply else { panic!("{reply:?}") };
             keys.extend(listed.keys.into_iter().map(|(key, _)| key));
             next = listed.next;

@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 
+use super::reads::{delete, sized, three};
 use super::{Net, five, put_of, value};
-use crate::base::store::Store;
-use crate::shared::effect::{Failure, Intent, Put, Reply};
+use crate::base::config::Mode;
+use crate::base::store::{Space, Store};
+use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, Request};
 
 const LIMIT: u64 = 1 << 20;
 
@@ -59,7 +61,8 @@ fn others_stand_in_for_an_owner_without_room_until_it_has_some() {
     fill(&mut net, &[full], 1);
     net.put(owners[0], 1, Put { w: 3, ..put_of("a", 1) });
     assert!(matches!(net.replies[&1], Ok(Reply::Put { .. })), "{:?}", net.replies[&1]);
-    let live = |net: &Net| net.nodes[full].load(&net.stores[full], &super::key()).unwrap().record.state.live_count(0);
+    let live =
+        |net: &Net| net.nodes[full].load(&net.stores[full], &super::key()).unwrap().unwrap().record.state.live_count(0);
     net.pass(5_000);
     assert_eq!(net.get(full, 2, false).0, [value("a")]);
     net.pass(1_000);
@@ -108,4 +111,65 @@ fn puts_go_around_an_owner_whose_disk_is_full() {
     net.put(fallbacks[0], 1, put_of("a", 1));
     net.put(fallbacks[0], 2, put_of("a", 2));
     assert!(is_refused(&net, 1) && net.replies[&2].is_ok(), "{:?}", net.replies);
+}
+
+const MARGIN: u64 = 64 << 10;
+
+fn leave_in_logs(net: &mut Net, bytes: u64) {
+    net.nodes.iter_mut().for_each(|node| node.look_at_log(bytes));
+}
+
+#[test]
+fn deletes_are_refused_before_they_use_up_the_log_and_go_on_when_it_has_room() {
+    for mode in [Mode::Leaderless, Mode::Leader] {
+        let mut net = three(mode);
+        let keys = net.fill("b", 20, sized(100_000));
+        leave_in_logs(&mut net, MARGIN + 4_000);
+        for (token, key) in (100..).zip(&keys) {
+            let put = Put { key: key.clone(), value: None, intent: Intent::OverwriteAll, ..put_of("", token.into()) };
+            net.put(0, token, put);
+            net.pass(20);
+        }
+        let taken = (100..120).take_while(|token| net.replies[token].is_ok()).count() as u64;
+        assert!((5..16).contains(&taken) && is_refused(&net, 119), "{mode:?}: {:?}", net.replies);
+        leave_in_logs(&mut net, u64::MAX);
+        net.pass(1_100);
+        keys.iter().for_each(|key| net.overwrite(0, key, delete()));
+    }
+}
+
+#[test]
+fn a_log_without_room_takes_no_tombstone_from_others_and_reaps_nothing() {
+    let mut net = three(Mode::Leaderless);
+    net.nodes.iter_mut().for_each(|node| node.shared.settings.reap_after_ms = 500);
+    (0..3).for_each(|node| net.restart(node, net.stores[node].clone()));
+    let keys = net.fill("b", 2, sized(10));
+    net.overwrite(0, &keys[0], delete());
+    net.nodes[0].look_at_log(MARGIN - 1);
+    let before = net.stores[0].written(Space::Data).clone();
+    net.overwrite(1, &keys[1], delete());
+    net.pass(5_000);
+    assert_eq!(net.stores[0].written(Space::Data), &before);
+    leave_in_logs(&mut net, u64::MAX);
+    net.pass(10_000);
+    assert!(net.stores.iter().all(|store| store.written(Space::Data).is_empty()));
+}
+
+#[test]
+fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_room() {
+    for mode in [Mode::Leaderless, Mode::Leader] {
+        let mut net = three(mode);
+        let node = (0..3).find(|node| net.nodes[*node].leads()).unwrap_or(0);
+        let keys = net.fill("b", 2, sized(10));
+        net.pass(100);
+        net.stores[node].delete(Space::Data, keys[1].storage_key());
+        net.nodes[node].look_at_log(MARGIN);
+        for (token, key) in (100..).zip(keys) {
+            let get = Get { key, mode: ReadMode::Monotonic, max_age_ms: 0, r: 0, timeout_ms: 0 };
+            net.input(node, Input::Client { token, at: net.now, request: Request::Get(get) });
+        }
+        net.pass(100);
+        assert!(net.replies[&100].is_ok() && is_refused(&net, 101), "{mode:?}: {:?}", net.replies);
+        assert_eq!(net.stores[node].written(Space::Data).len(), 1);
+    }
 }

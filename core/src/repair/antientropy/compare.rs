@@ -1,8 +1,8 @@
 //! Finds what differs between two owners of a partition, from lists of keys with their state
-//! hashes.
+//! hashes. A list reads only the starts of records, and a comparison reads only the index.
 //!
-//! Invariant: reads are limited in bytes as well as in keys. Whatever one round leaves out, a later
-//! one takes up.
+//! Invariants: whatever one round leaves out, a later one takes up. A damaged record takes no part until it is
+//! healed. No list covers its place, so no peer takes it for absent.
 //! Not here: the messages (`antientropy`), the trees (`trees`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,28 +10,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::base::id::{Key, PartitionId};
-use crate::base::store::{Pair, Space, Store, StoreError, after};
-use crate::data::record::Record;
-use crate::data::tree::{LEAVES, PrefixRange, leaf_range};
+use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
+use crate::data::index::{positions, walk};
+use crate::data::tree::{FANOUT, LEAVES, PrefixRange, Tree, item_hash, leaf_range};
 
-/// The most differing leaves that one round looks into. Each costs a scan.
+/// The most differing leaves that one round looks into.
 pub(super) const PARTS_MAX: usize = 256;
 /// The most keys in one `TreeKeys` or `TreeWant`, and the most states sent for one of them.
 pub(super) const KEYS_MAX: usize = 512;
+/// After so many bytes of keys a list takes no further part.
+pub(super) const LIST_BYTES_MAX: usize = 1 << 20;
 /// After so many bytes a round sends no further state.
 pub(super) const PUSH_BYTES_MAX: usize = 4 << 20;
-/// The most bytes of records that one message of a round makes this node read.
-pub(super) const ROUND_BYTES_MAX: usize = 16 << 20;
-/// The most records read at once.
-pub(super) const SCAN_CHUNK: usize = 32;
-/// About how many bytes are read at once, judged by the size of the last records.
-pub(super) const SCAN_BYTES: usize = 1 << 20;
-/// A leaf that holds too many keys for one list is cut into so many slices. In `TreeKeys` a slice
+/// A leaf that holds too many keys for one list, or a damaged one, is cut into so many slices. In `TreeKeys` a slice
 /// has the number `LEAVES + leaf * SLICES + slice`.
 pub(super) const SLICES: u32 = 64;
 
 /// A storage key and the hash of its state.
 pub(super) type KeyHash = (Bytes, u64);
+/// The number of a leaf or of a slice, with its entries.
+pub(super) type Part = (u32, Vec<Entry>);
 
 pub(super) fn is_key_of(storage_key: &Bytes, partition: PartitionId, q: u32) -> bool {
     Key::from_storage_key(storage_key).is_some_and(|key| key.partition(q) == partition)
@@ -55,124 +53,128 @@ pub(super) fn part_range(partition: PartitionId, q: u32, part: u32) -> Option<Pr
     Some((first.to_be_bytes(), end))
 }
 
-pub(super) fn bytes_of(pairs: &[Pair]) -> usize {
-    pairs.iter().map(|(key, value)| key.len().saturating_add(value.len())).sum()
+/// The ranges of the parts of a `TreeKeys`; `None` if that is malformed.
+pub(super) fn ranges_of(
+    partition: PartitionId,
+    q: u32,
+    parts: &[u32],
+    keys: &[KeyHash],
+) -> Option<BTreeSet<PrefixRange>> {
+    let is_small = parts.len() <= PARTS_MAX && keys.len() <= KEYS_MAX;
+    is_small.then(|| parts.iter().map(|part| part_range(partition, q, *part)).collect())?
 }
 
-/// How many records to read next, judged by the size of these.
-pub(super) fn chunk_after(pairs: &[Pair]) -> usize {
-    SCAN_BYTES.saturating_mul(pairs.len()).checked_div(bytes_of(pairs)).unwrap_or(SCAN_CHUNK).clamp(1, SCAN_CHUNK)
-}
-
-/// Calls `each` on the records of a range in order, until it returns `false`.
-pub(super) fn visit(
-    store: &dyn Store,
-    (start, end): PrefixRange,
-    mut each: impl FnMut(Pair) -> bool,
-) -> Result<(), StoreError> {
-    let (mut from, mut chunk) = (Bytes::copy_from_slice(&start), SCAN_CHUNK);
-    loop {
-        let pairs = store.scan(Space::Data, &from, end.as_ref().map(<[u8; 16]>::as_slice), chunk)?;
-        let is_over = pairs.len() < chunk;
-        chunk = chunk_after(&pairs);
-        for pair in pairs {
-            from = after(&pair.0);
-            if !each(pair) {
-                return Ok(());
-            }
-        }
-        if is_over {
-            return Ok(());
-        }
+/// The leaves of a `TreeLeaves` that have another hash in `tree`; `None` if that is malformed.
+pub(super) fn differing_leaves(tree: &Tree, theirs: &[(u32, u64)]) -> Option<BTreeSet<u32>> {
+    if theirs.len() > LEAVES || theirs.iter().any(|(leaf, _)| *leaf as usize >= LEAVES) {
+        return None;
     }
+    let mut branches: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
+    let differs = |(leaf, hash): &&(u32, u64)| {
+        let (branch, at) = (*leaf as usize / FANOUT, *leaf as usize % FANOUT);
+        branches.entry(branch).or_insert_with(|| tree.leaves(branch)).get(at) != Some(hash)
+    };
+    Some(theirs.iter().filter(differs).map(|(leaf, _)| *leaf).collect())
 }
 
-/// The first `limit` keys of a range with their state hashes.
-pub(super) fn hashes(store: &dyn Store, range: PrefixRange, limit: usize) -> Result<Vec<KeyHash>, StoreError> {
-    let mut found = Vec::new();
-    visit(store, range, |(key, value)| {
-        found.push((key, Record::hash_of(&value)));
-        found.len() < limit
-    })?;
-    Ok(found)
-}
-
-/// Returns as many of `leaves` as fit a message, with all their keys.
+/// Chooses as many of `leaves` as fit a message. It reads nothing.
 ///
 /// Each round begins at another leaf. If the first leaf alone is too large, the message has one
 /// slice of it, and another round takes another slice.
-pub(super) fn list_keys(
+pub(super) fn choose_parts(
     store: &dyn Store,
     partition: PartitionId,
     q: u32,
     round: u64,
-    leaves: BTreeSet<u32>,
-) -> Result<(Vec<u32>, Vec<KeyHash>), StoreError> {
+    leaves: &BTreeSet<u32>,
+) -> Vec<Part> {
+    let part = |number: u32, limit: usize| -> Part {
+        let entries = part_range(partition, q, number).into_iter().flat_map(|range| walk(store, positions(range)));
+        (number, entries.take(limit).collect())
+    };
+    let slice = |leaf: u32, slice: u32| part(LEAVES as u32 + leaf * SLICES + slice, KEYS_MAX);
+    let is_sound = |(_, entries): &Part| entries.iter().all(|entry| !entry.is_damaged);
     let begin = round.checked_rem(leaves.len() as u64).unwrap_or(0) as usize;
-    let (mut parts, mut keys) = (Vec::new(), Vec::new());
-    for leaf in leaves.iter().skip(begin).chain(leaves.iter().take(begin)).take(PARTS_MAX) {
-        let room = KEYS_MAX.saturating_sub(keys.len());
-        let Some(range) = part_range(partition, q, *leaf) else { continue };
-        let found = hashes(store, range, room + 1)?;
-        if found.len() <= room {
-            parts.push(*leaf);
-            keys.extend(found);
-            continue;
-        }
-        if parts.is_empty() {
+    let (mut parts, mut room) = (Vec::new(), KEYS_MAX);
+    for leaf in leaves.iter().skip(begin).chain(leaves.iter().take(begin)).copied() {
+        let whole = part(leaf, room + 1);
+        let Some(left) = room.checked_sub(whole.1.len()) else {
             // The slice must not depend on the low bits of `round` alone, because they also decide
             // which leaf comes first.
-            let slice = (round ^ round >> 6 ^ round >> 12) as u32 % SLICES;
-            let part = LEAVES as u32 + leaf * SLICES + slice;
-            if let Some(range) = part_range(partition, q, part) {
-                parts.push(part);
-                keys = hashes(store, range, KEYS_MAX)?;
+            let first = parts.is_empty().then(|| slice(leaf, (round ^ round >> 6 ^ round >> 12) as u32 % SLICES));
+            parts.extend(first.filter(is_sound));
+            break;
+        };
+        room = left;
+        if is_sound(&whole) {
+            parts.push(whole);
+        } else {
+            parts.extend((0..SLICES).map(|number| slice(leaf, number)).filter(is_sound));
+        }
+        if parts.len() >= PARTS_MAX {
+            break;
+        }
+    }
+    parts.truncate(PARTS_MAX);
+    parts
+}
+
+/// Reads the keys of `parts`. Returns the numbers of the parts whose keys it has all, and these keys.
+pub(super) fn list_keys(store: &dyn Store, parts: Vec<Part>) -> Result<(Vec<u32>, Vec<KeyHash>), StoreError> {
+    let (mut numbers, mut keys, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for (number, entries) in parts {
+        let mut heads = Vec::new();
+        for entry in &entries {
+            if let Found::Whole((key, hash)) = store.head(entry.id)? {
+                bytes += key.len();
+                // The key may share its buffer with a value.
+                heads.push((Bytes::copy_from_slice(&key), hash));
             }
         }
-        break;
+        if heads.len() == entries.len() {
+            numbers.push(number);
+            keys.extend(heads);
+        }
+        if bytes >= LIST_BYTES_MAX {
+            break;
+        }
     }
-    Ok((parts, keys))
+    Ok((numbers, keys))
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Differences {
-    pub(super) push: Vec<Pair>,
+    pub(super) push: Vec<RecordId>,
     pub(super) want: Vec<Bytes>,
 }
 
-/// Compares the records in `ranges` with `theirs`. A state that differs is both pushed and wanted.
+/// Compares the entries in `ranges` with `theirs`. A state that differs is both pushed and wanted.
 /// A state that only one side has goes to the other side.
-///
-/// Stops at the limits of one round, and leaves the keys after that point undecided.
-pub(super) fn differences(
-    store: &dyn Store,
-    ranges: BTreeSet<PrefixRange>,
-    mut theirs: BTreeMap<Bytes, u64>,
-) -> Result<Differences, StoreError> {
-    let mut found = Differences::default();
-    let (mut bytes, mut read, mut is_full) = (0usize, 0usize, false);
-    for range in ranges {
-        visit(store, range, |(key, value)| {
-            let their_hash = theirs.remove(&key);
-            let is_same = their_hash == Some(Record::hash_of(&value));
-            read = read.saturating_add(value.len());
-            if !is_same {
-                found.want.extend(their_hash.map(|_| key.clone()));
-                bytes = bytes.saturating_add(value.len());
-            }
-            is_full = read >= ROUND_BYTES_MAX || bytes >= PUSH_BYTES_MAX || found.push.len() + 1 >= KEYS_MAX;
-            if is_full {
-                theirs.retain(|their_key, _| *their_key < key);
-            }
-            if !is_same {
-                found.push.push((key, value));
-            }
-            !is_full
-        })?;
-        if is_full {
-            break;
+pub(super) fn differences(store: &dyn Store, ranges: BTreeSet<PrefixRange>, theirs: &[KeyHash]) -> Differences {
+    let (mut items, mut want) = (BTreeMap::new(), Vec::new());
+    for (key, hash) in theirs {
+        let (id, item) = (store.id_of(key), item_hash(key, *hash));
+        items.insert(id, item);
+        if store.entry(id).is_none_or(|ours| !ours.is_damaged && ours.description.item_hash != item) {
+            want.push(key.clone());
         }
     }
-    found.want.extend(theirs.into_keys());
-    Ok(found)
+    let ours = ranges.into_iter().flat_map(|range| walk(store, positions(range)));
+    Differences { push: to_push(ours.filter(|entry| items.get(&entry.id) != Some(&entry.description.item_hash))), want }
+}
+
+/// The records that answer a `TreeWant`.
+pub(super) fn wanted(store: &dyn Store, keys: &[Bytes]) -> Vec<RecordId> {
+    to_push(keys.iter().filter_map(|key| store.entry(store.id_of(key))))
+}
+
+/// As many of the sound `entries` as one round sends.
+fn to_push(entries: impl Iterator<Item = Entry>) -> Vec<RecordId> {
+    let mut bytes = 0;
+    let fits = |entry: &Entry| {
+        let has_room = bytes < PUSH_BYTES_MAX;
+        bytes += entry.bytes as usize;
+        has_room
+    };
+    entries.filter(|entry| !entry.is_damaged).take_while(fits).take(KEYS_MAX).map(|entry| entry.id).collect()
 }

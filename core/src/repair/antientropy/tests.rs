@@ -1,15 +1,14 @@
 //! Rounds between two stores, and trees compared with the records they should cover.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-use super::compare::{SCAN_BYTES, SCAN_CHUNK, SLICES, hashes};
-use super::trees::RECORD_BYTES;
+use super::compare::{LIST_BYTES_MAX, PARTS_MAX, PUSH_BYTES_MAX, SLICES, part_range};
 use super::*;
 use crate::base::config::ClusterConfig;
 use crate::base::id::{ClusterId, CommitNo, RequestId};
-use crate::base::store::MemStore;
 use crate::base::time::Time;
 use crate::data::causality::{Actor, Dot, Epoch, Payload, State};
 use crate::data::record::Record;
-use crate::data::tree::partition_range;
+use crate::data::store::{Flaw, MemStore, Pair, Space};
+use crate::data::tree::{LEAVES, PrefixRange, partition_range};
 use crate::placement::layout::{Layout, Member};
 use crate::shared::effect::Effect;
 
@@ -46,13 +45,14 @@ fn round(a: &mut MemStore, b: &mut MemStore, round: u64) -> Vec<u32> {
     let leaves = |tree: &Tree| (0..FANOUT).flat_map(|branch| tree.leaves(branch)).collect::<Vec<_>>();
     let (ours, theirs) = (leaves(&ours), leaves(&theirs));
     let differing = (0..LEAVES as u32).filter(|at| ours[*at as usize] != theirs[*at as usize]).collect();
-    let (parts, keys) = list_keys(b, ONLY, 1, round, differing).unwrap();
+    let (parts, keys) = list_keys(b, choose_parts(b, ONLY, 1, round, &differing)).unwrap();
     assert!(keys.len() <= KEYS_MAX && parts.len() <= PARTS_MAX);
     let ranges = parts.iter().map(|part| part_range(ONLY, 1, *part).unwrap()).collect();
-    let found = differences(a, ranges, keys.into_iter().collect()).unwrap();
+    let found = differences(a, ranges, &keys);
     assert!(found.push.len() <= KEYS_MAX && found.want.len() <= KEYS_MAX);
     let wanted: Vec<Pair> = found.want.iter().map(|k| (k.clone(), b.get(Space::Data, k).unwrap().unwrap())).collect();
-    for (store, records) in [(b, found.push), (a, wanted)] {
+    let pushed = all(a).into_iter().filter(|(key, _)| found.push.contains(&a.id_of(key))).collect();
+    for (store, records) in [(b, pushed), (a, wanted)] {
         for (key, value) in records {
             let held = store.get(Space::Data, &key).unwrap().map_or(0, |held| Record::hash_of(&held));
             put(store, &key, Record::hash_of(&value).max(held));
@@ -62,22 +62,36 @@ fn round(a: &mut MemStore, b: &mut MemStore, round: u64) -> Vec<u32> {
 }
 
 #[test]
-fn large_records_are_read_in_small_chunks_and_a_few_a_turn() {
+fn a_round_lists_and_pushes_a_limited_number_of_bytes() {
     let mut store = MemStore::default();
     for n in 0..100 {
         let value = [vec![0; 9], 1u64.to_be_bytes().to_vec(), vec![0; 512 << 10]].concat();
-        store.put(Space::Data, key(n, 0), Bytes::from(value));
+        store.put(Space::Data, [&key(n, 0)[..], &[0; 32 << 10]].concat().into(), Bytes::from(value));
     }
+    let (parts, keys) = list_keys(&store, choose_parts(&store, ONLY, 1, 0, &(0..100).collect())).unwrap();
+    assert_eq!([parts.len(), keys.len()], [LIST_BYTES_MAX / (32 << 10); 2]);
+    let found = differences(&store, BTreeSet::from([partition_range(ONLY, 1)]), &keys);
+    assert_eq!((found.push.len(), found.want.len()), (PUSH_BYTES_MAX / (512 << 10), 0));
+}
+
+#[test]
+fn no_list_covers_a_damaged_record_and_its_neighbours_are_still_compared() {
+    let mut store = MemStore::default();
+    let (damaged, sound) = (key(9, 0), key(9, 1_000));
+    [&damaged, &sound].into_iter().for_each(|key| put(&mut store, key, 1));
+    let commit = store.commit().unwrap();
+    store.sync_to(commit);
+    store.damage(Space::Data, &damaged, Flaw::KeyAndValue);
+    let list = || list_keys(&store, choose_parts(&store, ONLY, 1, 0, &BTreeSet::from([9]))).unwrap();
+    assert_eq!(list(), (vec![], vec![]), "this read notices the damage");
+    let slices = (1..SLICES).map(|slice| LEAVES as u32 + 9 * SLICES + slice).collect();
+    assert_eq!(list(), (slices, vec![(sound.clone(), 1)]));
+    let found = differences(&store, BTreeSet::from([partition_range(ONLY, 1)]), &[(damaged, 2), (sound.clone(), 2)]);
+    assert_eq!((found.push, found.want), (vec![store.id_of(&sound)], vec![sound]));
     let mut trees = Trees::default();
     trees.set_partitions(&[ONLY]);
-    let (cost, _) = trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap();
-    assert!(cost >= BUILD_RECORDS, "one chunk is a turn's work: {cost}");
-    let (cost, _) = trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap();
-    assert!(cost <= SCAN_BYTES / RECORD_BYTES, "{cost}");
-    let all = BTreeSet::from([partition_range(ONLY, 1)]);
-    let theirs = hashes(&store, partition_range(ONLY, 1), 100).unwrap().into_iter().collect();
-    let found = differences(&store, all, theirs).unwrap();
-    assert!(found.push.is_empty() && found.want.is_empty(), "what was not read is left undecided");
+    trees.build_step(&store, ONLY, 1, 32);
+    assert_eq!(trees.keys(), 2);
 }
 
 #[test]
@@ -142,14 +156,14 @@ fn writes_while_a_tree_is_built_are_in_it_once() {
     (0..100).for_each(|n| put(&mut store, &key(n, 0), 1));
     let mut trees = Trees::default();
     trees.set_partitions(&[ONLY]);
-    assert_eq!(trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap(), (SCAN_CHUNK, false));
+    assert_eq!(trees.build_step(&store, ONLY, 1, 32), (32, false));
     for (leaf, n, old) in [(2, 0, 1), (2, 5, 0), (31, 0, 1), (31, 1, 0), (32, 0, 1), (90, 7, 0)] {
         trees.on_write(ONLY, &key(leaf, n), old, 77);
         put(&mut store, &key(leaf, n), 77);
     }
     assert_eq!((trees.built(), trees.keys()), (0, 0));
     while trees.next_pending().is_some() {
-        trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap();
+        trees.build_step(&store, ONLY, 1, 32);
     }
     assert_eq!((trees.built(), trees.keys()), (1, 103));
     trees.on_write(ONLY, &key(50, 0), 1, 2);
@@ -163,10 +177,10 @@ fn a_shadow_finds_a_tree_that_is_not_that_of_the_records() {
     put(&mut store, &key(1, 1), 1);
     let mut trees = Trees::default();
     trees.set_partitions(&[ONLY]);
-    assert_eq!(trees.build_step(&store, ONLY, 1, &mut |_, _| {}).unwrap(), (1, false));
+    assert_eq!(trees.build_step(&store, ONLY, 1, 32), (128, false));
     let mut verify = |store: &MemStore, at: u64| {
         trees.verify_next(Time(at), 100);
-        trees.next_pending().map(|partition| trees.build_step(store, partition, 1, &mut |_, _| {}).unwrap().1)
+        trees.next_pending().map(|partition| trees.build_step(store, partition, 1, 32).1)
     };
     assert_eq!(verify(&store, 1), None);
     assert_eq!(verify(&store, 101), Some(false));
@@ -267,7 +281,7 @@ fn two_owners_that_tick_and_answer_end_up_with_the_same_records() {
     for turn in 1..20 {
         for owner in [&mut a, &mut b] {
             owner.outbox.now = Time(turn * 1000);
-            owner.protocol.tick(&owner.store, &mut owner.outbox, &owner.peers, &ring, &mut |_, _| {}).unwrap();
+            owner.protocol.tick(&owner.store, &mut owner.outbox, &owner.peers, &ring);
         }
         loop {
             let (to_b, to_a) = (a.sent(), b.sent());

@@ -1,32 +1,28 @@
 //! The hash trees of the partitions that this node owns, and how they are built and verified.
 //! Follows Dynamo (SOSP 2007) 4.7.
 //!
-//! A tree is built in the background, behind a cursor that moves over the records. Once it is
+//! A tree is built in the background, behind a cursor that moves over the store's index. Once it is
 //! built, every write updates it. From time to time a *shadow*, a second tree, is built from the
-//! records. It replaces the first tree and so verifies it.
+//! index. It replaces the first tree and so verifies it.
 //!
-//! Invariant: a built tree covers exactly the stored records. A tree that is being built covers
-//! exactly the keys before its cursor.
+//! Invariant: a built tree covers exactly the stored records, damaged ones as they were written. A tree that is being
+//! built covers exactly the positions before its cursor. No record is read here.
 //! Not here: the tree itself (`tree`), the rounds in which trees are compared (`antientropy`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use bytes::Bytes;
-
-use super::compare::{SCAN_CHUNK, bytes_of, chunk_after};
 use crate::base::id::PartitionId;
-use crate::base::store::{Space, Store, StoreError, after};
+use crate::base::store::Store;
 use crate::base::time::Time;
-use crate::data::record::Record;
-use crate::data::tree::{Tree, partition_range};
+use crate::data::index::{position_of, positions, visit};
+use crate::data::tree::{Tree, item_hash, partition_range};
 use crate::shared::effect::{AdminReply, PartitionDigest};
 
-/// How many records are read in one interval to build trees. An empty partition counts as one
-/// record, and a large record as several.
-pub(super) const BUILD_RECORDS: usize = 512;
-/// So many bytes count as one record.
-pub(super) const RECORD_BYTES: usize = 8 << 10;
+/// How many entries go into trees in one interval.
+pub(super) const BUILD_ENTRIES: usize = 64 << 10;
+/// A partition counts as at least so many entries.
+const PARTITION_ENTRIES: usize = 128;
 
 /// The trees of the owned partitions.
 #[derive(Debug, Default)]
@@ -47,8 +43,7 @@ struct Slot {
 #[derive(Debug)]
 struct Build {
     tree: Tree,
-    cursor: Bytes,
-    chunk: usize,
+    cursor: u64,
 }
 
 impl Trees {
@@ -63,22 +58,16 @@ impl Trees {
         self.pending.extend(self.slots.iter().filter(|(_, slot)| slot.ready.is_none()).map(|(p, _)| *p));
     }
 
-    /// Has all records of a partition read again, for a shadow.
-    pub(crate) fn read_again(&mut self, partition: PartitionId) {
-        self.pending.insert(partition);
+    /// Notes that the state hash of a stored key changes from `old` to `new`; 0 stands for absent.
+    pub(crate) fn on_write(&mut self, partition: PartitionId, storage_key: &[u8], old: u64, new: u64) {
+        self.on_change(partition, position_of(storage_key), item_hash(storage_key, old), item_hash(storage_key, new));
     }
 
-    /// Notes that the state hash of a stored key changes from `old` to `new`; 0 stands for absent.
-    pub(crate) fn on_write(&mut self, partition: PartitionId, storage_key: &Bytes, old: u64, new: u64) {
+    /// The same for the item hashes of a record at `position`, whose key need not be known.
+    pub(crate) fn on_change(&mut self, partition: PartitionId, position: u64, old_item: u64, new_item: u64) {
         let Some(slot) = self.slots.get_mut(&partition) else { return };
-        if let Some(tree) = &mut slot.ready {
-            tree.replace(storage_key, old, new);
-        }
-        if let Some(build) = &mut slot.build
-            && *storage_key < build.cursor
-        {
-            build.tree.replace(storage_key, old, new);
-        }
+        let building = slot.build.as_mut().filter(|build| position < build.cursor).map(|build| &mut build.tree);
+        slot.ready.iter_mut().chain(building).for_each(|tree| tree.replace_item(position, old_item, new_item));
     }
 
     /// The number of partitions whose tree is built.
@@ -123,42 +112,36 @@ impl Trees {
         self.slots.get(&partition)?.ready.as_ref()
     }
 
-    /// Reads one chunk of records for the tree of `partition`. Returns its cost in records, at
+    /// Adds about `budget` entries to the tree of `partition`. Returns its cost in entries, at
     /// least 1, and whether a finished shadow differs from the tree that it replaces.
     pub(super) fn build_step(
         &mut self,
         store: &dyn Store,
         partition: PartitionId,
         q: u32,
-        found: &mut dyn FnMut(&[u8], &Bytes),
-    ) -> Result<(usize, bool), StoreError> {
-        let (start, end) = partition_range(partition, q);
+        budget: usize,
+    ) -> (usize, bool) {
+        let (first, last) = positions(partition_range(partition, q)).into_inner();
         let Some(slot) = self.slots.get_mut(&partition) else {
             self.pending.remove(&partition);
-            return Ok((1, false));
+            return (1, false);
         };
-        let build = slot.build.get_or_insert_with(|| Build {
-            tree: Tree::new(q),
-            cursor: Bytes::copy_from_slice(&start),
-            chunk: SCAN_CHUNK,
+        let build = slot.build.get_or_insert_with(|| Build { tree: Tree::new(q), cursor: first });
+        let mut count = 0;
+        let next = visit(store, build.cursor..=last, |entry| {
+            build.tree.replace_item(entry.id.position, 0, entry.description.item_hash);
+            count += 1;
+            count < budget
         });
-        let pairs = store.scan(Space::Data, &build.cursor, end.as_ref().map(<[u8; 16]>::as_slice), build.chunk)?;
-        let is_over = pairs.len() < build.chunk;
-        let cost = pairs.len().max(bytes_of(&pairs) / RECORD_BYTES).max(1);
-        build.chunk = chunk_after(&pairs);
-        for (key, value) in &pairs {
-            build.tree.replace(key, 0, Record::hash_of(value));
-            found(key, value);
-            build.cursor = after(key);
-        }
-        if !is_over {
-            return Ok((cost, false));
+        if let Some(next) = next {
+            build.cursor = next;
+            return (count, false);
         }
         let built = slot.build.take().map(|build| build.tree);
         let is_mismatch = slot.ready.as_ref().zip(built.as_ref()).is_some_and(|(old, new)| old.root() != new.root());
         slot.ready = built;
         self.pending.remove(&partition);
-        Ok((cost, is_mismatch))
+        (count.max(PARTITION_ENTRIES), is_mismatch)
     }
 
     /// Has the tree of the next built partition rebuilt as a shadow, if it is time.

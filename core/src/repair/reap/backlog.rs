@@ -1,7 +1,7 @@
 //! Which keys of this node have something to reap, and when they are offered.
 //!
-//! Writes keep the backlog up to date. After a start it is filled while the hash trees are built, so it needs
-//! nothing on disk. A key is known by the first 64 bits of its position.
+//! Writes keep the backlog up to date. After a start it is filled from the marks in the store's index
+//! (`scan`). A key is known by the first 64 bits of its position.
 //!
 //! Invariants: memory is limited. A partition whose keys do not all fit is read again later. No key is due
 //! before it has been unchanged for `reap_after_ms`, even if the clock jumps.
@@ -96,9 +96,14 @@ impl Backlog {
         }
     }
 
+    /// Whether a key at this position waits or will expire.
+    pub(super) fn has(&self, position: u64) -> bool {
+        self.dead.has(position) || self.expiring.has(position)
+    }
+
     /// A record was found on the disk.
-    pub(crate) fn find(&mut self, place: &[u8], record: &Bytes) {
-        if !self.dead.has(position(place))
+    pub(super) fn find(&mut self, place: &[u8], record: &Bytes) {
+        if !self.has(position(place))
             && let Some(state) = Record::glance(record)
         {
             self.note(place, &state, Record::hash_of(record));

@@ -13,7 +13,7 @@ pub(super) type Blockers = BTreeMap<Incarnation, (Blocker, Time)>;
 impl Node {
     /// Whether a round could succeed.
     pub(super) fn may_reap(&self) -> bool {
-        self.reaping.blockers.is_empty() && !self.is_stopping
+        self.reaping.blockers.is_empty() && !self.is_stopping && self.room.log.takes(0)
     }
 
     pub(super) fn look_for_blockers(&mut self) {

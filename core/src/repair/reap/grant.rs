@@ -105,7 +105,7 @@ impl Node {
         if !planted(Bug::GrantKeepsFallbackEpoch) {
             self.minting.fallback.end(key);
         }
-        let mut local = self.load(store, key)?;
+        let Ok(mut local) = self.load(store, key)? else { return Ok(()) };
         if local.record.own_epoch.take().is_some() && !planted(Bug::GrantKeepsEpoch) {
             self.save(store, key, local.hash, &local.record);
         }
@@ -126,7 +126,9 @@ impl Node {
         if !self.shared.is_primary(self.shared.partition_of(key), self.shared.me()) || planted(Bug::ReaderNotCompared) {
             return Ok(false);
         }
-        Ok(self.stored(store, key)?.is_none_or(|stored| stored.hash != *hash))
+        // Healing may bring back another state than the damaged one, so even an equal hash in the index is not enough.
+        let Ok(stored) = self.stored(store, key)? else { return Ok(!planted(Bug::GrantsWhileDamaged)) };
+        Ok(stored.is_none_or(|stored| stored.hash != *hash))
     }
 
     fn has_hint(&self, store: &dyn Store, key: &Key) -> Result<bool, StoreError> {
@@ -152,6 +154,8 @@ impl Node {
             puts, fetches, forwards, lead, lists,
             // What these send is read from the disk and stamped in one step (`stamps`).
             hints: _, antientropy: _, moves: _, held: _,
+            // This holds states only of keys that are damaged, and so are not granted.
+            healing: _,
             // These hold no state of a key.
             shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, reaping: _, hold: _,
             forwarded_here: _, answered: _, is_stopping: _, pace: _, room: _, local_acks: _,
@@ -164,8 +168,8 @@ impl Node {
                 Owner::Forward => busy.positions.extend(forwards.values().map(|op| op.key.position())),
                 Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
                 Owner::List => busy.partitions.extend(lists.values().map(|step| step.partition)),
-                // A key is not granted while it has a hint, or while its partition moves.
-                Owner::Handoff | Owner::Copy => {}
+                // A key is not granted while it has a hint, while its partition moves, or while it is damaged.
+                Owner::Handoff | Owner::Copy | Owner::Healing => {}
                 // These hold no state of a key.
                 Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => {}
             }

@@ -4,7 +4,7 @@
 //! The sender makes its message anew once the question with that mark has reached it. If none comes, it takes
 //! the mark from the refusal, and so can grant nothing for it.
 //!
-//! On a slow link, a hint or a repair may take longer than a round, each time that it is sent. So a node takes
+//! On a slow link, a hint, a repair or a cure may take longer than a round, each time that it is sent. So a node takes
 //! those despite their stamps if it has not granted their key since. No round can then have reaped the key.
 //! If it has refused one, it stops granting that key for a while, so that the next attempt gets through.
 //!
@@ -93,7 +93,11 @@ impl Grants {
 
     /// The oldest stamp that is safe for `key`.
     fn oldest_stamp(&self, key: &Key) -> Mark {
-        self.last.get(&entry_of(key)).copied().unwrap_or(self.since)
+        self.oldest_stamp_at(entry_of(key))
+    }
+
+    fn oldest_stamp_at(&self, entry: u16) -> Mark {
+        self.last.get(&entry).copied().unwrap_or(self.since)
     }
 }
 
@@ -163,6 +167,13 @@ impl Node {
         {
             return false;
         }
+        // A damaged key is not granted, so the rounds for it go on, and its healing must not wait for their end.
+        if let Message::Move(Move::HealGive { op, .. } | Move::CopyGive { op, .. }) = &envelope.message
+            && let Some(position) = self.healing.position_of(*op)
+            && envelope.stamp >= self.reaping.grants.oldest_stamp_at((position >> 48) as u16)
+        {
+            return false;
+        }
         if planted(Bug::OnlyReadersRefuse)
             && matches!(&envelope.message, Message::Replicate(copy) if copy.hint_for.is_some())
         {
@@ -172,7 +183,9 @@ impl Node {
             Message::Replicate(copy) => (copy.op, 0),
             Message::Forward { op, .. } => (*op, 0),
             Message::FetchReply(reply) => (0, reply.op),
-            Message::Move(Move::CopyGive { op, .. }) => (0, *op),
+            Message::Move(Move::CopyGive { op, .. } | Move::ListGive { op, .. } | Move::HealGive { op, .. }) => {
+                (0, *op)
+            }
             _ => (0, 0),
         };
         self.repeat(ours, from, self.shared.now().plus(AGAIN_MS));

@@ -9,12 +9,14 @@
 //! - A fallback that holds nothing of the key counts only when no other answer is awaited, or when
 //!   no time is left to wait. Otherwise it could outrun an owner that has the write and is about to
 //!   answer, and the read would miss an acknowledged write.
+//! - Once an owner has said that its record is damaged, only owners count (`damage`).
 //!
 //! Invariant: one node counts once.
 //! Not here: whom to ask (`ask`), and which replicas must hold the fold, before or after the answer
 //! (`repair`).
 
 mod ask;
+mod damage;
 mod repair;
 mod reserve;
 mod restart;
@@ -33,10 +35,12 @@ use crate::data::map;
 use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
+use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
+use damage::Damage;
 use reserve::Reserve;
 
 /// Who needs the fold.
@@ -88,6 +92,7 @@ pub(crate) struct FetchOp {
     idle: Vec<(Incarnation, Incarnation)>,
     pub(crate) waiting: Waiting,
     reserve: Reserve,
+    damage: Damage,
     fallbacks: VecDeque<Incarnation>,
     deadline: Time,
     /// Whether our own state is in the fold, or the fold was written to our store. If so, the
@@ -105,6 +110,7 @@ impl FetchOp {
     /// only noted; [`Self::count_idle`] counts it.
     fn count(&mut self, node: Incarnation, stands_for: Option<Incarnation>, hash: u64) {
         self.has_stand_in |= stands_for.is_some();
+        self.damage.owners.remove(&node);
         match stands_for {
             Some(owner) if hash == 0 => self.idle.push((node, owner)),
             _ => self.quorum.add(node, stands_for),
@@ -117,6 +123,27 @@ impl FetchOp {
         if self.waiting.is_patient() || now.plus(patience_ms) >= self.deadline {
             self.idle.drain(..).for_each(|(node, owner)| self.quorum.add(node, Some(owner)));
         }
+    }
+
+    /// Stand-ins must not make up for a damaged owner, because it may be the only one that has the newest write.
+    fn meet_damage(&mut self, shared: &Shared, owner: Incarnation) {
+        self.damage.note(shared, owner, self.deadline);
+        if !planted(Bug::StandInHidesDamage) {
+            self.quorum.make_strict();
+        }
+    }
+
+    fn damage_due(&self) -> Option<Time> {
+        self.damage.due(&self.waiting).filter(|_| matches!(self.phase, Phase::Asking))
+    }
+
+    fn failure(&self, is_late: bool) -> Failure {
+        self.quorum.failure(is_late, false).blaming_damage(!self.damage.owners.is_empty())
+    }
+
+    /// The fold for which a monotonic read collects holders, if it does.
+    pub(crate) fn state_under_way(&self) -> Option<State> {
+        matches!(self.phase, Phase::Repairing { .. }).then(|| self.fold.clone())
     }
 
     /// When to ask one more owner; `None` if none is left or none is needed.
@@ -216,6 +243,7 @@ impl Node {
             idle: Vec::new(),
             waiting: Waiting::default(),
             reserve: Reserve::default(),
+            damage: Damage::default(),
             is_local_shown: false,
             fallbacks: self.shared.fallbacks(partition).into(),
             deadline,
@@ -260,29 +288,6 @@ impl Node {
         }
         self.fetches.insert(id, op);
         self.advance_fetch(store, id)
-    }
-
-    fn show_local(
-        &mut self,
-        store: &dyn Store,
-        op: &mut FetchOp,
-        stands_for: Option<Incarnation>,
-    ) -> Result<(), StoreError> {
-        let local = self.read_local(store, &op.key)?;
-        let (state, me) = (local.record.state, self.shared.me());
-        if let Some(request) = op.request {
-            op.evidence.puts.extend(self.applied_here(store, &op.key, &state, request)?);
-        }
-        op.count(me, stands_for, local.hash);
-        if stands_for.is_none() {
-            op.known_hash = local.hash;
-            op.shown.insert(me, op.known_hash);
-        }
-        op.is_local_shown = true;
-        op.gate = None;
-        op.fallbacks.retain(|node| *node != me);
-        op.fold.merge(&state);
-        Ok(())
     }
 
     pub(crate) fn on_fetch_shown(
@@ -355,7 +360,9 @@ impl Node {
         let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
         if matches!(op.phase, Phase::Asking) {
             op.count_idle(now, patience_ms);
-            if op.quorum.is_reached() {
+            // A put mints on this node's record.
+            let lacks_own = matches!(op.reader, Reader::Put(_)) && op.damage.owners.contains(&self.shared.me());
+            if op.quorum.is_reached() && !lacks_own {
                 if matches!(op.reader, Reader::Put(_)) {
                     return self.end_fetch(id).map_or(Ok(()), |op| self.begin_put(store, op));
                 }
@@ -364,8 +371,8 @@ impl Node {
                 } else {
                     self.answer_if_synced(id);
                 }
-            } else if op.waiting.is_empty() {
-                let failure = op.quorum.failure(false, false);
+            } else if (op.waiting.is_empty() || op.quorum.is_reached()) && !op.damage.has_hope(now) {
+                let failure = op.failure(false);
                 self.fail_fetch(id, failure);
             }
         }
@@ -374,7 +381,7 @@ impl Node {
             return self.repair_shown(store, id);
         }
         let late_at = op.waiting.next_late(self.shared.settings.replica_timeout_ms);
-        let mut at = late_at.into_iter().chain(op.hedge_at()).fold(op.deadline, Time::min);
+        let mut at = late_at.into_iter().chain(op.hedge_at()).chain(op.damage_due()).fold(op.deadline, Time::min);
         if matches!(op.phase, Phase::Asking) && !op.idle.is_empty() {
             at = at.min(Time(op.deadline.0.saturating_sub(patience_ms)));
         }
@@ -451,7 +458,7 @@ impl Node {
             if matches!(op.phase, Phase::Answered) {
                 return self.repair_shown(store, id);
             }
-            let failure = op.quorum.failure(true, false);
+            let failure = op.failure(true);
             self.fail_fetch(id, failure);
             return Ok(());
         }
@@ -463,6 +470,7 @@ impl Node {
             self.shared.peers.miss(&mut self.shared.outbox, node, since);
             self.replace_in_fetch(store, id, node, false)?;
         }
+        self.ask_damaged(store, id)?;
         self.advance_fetch(store, id)
     }
 }

@@ -23,6 +23,7 @@
 mod copies;
 
 use super::{Role, Route};
+use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
@@ -34,7 +35,8 @@ use crate::node::Node;
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::Local;
-use crate::shared::effect::{Event, Failure, Intent, Origin, Put};
+use crate::serve::room::Verdict;
+use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Hold;
 pub(crate) use copies::PutOp;
 
@@ -57,6 +59,13 @@ impl PutStart {
     /// Whether this is a delete that covers only its context, and has none.
     fn is_blind_delete(&self) -> bool {
         self.put.value.is_none() && self.put.intent == Intent::WithContext && self.context.0.is_empty()
+    }
+
+    /// The answer to a delete that had nothing to do. It rests only on its coordinator, `me`.
+    fn reply_without_write(&self, me: Incarnation) -> Reply {
+        let (primaries, is_strict) = (u32::from(self.role == Role::Primary), self.is_read_strict);
+        let achieved = Achieved { primaries, fallbacks: 1 - primaries, is_strict, nodes: vec![me] };
+        Reply::Put { context: Default::default(), siblings: 0, achieved, was_applied: false, by: None }
     }
 }
 
@@ -116,7 +125,8 @@ impl Node {
         if reads && !(is_known && start.role == Role::Primary) {
             return self.fetch_for_put(store, start);
         }
-        let local = self.read_local(store, &start.put.key)?;
+        // The read waits until a damaged record is healed.
+        let Ok(local) = self.read_local(store, &start.put.key)? else { return self.fetch_for_put(store, start) };
         let is_applied = !self.known_attempts(store, &start.put, &local.record.state)?.is_empty();
         start.put.is_retry |= is_applied;
         if is_applied && start.role == Role::Primary {
@@ -137,13 +147,16 @@ impl Node {
         mut evidence: Evidence,
     ) -> Result<(), StoreError> {
         // Another attempt may have minted here while this one was reading.
-        let local = self.read_local(store, &start.put.key)?;
+        let Ok(local) = self.read_local(store, &start.put.key)? else { return self.fetch_for_put(store, start) };
         if evidence.was_applied || !planted(Bug::DoubledForwardRunsTwice) {
             evidence.puts.extend(self.known_attempts(store, &start.put, &local.record.state)?);
             evidence.puts.extend(applied::shown_in(seen, start.put.request));
         }
         let failure = match evidence.judge(start.put.value.as_ref()) {
-            Earlier::ThisPut => return self.put_again(store, start, local, seen, evidence.puts),
+            Earlier::ThisPut => match self.room.check_merge(&start.put.key, seen, &local.record.state) {
+                Ok(()) => return self.put_again(store, start, local, seen, evidence.puts),
+                Err(failure) => failure.in_doubt(),
+            },
             Earlier::AnotherPut => Failure::RequestIdReused,
             // It must not delete the value, because a client that found the key missing sends no context either.
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
@@ -225,13 +238,9 @@ impl Node {
             self.respond(start.origin, Hold::Now, Err(failure));
             return Ok(());
         }
-        // A key that only this node lacks is not new.
-        if local.record.state.is_empty()
-            && seen.is_empty()
-            && start.context.0.is_empty()
-            && let Err(failure) = self.room.index.check_new(&self.shared, &start.put)
-        {
-            self.respond(start.origin, Hold::Now, Err(failure));
+        let verdict = self.room.check_write(&self.shared, (&start.put, &start.context), &local.record.state, seen);
+        if verdict != Ok(Verdict::Write) {
+            self.respond(start.origin, Hold::Batch, verdict.map(|_| start.reply_without_write(self.shared.me())));
             return Ok(());
         }
         let key = start.put.key.clone();

@@ -10,7 +10,7 @@ use crate::data::causality::{Kind, Payload, State};
 use crate::data::map::whole;
 use crate::data::winner::winner;
 use crate::node::Node;
-use crate::shared::effect::Origin;
+use crate::shared::effect::{Failure, Origin};
 
 impl Node {
     /// The tombstone that must cover the winner of `state`, if that has expired. For a map, it is what remains.
@@ -19,6 +19,21 @@ impl Node {
         let request = expired.request.inverted();
         let remains = whole::buried(expired, request, self.shared.wall_ms());
         Some(remains.unwrap_or(Payload { request, value: None, expires_ms: None, kind: Kind::Plain }))
+    }
+
+    /// Refuses a request if the log has no room for what the leader must write before it answers: the news in `fold`,
+    /// and the tombstone of an expired winner or the winner of an earlier term once more.
+    pub(super) fn check_write_back(&self, task: &Task, local: &State, fold: &State) -> Result<(), Failure> {
+        if !self.room.log.is_limited() {
+            return Ok(());
+        }
+        let (term, mut merged) = (self.shared.leader().map_or(0, |leader| leader.term), local.clone());
+        let has_news = merged.merge(fold);
+        let is_earlier = winner(&merged).is_some_and(|(dot, _)| !self.minting.is_of(dot.actor, term));
+        let writes = [has_news, is_earlier, self.tombstone_for(&merged).is_some()].into_iter().filter(|is| *is).count();
+        let checked = if writes > 0 { self.room.log.admit(&task.key, writes * merged.size()) } else { Ok(()) };
+        let is_retry = matches!(&task.what, What::Put(put, _) if put.is_retry);
+        checked.map_err(|failure| if is_retry { failure.in_doubt() } else { failure })
     }
 
     /// If this node leads, it reads a key whose value has expired, and so writes the tombstone.

@@ -47,7 +47,10 @@ impl Node {
             self.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
-        let state = self.load(store, &get.key)?.record.state;
+        let Ok(local) = self.load(store, &get.key)? else {
+            return self.ask_leader(store, Task::new(origin, get.key, What::Get, deadline));
+        };
+        let state = local.record.state;
         let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false, nodes: vec![self.shared.me()] };
         let mut reply = answer::shown(&get.key, &state, self.shared.wall_ms(), self.shared.cluster_id(), achieved);
         *reply.by() = self.signature(age_ms);
@@ -124,7 +127,7 @@ impl Node {
         self.lead.retry_at = now.plus(AGAIN_MS);
         for task in std::mem::take(&mut self.lead.parked) {
             if now >= task.deadline {
-                let failure = self.too_late(0, false);
+                let failure = self.too_late(0, false).blaming_damage(task.heals_by.is_some());
                 self.respond(task.origin, Hold::Now, Err(failure));
             } else {
                 self.ask_leader(store, task)?;

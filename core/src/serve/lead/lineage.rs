@@ -22,10 +22,10 @@ impl Node {
         &mut self,
         store: &mut dyn Store,
         key: &Key,
+        local: Local,
         incoming: &State,
         covered: &[AppliedPut],
-    ) -> Result<(), StoreError> {
-        let local = self.load(store, key)?;
+    ) -> Result<Local, StoreError> {
         let merged = self.merge_data(store, key, local, incoming)?;
         let newest = |state: &State| winner(state).map(|(dot, _)| dot);
         if newest(&merged.record.state) == newest(incoming) {
@@ -33,7 +33,7 @@ impl Node {
         } else {
             covered.iter().for_each(|put| self.covered.keep(store, key, put));
         }
-        Ok(())
+        Ok(merged)
     }
 
     /// Whether no attempt of a refused put was applied, or ever will be. That is certain if the put expects a

@@ -12,11 +12,13 @@ pub(crate) struct Task {
     pub(crate) key: Key,
     pub(crate) what: What,
     pub(crate) deadline: Time,
+    /// Until when it waits for damaged records; `None` if it has met none.
+    pub(super) heals_by: Option<Time>,
 }
 
 impl Task {
     pub(super) fn new(origin: Origin, key: Key, what: What, deadline: Time) -> Task {
-        Task { origin, key, what, deadline }
+        Task { origin, key, what, deadline, heals_by: None }
     }
 
     /// The leader that had this task is gone. Nobody knows whether it did it.

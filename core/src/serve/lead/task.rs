@@ -30,6 +30,7 @@ use crate::data::winner::winner;
 use crate::node::Node;
 use crate::serve::maps;
 use crate::serve::replica::Local;
+use crate::serve::room::Verdict;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put};
 use crate::shared::message::FetchReply;
 use crate::shared::operation::Owner;
@@ -86,6 +87,8 @@ pub(super) struct Op {
     phase: Phase,
     /// When the members that have not answered are asked again.
     again: Time,
+    /// The members that have refused because their records are damaged.
+    damaged: BTreeSet<Incarnation>,
 }
 
 impl Node {
@@ -110,7 +113,7 @@ impl Node {
             self.respond(task.origin, Hold::Now, Err(self.too_late(0, false)));
             return self.next_task(store, &task.key);
         }
-        let local = self.load(store, &task.key)?;
+        let Some((task, local)) = self.load_or_park(store, task)? else { return Ok(()) };
         if let What::Put(put, expected) = &task.what
             && (self.lead.own.contains(&task.key) || planted(Bug::LeaderTrustsItsDisk))
             && !put.is_retry
@@ -142,7 +145,7 @@ impl Node {
         self.shared.runs(task.origin, id);
         self.lead.busy.insert(task.key.clone(), id);
         self.shared.timers.set(Owner::Lead.op(id), task.deadline.min(again));
-        self.lead.ops.insert(id, Op { task, phase, again });
+        self.lead.ops.insert(id, Op { task, phase, again, damaged: BTreeSet::new() });
         self.shared.opened_in_batch(Owner::Lead.op(id));
         self.ask_members(id);
     }
@@ -225,7 +228,7 @@ impl Node {
         self.answer_if_written(store, id)?;
         let now = self.shared.now();
         let Some(op) = self.lead.ops.get_mut(&id) else { return Ok(()) };
-        if now >= op.task.deadline {
+        if now >= op.task.deadline || op.is_blocked(&self.shared) {
             return self.fail_task(store, id);
         }
         if now >= op.again {
@@ -251,7 +254,10 @@ impl Node {
             return Ok(());
         };
         self.shared.timers.remove(Owner::Lead.op(id));
-        let local = self.load(store, &task.key)?;
+        let Some((task, local)) = self.load_or_park(store, task)? else { return Ok(()) };
+        if let Err(failure) = self.check_write_back(&task, &local.record.state, &fold) {
+            return self.finish_task(store, task, &fold, Vec::new(), Answer::Refused(failure));
+        }
         let local = self.merge_data(store, &task.key, local, &fold)?;
         let holders: Vec<_> = shown.iter().filter(|(_, hash)| *hash == local.hash).map(|(node, _)| *node).collect();
         let is_settled = holders.len() >= majority;
@@ -325,8 +331,18 @@ impl Node {
 
     fn write_new(&mut self, store: &mut dyn Store, task: Task, local: Local) -> Result<(), StoreError> {
         let What::Put(put, _) = &task.what else { return Ok(()) };
-        let room = if local.record.state.is_empty() { self.room.index.check_new(&self.shared, put) } else { Ok(()) };
-        let payload = room.and_then(|()| match put.intent {
+        let nothing = State::default();
+        let verdict = self.room.check_write(&self.shared, (put, &nothing.context()), &local.record.state, &nothing);
+        if verdict == Ok(Verdict::Skip) {
+            return self.finish_task(
+                store,
+                task,
+                &nothing,
+                vec![self.shared.me()],
+                Answer::Written { was_applied: false },
+            );
+        }
+        let payload = verdict.and_then(|_| match put.intent {
             Intent::Update => maps::led_payload(&self.shared, put, &local.record.state),
             _ => Ok(self.payload_of(put)),
         });
@@ -406,14 +422,14 @@ impl Node {
             Answer::Written { was_applied } => Ok(answer::written(&task, state, was_applied, cluster, achieved)),
             Answer::Refused(failure) => Err(failure),
             Answer::Bury(tombstone) => {
-                let local = self.load(store, &task.key)?;
+                let Some((task, local)) = self.load_or_park(store, task)? else { return Ok(()) };
                 self.replace_winner(store, task, local, tombstone, Answer::Again);
                 return Ok(());
             }
             Answer::Again if task.origin == Origin::Own => return self.next_task(store, &task.key),
             Answer::Again => return self.begin_task(store, task),
             Answer::GoOn => {
-                let local = self.load(store, &task.key)?;
+                let Some((task, local)) = self.load_or_park(store, task)? else { return Ok(()) };
                 return self.write_new(store, task, local);
             }
         };
@@ -428,21 +444,6 @@ impl Node {
         let failure = self.unanswered(&op);
         self.respond(op.task.origin, Hold::Now, Err(failure));
         self.next_task(store, &op.task.key)
-    }
-
-    /// The failure of a request that gets no answer any more.
-    fn unanswered(&self, op: &Op) -> Failure {
-        match &op.phase {
-            Phase::Reading { shown, .. } => self.too_late(shown.len(), false),
-            Phase::Writing { holders, answer, .. } => {
-                self.too_late(holders.len(), matches!(answer, Answer::Written { .. }))
-            }
-        }
-    }
-
-    pub(super) fn too_late(&self, primaries: usize, maybe_applied: bool) -> Failure {
-        let needed = self.shared.majority_of_members() as u32;
-        Failure::DeadlineExceeded { needed, primaries: primaries as u32, fallbacks: 0, maybe_applied }
     }
 
     fn next_task(&mut self, store: &mut dyn Store, key: &Key) -> Result<(), StoreError> {

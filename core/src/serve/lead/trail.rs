@@ -107,7 +107,11 @@ impl Node {
         if trail.missing.is_empty() || self.is_stopping {
             return Ok(());
         }
-        let (key, state) = (trail.key.clone(), self.load(store, &trail.key)?.record.state.encode());
+        let Ok(local) = self.load(store, &trail.key)? else {
+            self.lose_track(&trail.key, &Vec::from_iter(trail.missing));
+            return Ok(());
+        };
+        let (key, state) = (trail.key.clone(), local.record.state.encode());
         let (purpose, applied) = (Purpose::AntiEntropy, applied::encode(&self.covered.newest_of(store, &key)?));
         let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for to in &trail.missing {

@@ -4,8 +4,9 @@
 //!   again below seven eighths, so that they do not fail and succeed in turn.
 //! - It takes new keys from other nodes up to the limit. So a put that its coordinator took succeeds.
 //! - A peer that had no room for a key is not counted on for a second.
+//! - A delete that covers nothing would only add a key. Where a put would be refused, it writes nothing.
 //!
-//! Invariant: the limit refuses no delete, and no write of a key that this node holds.
+//! Invariant: the limit refuses no delete that covers something, and no write of a key that this node holds.
 
 use std::collections::BTreeMap;
 
@@ -47,17 +48,14 @@ impl IndexRoom {
         self.status.bytes < self.status.bytes_max
     }
 
-    /// Whether a state of a key that this node lacks fits. A delete always does.
+    /// Whether a state of a key that this node lacks fits. A delete always does if it covers something.
     pub(crate) fn takes_new(&self, state: &State) -> bool {
-        self.takes_keys() || state.dots().all(|(_, payload)| payload.value.is_none())
+        self.takes_keys() || (has_no_value(state) && !covers_nothing(state))
     }
 
     /// Refuses a client's put of a new key if this index is full, or too many of those that could keep it.
     /// Nothing was written yet.
     pub(crate) fn check_new(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
-        if put.bytes_added().is_none() {
-            return Ok(());
-        }
         if self.status.is_full {
             let member = shared.layout.as_ref().and_then(|layout| layout.member(shared.me()));
             let node = member.map_or_else(|| shared.me().to_string(), |member| member.name.clone());
@@ -81,6 +79,20 @@ impl IndexRoom {
     pub(crate) fn note_full(&mut self, peer: Incarnation, now: Time) {
         self.others.insert(peer, now.plus(FULL_FOR_MS));
     }
+}
+
+/// Whether `state` has only tombstones that cover nothing. Without a leader, it changes no read of any replica.
+pub(crate) fn is_void(state: &State) -> bool {
+    has_no_value(state) && covers_nothing(state)
+}
+
+fn has_no_value(state: &State) -> bool {
+    state.dots().all(|(_, payload)| payload.value.is_none())
+}
+
+/// Whether it shows every event that it knows.
+fn covers_nothing(state: &State) -> bool {
+    state.context().0.into_values().fold(0, u64::saturating_add) <= state.dots().count() as u64
 }
 
 #[cfg(test)]

@@ -4,8 +4,9 @@
 use bytes::Bytes;
 
 use crate::base::id::{Incarnation, Key};
-use crate::data::causality::Payload;
-use crate::data::map::Entry;
+use crate::data::causality::{Payload, State};
+use crate::data::map::{self, Entry};
+use crate::data::winner;
 
 /// A time in which a node deletes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,13 +26,38 @@ pub struct List {
     pub r: u32,
     /// Whether to read only the disk of this node, even if it does not serve.
     pub is_local: bool,
+    /// What is wanted.
+    pub filter: Filter,
+}
+
+/// What a listing wants. By default that is everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// The name of the only bucket; `None`: all buckets.
+    pub bucket: Option<Bytes>,
+    /// What the keys begin with.
+    pub prefix: Bytes,
+    /// Whether only the keys are wanted.
+    pub omits_values: bool,
+    /// Whether maps are left out.
+    pub omits_maps: bool,
+}
+
+impl Filter {
+    /// Whether `key` is wanted.
+    pub fn takes(&self, key: &Key) -> bool {
+        key.key().starts_with(&self.prefix)
+            && self.bucket.as_ref().is_none_or(|bucket| *bucket == key.bucket_name())
+            && !(self.omits_maps && key.is_map())
+    }
 }
 
 /// The result of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// The keys that have values and the maps that have entries, in the order of the ring.
-    pub keys: Vec<(Key, Shown)>,
+    /// The wanted keys that have values and maps that have entries, in the order of the ring. What they hold is
+    /// there unless the filter omits it.
+    pub keys: Vec<(Key, Option<Shown>)>,
     /// Where the next step begins; `None` at the end of the ring.
     pub next: Option<Bytes>,
 }
@@ -46,7 +72,18 @@ pub enum Shown {
 }
 
 impl Shown {
-    pub(crate) fn is_empty(&self) -> bool {
+    /// What a read at `wall_ms` shows of the `state` of `key`. `is_led`: whether the cluster has a leader.
+    pub fn of(key: &Key, state: &State, is_led: bool, wall_ms: u64) -> Shown {
+        match (key.is_map(), is_led) {
+            (false, false) => Shown::Values(state.live(wall_ms)),
+            (false, true) => Shown::Values(winner::live(state, wall_ms)),
+            (true, false) => Shown::Entries(map::entries(state, wall_ms)),
+            (true, true) => Shown::Entries(map::led_entries(state, wall_ms)),
+        }
+    }
+
+    /// Whether the key is missing for a read.
+    pub fn is_empty(&self) -> bool {
         match self {
             Shown::Values(values) => values.is_empty(),
             Shown::Entries(entries) => entries.is_empty(),
@@ -97,4 +134,17 @@ pub struct ReapStatus {
     pub keys_removed: u64,
     /// The dead writers that it has dropped from keys that live.
     pub writers_dropped: u64,
+}
+
+/// A record that a node cannot read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamagedKey {
+    /// The first 64 bits of its position on the ring.
+    pub position: u64,
+    /// Its key, unless that is unreadable too.
+    pub key: Option<Key>,
+    /// Whether every other reader has answered, and no good copy is known.
+    pub is_lost: bool,
+    /// The readers that have not answered.
+    pub waits_for: Vec<Incarnation>,
 }

@@ -40,6 +40,12 @@ pub enum Event {
     OldMark(Incarnation),
     /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
     OtherProcess(Incarnation),
+    /// A damaged record was replaced by a copy that lacks nothing of it.
+    RecordHealed,
+    /// A damaged record was replaced by the merge of all other readers.
+    RecordMerged,
+    /// An operator has given up a damaged record.
+    RecordGivenUp,
 }
 
 impl Event {
@@ -72,6 +78,9 @@ impl Event {
             Event::DoubtsFull => "doubts_full",
             Event::DoubtsSettled(_) => "maps_settled",
             Event::TalliesCombined => "tallies_combined",
+            Event::RecordHealed => "records_healed",
+            Event::RecordMerged => "records_merged",
+            Event::RecordGivenUp => "records_given_up",
         }
     }
 }

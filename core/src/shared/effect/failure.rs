@@ -10,6 +10,11 @@ pub enum Failure {
     QuorumNotReached { needed: u32, primaries: u32, fallbacks: u32, maybe_applied: bool },
     #[error("deadline exceeded: needed {needed} replicas, got {} in time ({primaries} primaries, {fallbacks} fallbacks)", primaries + fallbacks)]
     DeadlineExceeded { needed: u32, primaries: u32, fallbacks: u32, maybe_applied: bool },
+    /// The quorum was not reached, and a record that could have counted is damaged.
+    #[error(
+        "a copy of the key is damaged, and no good copy has been found; `driftkv damage` shows whether the key waits for a node or is lost"
+    )]
+    Damaged { needed: u32, primaries: u32, fallbacks: u32, maybe_applied: bool },
     #[error(
         "overloaded: {in_flight} requests are in flight on this node, too many to take another; try again later or another node"
     )]
@@ -61,6 +66,7 @@ impl Failure {
         match self {
             Failure::QuorumNotReached { maybe_applied, .. }
             | Failure::DeadlineExceeded { maybe_applied, .. }
+            | Failure::Damaged { maybe_applied, .. }
             | Failure::ShuttingDown { maybe_applied } => *maybe_applied,
             other => matches!(other, Failure::InDoubt(_)),
         }
@@ -80,11 +86,25 @@ impl Failure {
         if matches!(self, Failure::RequestIdReused | Failure::Conflict) { self } else { self.in_doubt() }
     }
 
+    /// The same lack of a quorum, which names damage as its cause if `is_damaged`.
+    pub(crate) fn blaming_damage(self, is_damaged: bool) -> Failure {
+        match self {
+            Failure::QuorumNotReached { needed, primaries, fallbacks, maybe_applied }
+            | Failure::DeadlineExceeded { needed, primaries, fallbacks, maybe_applied }
+                if is_damaged =>
+            {
+                Failure::Damaged { needed, primaries, fallbacks, maybe_applied }
+            }
+            other => other,
+        }
+    }
+
     /// The same failure for a put that may have been applied.
     pub(crate) fn in_doubt(mut self) -> Failure {
         match &mut self {
             Failure::QuorumNotReached { maybe_applied, .. }
             | Failure::DeadlineExceeded { maybe_applied, .. }
+            | Failure::Damaged { maybe_applied, .. }
             | Failure::ShuttingDown { maybe_applied } => *maybe_applied = true,
             Failure::InDoubt(_) => {}
             _ => return Failure::InDoubt(Box::new(self)),
@@ -112,6 +132,6 @@ fn too_old(age_ms: Option<u64>, max_age_ms: u32) -> String {
 fn full(bytes_free: u64, bytes_reserved: u64) -> String {
     match bytes_reserved {
         0 => "the disks of too many nodes that should keep the value are full".to_owned(),
-        _ => format!("the disk has {bytes_free} bytes left, and this put needs {bytes_reserved}"),
+        _ => format!("the disk has {bytes_free} bytes left, and this write needs {bytes_reserved}"),
     }
 }

@@ -1,10 +1,11 @@
-//! What nodes say to each other while members and owners change.
+//! What nodes say to each other while members and owners change, for listings, and for healing.
 
 use bytes::Bytes;
 
 use crate::base::id::{CommitNo, Incarnation, PartitionId};
 use crate::base::store::Pair;
 use crate::placement::layout::Progress;
+use crate::shared::effect::Filter;
 
 /// The newest progress seen of a peer. Boot 0 means that none was seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -17,7 +18,61 @@ pub struct Seen {
     pub commit: CommitNo,
 }
 
-/// A message about a change of members or owners.
+/// Asks a primary for the next keys of a listing in one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListAsk {
+    /// The sender's operation.
+    pub op: u64,
+    /// The partition.
+    pub partition: PartitionId,
+    /// The first storage key that is wanted.
+    pub from: Bytes,
+    /// About how much the receiver should read.
+    pub bytes_max: u32,
+    /// What is wanted.
+    pub filter: Filter,
+    /// Whether the hash will do for a large state that shows something for ever.
+    pub takes_stubs: bool,
+}
+
+/// The answer to a [`ListAsk`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListPart {
+    /// All wanted keys that the sender has before `end`.
+    pub states: Vec<ListedState>,
+    /// A place on the ring that names no key; `None` at the end of the partition.
+    pub end: Option<Bytes>,
+}
+
+/// What a replica holds of one key of a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedState {
+    /// The storage key.
+    pub key: Bytes,
+    /// The hash of the state as it is stored.
+    pub hash: u64,
+    /// The state, whose values are empty unless they are wanted. A stub has no bytes here.
+    pub state: Bytes,
+}
+
+/// What a reader tells a node whose record is damaged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Witness {
+    /// The storage key and the state of the first record that was asked for, if there is one.
+    pub states: Vec<Pair>,
+    /// Where the next record is, as in `CopyGive`.
+    pub cursor: Bytes,
+    /// The covered puts of that key (`applied`).
+    pub applied: Bytes,
+    /// Under a leader, those that its newest write has covered.
+    pub newest: Bytes,
+    /// Whether the reader has stored the very state that is damaged, and has lost nothing of it since.
+    pub has_superseded: bool,
+    /// Whether the reader cannot read its own record. The other fields are empty then.
+    pub is_damaged: bool,
+}
+
+/// A message about a change of members or owners, of a listing, or of healing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Move {
@@ -35,6 +90,25 @@ pub enum Move {
         notes: Vec<Pair>,
         cursor: Bytes,
     },
+    /// On the wire this is a `CopyAsk` with a further field, so release 0.3.0 answers it with a `CopyGive`.
+    ListAsk(Box<ListAsk>),
+    /// There is no part if it would begin with a damaged record.
+    ListGive {
+        op: u64,
+        part: Option<ListPart>,
+    },
+    /// Asks a reader for its first record from the storage key `from` on, at the position of that key. On the wire this
+    /// is a `CopyAsk` with a further field, so release 0.3.0 answers it with a `CopyGive`.
+    HealAsk {
+        op: u64,
+        partition: PartitionId,
+        from: Bytes,
+        item_hash: u64,
+    },
+    HealGive {
+        op: u64,
+        witness: Box<Witness>,
+    },
     /// What the sender has on disk under this version of the layout.
     Tell {
         version: u64,
@@ -46,4 +120,11 @@ pub enum Move {
         seen: Vec<(Incarnation, Seen)>,
         is_whole: bool,
     },
+}
+
+impl Move {
+    /// Whether this asks a reader for records. Both sides must then go by the same row.
+    pub(crate) fn asks_reader(&self) -> bool {
+        matches!(self, Move::CopyAsk { .. } | Move::ListAsk(_) | Move::HealAsk { .. })
+    }
 }

@@ -85,7 +85,7 @@ fn old_data_that_is_put_beside_a_log_in_use_is_neither_converted_nor_deleted() {
 fn without_the_memory_for_its_index_old_data_stays_as_it_is() {
     let path = old();
     let before = names(&path);
-    let why = refusal(&path, Limits { index_bytes_max: 4 << 10 });
+    let why = refusal(&path, Limits { index_bytes_max: 4 << 10, ..Limits::default() });
     assert!(why.contains("KiB of memory, and may take 4 KiB") && why.contains("still runs"), "{why}");
     assert!(names(&path) == before && lets_earlier_releases_in(&path));
     assert_eq!(serve(path.path()), Ok(COMMITS));

@@ -99,6 +99,8 @@ fn a_status_names_peers_hint_targets_and_the_node_itself() {
             partitions_built: 11,
             partitions_dirty: 0,
             keys: 12,
+            keys_damaged: 0,
+            keys_lost: 0,
             in_flight: 13,
             counters: vec![("hints_stored", 14)],
         },

@@ -185,7 +185,7 @@ fn every_failure_has_its_code_and_one_clear_sentence() {
         (Failure::ShuttingDown { maybe_applied: false }, "shutting down: this node is stopping; ask another one"),
         (
             Failure::DiskFull { bytes_free: 5, bytes_reserved: 9 },
-            "disk full: the disk has 5 bytes left, and this put needs 9",
+            "disk full: the disk has 5 bytes left, and this write needs 9",
         ),
         (
             Failure::DiskFull { bytes_free: 0, bytes_reserved: 0 },
@@ -204,6 +204,17 @@ fn every_failure_has_its_code_and_one_clear_sentence() {
     for (failure, sentence) in table {
         assert_eq!(KvError::from(answer::error(&failure)).to_string(), sentence);
     }
+}
+
+#[test]
+fn damage_is_a_quorum_that_was_not_reached_and_names_its_command() {
+    let error = answer::error(&Failure::Damaged { needed: 2, primaries: 1, fallbacks: 0, maybe_applied: true });
+    assert_eq!(
+        (error.code(), error.needed, error.got, error.maybe_applied),
+        (v1::ErrorCode::QuorumNotReached, 2, 1, true)
+    );
+    let sentence = KvError::from(error).to_string();
+    assert!(sentence.contains("is damaged") && sentence.contains("`driftkv damage`"), "{sentence}");
 }
 
 #[test]

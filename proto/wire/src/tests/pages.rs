@@ -24,7 +24,8 @@ fn page(request: &ListRequest) -> Result<ListReply, v1::Error> {
     };
     let mut page = Page::new(request.clone(), &Buckets::default()).unwrap();
     while let Some(step) = page.next_step() {
-        let keys = ring.iter().filter(|key| key.storage_key() >= step.from).map(with_value).collect();
+        let keys = ring.iter().filter(|key| key.storage_key() >= step.from && step.filter.takes(key)).map(with_value);
+        let keys = keys.map(|(key, shown)| (key, (!step.filter.omits_values).then_some(shown))).collect();
         page.add(Listed { keys, next: None }).unwrap();
     }
     page.finish()

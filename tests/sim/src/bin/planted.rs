@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use driftkv_core::planted::{Bug, plant};
 use driftkv_sim::invariants::Invariant;
-use driftkv_sim::run::{Mode, Watch, check, run, scenes};
+use driftkv_sim::run::{Mode, Watch, check_with, run, scenes};
 use strum::VariantArray;
 
 #[global_allocator]
@@ -148,8 +148,26 @@ const MAPS: [(Bug, Invariant); 12] = [
     (Bug::CombinedDotPerReader, Invariant::CountedOnce),
 ];
 
+/// The same for the bugs that need damage, each with the kind of cluster that shows it.
+const DAMAGE: [(Bug, Invariant, Mode); 10] = [
+    (Bug::DamageIsAbsent, Invariant::PromisesAreKept, Mode::Leaderless),
+    (Bug::DamageIsAbsent, Invariant::Linearizable, Mode::Leader),
+    (Bug::DamageShowsVersionBefore, Invariant::MonotonicReads, Mode::Leaderless),
+    (Bug::DamageShowsVersionBefore, Invariant::Linearizable, Mode::Leader),
+    (Bug::HealsFromOneOwner, Invariant::CopiesAreKept, Mode::Leaderless),
+    (Bug::HealsFromOneOwner, Invariant::Linearizable, Mode::Leader),
+    (Bug::HealingForgetsOwnWrites, Invariant::CopiesAreKept, Mode::Leaderless),
+    (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, Mode::Leaderless),
+    (Bug::GrantsWhileDamaged, Invariant::DamageHeals, Mode::Reaping),
+    (Bug::PartPassesDamage, Invariant::CopiesAreKept, Mode::Members),
+];
+
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 18] = [
+const SCRIPTED: [(Bug, Invariant, &str); 22] = [
+    (Bug::HealsFromOneOwner, Invariant::DamageHeals, "a_damaged_remove_meets_a_stale_owner"),
+    (Bug::MergeKeepsEpoch, Invariant::ChangesStay, "a_writer_counts_on_after_a_merge"),
+    (Bug::PartPassesDamage, Invariant::DamageHeals, "a_move_meets_a_damaged_record"),
+    (Bug::StandInHidesDamage, Invariant::DamageHeals, "a_stand_in_is_asked_for_a_damaged_owner"),
     (Bug::TimeOnlyFromClock, Invariant::LastWriteWins, "a_slow_clock_replaces_the_winner"),
     (Bug::OldReleaseBelowFour, Invariant::ExpiriesAreKept, "a_member_is_one_release_behind"),
     (Bug::OldReleaseBelowFour, Invariant::ReplicasConverge, "a_member_is_one_release_behind"),
@@ -186,6 +204,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::ForwardsTwice, Invariant::ForwardedOnce, 456),
     (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 44),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome, 34),
+    (Bug::HealingForgetsOwnWrites, Invariant::CopiesAreKept, 665),
     (Bug::HoldIgnored, Invariant::CopiesAreKept, 278),
     (Bug::LateHandoffsDropped, Invariant::HintsGoHome, 220),
     (Bug::LatePartsDropped, Invariant::MovesEnd, 84),
@@ -206,7 +225,8 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
 
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {
     let scripted = SCRIPTED.map(|(bug, invariant, _)| (bug, invariant));
-    REAPING.into_iter().chain(MOVING).chain(COPYING).chain(PLANTED).chain(MAPS).chain(scripted)
+    let damage = DAMAGE.map(|(bug, invariant, _)| (bug, invariant));
+    REAPING.into_iter().chain(MOVING).chain(COPYING).chain(PLANTED).chain(MAPS).chain(damage).chain(scripted)
 }
 
 /// All bugs, or those whose names or invariants contain the word in `ONLY`.
@@ -243,7 +263,9 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
         _ if bug == Bug::EarlierLeaderForgotten => Mode::Leader,
         _ => Mode::Leaderless,
     };
-    let watch = Watch { is_traced: false, only: Some(invariant), mode };
+    let damaged = DAMAGE.iter().find(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
+    let mode = damaged.unwrap_or(mode);
+    let watch = Watch { is_traced: false, only: Some(invariant), mode, has_damage: damaged.is_some() };
     // One in eight of the clusters that reap has a leader.
     let needs_leader = mode == Mode::Reaping && invariant == Invariant::Linearizable;
     let known = KNOWN_SEEDS.iter().filter(|known| (known.0, known.1) == (bug, invariant)).map(|known| known.2);
@@ -252,7 +274,7 @@ fn hunt(bug: Bug, invariant: Invariant) -> Result<(String, String), String> {
         .find_map(|seed| run(seed, watch).breaches.first().map(|breach| (seed, breach.what.clone())));
     plant(None);
     let (seed, what) = found.ok_or_else(|| format!("NOT caught in {SEEDS} seeds"))?;
-    check(seed, mode)
+    check_with(seed, mode, watch.has_damage)
         .map(|_| (format!("seed {seed}"), what))
         .map_err(|why| format!("seed {seed} fails without the bug: {why}"))
 }

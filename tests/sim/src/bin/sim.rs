@@ -1,14 +1,15 @@
 //! `make sim SEEDS=20000 [FIRST=N]` runs many seeds on all cores. `make sim SEED=7 TRACE=1` replays
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
 //! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied, and
-//! `MODE=maps` those with maps. `make sim SCENE=NAME TRACE=1` plays one of the scripts for maps.
+//! `MODE=maps` those with maps. `make sim SCENE=NAME TRACE=1` plays one of the scripts.
+//! `DAMAGE=1` adds damaged records, hints and notes to any mode.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use driftkv_sim::invariants::values::ValueCounts;
-use driftkv_sim::run::{Counts, Mode, Outcome, Watch, check, run, scenes};
+use driftkv_sim::run::{Counts, Mode, Outcome, Watch, check_with, run, scenes};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -32,7 +33,7 @@ fn hunt(next: &AtomicU64, until: u64, mode: Mode) -> (u64, Counts) {
         if seed >= until {
             return (failed, counts);
         }
-        match check(seed, mode) {
+        match check_with(seed, mode, has_damage()) {
             Ok(of_one) => counts.add(of_one),
             Err(why) => {
                 failed += 1;
@@ -51,7 +52,22 @@ fn mode() -> Mode {
     })
 }
 
+fn has_damage() -> bool {
+    number("DAMAGE").unwrap_or(0) > 0
+}
+
 fn show(counts: Counts) -> String {
+    let [damaged, healed, merged, given_up, hints, groups] = counts.damage;
+    if !has_damage() {
+        return show_requests(counts);
+    }
+    format!(
+        "{}\n{damaged} records damaged, {healed} healed from one copy, {merged} merged, {given_up} given up; {hints} hints and {groups} groups of notes lost",
+        show_requests(counts)
+    )
+}
+
+fn show_requests(counts: Counts) -> String {
     let Counts {
         puts,
         acknowledged,
@@ -62,6 +78,7 @@ fn show(counts: Counts) -> String {
         reaped: [removed, thinned],
         restored,
         values,
+        damage: _,
     } = counts;
     if values != ValueCounts::default() {
         return format!(
@@ -81,7 +98,8 @@ fn report(name: &str, outcome: &Outcome) -> ExitCode {
 }
 
 fn main() -> ExitCode {
-    let watch = Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode() };
+    let watch =
+        Watch { is_traced: number("TRACE").unwrap_or(0) > 0, only: None, mode: mode(), has_damage: has_damage() };
     if let Some(seed) = number("SEED") {
         return report(&format!("seed {seed}"), &run(seed, watch));
     }

@@ -1,8 +1,9 @@
 //! Moves keep the copies of a write. If a client was told that so many primaries have it, as many readers of
 //! the newest layout have it on their synced disks, then and after every later step. So R + W > N holds.
-//! The one excuse is a lost disk that had the write, until its slot has a reader again.
+//! The excuses are a lost disk that had the write, until its slot has a reader again, and damage to its only primary.
 //! Source: docs/design.md, Moving partitions.
 
+use driftkv_core::causality::Dot;
 use driftkv_core::id::{Incarnation, RequestId};
 use driftkv_core::layout::Slot;
 
@@ -29,7 +30,8 @@ pub fn check(request: RequestId, facts: &Facts) -> Option<String> {
     };
     let row = facts.layout.row(key.partition(PARTITIONS));
     let (copies, told) = (row.iter().filter(counts).count() as u32, sent.primaries);
-    (copies < told && !(was_lost && told == 1)).then(|| {
+    let was_damaged = |dot: &Dot| facts.sole.iter().any(|(of, top)| of == key && top.actor == dot.actor && top >= dot);
+    (copies < told && !(told == 1 && (was_lost || dots.iter().any(was_damaged)))).then(|| {
         let (number, version) = (request.0 >> 64, facts.layout.version);
         format!("put {number} was on {told} primaries, and is on {copies} in layout {version}: {row:?}")
     })

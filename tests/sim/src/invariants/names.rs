@@ -79,4 +79,6 @@ pub enum Invariant {
     LastWriteWins,
     /// Values, fields and counters live as long as their requests and buckets say (`values/attempts.rs`).
     ExpiriesAreKept,
+    /// A damaged record is replaced by one that lacks nothing which another owner had (`damage_heals.rs`).
+    DamageHeals,
 }

@@ -1,6 +1,6 @@
 //! All dots of one request id are one write. Readers see one sibling with the value that was sent.
-//! A primary mints a dot for the request at most once per boot. A request that was certainly
-//! refused wrote nothing.
+//! A primary mints a dot for the request at most once per boot, unless damage has taken what it knew of it.
+//! A request that was certainly refused wrote nothing.
 //! Source: docs/design.md, Put, and `Failure` in `core/src/shared/effect.rs`.
 
 use std::collections::BTreeSet;
@@ -48,7 +48,8 @@ pub fn minted(key: &Key, state: &State, facts: &Facts) -> Vec<String> {
                 payload.request.0 >> 64
             )
         };
-        let is_forgotten = facts.reaped.get(key).is_some_and(|reaped| reaped.knows(*other));
+        let is_forgotten = facts.reaped.get(key).is_some_and(|reaped| reaped.knows(*other))
+            || facts.unnoted.contains(&(node, payload.request));
         (facts.is_primary(node, key) && !is_forgotten).then(what)
     });
     twice.collect()

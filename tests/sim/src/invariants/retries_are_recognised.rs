@@ -7,7 +7,8 @@
 //!   one.
 //!
 //! Source: docs/design.md, Put. No run lasts as long as nodes remember covered puts. Where keys are reaped, the
-//! first rule holds until the whole record goes, and the second one is not checked.
+//! first rule holds until the whole record goes, and the second one is not checked. Damage to
+//! the record or the note ends the first one too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,10 +68,12 @@ impl Retries {
     }
 
     /// Records a message. Returns which put a replica has forgotten, if any.
-    pub fn sends(&mut self, from: usize, to: usize, message: &Message) -> Option<String> {
+    pub fn sends(&mut self, from: usize, to: usize, message: &Message, facts: &Facts) -> Option<String> {
         let Message::FetchReply(reply) = message else { return None };
         let (key, request) = self.asked.get(&(to, reply.op, from)).cloned().flatten()?;
-        if self.removed.get(&(from, key)).is_some_and(|last| request <= *last) {
+        if self.removed.get(&(from, key)).is_some_and(|last| request <= *last)
+            || facts.unnoted.contains(&(from, request))
+        {
             return None;
         }
         (!reply.was_applied && !reply.as_fallback).then(|| format!("n{from} has forgotten put {}", request.0 >> 64))

@@ -247,6 +247,7 @@ fn is_unknown(failure: &Failure) -> bool {
         failure.cause(),
         Failure::QuorumNotReached { .. }
             | Failure::DeadlineExceeded { .. }
+            | Failure::Damaged { .. }
             | Failure::NotReady(_)
             | Failure::ShuttingDown { .. }
             | Failure::NotResponsible

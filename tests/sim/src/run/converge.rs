@@ -72,6 +72,9 @@ pub fn is_ripe(state: &State) -> bool {
 
 /// The first thing that has not converged yet, or `None` if everything has.
 fn unconverged(world: &World, keys: &[Key], is_ripe: impl Fn(&Key, &State) -> bool) -> Option<(Invariant, String)> {
+    if let Some(node) = world.members().into_iter().find(|node| world.disk(*node).flawed().next().is_some()) {
+        return Some((Invariant::DamageHeals, format!("a record of n{node} stays damaged")));
+    }
     if let Some(what) = world.unmoved() {
         return Some((Invariant::MovesEnd, what));
     }

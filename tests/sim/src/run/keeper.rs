@@ -85,7 +85,7 @@ impl Keeper {
 
     fn lose(&mut self, world: &mut World, node: usize) {
         // A write with W=1 may be lost with one disk.
-        if world.judge.facts.lost.is_some() || self.shape.has_own_quorums {
+        if world.judge.facts.lost.is_some() || self.shape.has_own_quorums || !world.judge.damage.allows_loss() {
             return;
         }
         let mut unnoticed_ms = 400;

@@ -274,7 +274,10 @@ fn has_order(history: &[Operation], done: u64, value: Value, seen: &mut HashSet<
 fn is_unknown(failure: &Failure) -> bool {
     matches!(
         failure.cause(),
-        Failure::QuorumNotReached { .. } | Failure::DeadlineExceeded { .. } | Failure::NotReady(_)
+        Failure::QuorumNotReached { .. }
+            | Failure::DeadlineExceeded { .. }
+            | Failure::Damaged { .. }
+            | Failure::NotReady(_)
     )
 }
 

@@ -9,6 +9,7 @@ use driftkv_core::causality::{Part, State};
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
 
+use super::damage::Damage;
 use super::faults::Faults;
 use super::keeper::Keeper;
 use super::operators::Operators;
@@ -40,17 +41,20 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let mut world = begin(seed, shape, watch);
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
     let (mut keeper, mut operators) = (Keeper::new(shape), Operators::new(shape));
+    let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(BUSY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         keeper.act(&mut world);
         operators.act(&mut world);
+        damage.act(&mut world);
         faults.disturb(&mut world);
     }
     faults.recover(&mut world);
     come_to_rest(&mut world, shape, |world| {
         clients.hear(world, false);
         keeper.mend(world);
+        damage.mend(world);
     });
     let led = clients.history.judge(&mut world);
     let mut outcome = end(world);
@@ -109,6 +113,7 @@ fn end(world: World) -> Outcome {
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
         values: world.judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
+        damage: world.judge.damage.counts,
         ..Counts::default()
     };
     Outcome { breaches: world.judge.breaches, trace: world.trace.lines(), counts }

@@ -3,7 +3,7 @@
 
 use driftkv_core::effect::{AdminRequest, Input};
 use driftkv_core::layout::{Layout, Restored};
-use driftkv_core::store::{Space, Store};
+use driftkv_core::store::Space;
 
 use super::disk::{Disk, Write};
 use super::machine::Machine;
@@ -48,8 +48,14 @@ impl World {
     pub fn start_from(&mut self, Snapshot { of, layout, disk, boot }: Snapshot) -> Restored {
         let node = self.count();
         let contents = [Space::Meta, Space::Data, Space::Hints].into_iter().flat_map(|space| {
-            let pairs = disk.scan(space, b"", None, usize::MAX).expect("the store works");
-            pairs.into_iter().map(move |(key, value)| Write { space, key, old: None, new: Some(value) })
+            let pairs = disk.written(space).clone();
+            pairs.into_iter().map(move |(key, value)| Write {
+                space,
+                key,
+                old: None,
+                was_damaged: false,
+                new: Some(value),
+            })
         });
         self.judge.copied(node, &contents.collect::<Vec<_>>());
         let clock = self.machines[of].clock;

@@ -18,6 +18,9 @@ impl World {
     /// Sends a request from a client to `node`. Nothing happens if the node is down.
     pub fn ask(&mut self, node: usize, token: u64, request: Request) {
         self.trace.note(self.now, || format!("client {token} asks n{node}: {}", trace::request(&request)));
+        if let Request::Put(put) = &request {
+            self.requests.insert(put.request, put.key.clone());
+        }
         let at = self.machines[node].clock.read(self.now);
         self.judge.facts.clocks[node] = at;
         self.judge.asked(node, token, &request, self.terms(node, &request));
@@ -102,6 +105,7 @@ impl World {
         if commit > before {
             let version = self.judge.facts.layout.version;
             self.judge.wrote(node, self.machines[node].disk.last_writes());
+            planted::keep_epochs(&mut self.machines[node].disk);
             if self.judge.facts.layout.version > version {
                 self.trace.note(self.now, || trace::layout(&self.judge.facts.layout));
             }
@@ -140,6 +144,9 @@ impl World {
                 Effect::Halt(why) => self.judge.breach(Invariant::NoFalseFence, format!("n{node}: {why}")),
                 Effect::AdminReply { token: BOOTSTRAP, reply: AdminReply::Refused(why) } => {
                     self.judge.breach(Invariant::NoFalseFence, format!("n{node} refused the bootstrap: {why}"));
+                }
+                Effect::AdminReply { reply: AdminReply::Damage { keys, .. }, .. } => {
+                    self.damage_lists.push((node, keys))
                 }
                 Effect::AdminReply { reply, .. } => {
                     self.trace.note(self.now, || format!("an operator hears n{node}: {reply:?}"));

@@ -2,7 +2,7 @@
 //! Not here: when that happens (`run/keeper.rs`).
 
 use driftkv_core::id::Key;
-use driftkv_core::store::{Space, Store};
+use driftkv_core::store::Space;
 use rand::RngExt;
 
 use super::machine::Machine;
@@ -82,10 +82,10 @@ impl World {
             return Some(format!("n{node} neither serves nor has retired"));
         }
         self.members().into_iter().find_map(|node| {
-            let records = self.machines[node].disk.scan(Space::Data, b"", None, usize::MAX).expect("the store works");
+            let records = self.disk(node).written(Space::Data);
             let is_owned =
                 |key: &Key| layout.owners_of(key.partition(PARTITIONS)).any(|m| index(m.incarnation) == node);
-            let left = records.iter().filter_map(|(key, _)| Key::from_storage_key(key)).find(|key| !is_owned(key))?;
+            let left = records.keys().filter_map(Key::from_storage_key).find(|key| !is_owned(key))?;
             Some(format!("n{node} keeps {:?}, which it does not own", left.key()))
         })
     }

@@ -38,6 +38,7 @@ impl SlowLinks {
         let states = match &envelope.message {
             Message::Replicate(_) => 1,
             Message::Move(Move::CopyGive { states, .. }) => states.len() as u64,
+            Message::Move(Move::HealGive { witness, .. }) => witness.states.len() as u64,
             _ => 0,
         };
         let bytes = network::encode(envelope.clone()).len() as u64 + states * STATE_BYTES;

@@ -20,6 +20,7 @@ on_each_kind!(a_node_goes_on_when_another_program_fills_its_volume, a_node_goes_
 mounting!(tmpfs:
     deletes_whose_garbage_is_spread_thinly_do_not_end_a_full_node(),
     overwrites_are_not_refused_for_garbage(),
+    a_large_put_that_meets_a_volume_which_has_just_filled_up_is_refused_and_reads_go_on(),
 );
 
 async fn is_full(cluster: &Cluster) {
@@ -128,4 +129,16 @@ async fn overwrites_are_not_refused_for_garbage() {
         numbers.shuffle(&mut rand::rng());
     }
     keys.check_all(&client, numbers, 2).await;
+}
+
+/// The value is larger than all that the log has reserved, and the node has most likely not looked at its volume yet.
+async fn a_large_put_that_meets_a_volume_which_has_just_filled_up_is_refused_and_reads_go_on() {
+    let volume = Volume::tmpfs(32);
+    let cluster = start_on(&volume, alone()).await;
+    let client = cluster.client(0).once();
+    KEYS.put_all(&client, 0..5, 0).await;
+    volume.fill();
+    let refused = Keys::of("large", 1_000_000).put(&client, 0, 0).await.unwrap_err();
+    assert_eq!((refused.code, refused.maybe_applied), (ErrorCode::DiskFull, false), "{refused}");
+    KEYS.check_all(&client, 0..5, 0).await;
 }

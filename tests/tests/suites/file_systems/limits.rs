@@ -46,9 +46,9 @@ fn evict(data: &Path) {
     }
 }
 
-/// The volume is small, so its segments are, and each value takes one.
+/// The volume is small, so its segments are, and two values fill one.
 async fn a_node_with_more_segments_than_open_files_reads_them_from_a_cold_cache() {
-    const FILES_MAX: usize = 256;
+    const FILES_MAX: usize = 128;
     const COUNT: usize = 330;
     let Some(volume) = Volume::new(Kind::Ext4, None) else { return };
     let mut cluster = start_on(&volume, Shape { files_max: Some(FILES_MAX as u64), partitions: 2, ..alone() }).await;

@@ -180,7 +180,7 @@ class Bucket:
     def keys(self, prefix: Data = "", **options: Unpack[Options]) -> Iterator[Any]:
         """Yields the keys that have a value, unsorted and with the type of `prefix`.
 
-        A listing is no snapshot, and it reads all keys of the cluster, whatever the prefix is.
+        A listing is no snapshot, and it reads all keys of the bucket, whatever the prefix is.
         """
         listing = _values.Listing(self._scope.using(options), prefix, with_values=False)
         while listing.has_more:

@@ -3,8 +3,8 @@
 use super::*;
 use crate::base::config::ClusterConfig;
 use crate::base::id::Incarnation;
-use crate::base::store::MemStore;
 use crate::data::causality::{Actor, Epoch, Item, Kind, Part};
+use crate::data::store::MemStore;
 
 const HOUR_MS: u64 = 3_600_000;
 

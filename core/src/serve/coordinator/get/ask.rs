@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::reserve::HEDGE_MS;
 use super::{FetchOp, Phase, Reader, Role};
 use crate::base::id::Incarnation;
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
@@ -81,7 +82,8 @@ impl Node {
         id: u64,
         owner: Incarnation,
     ) -> Result<(), StoreError> {
-        if !self.shared.is_sloppy() || op.is_monotonic() || !matches!(op.phase, Phase::Asking) {
+        let is_strict = op.is_monotonic() || (op.damage.was_met() && !planted(Bug::StandInHidesDamage));
+        if !self.shared.is_sloppy() || is_strict || !matches!(op.phase, Phase::Asking) {
             return Ok(());
         }
         while let Some(node) = op.fallbacks.pop_front() {
@@ -137,5 +139,73 @@ impl Node {
             purpose: Purpose::Repair,
             applied: Bytes::new(),
         }))
+    }
+
+    /// Counts what this node holds.
+    pub(super) fn show_local(
+        &mut self,
+        store: &dyn Store,
+        op: &mut FetchOp,
+        stands_for: Option<Incarnation>,
+    ) -> Result<(), StoreError> {
+        let local = match self.read_local(store, &op.key)? {
+            Ok(local) => local,
+            Err(entry) => {
+                self.healing.urge(entry.id);
+                op.meet_damage(&self.shared, self.shared.me());
+                return Ok(());
+            }
+        };
+        let (state, me) = (local.record.state, self.shared.me());
+        if let Some(request) = op.request {
+            op.evidence.puts.extend(self.applied_here(store, &op.key, &state, request)?);
+        }
+        op.count(me, stands_for, local.hash);
+        if stands_for.is_none() {
+            // Questions that are under way have named the hash from before the healing.
+            op.known_hash = if op.damage.was_met() { op.known_hash } else { local.hash };
+            op.shown.insert(me, local.hash);
+        }
+        op.is_local_shown = true;
+        op.gate = None;
+        op.fallbacks.retain(|node| *node != me);
+        op.fold.merge(&state);
+        Ok(())
+    }
+
+    /// The owner `from` cannot read its record.
+    pub(crate) fn on_fetch_damaged(
+        &mut self,
+        store: &mut dyn Store,
+        id: u64,
+        from: Incarnation,
+    ) -> Result<(), StoreError> {
+        let is_asking = |op: &&mut FetchOp| matches!(op.phase, Phase::Asking) && op.waiting.waits_for(from);
+        if let Some(op) = self.fetches.get_mut(&id).filter(is_asking) {
+            op.meet_damage(&self.shared, from);
+            self.widen_fetch(store, id, usize::MAX)?;
+        }
+        self.replace_in_fetch(store, id, from, true)
+    }
+
+    /// Asks the owners whose records were damaged again, if it is time.
+    pub(super) fn ask_damaged(&mut self, store: &dyn Store, id: u64) -> Result<(), StoreError> {
+        let now = self.shared.now();
+        let is_due = |op: &FetchOp| op.damage_due().is_some_and(|at| at <= now);
+        let Some(mut op) = self.fetches.get(&id).is_some_and(is_due).then(|| self.fetches.remove(&id)).flatten() else {
+            return Ok(());
+        };
+        for owner in op.damage.owners.clone() {
+            if owner == self.shared.me() {
+                self.shared.opened_in_batch(Owner::Fetch.op(id));
+                self.show_local(store, &mut op, None)?;
+            } else if self.shared.peers.is_reachable(owner) {
+                self.ask(&mut op, id, owner, None);
+            } else {
+                op.damage.note(&self.shared, owner, op.deadline);
+            }
+        }
+        self.fetches.insert(id, op);
+        Ok(())
     }
 }

@@ -44,7 +44,14 @@ impl Node {
 
         for (node, hash) in shown {
             if node == me && hash != fold.hash() {
-                let local = self.load(store, &key)?;
+                let Ok(local) = self.load_for(store, &key, &fold)? else {
+                    self.fetches.get_mut(&id).and_then(|op| op.shown.remove(&me));
+                    continue;
+                };
+                if let Err(failure) = self.room.check_merge(&key, &fold, &local.record.state) {
+                    self.fail_fetch(id, failure);
+                    return Ok(());
+                }
                 self.merge_data(store, &key, local, &fold)?;
                 merged_here = true;
             } else {
@@ -141,8 +148,8 @@ impl Node {
         for (node, _) in op.shown.iter().filter(|(_, shown)| **shown != hash) {
             self.shared.outbox.observe(Event::ReadRepair(*node));
             if *node == self.shared.me() {
-                let local = self.load(store, &op.key)?;
-                if self.room.takes_repair(&op.fold, &local.record.state) {
+                let Ok(local) = self.load_for(store, &op.key, &op.fold)? else { continue };
+                if self.room.takes_repair(&op.key, &op.fold, &local.record.state) {
                     self.merge_data(store, &op.key, local, &op.fold)?;
                 }
                 continue;

@@ -39,6 +39,8 @@ pub(crate) struct PutOp {
     /// The owner whose copy this node holds, if it is not an owner itself.
     stands_for: Option<Incarnation>,
     has_replied: bool,
+    /// Whether an owner has refused because its record is damaged.
+    has_met_damage: bool,
     deadline: Time,
     /// Whether it has certainly found everything that it had to replace.
     has_found_all: bool,
@@ -50,6 +52,11 @@ pub(crate) struct PutOp {
 }
 
 impl PutOp {
+    /// The state for which it collects copies.
+    pub(crate) fn state_under_way(&self) -> Option<State> {
+        State::decode(self.state.clone()).ok()
+    }
+
     /// Whether nothing more can come of this put. After the reply it no longer waits for late
     /// replicas, because others have taken their places.
     fn is_over(&self) -> bool {
@@ -81,6 +88,7 @@ impl Node {
             is_local_pending: true,
             stands_for: None,
             has_replied: false,
+            has_met_damage: false,
             deadline,
             // Nobody knows what the earlier attempt of a retry had read.
             has_found_all: !self.shared.is_sloppy()
@@ -168,8 +176,10 @@ impl Node {
             (op.waiting, op.gate, op.is_local_pending) =
                 (Waiting::default(), None, stands_in || self.shared.stores(op.partition));
             if self.shared.stores(op.partition) {
-                let local = self.load(store, &op.key)?;
-                self.merge_data(store, &op.key, local, &state)?;
+                match self.load_for(store, &op.key, &state)? {
+                    Ok(local) => drop(self.merge_data(store, &op.key, local, &state)?),
+                    Err(_) => (op.is_local_pending, op.has_met_damage) = (false, true),
+                }
             }
             self.send_copies(store, op, &state, if stands_in { Role::Fallback } else { Role::Primary }, Hold::Batch)?;
         }
@@ -262,6 +272,9 @@ impl Node {
         if reason == Refusal::HintsFull && self.puts.get(&id).is_some_and(|put| put.waiting.waits_for_owner(from)) {
             self.room.note_full(from, self.shared.now());
         }
+        if let Some(put) = self.puts.get_mut(&id) {
+            put.has_met_damage |= reason == Refusal::Damaged;
+        }
         self.replace_in_put(store, id, from, true)
     }
 
@@ -308,7 +321,7 @@ impl Node {
                 achieved.is_strict &= op.has_found_all;
                 self.reply_to_put(id, Ok(reply));
             } else if op.is_over() && !op.quorum.is_reached() {
-                let failure = op.quorum.failure(false, true);
+                let failure = op.quorum.failure(false, true).blaming_damage(op.has_met_damage);
                 self.reply_to_put(id, Err(failure));
             }
         }
@@ -338,7 +351,7 @@ impl Node {
         let Some(op) = self.puts.get(&id) else { return Ok(()) };
         let late = op.waiting.late(self.shared.now(), self.shared.settings.replica_timeout_ms);
         if self.shared.now() >= op.deadline && !op.has_replied {
-            let failure = op.quorum.failure(true, true);
+            let failure = op.quorum.failure(true, true).blaming_damage(op.has_met_damage);
             self.reply_to_put(id, Err(failure));
         }
         for (node, since) in late {

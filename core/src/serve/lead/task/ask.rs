@@ -1,12 +1,17 @@
-//! Asks the members for a phase of a request, until they have answered.
+//! Asks the members for a phase of a request, until they have answered, and says why a request fails if they do not.
 
-use super::{Op, Phase};
+use super::{Answer, Op, Phase};
 use crate::base::flow::transit_ms;
-use crate::base::id::Incarnation;
+use crate::base::id::{Incarnation, Key};
+use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
+use crate::data::causality::State;
 use crate::node::Node;
+use crate::serve::lead::Task;
+use crate::serve::replica::Local;
 use crate::shared::Shared;
-use crate::shared::message::{Fetch, Message, Purpose, Replicate};
+use crate::shared::effect::Failure;
+use crate::shared::message::{Fetch, Message, Purpose, Refusal, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
@@ -22,6 +27,21 @@ impl Phase {
 }
 
 impl Op {
+    pub(crate) fn state_under_way(&self) -> Option<(&Key, &State)> {
+        let Phase::Writing { state, .. } = &self.phase else { return None };
+        Some((&self.task.key, state))
+    }
+
+    /// Whether too many members have stayed damaged for a majority.
+    pub(super) fn is_blocked(&self, shared: &Shared) -> bool {
+        self.task.heals_by.is_some_and(|by| shared.now() >= by)
+            && shared.other_members().len() + 1 < shared.majority_of_members() + self.count_damaged()
+    }
+
+    fn count_damaged(&self) -> usize {
+        self.damaged.iter().filter(|member| !self.has_heard(**member)).count()
+    }
+
     fn has_heard(&self, member: Incarnation) -> bool {
         match &self.phase {
             Phase::Reading { shown, .. } => shown.iter().any(|(known, _)| *known == member),
@@ -64,7 +84,11 @@ impl Node {
     }
 
     /// A member refuses, perhaps because it has not heard of this term yet.
-    pub(crate) fn on_lead_refused(&mut self, id: u64) {
+    pub(crate) fn on_lead_refused(&mut self, id: u64, from: Incarnation, reason: Refusal) {
+        if let Some(op) = self.lead.ops.get_mut(&id).filter(|_| reason == Refusal::Damaged) {
+            op.damaged.insert(from);
+            op.task.heals_by.get_or_insert(self.shared.healing_deadline(op.task.deadline));
+        }
         let at = self.shared.now().plus(AGAIN_MS);
         if let Some(op) = self.lead.ops.get_mut(&id)
             && op.again > at
@@ -81,5 +105,50 @@ impl Node {
         for member in self.shared.other_members().into_iter().filter(|member| !op.has_heard(*member)) {
             self.shared.peers.miss(&mut self.shared.outbox, member, since);
         }
+    }
+
+    /// The failure of a request that gets no answer any more.
+    pub(super) fn unanswered(&self, op: &Op) -> Failure {
+        let failure = match &op.phase {
+            Phase::Reading { shown, .. } => self.too_late(shown.len(), false),
+            Phase::Writing { holders, answer, .. } => {
+                self.too_late(holders.len(), matches!(answer, Answer::Written { .. }))
+            }
+        };
+        failure.blaming_damage(op.count_damaged() > 0)
+    }
+
+    pub(crate) fn too_late(&self, primaries: usize, maybe_applied: bool) -> Failure {
+        let needed = self.shared.majority_of_members() as u32;
+        Failure::DeadlineExceeded { needed, primaries: primaries as u32, fallbacks: 0, maybe_applied }
+    }
+
+    /// The record for a request that has written nothing yet. If that is damaged, the request is parked until it is
+    /// healed, and then begins anew.
+    pub(super) fn load_or_park(
+        &mut self,
+        store: &mut dyn Store,
+        mut task: Task,
+    ) -> Result<Option<(Task, Local)>, StoreError> {
+        let entry = match self.load(store, &task.key)? {
+            Ok(local) => return Ok(Some((task, local))),
+            Err(entry) => entry,
+        };
+        self.healing.urge(entry.id);
+        let key = task.key.clone();
+        self.lead.forget(&key);
+        // Those that wait for the key go too, without a call within a call for each of them.
+        let waiting = self.lead.waiting.remove(&key).unwrap_or_default();
+        self.lead.waiting_count -= waiting.len();
+        self.lead.busy.remove(&key);
+        task.heals_by.get_or_insert(self.shared.healing_deadline(task.deadline));
+        for task in std::iter::once(task).chain(waiting) {
+            if task.heals_by.is_some_and(|by| self.shared.now() >= by) {
+                self.respond(task.origin, Hold::Now, Err(self.too_late(0, false).blaming_damage(true)));
+            } else {
+                self.park(task);
+            }
+        }
+        Ok(None)
     }
 }

@@ -16,6 +16,12 @@ use crate::run::{Outcome, Watch};
 use crate::world::network::Cut;
 use crate::world::{incarnation, member};
 
+mod damage;
+use damage::{
+    a_damaged_remove_meets_a_stale_owner, a_move_meets_a_damaged_record, a_stand_in_is_asked_for_a_damaged_owner,
+    a_writer_counts_on_after_a_merge,
+};
+
 type Scene = (&'static str, Set, fn(&mut Stage));
 
 macro_rules! scenes {
@@ -41,6 +47,10 @@ scenes! {
     a_reader_removes_between_grant_and_drop: Three,
     a_fallback_counts_between_grant_and_drop: Four,
     a_reader_misses_the_end_of_a_baseline: Three,
+    a_stand_in_is_asked_for_a_damaged_owner: Four,
+    a_damaged_remove_meets_a_stale_owner: Three,
+    a_writer_counts_on_after_a_merge: Three,
+    a_move_meets_a_damaged_record: Three,
 }
 
 /// The names of all scenes.

@@ -111,8 +111,13 @@ impl Stage {
 
     /// Reads all three owners.
     pub fn read(&mut self, node: usize, key: &Key) -> Option<Result<Reply, Failure>> {
+        self.read_some(node, key, 3)
+    }
+
+    /// Reads `r` replicas.
+    pub fn read_some(&mut self, node: usize, key: &Key, r: u32) -> Option<Result<Reply, Failure>> {
         self.token += 1;
-        let get = Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 };
+        let get = Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms: 0 };
         self.world.ask(node, self.token, Request::Get(get));
         self.answer()
     }

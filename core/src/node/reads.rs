@@ -1,0 +1,141 @@
+//! Which records an input will read, and how much it may write, as far as the index can tell. A driver fetches the
+//! records and reserves the space first, so that no other input waits for the disk.
+//!
+//! Invariant: nothing here reads or changes anything. A wrong guess only costs time.
+//! Not here: what ticks read. Each of them reads little.
+
+use bytes::Bytes;
+
+use super::Node;
+use crate::base::id::Key;
+use crate::base::store::{Pair, RecordId, Store};
+use crate::data::index::{position_of, walk};
+use crate::data::part::{NOTES, key_in};
+use crate::data::record::is_indexed;
+use crate::repair::antientropy::Needs;
+use crate::serve::listing::first_question;
+use crate::serve::listing::source::{Plan, Reading};
+use crate::serve::room::WRITE_BYTES;
+use crate::shared::effect::{AdminRequest, Filter, Get, Input, Put, Request};
+use crate::shared::forwarded::{decode_forwarded_put, decode_get};
+use crate::shared::message::{ListAsk, Message, Move, Reap};
+
+/// What one input will read and write. Each id has an entry in the index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Reads {
+    /// The records that are read whole.
+    pub records: Vec<RecordId>,
+    /// The records of which only the start is read ([`Store::head`]).
+    pub heads: Vec<RecordId>,
+    /// Which of those are read whole after all.
+    pub if_wanted: Option<Wanted>,
+    /// Whether this is a step of a listing, a move or anti-entropy, for which no request for a key waits.
+    pub is_scan: bool,
+    /// About the most that it writes: what it carries, and the records that this is merged with.
+    pub written_bytes: u64,
+}
+
+/// Large records of a listing, which are read whole only if their start shows a key with the prefix.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wanted {
+    /// The records, in the order in which they are read.
+    pub records: Vec<RecordId>,
+    /// Which keys are wanted.
+    pub filter: Filter,
+    /// No further record is read once they have this size.
+    pub bytes_max: u64,
+}
+
+pub(super) fn of_input(node: &Node, input: &Input, store: &dyn Store) -> Reads {
+    let reads = records_of(node, input, store);
+    let merged = || reads.records.iter().filter_map(|id| store.entry(*id)).map(|entry| u64::from(entry.bytes));
+    let written_bytes = carried_bytes(input).map_or(0, |carried| carried as u64 + merged().sum::<u64>());
+    Reads { written_bytes, ..reads }
+}
+
+/// The size of the keys, values and states that `input` may have stored, if it has any.
+fn carried_bytes(input: &Input) -> Option<usize> {
+    let write = |key: &Key, bytes: usize| WRITE_BYTES + key.bucket().len() + key.key().len() + bytes;
+    let writes = |pairs: &[Pair]| pairs.iter().map(|(key, state)| WRITE_BYTES + key.len() + state.len()).sum::<usize>();
+    match input {
+        Input::Client { request: Request::Put(put), .. } => {
+            Some(write(&put.key, put.context.len() + put.value.as_ref().map_or(0, Bytes::len)))
+        }
+        Input::Peer { envelope, .. } => match &envelope.message {
+            Message::Replicate(copy) => Some(write(&copy.key, copy.state.len() + copy.applied.len())),
+            Message::Forward { put, .. } => Some(WRITE_BYTES + put.len()),
+            Message::FetchReply(reply) => reply.state.as_ref().map(|state| WRITE_BYTES + state.len()),
+            Message::Move(Move::CopyGive { states, notes, .. }) => Some(writes(states) + writes(notes)),
+            Message::Move(Move::HealGive { witness, .. }) => Some(writes(&witness.states)),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+fn records_of(node: &Node, input: &Input, store: &dyn Store) -> Reads {
+    match input {
+        Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. }
+        | Input::Admin { request: AdminRequest::Inspect(key), .. } => of_keys(store, [key]),
+        Input::Admin { request: AdminRequest::Peek(keys), .. } => Reads { is_scan: true, ..of_keys(store, keys) },
+        Input::Admin { request: AdminRequest::List(list), .. } => {
+            let ask = first_question(&node.shared, list);
+            let is_asked = list.is_local || node.shared.is_primary(ask.partition, node.shared.me());
+            if is_asked { of_part(node, store, ask) } else { Reads { is_scan: true, ..Reads::default() } }
+        }
+        Input::Peer { envelope, .. } => of_message(node, &envelope.message, store),
+        _ => Reads::default(),
+    }
+}
+
+fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
+    match message {
+        Message::Replicate(replicate) => of_keys(store, [&replicate.key]),
+        Message::Fetch(fetch) => {
+            let is_answered = fetch.request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
+            of_keys(store, (!is_answered).then_some(&fetch.key))
+        }
+        Message::Forward { put, .. } => {
+            let key = decode_get(put).map(|get| get.key).or_else(|| Some(decode_forwarded_put(put.clone()).ok()?.key));
+            of_keys(store, &key)
+        }
+        Message::Move(Move::ListAsk(ask)) => of_part(node, store, ListAsk::clone(ask)),
+        Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }) if cursor.first() != Some(&NOTES) => {
+            let (from, filter) = (key_in(cursor).unwrap_or_default(), Filter::default());
+            let (op, partition, bytes_max) = (*op, *partition, *bytes_max);
+            of_part(node, store, ListAsk { op, partition, from, bytes_max, filter, takes_stubs: false })
+        }
+        Message::Move(Move::HealAsk { from, .. }) => {
+            let entries = walk(store, position_of(from)..=position_of(from)).filter(|entry| !entry.is_damaged);
+            Reads { records: entries.map(|entry| entry.id).collect(), ..Reads::default() }
+        }
+        Message::Reap(Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
+            of_keys(store, keys.iter().map(|candidate| &candidate.key))
+        }
+        _ => match node.antientropy.needs(store, node.shared.settings.cluster.partitions, message) {
+            Some(Needs::Heads(heads)) => Reads { heads, is_scan: true, ..Reads::default() },
+            Some(Needs::Records(records)) => Reads { records, is_scan: true, ..Reads::default() },
+            None => Reads::default(),
+        },
+    }
+}
+
+fn of_keys<'a>(store: &dyn Store, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
+    let entries = keys.into_iter().filter_map(|key| store.entry(store.id_of(&key.storage_key())));
+    Reads { records: entries.filter(|entry| !entry.is_damaged).map(|entry| entry.id).collect(), ..Reads::default() }
+}
+
+fn of_part(node: &Node, store: &dyn Store, ask: ListAsk) -> Reads {
+    let settings = &node.shared.settings;
+    let ask = ListAsk { bytes_max: ask.bytes_max.min(settings.part_bytes), ..ask };
+    let (mut reads, mut records) = (Reads { is_scan: true, ..Reads::default() }, Vec::new());
+    for pick in Plan::new(store, &ask, settings.cluster.partitions).picks.iter().filter(|pick| !pick.entry.is_damaged) {
+        match pick.reading {
+            Reading::Whole => reads.records.push(pick.entry.id),
+            Reading::Stub | Reading::KeyFirst => reads.heads.push(pick.entry.id),
+        }
+        records.extend((pick.reading == Reading::KeyFirst).then_some(pick.entry.id));
+    }
+    let wanted = Wanted { records, filter: ask.filter, bytes_max: ask.bytes_max.into() };
+    Reads { if_wanted: Some(wanted).filter(|wanted| !wanted.records.is_empty()), ..reads }
+}

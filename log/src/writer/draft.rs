@@ -1,0 +1,103 @@
+//! The records of a frame that is not written yet.
+
+use crate::disk::FileId;
+use crate::format::{FRAME_HEADER, Frame, PAGE, Record};
+use crate::index::{Id, Item, Kind, Place};
+use crate::planted::{Bug, planted};
+use crate::segments::Segment;
+
+/// A buffer that has grown beyond this is given back.
+const BUFFER_KEPT: usize = 2 << 20;
+
+/// Records with their items, whose places count from the first record.
+#[derive(Debug, Default)]
+struct Records {
+    bytes: Vec<u8>,
+    items: Vec<Item>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    records: Records,
+    /// They follow the other records after a filler.
+    twins: Records,
+    frame: Vec<u8>,
+}
+
+/// The item of a record that is about to be written.
+pub(super) fn unplaced(kind: Kind, id: Id, tag: u64, flags: u8) -> Item {
+    Item { kind, id, tag, place: Place::new(0, 0, 0, flags) }
+}
+
+impl Records {
+    fn add(&mut self, record: &Record, item: Item) {
+        let place = Place::new(0, self.bytes.len() as u64, record.bytes(), item.place.flags());
+        record.write(&mut self.bytes);
+        self.items.push(Item { place, ..item });
+    }
+
+    fn clear(&mut self) {
+        self.bytes.clear();
+        self.bytes.shrink_to(BUFFER_KEPT);
+        self.items.clear();
+        self.items.shrink_to(BUFFER_KEPT / 256);
+    }
+}
+
+impl Draft {
+    /// The length of the frame.
+    pub(super) fn len(&self) -> u64 {
+        let twins = if self.twins.items.is_empty() { 0 } else { PAGE + self.twins.bytes.len() as u64 };
+        FRAME_HEADER + self.records.bytes.len() as u64 + twins
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.records.items.is_empty() && self.twins.items.is_empty()
+    }
+
+    /// Adds a record. Of the item's place, only the flags count.
+    pub(super) fn add(&mut self, record: &Record, item: Item) {
+        let records = if item.id.is_twin() { &mut self.twins } else { &mut self.records };
+        records.add(record, item);
+    }
+
+    /// Adds a value or a grave, and its twin.
+    pub(super) fn add_pair(&mut self, record: &Record, item: Item) {
+        for id in [item.id, item.id.twin()] {
+            let record = match *record {
+                Record::Value { key, value, .. } => Record::Value { shelf: id.shelf, key, value },
+                Record::Grave { horizon, .. } => Record::Grave { id, horizon },
+                other => other,
+            };
+            self.add(&record, Item { id, ..item });
+        }
+    }
+
+    /// The bytes of the frame for the end of `segment`, padded to where the next one begins, and its items.
+    /// The draft is empty afterwards.
+    pub(super) fn seal(&mut self, segment: &Segment, commit: u64, retired: FileId) -> (&[u8], Vec<Item>) {
+        let Segment { file, end: start, .. } = *segment;
+        let mut items: Vec<Item> = (retired != 0).then(|| Item::retirement(file, start, retired)).into_iter().collect();
+        self.frame.clear();
+        self.frame.shrink_to(BUFFER_KEPT);
+        self.frame.resize(FRAME_HEADER as usize, 0);
+        for (records, is_apart) in [(&mut self.records, false), (&mut self.twins, !planted(Bug::TwinsSharePages))] {
+            if is_apart && !records.items.is_empty() {
+                Record::Filler.write(&mut self.frame);
+            }
+            let at = start + self.frame.len() as u64;
+            let placed = |place: Place| Place::new(file, at + place.offset(), place.bytes(), place.flags());
+            items.extend(records.items.iter().map(|item| Item { place: placed(item.place), ..*item }));
+            self.frame.extend_from_slice(&records.bytes);
+            records.clear();
+        }
+        Frame::seal(segment.salt, start, &mut self.frame, commit, retired);
+        self.frame.resize(self.frame.len().next_multiple_of(segment.alignment as usize), 0);
+        (&self.frame, items)
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.records.clear();
+        self.twins.clear();
+    }
+}

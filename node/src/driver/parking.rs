@@ -1,0 +1,110 @@
+//! Sets inputs aside that would make all others wait for the disk: one whose records are not in the cache, until they
+//! are read, and one that writes more than the log has reserved, until the log has tried to reserve that too.
+//!
+//! Inputs thus overtake each other. Core expects that of the network, and clients are promised no order.
+//! Invariant: no input is dropped, and none is parked twice for its records.
+
+use std::collections::VecDeque;
+use std::io;
+
+use driftkv_core::effect::Input;
+use driftkv_core::node::Node;
+
+use super::readers::Readers;
+use crate::store::disk::{DiskStore, Fetched, Room};
+
+/// How many inputs may wait for their records. The engine reads for further ones itself, which slows all senders.
+const READING_MAX: usize = 4_096;
+
+/// An input, and about the most that it writes.
+struct Parked {
+    input: Input,
+    written_bytes: u64,
+}
+
+/// The inputs that wait.
+pub(super) struct Parking {
+    readers: Readers<Parked>,
+    /// How many are with the readers, or in `read`.
+    reading: usize,
+    /// The result for which the engine has woken.
+    read: Option<(Parked, Fetched)>,
+    /// Those that wait for room, in the order of their arrival.
+    writes: VecDeque<Parked>,
+    writes_bytes: u64,
+}
+
+impl Parking {
+    /// Errors: the system cannot start another thread.
+    pub(super) fn start(store: &DiskStore) -> io::Result<Parking> {
+        let readers = Readers::start(&store.reader())?;
+        Ok(Parking { readers, reading: 0, read: None, writes: VecDeque::new(), writes_bytes: 0 })
+    }
+
+    /// Returns the inputs for the next batch, of those that have just arrived and those that have waited, and the
+    /// room that the log has for them.
+    pub(super) fn admit(&mut self, arrived: Vec<Input>, node: &Node, store: &mut DiskStore) -> (Vec<Input>, Room) {
+        let mut ready: Vec<Parked> = Vec::with_capacity(self.writes.len() + arrived.len());
+        ready.extend(self.writes.drain(..));
+        for (parked, fetched) in self.read.take().into_iter().chain(self.readers.ready()) {
+            self.reading -= 1;
+            store.keep(fetched);
+            ready.push(parked);
+        }
+        for input in arrived {
+            let reads = node.reads_of(&input, store);
+            let parked = Parked { input, written_bytes: reads.written_bytes };
+            match store.fetch_cached(reads).filter(|_| self.reading < READING_MAX) {
+                Some(uncached) => {
+                    self.reading += 1;
+                    self.readers.order(parked, uncached);
+                }
+                None => ready.push(parked),
+            }
+        }
+        self.within_room(ready, store)
+    }
+
+    fn within_room(&mut self, ready: Vec<Parked>, store: &DiskStore) -> (Vec<Input>, Room) {
+        let bytes: u64 = ready.iter().map(|parked| parked.written_bytes).sum();
+        // Small commits may take some of the room before the writes that wait get it.
+        let room = store.room_for(bytes + bytes / 4);
+        // If the disk has refused more, core refuses the writes that do not fit.
+        let mut left = if let Room::Wanted { reserved } = room { reserved } else { u64::MAX };
+        let mut inputs = Vec::with_capacity(ready.len() + 1);
+        for parked in ready {
+            if parked.written_bytes == 0 || (parked.written_bytes <= left && self.writes.is_empty()) {
+                left -= parked.written_bytes;
+                inputs.push(parked.input);
+            } else {
+                self.writes.push_back(parked);
+            }
+        }
+        self.writes_bytes = self.writes.iter().map(|parked| parked.written_bytes).sum();
+        (inputs, room)
+    }
+
+    /// Waits until the records of an input are read. It is cancel safe.
+    pub(super) async fn read(&mut self) {
+        if self.read.is_none() {
+            self.read = Some(self.readers.next().await);
+        }
+    }
+
+    /// Whether writes wait for the next sync, which reserves their room.
+    pub(super) fn waits_for_room(&self) -> bool {
+        !self.writes.is_empty()
+    }
+
+    /// The size of those writes.
+    pub(super) fn unwritten_bytes(&self) -> usize {
+        usize::try_from(self.writes_bytes).unwrap_or(usize::MAX)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.reading == 0 && self.writes.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,191 @@
+//! `driftkv-node salvage`: writes what is intact in a data directory as an export.
+//! Invariants: the directory is never changed. No file is replaced, and the new one is whole or absent. A stream
+//! gets its last mark only after everything was read.
+//! Not here: finding the intact records (`store/salvage`), and the form of a line (`driftkv_json`).
+
+use std::fs;
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use driftkv_core::causality::State;
+use driftkv_core::effect::Shown;
+use driftkv_core::id::Key;
+use driftkv_core::store::StoreError;
+use driftkv_json::ExportLine;
+use driftkv_proto::v1;
+use driftkv_typed::file::Target;
+
+use crate::config::{Salvage, unix_ms};
+use crate::store::salvage::{Salvaged, read};
+
+/// The name of stdout in `--to`.
+const STDOUT: &str = "-";
+
+/// Why no file was written. The directory is unchanged.
+#[derive(Debug, thiserror::Error)]
+pub enum SalvageError {
+    /// `--data` is wrong.
+    #[error("--data {0}: that is no directory")]
+    NoDirectory(PathBuf),
+    /// Something has the name of the output already.
+    #[error("--to {0}: it exists, and is never replaced; choose another name")]
+    Exists(PathBuf),
+    /// The output would change the source.
+    #[error("--to {0}: it lies within the data directory, which must not change; choose another place")]
+    Inside(PathBuf),
+    /// The name of the output promises compression.
+    #[error("--to {0}: the file is not compressed; use `--to - | gzip`, or end the name with .jsonl")]
+    Compressed(PathBuf),
+    /// The output cannot be written.
+    #[error("--to {path}: {error}")]
+    Output {
+        /// What `--to` names.
+        path: PathBuf,
+        /// The system's error.
+        error: io::Error,
+    },
+    /// The directory cannot be read.
+    #[error(transparent)]
+    Source(#[from] StoreError),
+    /// The directory has no live key that is intact.
+    #[error("{0} has no intact value or map, so nothing was written")]
+    Empty(PathBuf),
+}
+
+/// Writes the lines of an export.
+struct Exporter {
+    out: BufWriter<Target>,
+    /// A key waits for the next one, because only that shows that it is not the last.
+    waiting: Option<v1::ListedKey>,
+    key_count: u64,
+}
+
+impl SalvageError {
+    /// Whether the flags must be corrected.
+    pub fn is_usage(&self) -> bool {
+        matches!(self, Self::NoDirectory(_) | Self::Exists(_) | Self::Inside(_) | Self::Compressed(_))
+    }
+}
+
+/// Runs the command, and gives each line for people to `tell`.
+pub fn run(flags: &Salvage, tell: &mut dyn FnMut(String)) -> Result<(), SalvageError> {
+    let Salvage { data, to, .. } = flags;
+    let failed = |error| SalvageError::Output { path: to.clone(), error };
+    let mut exporter = Exporter { out: BufWriter::new(open(data, to)?), waiting: None, key_count: 0 };
+    // The mode decides what a state shows, and the layout with the mode may be the last record of the log.
+    let is_led = match flags.is_led() {
+        Some(is_led) => Some(is_led),
+        None => read(data, &mut |_, _| Ok(()))?.layout.map(|layout| layout.leader.is_some()),
+    };
+    let (wall_ms, mut unwritten) = (unix_ms(), None);
+    let salvaged = read(data, &mut |key: Key, state: State| {
+        let shown = Shown::of(&key, &state, is_led.unwrap_or(false), wall_ms);
+        exporter.add(&key, shown).map_err(|error| unwritten.insert(error).kind().into())
+    });
+    unwritten.map_or(Ok(()), |error| Err(failed(error)))?;
+    let salvaged = salvaged?;
+    tell_skipped(&salvaged, tell);
+    if exporter.key_count == 0 {
+        return Err(SalvageError::Empty(data.clone()));
+    }
+    if is_led.is_none() {
+        tell("the layout is unreadable; if the cluster had a leader, repeat this with --mode leader".to_owned());
+    }
+    let key_count = exporter.key_count;
+    let target = exporter.finish().map_err(failed)?;
+    // Reading may have taken hours.
+    check_absent(to)?;
+    target.finish().map_err(failed)?;
+    let (damaged, gaps) =
+        (count(salvaged.damaged.len() as u64, "damaged key"), count(salvaged.gaps.len() as u64, "gap"));
+    tell(format!("salvaged {}; skipped {damaged} and {gaps}", count(key_count, "key")));
+    Ok(())
+}
+
+fn open(data: &Path, to: &Path) -> Result<Target, SalvageError> {
+    let failed = |error| SalvageError::Output { path: to.to_owned(), error };
+    if !data.is_dir() {
+        return Err(SalvageError::NoDirectory(data.to_owned()));
+    }
+    if to == Path::new(STDOUT) {
+        return Target::stdout().map_err(failed);
+    }
+    check_absent(to)?;
+    if to.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("gz")) {
+        return Err(SalvageError::Compressed(to.to_owned()));
+    }
+    if is_inside(data, to).map_err(failed)? {
+        return Err(SalvageError::Inside(to.to_owned()));
+    }
+    Target::open(to, 0o600).map_err(failed)
+}
+
+/// A link that leads nowhere exists too, because writing would follow it.
+fn check_absent(to: &Path) -> Result<(), SalvageError> {
+    let exists = to != Path::new(STDOUT) && to.symlink_metadata().is_ok();
+    if exists { Err(SalvageError::Exists(to.to_owned())) } else { Ok(()) }
+}
+
+/// It compares inodes, because links and mounts give a directory many names. The log may be a link too.
+fn is_inside(data: &Path, to: &Path) -> io::Result<bool> {
+    let inode = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    let sources = [inode(data), inode(&data.join("log"))];
+    let to = std::path::absolute(to)?;
+    let directory = fs::canonicalize(to.parent().unwrap_or(&to))?;
+    Ok(directory.ancestors().filter_map(inode).any(|above| sources.contains(&Some(above))))
+}
+
+fn tell_skipped(Salvaged { damaged, gaps, .. }: &Salvaged, tell: &mut dyn FnMut(String)) {
+    for position in damaged {
+        tell(format!("skipped the key at {position:016x}: its newest record is damaged"));
+    }
+    for (file, bytes) in gaps {
+        tell(if bytes.is_empty() {
+            format!("the newest writes may be missing: {file} is unreadable, or names more than was found")
+        } else {
+            format!("skipped bytes {} to {} of {file}: their content is unknown", bytes.start, bytes.end)
+        });
+    }
+    if !gaps.is_empty() {
+        tell(
+            "because of these gaps, keys may be missing or have older values, and deleted ones may be back".to_owned(),
+        );
+    }
+}
+
+fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+impl Exporter {
+    fn add(&mut self, key: &Key, shown: Shown) -> io::Result<()> {
+        if !shown.is_empty() {
+            self.write_waiting(false)?;
+            self.waiting = Some(driftkv_wire::page::listed(key, Some(shown)));
+            self.key_count += 1;
+        }
+        Ok(())
+    }
+
+    fn write_waiting(&mut self, is_last: bool) -> io::Result<()> {
+        let Some(listed) = self.waiting.take() else { return Ok(()) };
+        let expiries = listed.expires_at_ms.into_iter().chain(std::iter::repeat(0));
+        let mut values: Vec<(Bytes, u64)> = listed.values.into_iter().zip(expiries).collect();
+        values.sort();
+        let line = ExportLine {
+            key: driftkv_json::Key::new(&listed.bucket, &listed.key),
+            values: &values,
+            entries: &listed.entries,
+            is_first: self.key_count == 1,
+            key_count: is_last.then_some(self.key_count),
+        };
+        self.out.write_all(line.text().as_bytes())
+    }
+
+    fn finish(mut self) -> io::Result<Target> {
+        self.write_waiting(true)?;
+        self.out.into_inner().map_err(io::IntoInnerError::into_error)
+    }
+}

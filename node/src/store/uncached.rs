@@ -1,0 +1,36 @@
+//! Reads that may wait for the disk, and that another thread therefore does for the engine.
+
+use driftkv_core::id::Key;
+use driftkv_core::node::Wanted;
+use driftkv_log::{Extent, Fetched, Found, Id, Reader};
+
+use super::disk::log_id;
+
+/// What one input needs from the disk.
+#[derive(Debug)]
+pub struct Uncached {
+    pub(super) ids: Vec<(Id, Extent)>,
+    pub(super) if_wanted: Option<Wanted>,
+    /// Whether no request for a key waits for it.
+    pub is_scan: bool,
+}
+
+impl Uncached {
+    /// Blocks until all of it is read.
+    pub fn fetch(self, reader: &Reader) -> Fetched {
+        let mut fetched = reader.fetch(&self.ids);
+        let Some(Wanted { records, filter, bytes_max }) = self.if_wanted else { return fetched };
+        let (mut whole, mut bytes) = (Vec::new(), 0);
+        for id in records.into_iter().map(log_id) {
+            if bytes < bytes_max
+                && let Ok(Found::Whole((key, _))) = reader.read_with(id, Extent::Start, &fetched)
+                && Key::from_storage_key(&key).is_some_and(|key| filter.takes(&key))
+            {
+                bytes += reader.entries(id, id, 1).iter().map(|entry| entry.bytes).sum::<u64>();
+                whole.push((id, Extent::Whole));
+            }
+        }
+        fetched.add(reader.fetch(&whole));
+        fetched
+    }
+}

@@ -1,0 +1,70 @@
+//! Scripts for damaged records. Source: docs/design.md, Damage.
+
+use driftkv_core::effect::Failure;
+use driftkv_core::layout::{Duty, Edit, Order};
+use driftkv_core::message::{Message, Move};
+use driftkv_core::store::Flaw;
+
+use super::{Stage, Wish, cut_off, is_state};
+use crate::invariants::Invariant;
+use crate::world::{incarnation, member};
+
+/// The second copy of the update is away. Neither the third owner nor the fallback has heard of it.
+pub(super) fn a_stand_in_is_asked_for_a_damaged_owner(stage: &mut Stage) {
+    let ([damaged, away, stale], fallback) = stage.roles();
+    [stale, fallback].into_iter().for_each(|node| stage.world.lose(node, is_state));
+    stage.change(away, Wish::Add);
+    cut_off(stage, away);
+    damage(stage, damaged);
+    for node in [damaged, stale, fallback] {
+        let is_refused = matches!(stage.read_some(node, &stage.map.clone(), 2), Some(Err(Failure::Damaged { .. })));
+        stage.expect(Invariant::DamageHeals, is_refused, "a read says that the key is damaged");
+    }
+}
+
+/// The owner that is left still has what was removed, and must not heal the other one alone.
+pub(super) fn a_damaged_remove_meets_a_stale_owner(stage: &mut Stage) {
+    stage.change(0, Wish::Put);
+    stage.world.lose(2, is_state);
+    stage.change(0, Wish::Remove);
+    // The put must be over, because its state would heal the record.
+    stage.wait(1_000);
+    cut_off(stage, 1);
+    damage(stage, 0);
+    stage.wait(1_000);
+    stage.expect(Invariant::DamageHeals, stage.world.is_damaged(0, &stage.map), "one stale owner heals nothing");
+}
+
+/// Only a hint has the second increment when the merge takes it from its writer.
+pub(super) fn a_writer_counts_on_after_a_merge(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    cut_off(stage, 1);
+    cut_off(stage, 2);
+    stage.change(0, Wish::Add);
+    damage(stage, 0);
+    stage.world.heal();
+    [1, 2].into_iter().for_each(|node| stage.world.lose(node, is_state));
+    stage.wait_until("the record is healed", |stage| !stage.world.is_damaged(0, &stage.map));
+    stage.change(0, Wish::Add);
+}
+
+/// The source of the move cannot be healed for a while, and its heir must not take the map for absent.
+pub(super) fn a_move_meets_a_damaged_record(stage: &mut Stage) {
+    stage.change(0, Wish::Add);
+    stage.world.lose(2, |message| matches!(message, Message::Move(Move::HealGive { .. })));
+    damage(stage, 2);
+    let heir = stage.world.add_machine();
+    stage.wait(100);
+    let leaves = Edit { incarnation: incarnation(2), duty: Some(Duty::Leave), ..Edit::default() };
+    stage.world.propose(0, Order { newcomers: vec![member(heir)], edits: vec![leaves], ..Order::default() });
+    stage.wait(2_000);
+    stage.expect(Invariant::DamageHeals, stage.world.members().contains(&2), "the move waits for the healing");
+    stage.world.heal();
+    stage.wait_until("the node has left", |stage| !stage.world.members().contains(&2));
+}
+
+fn damage(stage: &mut Stage, node: usize) {
+    let is_hit = stage.world.damage_record(node, &stage.map.clone(), Flaw::KeyAndValue);
+    stage.expect(Invariant::DamageHeals, is_hit, "the record is on the disk");
+    stage.world.disk(node).scrub();
+}

@@ -1,0 +1,53 @@
+//! Damages records, hints and notes on the disks, and lets operators ask about it.
+//! Not here: which damage a cluster must outlive, and when it happens (`run/damage.rs`).
+
+use bytes::Bytes;
+use driftkv_core::effect::{AdminRequest, Input};
+use driftkv_core::id::Key;
+use driftkv_core::store::{Flaw, Space};
+
+use super::disk::{Disk, Write};
+use super::{BOOTSTRAP, World, planted};
+use crate::facts::state_of;
+
+impl World {
+    /// The disk of a node.
+    pub fn disk(&self, node: usize) -> &Disk {
+        &self.machines[node].disk
+    }
+
+    /// Whether the record that `node` has of `key` is damaged, noticed or not.
+    pub fn is_damaged(&self, node: usize, key: &Key) -> bool {
+        self.disk(node).flawed().any(|place| *place == key.storage_key())
+    }
+
+    /// Damages the record of `key`, unless it is not on the disk yet. Returns whether it did.
+    pub fn damage_record(&mut self, node: usize, key: &Key, flaw: Flaw) -> bool {
+        let (place, disk) = (key.storage_key(), &mut self.machines[node].disk);
+        if !disk.damage(Space::Data, &place, flaw) {
+            return false;
+        }
+        let (_, state) = state_of(Space::Data, &place, disk.durable(Space::Data, &place)).expect("a record");
+        planted::show_version_before(disk, &place, self.judge.damage.version_before(node, &place));
+        self.judge.facts.unnoted.extend(state.dots().map(|(_, payload)| (node, payload.request)));
+        self.judge.damage.hit(node, key, &state, &self.judge.facts);
+        self.trace.note(self.now, || format!("the record of {:?} on n{node} is damaged: {flaw:?}", key.key()));
+        true
+    }
+
+    /// The same for a hint or a group of notes, which are simply gone.
+    pub fn damage_other(&mut self, node: usize, space: Space, place: &Bytes) -> bool {
+        let old = self.disk(node).durable(space, place).cloned();
+        if !self.machines[node].disk.damage(space, place, Flaw::KeyAndValue) {
+            return false;
+        }
+        self.judge.facts.note_synced(node, &[Write { space, key: place.clone(), old, was_damaged: true, new: None }]);
+        self.trace.note(self.now, || format!("n{node} loses an entry of {space:?} to damage"));
+        true
+    }
+
+    /// Sends the request of an operator. Lists of damaged keys come back in [`World::damage_lists`].
+    pub fn operate(&mut self, node: usize, request: AdminRequest) {
+        self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
+    }
+}
