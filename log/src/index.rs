@@ -261,6 +261,11 @@ impl Index {
         })
     }
 
+    /// The lowest possible id of each group that has keys.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = Id> {
+        self.groups.keys().map(|&(shelf, group)| Id { shelf, group, prefix: 0, print: 0 })
+    }
+
     pub(crate) fn keys(&self) -> u64 {
         self.keys
     }

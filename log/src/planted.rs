@@ -32,6 +32,8 @@ pub(crate) enum Bug {
     LossForgotten,
     /// Records that must be stored twice share a page.
     TwinsSharePages,
+    /// They stay in one segment when that is sealed.
+    TwinsShareSegments,
     /// Checksums are the same in each use of a file.
     OldContentsCount,
     /// Keys are told apart only by the bytes that the index knows.

@@ -18,7 +18,7 @@ use crate::shared::{Durable, Shared, lock};
 use crate::summary::Summary;
 use crate::survey::{Contents, Survey};
 use crate::writer::Unsettled;
-use crate::{Error, Extent, Found, Log, OnDamage, Options, Reader, Writer};
+use crate::{Error, Extent, Log, OnDamage, Options, Reader, Writer};
 
 /// The files with their lengths.
 pub(crate) type Files = BTreeMap<FileId, u64>;
@@ -79,8 +79,8 @@ pub(crate) fn recover(
     anchor: Anchor,
     progress: &dyn Fn(u64, u64),
 ) -> Result<(Log, Writer), Error> {
-    let mut recovered = read(disk, options, &anchor, &mut Gaps::Refuse, progress)?;
-    recovered.unsettled.unpaired = check_twins(&recovered.shared)?;
+    let recovered = read(disk, options, &anchor, &mut Gaps::Refuse, progress)?;
+    check_twins(&recovered.shared)?;
     let log = Log::new(Arc::clone(&recovered.shared), anchor.origin);
     let mut writer = Writer::new(recovered, options, anchor);
     if !anchor.has_format_3() {
@@ -187,25 +187,9 @@ fn replay(
     Ok((items, broken))
 }
 
-/// Reads all records that must be stored twice, so that a node never runs without one. Returns those that have no
-/// twin, as in format 3.
-fn check_twins(shared: &Arc<Shared>) -> Result<Vec<Id>, Error> {
-    let (reader, mut unpaired, mut next) = (Reader(Arc::clone(shared)), Vec::new(), Some(Id::default()));
-    while let Some(first) = next {
-        let Some((id, ..)) = lock(&shared.durable).index.from(first).next().filter(|(id, ..)| !id.is_twin()) else {
-            break;
-        };
-        let last = Id { prefix: u64::MAX, print: u64::MAX, ..id };
-        if shared.namer.on_damage(id) == OnDamage::UseTwin {
-            for entry in reader.entries(id, last, usize::MAX) {
-                reader.read(entry.id, Extent::Whole)?;
-                if reader.read(entry.id.twin(), Extent::Whole)? == Found::Absent {
-                    unpaired.push(entry.id);
-                }
-            }
-        }
-        let next_shelf = Id { shelf: id.shelf + 1, ..Id::default() };
-        next = Some(id.group.checked_add(1).map_or(next_shelf, |group| Id { group, prefix: 0, print: 0, ..id }));
-    }
-    Ok(unpaired)
+/// Reads both copies of all records that are stored twice, so that a node never runs without one.
+fn check_twins(shared: &Arc<Shared>) -> Result<(), Error> {
+    let reader = Reader(Arc::clone(shared));
+    let mut ids = shared.twinned().into_iter().flat_map(|entry| [entry.id, entry.id.twin()]);
+    ids.try_for_each(|id| reader.read(id, Extent::Whole).map(drop))
 }

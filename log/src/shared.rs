@@ -98,6 +98,17 @@ impl Shared {
         lock(&self.durable).locate(id)
     }
 
+    /// The entries of all records that must have a twin.
+    pub(crate) fn twinned(&self) -> Vec<Entry> {
+        let durable = lock(&self.durable);
+        let groups =
+            durable.index.groups().filter(|id| !id.is_twin() && self.namer.on_damage(*id) == OnDamage::UseTwin);
+        let members = |first: Id| {
+            durable.index.from(first).take_while(move |(id, ..)| (id.shelf, id.group) == (first.shelf, first.group))
+        };
+        groups.flat_map(members).map(|found| durable.entry(found)).collect()
+    }
+
     /// Notes that the record of `id` at `location` fails its check. Returns false if it is no longer the newest one,
     /// whose file may have been used again since.
     pub(crate) fn note_damaged_record(&self, id: Id, location: Location) -> bool {

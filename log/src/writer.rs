@@ -1,7 +1,7 @@
 //! The half of a log that writes. It appends a frame to the *head*, the newest segment, syncs it, and only then
 //! changes the index.
 //! Not here: the first writes after a start (`settle`), where the room for a frame comes from (`room`), the next
-//! segment (`seal`), compaction (`compact`) and scrubbing (`scrub`).
+//! segment (`seal`), second copies (`twins`), compaction (`compact`) and scrubbing (`scrub`).
 
 mod compact;
 mod draft;
@@ -9,6 +9,7 @@ mod room;
 mod scrub;
 mod seal;
 mod settle;
+mod twins;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,7 +22,7 @@ pub(crate) use self::settle::Unsettled;
 use crate::anchor::Anchor;
 use crate::disk::{FileId, unless_full};
 use crate::format::{FRAME_HEADER, PAGE, Record};
-use crate::index::{Id, Item, Kind};
+use crate::index::{Item, Kind};
 use crate::planted::{Bug, planted};
 use crate::recover::Recovered;
 use crate::segments::Segments;
@@ -54,8 +55,8 @@ pub struct Writer {
     sequence: u64,
     /// What must be done before the first write.
     unsettled: Option<Unsettled>,
-    /// The records that still lack their twin.
-    unpaired: Vec<Id>,
+    /// Whether it is known that no twin is missing, or in one sealed segment with its record.
+    are_twins_apart: bool,
     space: Space,
     draft: Draft,
     compaction: Option<Compaction>,
@@ -69,7 +70,7 @@ pub struct Writer {
 
 impl Writer {
     pub(crate) fn new(recovered: Recovered, options: Options, anchor: Anchor) -> Writer {
-        let Recovered { shared, segments, items, mut unsettled } = recovered;
+        let Recovered { shared, segments, items, unsettled } = recovered;
         Writer {
             shared,
             options,
@@ -78,7 +79,7 @@ impl Writer {
             sequence: segments.head.sequence + u64::from(options.secret as u32),
             segments,
             items,
-            unpaired: std::mem::take(&mut unsettled.unpaired),
+            are_twins_apart: false,
             unsettled: Some(unsettled),
             space: Space::new(options.segment_bytes_min),
             draft: Draft::default(),
@@ -161,7 +162,7 @@ impl Writer {
             if writer.anchor.is_uneven {
                 writer.anchor.save_both(&*writer.shared.disk)?;
             }
-            writer.pair()
+            Ok(())
         })?;
         self.publish_sizes();
         Ok(())
@@ -182,6 +183,7 @@ impl Writer {
     /// then no longer pass for a torn write. On a full disk, the next start does without that.
     pub fn close(mut self) -> Result<(), Error> {
         let close = |writer: &mut Writer| {
+            writer.separate_twins()?;
             let (disk, head) = (&*writer.shared.disk, writer.segments.head);
             if head.end > head.start && Summary::write(disk, &head, &writer.items)? {
                 disk.sync_names().map_err(disk.failed(head.file))?;

@@ -153,6 +153,27 @@ fn damage_costs_only_its_records_unless_the_log_cannot_tell_which() {
     trial().unwrap();
 }
 
+/// Erases each sealed segment in turn.
+pub(super) fn erased_segment_trial() -> Finding {
+    for seed in 0..10 {
+        let (disk, _, _, history) = worked(80, &mut seeded(seed))?;
+        let whole = disk.state().clone();
+        for file in whole.files.range(1..SUMMARIES).map(|(file, _)| *file).filter(|file| *file != head(&whole)) {
+            let mut state = whole.clone();
+            Arc::make_mut(&mut state.files.get_mut(&file).unwrap().content).fill(0);
+            let place = |why| format!("seed {seed}, file {file}: {why}");
+            let (log, mut writer) = open(&Simulated::with(state)).map_err(|error| place(error.to_string()))?;
+            repair(&log, &mut writer).and_then(|()| count_losses(&log, &history.newest())).map_err(place)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn what_is_stored_twice_outlives_a_whole_sealed_segment() {
+    erased_segment_trial().unwrap();
+}
+
 #[test]
 fn a_salvage_shows_an_older_value_only_if_it_names_a_gap_and_changes_nothing() {
     let mut rng = seeded(0);

@@ -28,6 +28,7 @@ fn each_planted_bug_is_caught() {
         (Bug::DamageRevealsOlder, damage::trial),
         (Bug::GapsIgnored, damage::trial),
         (Bug::TwinsSharePages, damage::trial),
+        (Bug::TwinsShareSegments, damage::erased_segment_trial),
         (Bug::LaterFrameIgnored, damage::trial),
         (Bug::AnchorIgnored, damage::trial),
         (Bug::ComparisonSkipped, crashes::comparison_trial),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::Writer;
 use super::room::{SPARES_MAX, SPARES_MIN};
-use crate::format::{FRAME_HEADER, GRAVE_BYTES, PAGE, Record, stored_bytes};
+use crate::format::{FRAME_HEADER, GRAVE_BYTES, Record, stored_bytes};
 use crate::index::{Id, Item, Kind};
 use crate::planted::{Bug, planted};
 use crate::segments::{Need, Room, Segment, WHOLE};
@@ -50,7 +50,11 @@ impl Writer {
     /// while it returns true and no commit waits. The nearer the free space comes to `limit`, from twice as much
     /// on, the smaller are the gains that count.
     pub fn compact(&mut self, limit: u64) -> Result<bool, Error> {
-        let has_more = self.when_there_is_room(|writer| Ok(writer.keep_pace(limit)? || writer.summarize()?))?;
+        let has_more = self.when_there_is_room(|writer| {
+            let has_more = writer.keep_pace(limit)? || writer.summarize()?;
+            writer.separate_twins()?;
+            Ok(has_more)
+        })?;
         Ok(has_more == Some(true))
     }
 
@@ -176,7 +180,8 @@ impl Writer {
         for _ in 0..STEP_ITEMS {
             let Some(item) = compaction.items.last().copied() else { break };
             if self.is_needed(&compaction, &item) {
-                let bytes = self.draft.len() + self.bytes_of_copy(&compaction.victim, &item, &mut compaction.window)?;
+                let bytes = self.bytes_of_copy(&compaction.victim, &item, &mut compaction.window)?;
+                let bytes = self.draft.len_with(item.id, bytes);
                 if !self.draft.is_empty() && (bytes > self.rest() || self.draft.len() >= compaction.copy_bytes) {
                     break;
                 }
@@ -208,27 +213,20 @@ impl Writer {
                 let is_deleted = index.get(item.id).is_none() || planted(Bug::GravesOutliveTheirKey);
                 is_deleted && compaction.oldest <= item.tag && !planted(Bug::GravesDropped)
             }
-            // The record that such a twin belongs to came before it, so both are in the draft.
-            _ if item.id.is_twin()
-                && index.get(item.id.twin()).is_some_and(|(_, at)| at.file() == item.place.file()) =>
-            {
-                false
-            }
             _ => index.has(item),
         }
     }
 
-    /// The most that the copy of `item` adds to the draft.
+    /// The most that the copy of `item` takes.
     fn bytes_of_copy(&self, victim: &Segment, item: &Item, window: &mut Window) -> Result<u64, Error> {
-        let bytes = match item.kind {
+        Ok(match item.kind {
             Kind::Grave => GRAVE_BYTES,
             _ => match record_in(window, &*self.shared.disk, victim.salt, item.place.offset(), victim.end)? {
                 Some((record, _)) => record.bytes(),
                 // The record that stands for it has its key.
                 None => item.place.bytes() + stored_bytes(0, 40),
             },
-        };
-        Ok(if self.shared.namer.on_damage(item.id) == OnDamage::UseTwin { PAGE + 2 * bytes } else { bytes })
+        })
     }
 
     fn copy(&mut self, compaction: &mut Compaction, item: Item) -> Result<(), Error> {
@@ -239,8 +237,9 @@ impl Writer {
         }
         let (reader, on_damage) = (Reader(Arc::clone(&self.shared)), self.shared.namer.on_damage(id));
         match (record_in(&mut compaction.window, &*self.shared.disk, salt, place.offset(), end)?, on_damage) {
-            (Some((record @ Record::Value { .. }, _)), OnDamage::UseTwin) => self.draft.add_pair(&record, item),
-            (Some((record @ Record::Value { .. }, _)), OnDamage::Report) => self.draft.add(&record, item),
+            (Some((record @ Record::Value { .. }, _)), OnDamage::Report | OnDamage::UseTwin) => {
+                self.draft.add(&record, item)
+            }
             // Whoever was told that it is absent must not see it again.
             (Some((record @ Record::Value { .. }, _)), OnDamage::Forget)
                 if !lock(&self.shared.durable).damaged.contains(&id) =>
@@ -272,7 +271,7 @@ impl Writer {
                         "no copy of a record is whole",
                     ));
                 };
-                self.draft.add_pair(&Record::Value { shelf: id.shelf, key: &key, value: &value }, item);
+                self.draft.add(&Record::Value { shelf: id.shelf, key: &key, value: &value }, item);
             }
             _ => self.draft.add(&Record::Grave { id, horizon }, Item { kind: Kind::Grave, tag: horizon, ..item }),
         }

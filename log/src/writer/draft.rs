@@ -47,8 +47,18 @@ impl Records {
 impl Draft {
     /// The length of the frame.
     pub(super) fn len(&self) -> u64 {
-        let twins = if self.twins.items.is_empty() { 0 } else { PAGE + self.twins.bytes.len() as u64 };
-        FRAME_HEADER + self.records.bytes.len() as u64 + twins
+        let filler = if self.has_filler() { PAGE } else { 0 };
+        FRAME_HEADER + self.records.bytes.len() as u64 + filler + self.twins.bytes.len() as u64
+    }
+
+    /// The length of the frame with one more record.
+    pub(super) fn len_with(&self, id: Id, bytes: u64) -> u64 {
+        let others = if id.is_twin() { &self.records } else { &self.twins };
+        self.len() + bytes + if self.has_filler() || others.items.is_empty() { 0 } else { PAGE }
+    }
+
+    fn has_filler(&self) -> bool {
+        !self.records.items.is_empty() && !self.twins.items.is_empty()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -81,8 +91,9 @@ impl Draft {
         self.frame.clear();
         self.frame.shrink_to(BUFFER_KEPT);
         self.frame.resize(FRAME_HEADER as usize, 0);
-        for (records, is_apart) in [(&mut self.records, false), (&mut self.twins, !planted(Bug::TwinsSharePages))] {
-            if is_apart && !records.items.is_empty() {
+        let has_filler = self.has_filler() && !planted(Bug::TwinsSharePages);
+        for (records, is_apart) in [(&mut self.records, false), (&mut self.twins, has_filler)] {
+            if is_apart {
                 Record::Filler.write(&mut self.frame);
             }
             let at = start + self.frame.len() as u64;

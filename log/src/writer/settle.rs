@@ -6,19 +6,14 @@
 use std::io;
 
 use super::Writer;
-use super::draft::unplaced;
 use super::room::{SPARES_MIN, Spare};
+use crate::Error;
 use crate::disk::{ANCHOR, BALLAST, FileId, SUMMARIES};
-use crate::format::{Frame, PAGE, Record};
+use crate::format::{Frame, PAGE};
 use crate::header::Header;
-use crate::index::{Id, Kind};
 use crate::planted::{Bug, planted};
 use crate::recover::Files;
 use crate::walk::{Step, Walk};
-use crate::{Error, Extent, Found, Reader};
-
-/// How much of the records without a twin is written again at once.
-const PAIRED_BYTES: u64 = 64 << 10;
 
 /// What a start has found and not yet acted on.
 #[derive(Clone, Debug, Default)]
@@ -31,8 +26,6 @@ pub(crate) struct Unsettled {
     pub(crate) last_frame: Option<(u64, Frame)>,
     /// Whether a part of another frame follows it.
     pub(crate) has_torn_frame: bool,
-    /// The records that still lack their twin.
-    pub(crate) unpaired: Vec<Id>,
 }
 
 impl Writer {
@@ -164,33 +157,5 @@ impl Writer {
                 }
             }
         }
-    }
-
-    /// Writes the records again that have no twin.
-    pub(super) fn pair(&mut self) -> Result<(), Error> {
-        let reader = Reader(self.shared.clone());
-        while !self.unpaired.is_empty() {
-            let (mut records, mut bytes, mut left) = (Vec::new(), PAGE, self.unpaired.len());
-            for id in self.unpaired.iter().rev() {
-                if let (Found::Whole((key, value)), Some((entry, _))) =
-                    (reader.read(*id, Extent::Whole)?, self.shared.locate(*id))
-                {
-                    bytes += 2 * entry.bytes;
-                    records.push((entry, key, value));
-                }
-                left -= 1;
-                if bytes > PAIRED_BYTES {
-                    break;
-                }
-            }
-            self.make_room(self.draft.len() + bytes)?;
-            for (entry, key, value) in &records {
-                let record = Record::Value { shelf: entry.id.shelf, key, value };
-                self.draft.add_pair(&record, unplaced(Kind::Value, entry.id, entry.tag, entry.flags));
-            }
-            self.append(self.synced(), 0, || {})?;
-            self.unpaired.truncate(left);
-        }
-        Ok(())
     }
 }
