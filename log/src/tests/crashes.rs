@@ -127,6 +127,21 @@ fn a_log_of_format_3_is_taken_over_whole_after_a_crash_at_any_call() {
     }
 }
 
+#[test]
+fn a_log_of_format_3_is_taken_over_on_a_disk_without_a_free_byte() {
+    for when_full in [WhenFull::Growth, WhenFull::Allocations, WhenFull::Writes] {
+        let (state, mut history) = of_format_3(0);
+        let disk = Simulated::with(state);
+        let full = disk.state().bytes();
+        disk.state().capacity = Some(full);
+        disk.state().when_full = when_full;
+        let (mut log, mut writer) = open(&disk).unwrap();
+        history.commit(&mut log, &mut seeded(0));
+        history.synced = writer.sync().unwrap_or_else(|error| panic!("{when_full:?}: {error}"));
+        history.judge(&open(&disk).unwrap().0).unwrap();
+    }
+}
+
 /// Converts `copied`, compares it with `compared`, and puts it in force.
 fn converted(disk: &Arc<Simulated>, copied: &Map, compared: &Map) -> Result<(), Error> {
     let disk: Arc<dyn Disk> = disk.clone();

@@ -5,7 +5,7 @@
 //! compaction has its room even if another program fills the disk.
 //!
 //! Some file systems need new space for every write. For those there is *ballast*: files that only take up space,
-//! and are removed one by one when a commit finds the disk full.
+//! and are removed one by one when a commit finds the disk full. A log of format 3 has none, so spares go next.
 
 use rustix::io::Errno;
 
@@ -60,6 +60,16 @@ impl Space {
 
     pub(super) fn bytes(&self) -> u64 {
         self.spares.iter().map(|spare| spare.size).chain(self.ballast).sum()
+    }
+
+    /// The next file to remove for a write that finds no space.
+    fn take_ballast(&mut self) -> Option<FileId> {
+        if let Some((file, size)) = (BALLAST..).zip(&mut self.ballast).find(|(_, size)| **size > 0) {
+            *size = 0;
+            return Some(file);
+        }
+        // A spare is worth nothing where its space takes no writes. The last one may already have a header.
+        (self.is_starved && self.spares.len() > 1).then(|| self.spares.remove(0).file)
     }
 
     pub(super) fn count_ballast(&mut self, files: &Files) {
@@ -122,23 +132,18 @@ impl Writer {
         Ok(())
     }
 
-    /// Runs `work`, and again after each file of ballast that it removes because the disk is full.
+    /// Runs `work`, and again after each file that it gives back because the disk is full.
     pub(super) fn with_ballast(&mut self, mut work: impl FnMut(&mut Writer) -> Result<(), Error>) -> Result<(), Error> {
         loop {
             let outcome = work(self);
-            let ballast = (BALLAST..).zip(&mut self.space.ballast).find(|(_, size)| **size > 0);
-            match (outcome, ballast.filter(|_| !planted(Bug::BallastKept))) {
-                (Err(Error::Full { .. }), Some((file, size))) => {
-                    let disk = &*self.shared.disk;
-                    *size = 0;
-                    tracing::warn!(file = disk.path(file), "the disk is full, so this reserve is given back");
-                    disk.discard(file)?;
-                    // The space may be free only when the removal is durable. The next write shows any error.
-                    let _ = disk.sync_names();
-                    self.draft.clear();
-                }
-                (outcome, _) => return outcome,
-            }
+            let is_full = matches!(outcome, Err(Error::Full { .. })) && !planted(Bug::BallastKept);
+            let Some(file) = is_full.then(|| self.space.take_ballast()).flatten() else { return outcome };
+            let disk = &*self.shared.disk;
+            tracing::warn!(file = disk.path(file), "the disk is full, so this reserve is given back");
+            disk.discard(file)?;
+            // The space may be free only when the removal is durable. The next write shows any error.
+            let _ = disk.sync_names();
+            self.draft.clear();
         }
     }
 

@@ -37,8 +37,14 @@ impl Writer {
         self.space.held = found.last_frame.map_or(0, |(_, frame)| frame.retired);
         let outcome = self.with_ballast(|writer| {
             writer.draft.clear();
-            writer.confirm_head(&found)?;
-            writer.adopt(&mut found.files)?;
+            let confirmed = writer.confirm_head(&found);
+            writer.space.is_starved |= matches!(confirmed, Err(Error::Full { .. }));
+            // The header that the anchor names is durable. So the spares are known, and can make room for the anchor.
+            if confirmed.is_ok() || (writer.space.is_starved && writer.anchor.sequence == writer.segments.head.sequence)
+            {
+                writer.adopt(&mut found.files)?;
+            }
+            confirmed?;
             if found.was_closed || writer.segments.head.file == 0 { Ok(()) } else { writer.secure_last_frame(&found) }
         });
         if outcome.is_err() {
