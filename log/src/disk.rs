@@ -5,6 +5,8 @@ mod folder;
 pub(crate) mod simulated;
 
 use std::io::{self, ErrorKind};
+use std::ops::Range;
+use std::thread::JoinHandle;
 
 use rustix::io::Errno;
 
@@ -32,6 +34,16 @@ pub struct Size {
     pub length: u64,
     /// How much of that has space on the disk.
     pub reserved: u64,
+}
+
+/// Reads that another thread does, so that the same reads need not wait afterwards. The default is done.
+#[derive(Debug, Default)]
+pub struct Prefetch(Option<JoinHandle<()>>);
+
+impl Prefetch {
+    pub(crate) fn is_done(&self) -> bool {
+        self.0.as_ref().is_none_or(JoinHandle::is_finished)
+    }
 }
 
 /// A folder, which promises no more than Linux does:
@@ -64,6 +76,8 @@ pub trait Disk: Send + Sync {
     fn remove(&self, file: FileId) -> io::Result<()>;
     /// Begins to fetch bytes that will soon be read, without waiting for them.
     fn announce(&self, file: FileId, at: u64, bytes: u64);
+    /// Brings parts of files into the system's cache, and lets the caller see when they are there.
+    fn prefetch(&self, parts: Vec<(FileId, Range<u64>)>) -> Prefetch;
     /// Drops the file from the system's cache. That makes room for live records. It also makes the next use cheaper,
     /// because a small write to a large cached block costs as much as a large one.
     fn forget(&self, file: FileId);

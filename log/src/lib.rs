@@ -33,7 +33,7 @@ mod writer;
 use bytes::Bytes;
 
 pub use convert::{Converted, Pass, Visit, convert, discard, is_in_force};
-pub use disk::{Disk, FileId, Folder, Size, open_files_max};
+pub use disk::{Disk, FileId, Folder, Prefetch, Size, open_files_max};
 pub use format::stored_bytes;
 pub use index::{BYTES_PER_KEY, Id};
 pub use log::{Log, Room};

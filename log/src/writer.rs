@@ -20,7 +20,7 @@ use self::room::Space;
 use self::scrub::Scrub;
 pub(crate) use self::settle::Unsettled;
 use crate::anchor::Anchor;
-use crate::disk::{FileId, unless_full};
+use crate::disk::{FileId, Prefetch, unless_full};
 use crate::format::{FRAME_HEADER, PAGE, Record};
 use crate::index::{Item, Kind};
 use crate::planted::{Bug, planted};
@@ -60,6 +60,8 @@ pub struct Writer {
     space: Space,
     draft: Draft,
     compaction: Option<Compaction>,
+    /// The next victim, while another thread reads it.
+    next_victim: Option<(FileId, Prefetch)>,
     /// The bytes of commits since compaction has last had its turn.
     unpaid: u64,
     /// Whether a segment has begun or ended since a victim was last looked for.
@@ -84,6 +86,7 @@ impl Writer {
             space: Space::new(options.segment_bytes_min),
             draft: Draft::default(),
             compaction: None,
+            next_victim: None,
             unpaid: 0,
             has_changed: true,
             scrub: Scrub::default(),
@@ -151,6 +154,11 @@ impl Writer {
     /// What the last sync made durable. It is empty if there was nothing to write.
     pub fn last(&self) -> Written {
         self.last
+    }
+
+    /// Whether [`Writer::compact`] has work as soon as another thread has read for it.
+    pub fn is_prefetching(&self) -> bool {
+        self.next_victim.is_some() || self.scrub.next_to_summarize.is_some()
     }
 
     /// Does what is not urgent: it replaces spares, and has the next [`Writer::compact`] look for work. Call it a few

@@ -5,22 +5,26 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use super::{ANCHOR, BALLAST, Disk, FileId, SUMMARIES, Size};
+use super::{ANCHOR, BALLAST, Disk, FileId, Prefetch, SUMMARIES, Size};
 
 /// Where the system cannot read without waiting, a read that takes longer than this counts as one that has waited.
 const SLOW_READ: Duration = Duration::from_millis(1);
 /// The next so many reads are then expected to wait too.
 const COLD_READS: u32 = 256;
+/// How much a prefetch reads at once.
+const PREFETCH_BYTES: usize = 256 << 10;
 /// Other accounts may not read the values.
 const MODE: u32 = 0o660;
 
@@ -220,6 +224,21 @@ impl Disk for Folder {
         if let Ok(file) = self.file(file, false) {
             system::announce(&file, at, bytes);
         }
+    }
+
+    fn prefetch(&self, parts: Vec<(FileId, Range<u64>)>) -> Prefetch {
+        let folder = self.path.clone();
+        // The reads that follow report any error, and do the work if there is no thread.
+        let read = move || {
+            let mut buffer = vec![0; PREFETCH_BYTES];
+            for (id, range) in parts {
+                let Ok(file) = File::open(folder.join(name(id))) else { continue };
+                system::prepare(&file);
+                let end = file.metadata().map_or(0, |found| found.len().min(range.end));
+                (range.start..end).step_by(PREFETCH_BYTES).for_each(|at| drop(file.read_at(&mut buffer, at)));
+            }
+        };
+        Prefetch(thread::Builder::new().name("driftkv-fetch".to_owned()).spawn(read).ok())
     }
 
     fn forget(&self, file: FileId) {

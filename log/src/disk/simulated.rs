@@ -7,13 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use rustix::io::Errno;
 
-use super::{Disk, FileId, Size};
+use super::{Disk, FileId, Prefetch, Size};
 
 const SECTOR: usize = 512;
 const PAGE: usize = 4_096;
@@ -60,6 +61,8 @@ pub(crate) struct State {
     pub(crate) written_bytes: u64,
     /// Whether every read has to wait.
     pub(crate) is_cold: bool,
+    /// While it is cold, each prefetch goes on until its sender is dropped.
+    pub(crate) prefetches: Vec<mpsc::Sender<()>>,
 }
 
 /// A copy of its state is a snapshot.
@@ -253,6 +256,15 @@ impl Disk for Simulated {
     }
 
     fn announce(&self, _: FileId, _: u64, _: u64) {}
+
+    fn prefetch(&self, _: Vec<(FileId, Range<u64>)>) -> Prefetch {
+        let mut state = self.state();
+        Prefetch(state.is_cold.then(|| {
+            let (sender, receiver) = mpsc::channel();
+            state.prefetches.push(sender);
+            std::thread::spawn(move || receiver.iter().for_each(drop))
+        }))
+    }
 
     fn forget(&self, id: FileId) {
         self.state().files.get_mut(&id).into_iter().for_each(File::drop_cache);

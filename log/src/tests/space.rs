@@ -205,3 +205,25 @@ fn compaction_begins_before_the_disk_is_full() {
         assert!(disk.state().bytes() < capacity / 10 * 9, "round {round}");
     }
 }
+
+#[test]
+fn commits_go_on_while_compaction_and_scrubbing_wait_for_the_disk() {
+    let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
+    write(&mut log, &mut writer, 0..100, Some(VALUE)).unwrap();
+    disk.state().is_cold = true;
+    let reads = disk.state().reads;
+    for _ in 0..50 {
+        write(&mut log, &mut writer, 1..100, Some(VALUE)).unwrap();
+        rest(&mut writer, 0);
+        assert!(!writer.scrub().unwrap());
+    }
+    assert!(writer.is_prefetching() && disk.state().reads == reads);
+
+    disk.state().is_cold = false;
+    disk.state().prefetches.clear();
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while writer.compact(0).unwrap() || writer.is_prefetching() || !writer.scrub().unwrap() {
+        assert!(std::time::Instant::now() < deadline, "they never go on");
+    }
+    assert!(log.reader().stats().compacted_segments > 5);
+}

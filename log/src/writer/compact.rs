@@ -3,12 +3,14 @@
 //!
 //! It goes by the victim's summary, so it reads no dead record, and needs no grave to be readable. It runs between
 //! two syncs, in steps that are short enough not to be felt. Only this thread changes the index, so no key changes
-//! between the look at its entry and the copy.
+//! between the look at its entry and the copy. Another thread reads the victim first, so that no commit waits for
+//! that, unless the disk is filling up.
 
 use std::sync::Arc;
 
 use super::Writer;
 use super::room::{SPARES_MAX, SPARES_MIN};
+use crate::disk::SUMMARIES;
 use crate::format::{FRAME_HEADER, GRAVE_BYTES, Record, stored_bytes};
 use crate::index::{Id, Item, Kind};
 use crate::planted::{Bug, planted};
@@ -108,6 +110,30 @@ impl Writer {
     }
 
     fn choose(&mut self, need: Need) -> Result<(), Error> {
+        let victim = if need == Need::Pressure(0) {
+            self.prefetched_victim()?
+        } else {
+            self.next_victim = None;
+            self.find_victim(need)?
+        };
+        victim.map_or(Ok(()), |victim| self.begin_compaction(victim, need))
+    }
+
+    /// The next victim, once another thread has read it.
+    fn prefetched_victim(&mut self) -> Result<Option<Segment>, Error> {
+        if self.next_victim.is_none()
+            && let Some(Segment { file, end, live, has_summary, .. }) = self.find_victim(Need::Pressure(0))?
+        {
+            let end = if live == 0 && has_summary { 0 } else { end };
+            let parts = vec![(SUMMARIES + file, 0..u64::MAX), (file, 0..end)];
+            self.next_victim = Some((file, self.shared.disk.prefetch(parts)));
+        }
+        let ready = self.next_victim.take_if(|(_, prefetch)| prefetch.is_done());
+        self.has_changed |= self.next_victim.is_some();
+        Ok(ready.and_then(|(file, _)| self.segments.sealed.get(&file).copied()))
+    }
+
+    fn find_victim(&mut self, need: Need) -> Result<Option<Segment>, Error> {
         let (slack, oldest) = (self.space.segment_bytes, self.segments.oldest_but(0));
         let best = self.segments.victim(need, Room::ENDLESS, slack);
         if best.is_some_and(|best| !best.fits(oldest, self.room())) {
@@ -115,11 +141,11 @@ impl Writer {
         }
         // With so many spares, the disk is not full, and more can follow.
         let room = if self.space.spares.len() < SPARES_MAX { self.room() } else { Room::ENDLESS };
-        let mut victim = self.segments.victim(need, room, slack);
-        if victim.is_none() && need == Need::Now {
-            victim = self.seal_wasteful_head()?;
-        }
-        let Some(victim) = victim else { return Ok(()) };
+        let victim = self.segments.victim(need, room, slack);
+        if victim.is_none() && need == Need::Now { self.seal_wasteful_head() } else { Ok(victim) }
+    }
+
+    fn begin_compaction(&mut self, victim: Segment, need: Need) -> Result<(), Error> {
         let Contents { mut items, unknown, .. } =
             Contents::of(&*self.shared.disk, &self.anchor, &self.shared.namer, &victim)?;
         let oldest = self.segments.oldest_but(victim.file);

@@ -1,11 +1,12 @@
 //! Reads the whole log in small steps and checks it. A start reads only summaries, and many requests are answered
 //! from the index alone. So damage could otherwise stay unnoticed until the other copies are gone too.
-//! The same reading writes the summaries that are missing or damaged.
+//! The same reading writes the summaries that are missing or damaged. Another thread reads each part first, so that no
+//! commit waits for that.
 
 use super::Writer;
 use crate::Error;
 use crate::anchor::Anchor;
-use crate::disk::{ANCHOR, SUMMARIES};
+use crate::disk::{ANCHOR, Prefetch, SUMMARIES};
 use crate::planted::{Bug, planted};
 use crate::segments::Segment;
 use crate::shared::lock;
@@ -14,13 +15,19 @@ use crate::survey::Survey;
 
 /// How much one step reads.
 const STEP_BYTES: u64 = 512 << 10;
+/// A segment counts for at least so much of a step.
+const SEGMENT_COST: u64 = STEP_BYTES / 16;
 
 #[derive(Default)]
 pub(super) struct Scrub {
     /// The sequence numbers that this pass has still to check, the next one last. It is `None` between two passes.
     left: Option<Vec<u64>>,
     checking: Option<Survey>,
+    /// The reads for the next step.
+    prefetch: Prefetch,
     summarizing: Option<Survey>,
+    /// The sequence number of a segment without a summary, while another thread reads it.
+    pub(super) next_to_summarize: Option<(u64, Prefetch)>,
     /// Whether it is worth looking for a segment without a summary.
     pub(super) may_summarize: bool,
 }
@@ -33,16 +40,20 @@ impl Writer {
 
     fn scrub_step(&mut self) -> Result<bool, Error> {
         if self.scrub.left.is_none() {
-            self.check_names()?;
             // A pass that followed the head would never end under load. It begins where the last one has got to, so
             // that a node that restarts often is checked all the same.
             let mut left: Vec<u64> = self.segments.all().map(|segment| segment.sequence).collect();
             left.sort_by_key(|sequence| std::cmp::Reverse((*sequence <= self.anchor.scrubbed, *sequence)));
             self.scrub.left = Some(if planted(Bug::ScrubSkipped) { Vec::new() } else { left });
+            self.prefetch_step();
+        }
+        if !self.scrub.prefetch.is_done() {
+            return Ok(false);
         }
         let mut budget = STEP_BYTES;
         while budget > 0 {
             let Some(mut survey) = self.next_to_check()? else {
+                self.check_names()?;
                 (self.scrub.left, self.anchor.scrubbed) = (None, 0);
                 lock(&self.shared.stats).scrub_passes += 1;
                 return Ok(true);
@@ -50,7 +61,7 @@ impl Writer {
             let began = survey.walk.at;
             let is_done = survey.step(&*self.shared.disk, &self.shared.namer, budget)?;
             lock(&self.shared.stats).scrubbed_bytes += survey.walk.at - began;
-            budget = budget.saturating_sub((survey.walk.at - began).max(STEP_BYTES / 16));
+            budget = budget.saturating_sub((survey.walk.at - began).max(SEGMENT_COST));
             if is_done {
                 self.anchor.scrubbed = survey.segment.sequence;
                 self.conclude(survey)?;
@@ -58,7 +69,22 @@ impl Writer {
                 self.scrub.checking = Some(survey);
             }
         }
+        self.prefetch_step();
         Ok(false)
+    }
+
+    /// Has all read that the next step needs. A walk reads beyond where it pauses, so this covers two steps.
+    fn prefetch_step(&mut self) {
+        let begun = self.scrub.checking.iter().map(|survey| (survey.segment, survey.walk.at));
+        let left = self.scrub.left.iter().flatten().rev().filter_map(|sequence| self.with_sequence(*sequence));
+        let (mut parts, mut budget) = (vec![(ANCHOR, 0..u64::MAX)], 2 * STEP_BYTES);
+        for (Segment { file, end, .. }, at) in begun.chain(left.map(|segment| (segment, 0))) {
+            parts.push((file, at..end.min(at + budget)));
+            let Some(rest) = budget.checked_sub(end.saturating_sub(at).max(SEGMENT_COST)) else { break };
+            parts.push((SUMMARIES + file, 0..u64::MAX));
+            budget = rest;
+        }
+        self.scrub.prefetch = self.shared.disk.prefetch(parts);
     }
 
     fn with_sequence(&self, sequence: u64) -> Option<Segment> {
@@ -99,22 +125,32 @@ impl Writer {
         if !self.scrub.may_summarize {
             return Ok(false);
         }
-        let disk = &*self.shared.disk;
         let begun =
             self.scrub.summarizing.take().filter(|survey| self.with_sequence(survey.segment.sequence).is_some());
-        let lacking = self.segments.sealed.values().find(|segment| !segment.has_summary && !segment.is_damaged);
-        let next = lacking.filter(|segment| disk.free() > 2 * segment.end);
-        let survey = begun.map(Ok).or_else(|| next.map(|next| Survey::begin(disk, &self.anchor, next)));
-        let Some(mut survey) = survey.transpose()? else {
-            self.scrub.may_summarize = false;
+        let Some(mut survey) = (if begun.is_some() { begun } else { self.begin_summary()? }) else {
+            self.scrub.may_summarize = self.scrub.next_to_summarize.is_some();
             return Ok(false);
         };
-        if survey.step(disk, &self.shared.namer, STEP_BYTES)? {
+        if survey.step(&*self.shared.disk, &self.shared.namer, STEP_BYTES)? {
             self.scrub.may_summarize = self.conclude(survey)?;
         } else {
             self.scrub.summarizing = Some(survey);
         }
         Ok(true)
+    }
+
+    /// Begins with a segment that has no summary, once another thread has read it.
+    fn begin_summary(&mut self) -> Result<Option<Survey>, Error> {
+        let disk = &*self.shared.disk;
+        if self.scrub.next_to_summarize.is_none() {
+            let lacking = self.segments.sealed.values().find(|segment| !segment.has_summary && !segment.is_damaged);
+            let next = lacking.filter(|segment| disk.free() > 2 * segment.end);
+            self.scrub.next_to_summarize =
+                next.map(|next| (next.sequence, disk.prefetch(vec![(next.file, 0..next.end)])));
+        }
+        let ready = self.scrub.next_to_summarize.take_if(|(_, prefetch)| prefetch.is_done());
+        let segment = ready.and_then(|(sequence, _)| self.with_sequence(sequence));
+        segment.map(|segment| Survey::begin(disk, &self.anchor, &segment)).transpose()
     }
 
     /// Acts on what a survey has found. Returns false if the disk has no room for a summary.

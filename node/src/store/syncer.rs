@@ -14,6 +14,8 @@ use super::{dir, incarnation};
 /// The time between two steps of scrubbing, between two looks for something to compact, and between two attempts to
 /// write to a full disk.
 const UPKEEP_INTERVAL: Duration = Duration::from_millis(250);
+/// How often compaction looks whether another thread has read its segment.
+const PREFETCH_POLL: Duration = Duration::from_millis(2);
 /// The pause before each pass of scrubbing. The first one waits too, so that it does not slow the start.
 const SCRUB_PAUSE: Duration = Duration::from_secs(60);
 /// The variable with another pause, in milliseconds.
@@ -97,7 +99,9 @@ impl Syncer {
             }
         }
         let has_more = self.writer.compact(needed).map_err(failed("compacting"))?;
-        Ok(if has_more { Duration::ZERO } else { self.upkeep_at.saturating_duration_since(now) })
+        let pause =
+            if self.writer.is_prefetching() { PREFETCH_POLL } else { self.upkeep_at.saturating_duration_since(now) };
+        Ok(if has_more { Duration::ZERO } else { pause })
     }
 
     /// Ends the use of the log in order.

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use driftkv_core::id::{Incarnation, Key, RequestId};
 use driftkv_core::node::{Node, Settings};
 use driftkv_core::store::{Found, Space, Store};
 use driftkv_core::time::Time;
-use driftkv_log::{Disk, FileId, Folder, Size, Writer};
+use driftkv_log::{Disk, FileId, Folder, Prefetch, Size, Writer};
 use tempfile::TempDir;
 
 use super::Parking;
@@ -65,6 +66,9 @@ impl Disk for Cold {
         self.folder.remove(file)
     }
     fn announce(&self, _: FileId, _: u64, _: u64) {}
+    fn prefetch(&self, _: Vec<(FileId, Range<u64>)>) -> Prefetch {
+        Prefetch::default()
+    }
     fn forget(&self, _: FileId) {}
     fn path(&self, file: FileId) -> String {
         self.folder.path(file)
