@@ -37,7 +37,7 @@ pub use disk::{Disk, FileId, Folder, Prefetch, Size, open_files_max};
 pub use format::stored_bytes;
 pub use index::{BYTES_PER_KEY, Id};
 pub use log::{Log, Room};
-pub use reader::{Extent, Fetched, Reader};
+pub use reader::{Extent, Fetched, Reader, START_BYTES};
 pub use recover::open;
 pub use salvage::{Gap, salvage};
 pub use writer::{Writer, Written};

@@ -14,16 +14,16 @@ use crate::shared::{Location, Shared, lock};
 use crate::{Entry, Error, Found, OnDamage, Pair, Stats};
 
 /// How much of a value a read of [`Extent::Start`] returns at least.
-const START_BYTES: u64 = 64;
+pub const START_BYTES: u64 = 1_024;
 /// How much it reads at first. That is enough unless the key is long.
-const START_READ: u64 = 256;
+const START_READ: u64 = START_BYTES + 512;
 
 /// How much of a record is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
     /// All of it.
     Whole,
-    /// The key and at least 64 bytes of the value. Unless that is all of it, only the key is checked.
+    /// The key and at least [`START_BYTES`] of the value. Unless that is all of it, only the key is checked.
     Start,
 }
 

@@ -65,6 +65,17 @@ pub struct Entry {
     pub is_damaged: bool,
 }
 
+/// What the start of a record says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Head {
+    /// The storage key.
+    pub key: Bytes,
+    /// The hash of the state.
+    pub hash: u64,
+    /// The state without its values, if the record has such a copy and that is intact.
+    pub metadata: Option<Bytes>,
+}
+
 /// The result of a read in [`Space::Data`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found<T> {
@@ -88,8 +99,8 @@ pub trait Store {
     fn record(&self, key: &[u8]) -> Result<Found<Bytes>, StoreError>;
     /// The storage key and the record of `id`.
     fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError>;
-    /// The storage key and the state hash of `id`. It reads only the start of a large record, so it may miss damage.
-    fn head(&self, id: RecordId) -> Result<Found<(Bytes, u64)>, StoreError>;
+    /// The head of `id`. It reads only the start of a large record, so it may miss damage.
+    fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError>;
     /// The storage key of a damaged record, if that is still known.
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError>;
     /// The name that a record under this storage key has or would have.

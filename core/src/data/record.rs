@@ -1,5 +1,6 @@
 //! One stored record: the state of a key, its hash, and `own_epoch`, the only epoch under which
 //! this node may mint for the key (`minting`). Hints have the same form without an epoch.
+//! A large record also has its *metadata* in front, which is the state without its values. A listing reads only that.
 //!
 //! Invariant: a record that does not match its checksum is never used. It causes a store error,
 //! which stops the node. The checksum also covers the key under which the record is stored, because
@@ -10,13 +11,21 @@ use twox_hash::XxHash3_64;
 
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::Key;
-use crate::base::store::{Description, Store, StoreError};
+use crate::base::store::{Description, Head, Store, StoreError};
 use crate::data::causality::{Epoch, Outline, State};
+use crate::data::index::HEAD_BYTES;
 use crate::data::tree::item_hash;
 
 const VERSION: u8 = 2;
 /// `version (1) | checksum (8) | state hash (8) | has epoch (1) | epoch (12)`
 const HEADER: usize = 1 + 8 + 8 + 1 + 12;
+/// In this version, `length (4) | checksum (8) | metadata` follows the header.
+const WITH_METADATA: u8 = 3;
+const METADATA_AT: usize = HEADER + 4 + 8;
+/// The most bytes that a record has before its state.
+pub const PREFIX_BYTES_MAX: usize = 1_024;
+/// The metadata of more dots is not worth computing, because it would not fit.
+const METADATA_DOTS_MAX: usize = 32;
 
 /// What is stored under one key.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -58,11 +67,11 @@ impl Stored {
     /// Reads the record stored under `place`.
     /// Errors: it is not what this node wrote there.
     pub fn read(place: &[u8], bytes: Bytes) -> Result<Stored, StoreError> {
-        let len = bytes.len();
+        let (len, has_metadata, state) = (bytes.len(), metadata(&bytes).is_some(), bytes.slice(state_at(&bytes)..));
         let mut r = Reader::new(bytes);
-        let (version, sum, stored) = header(&mut r).map_err(|malformed| damaged(len, malformed.0))?;
-        if version != VERSION {
-            return Err(damaged(len, "unknown record version"));
+        let (version, sum, stored) = header(&mut r, state).map_err(|malformed| damaged(len, malformed.0))?;
+        if version != VERSION && !has_metadata {
+            return Err(damaged(len, "unknown record version, or damaged metadata"));
         }
         if sum != checksum(place, stored.hash, stored.own_epoch) || state_hash(&stored.state) != stored.hash {
             return Err(damaged(len, "checksum mismatch"));
@@ -79,7 +88,7 @@ impl Stored {
     }
 }
 
-fn header(r: &mut Reader) -> Result<(u8, u64, Stored), Malformed> {
+fn header(r: &mut Reader, state: Bytes) -> Result<(u8, u64, Stored), Malformed> {
     let (version, sum, hash, has_epoch) = (r.u8()?, r.u64()?, r.u64()?, r.u8()?);
     let epoch = Epoch { boot: r.u32()?, number: r.u64()? };
     let own_epoch = match has_epoch {
@@ -87,7 +96,19 @@ fn header(r: &mut Reader) -> Result<(u8, u64, Stored), Malformed> {
         1 => Some(epoch),
         _ => return Err(Malformed("unknown epoch mark")),
     };
-    Ok((version, sum, Stored { own_epoch, hash, state: r.rest() }))
+    Ok((version, sum, Stored { own_epoch, hash, state }))
+}
+
+/// Where the state of a record begins, or its end if that comes first.
+fn state_at(record: &[u8]) -> usize {
+    let length = record.get(HEADER..).and_then(<[u8]>::first_chunk).filter(|_| record.first() == Some(&WITH_METADATA));
+    length.map_or(HEADER, |length| METADATA_AT.saturating_add(u32::from_be_bytes(*length) as usize)).min(record.len())
+}
+
+/// The metadata at the start of a record, if it has any that belongs to its state hash.
+fn metadata(record: &[u8]) -> Option<&[u8]> {
+    let (sum, metadata) = record.get(HEADER + 4..state_at(record))?.split_first_chunk()?;
+    (u64::from_be_bytes(*sum) == XxHash3_64::oneshot_with_seed(Record::hash_of(record), metadata)).then_some(metadata)
 }
 
 fn damaged(bytes: usize, what: &str) -> StoreError {
@@ -97,21 +118,45 @@ fn damaged(bytes: usize, what: &str) -> StoreError {
 impl Record {
     /// The stored form. `place`: the key in the store under which the record will lie.
     pub fn encode(&self, place: &[u8]) -> Encoded {
-        let mut body = BytesMut::with_capacity(HEADER + self.state.size());
-        body.put_bytes(0, HEADER);
+        let size = self.state.size();
+        let metadata = (size > HEAD_BYTES).then(|| self.metadata()).flatten();
+        let state_at = metadata.as_ref().map_or(HEADER, |metadata| METADATA_AT + metadata.len());
+        let mut body = BytesMut::with_capacity(state_at + size);
+        body.put_bytes(0, state_at);
         self.state.encode_into(&mut body);
-        let hash = state_hash(body.get(HEADER..).unwrap_or_default());
-        if let Some(mut header) = body.get_mut(..HEADER) {
+        let hash = state_hash(body.get(state_at..).unwrap_or_default());
+        if let Some(mut header) = body.get_mut(..state_at) {
             let epoch = self.own_epoch.unwrap_or(Epoch { boot: 0, number: 0 });
-            header.put_u8(VERSION);
+            header.put_u8(if metadata.is_some() { WITH_METADATA } else { VERSION });
             header.put_u64(checksum(place, hash, self.own_epoch));
             header.put_u64(hash);
             header.put_u8(u8::from(self.own_epoch.is_some()));
             header.put_u32(epoch.boot);
             header.put_u64(epoch.number);
+            if let Some(metadata) = metadata {
+                header.put_u32(metadata.len() as u32);
+                header.put_u64(XxHash3_64::oneshot_with_seed(hash, &metadata));
+                header.put_slice(&metadata);
+            }
         }
         let record = body.freeze();
-        Encoded { state: record.slice(HEADER..), record, hash }
+        Encoded { state: record.slice(state_at..), record, hash }
+    }
+
+    /// The state without its values, if that is small. A map that never expires does without, because the index says
+    /// that it lives.
+    fn metadata(&self) -> Option<Bytes> {
+        let is_useful =
+            || self.state.dots().any(|(_, payload)| payload.item().is_none() || payload.expires_ms.is_some());
+        let is_worthwhile = self.state.dots().nth(METADATA_DOTS_MAX).is_none() && is_useful();
+        let metadata = is_worthwhile.then(|| self.state.clone().without_values().encode())?;
+        (METADATA_AT + metadata.len() <= PREFIX_BYTES_MAX).then_some(metadata)
+    }
+
+    /// Reads the first [`PREFIX_BYTES_MAX`] bytes of the record under `place`. The result shares no memory with them.
+    pub fn head(place: &[u8], start: &[u8]) -> Head {
+        let metadata = metadata(start).map(Bytes::copy_from_slice);
+        Head { key: Bytes::copy_from_slice(place), hash: Record::hash_of(start), metadata }
     }
 
     /// Reads the record stored under `place`.
@@ -122,7 +167,7 @@ impl Record {
 
     /// Reads the state of a record without its checks, to decide whether a closer look is worth it.
     pub(crate) fn glance(bytes: &Bytes) -> Option<State> {
-        State::decode(bytes.slice(HEADER.min(bytes.len())..)).ok()
+        State::decode(bytes.slice(state_at(bytes)..)).ok()
     }
 
     /// Reads the state hash in a record's header, without decoding the state.
@@ -136,7 +181,7 @@ impl Record {
 ///
 /// A record that needs no reaping shows a value or an entry for ever.
 pub fn describe(place: &[u8], record: &[u8]) -> Description {
-    let outline = record.get(HEADER..).and_then(Outline::of);
+    let outline = record.get(state_at(record)..).and_then(Outline::of);
     Description {
         item_hash: item_hash(place, Record::hash_of(record)),
         has_value: outline.as_ref().is_some_and(Outline::has_value),
@@ -170,6 +215,10 @@ mod tests {
     use crate::data::causality::{Actor, Dot, Payload};
 
     fn record() -> Record {
+        with_value_of(5)
+    }
+
+    fn with_value_of(bytes: usize) -> Record {
         let epoch = Epoch { boot: 3, number: 4 };
         let mut state = State::default();
         let dot = Dot { actor: Actor { incarnation: Incarnation(1), epoch }, counter: 1 };
@@ -177,7 +226,7 @@ mod tests {
             dot,
             Payload {
                 request: RequestId(9),
-                value: Some(Bytes::from_static(b"value")),
+                value: Some(vec![7; bytes].into()),
                 expires_ms: None,
                 kind: Default::default(),
             },
@@ -194,8 +243,25 @@ mod tests {
     }
 
     #[test]
+    fn the_start_of_a_large_record_has_its_true_metadata_or_none() {
+        let large = with_value_of(2 * HEAD_BYTES);
+        let (bytes, expected) = (large.encode(b"k").record, large.state.clone().without_values().encode());
+        assert_eq!(Record::head(b"k", &bytes[..PREFIX_BYTES_MAX]).metadata.unwrap(), expected);
+        for at in 0..PREFIX_BYTES_MAX {
+            let mut start = bytes[..PREFIX_BYTES_MAX].to_vec();
+            start[at] ^= 1;
+            assert!(Record::head(b"k", &start).metadata.is_none_or(|found| found == expected), "byte {at}");
+        }
+        assert_eq!(Record::decode(b"k", bytes).unwrap(), large);
+    }
+
+    #[test]
     fn any_changed_byte_is_found() {
-        let bytes = record().encode(b"k").record.to_vec();
+        [record(), with_value_of(HEAD_BYTES)].iter().for_each(finds_any_changed_byte);
+    }
+
+    fn finds_any_changed_byte(record: &Record) {
+        let bytes = record.encode(b"k").record.to_vec();
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 0x10;

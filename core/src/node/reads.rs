@@ -35,7 +35,7 @@ pub struct Reads {
     pub written_bytes: u64,
 }
 
-/// Large records of a listing, which are read whole only if their start shows a key with the prefix.
+/// Large records of a listing, which are read whole only if their key has the prefix and their metadata is not enough.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
     /// The records, in the order in which they are read.

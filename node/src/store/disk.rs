@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Reads;
-use driftkv_core::record::{Record, describe};
-use driftkv_core::store::{Description, Entry, Found, Pair, RecordId, Space, Store, StoreError};
+use driftkv_core::record::{PREFIX_BYTES_MAX, Record, describe};
+use driftkv_core::store::{Description, Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
 use driftkv_core::tree::item_hash;
 use driftkv_log::{Disk, Extent, Folder, Id, Log, OnDamage, Options, Reader, Shelf, Stats};
 pub use driftkv_log::{Fetched, Room, Written};
@@ -36,6 +36,8 @@ const SEGMENT_BYTES_MIN: u64 = 256 << 10;
 const SEGMENT_BYTES: u64 = 8 << 20;
 /// How many segments a small volume holds at least. So the spares of several nodes fit into the part that stays free.
 const SEGMENTS: u64 = 256;
+
+const _: () = assert!(PREFIX_BYTES_MAX as u64 <= driftkv_log::START_BYTES);
 
 /// How the store is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,12 +219,12 @@ impl Store for DiskStore {
         found(self.0.read(log_id(id), Extent::Whole), |(key, record)| (Bytes::copy_from_slice(&key), record))
     }
 
-    fn head(&self, id: RecordId) -> Result<Found<(Bytes, u64)>, StoreError> {
-        let head = |(key, record): Pair| (Bytes::copy_from_slice(&key), Record::hash_of(&record));
+    fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError> {
+        let head = |(key, record): Pair| Record::head(&key, &record);
         let indexed = self.entry(id).map(|entry| entry.description.item_hash);
         match found(self.0.read(log_id(id), Extent::Start), head)? {
             // The checksum needs the whole record.
-            Found::Whole((key, hash)) if indexed != Some(item_hash(&key, hash)) => {
+            Found::Whole(Head { key, hash, .. }) if indexed != Some(item_hash(&key, hash)) => {
                 found(self.0.read(log_id(id), Extent::Whole), head)
             }
             start => Ok(start),

@@ -2,6 +2,7 @@
 
 use driftkv_core::id::Key;
 use driftkv_core::node::Wanted;
+use driftkv_core::record::Record;
 use driftkv_log::{Extent, Fetched, Found, Id, Reader};
 
 use super::disk::log_id;
@@ -23,8 +24,9 @@ impl Uncached {
         let (mut whole, mut bytes) = (Vec::new(), 0);
         for id in records.into_iter().map(log_id) {
             if bytes < bytes_max
-                && let Ok(Found::Whole((key, _))) = reader.read_with(id, Extent::Start, &fetched)
+                && let Ok(Found::Whole((key, start))) = reader.read_with(id, Extent::Start, &fetched)
                 && Key::from_storage_key(&key).is_some_and(|key| filter.takes(&key))
+                && !(filter.omits_values && Record::head(&key, &start).metadata.is_some())
             {
                 bytes += reader.entries(id, id, 1).iter().map(|entry| entry.bytes).sum::<u64>();
                 whole.push((id, Extent::Whole));

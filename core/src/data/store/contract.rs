@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Description, Found, RecordId, Space, Store, StoreError};
+use super::{Description, Found, Head, RecordId, Space, Store, StoreError};
 use crate::base::id::{Key, RequestId};
 use crate::data::causality::{Actor, Dot, Epoch, Payload, State};
 use crate::data::record::Record;
@@ -82,7 +82,8 @@ fn records_are_found_by_their_ids(s: &mut impl Store) -> Result<(), StoreError> 
     for _ in 0..2 {
         ensure(s.record(&place)? == Found::Whole(record.clone()), "a record is found by its key")?;
         ensure(s.read(id)? == Found::Whole((place.clone(), record.clone())), "a record is found by its id")?;
-        ensure(s.head(id)? == Found::Whole((place.clone(), hash)), "a head has the key and the state hash")?;
+        let head = Head { key: place.clone(), hash, metadata: None };
+        ensure(s.head(id)? == Found::Whole(head), "a head has the key and the state hash")?;
         ensure(s.entry(id).is_some_and(|entry| entry.id == id && !entry.is_damaged), "a record has an entry")?;
         s.commit()?;
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
 use crate::base::id::CommitNo;
-use crate::base::store::{Entry, Found, Pair, RecordId, Space, Store, StoreError};
+use crate::base::store::{Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
 use crate::data::record::{Record, describe};
 
 /// The change of one key in a commit.
@@ -196,17 +196,14 @@ impl Store for MemStore {
         Ok(self.view.pair(id).map_or(Found::Absent, |(key, record)| Found::Whole((key.clone(), record.clone()))))
     }
 
-    fn head(&self, id: RecordId) -> Result<Found<(Bytes, u64)>, StoreError> {
+    fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError> {
         if self.view.flaws.get(&id) == Some(&Flaw::KeyAndValue) {
             self.noticed.borrow_mut().insert(id);
         }
         if self.noticed.borrow().contains(&id) {
             return Ok(self.entry(id).map_or(Found::Absent, Found::Damaged));
         }
-        Ok(self
-            .view
-            .pair(id)
-            .map_or(Found::Absent, |(key, record)| Found::Whole((key.clone(), Record::hash_of(record)))))
+        Ok(self.view.pair(id).map_or(Found::Absent, |(key, record)| Found::Whole(Record::head(key, record))))
     }
 
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError> {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::base::id::CommitNo;
 use crate::data::index::HEAD_BYTES;
-use crate::data::store::{Entry, Found, MemStore, Pair, RecordId, Space, Store, StoreError};
+use crate::data::store::{Entry, Found, Head, MemStore, Pair, RecordId, Space, Store, StoreError};
 use crate::node::Reads;
 
 /// What all nodes of a test have read.
@@ -70,7 +70,7 @@ impl Store for Counted<'_> {
         self.store.read(id)
     }
 
-    fn head(&self, id: RecordId) -> Result<Found<(Bytes, u64)>, StoreError> {
+    fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError> {
         self.count(id, true);
         self.store.head(id)
     }

@@ -131,13 +131,16 @@ fn large_values_are_read_only_if_they_are_asked_for() {
 }
 
 #[test]
-fn a_large_value_that_expires_is_not_sent_and_is_listed_only_while_it_lives() {
-    let mut net = three();
-    let keys = net.fill("b", 3, Put { ttl_ms: Some(1_000), ..sized(100_000) });
-    assert_eq!(names(&mut net, 0, &bucket("b", true)), keys);
-    assert!(bytes_sent(&net) < 1_000);
-    net.pass(1_100);
-    assert_eq!(names(&mut net, 0, &bucket("b", true)), []);
+fn a_large_value_that_expires_is_neither_read_nor_sent_and_is_listed_only_while_it_lives() {
+    for mode in [Mode::Leaderless, Mode::Leader] {
+        let mut net = super::reads::three(mode);
+        let keys = net.fill("b", 3, Put { ttl_ms: Some(1_000), ..sized(100_000) });
+        assert_eq!(names(&mut net, 0, &bucket("b", true)), keys);
+        assert!(bytes_sent(&net) < 1_000 && net.counts.records == 0, "{mode:?}: {:?}", net.counts);
+        net.pass(1_100);
+        assert_eq!(names(&mut net, 0, &bucket("b", true)), []);
+        assert!(net.counts.bytes < 100_000, "{mode:?}: {:?}", net.counts);
+    }
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::base::id::{Key, PartitionId};
-use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
+use crate::base::store::{Entry, Found, Head, RecordId, Store, StoreError};
 use crate::data::index::{positions, walk};
 use crate::data::tree::{FANOUT, LEAVES, PrefixRange, Tree, item_hash, leaf_range};
 
@@ -125,7 +125,7 @@ pub(super) fn list_keys(store: &dyn Store, parts: Vec<Part>) -> Result<(Vec<u32>
     for (number, entries) in parts {
         let mut heads = Vec::new();
         for entry in &entries {
-            if let Found::Whole((key, hash)) = store.head(entry.id)? {
+            if let Found::Whole(Head { key, hash, .. }) = store.head(entry.id)? {
                 bytes += key.len();
                 // The key may share its buffer with a value.
                 heads.push((Bytes::copy_from_slice(&key), hash));

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use crate::base::id::{Key, position_between};
-use crate::base::store::{Entry, Found, Store, StoreError};
+use crate::base::store::{Entry, Found, Head, Store, StoreError};
 use crate::data::index::{HEAD_BYTES, position_of, positions, visit};
 use crate::data::part::RECORD_COST;
 use crate::data::record::Stored;
@@ -22,7 +22,7 @@ pub(crate) const ENTRIES_MAX: usize = 16 << 10;
 pub(crate) enum Reading {
     /// Its start, which has all that a stub needs.
     Stub,
-    /// Its start, and all of it only if the key has the prefix.
+    /// Its start, and all of it only if the key has the prefix and its metadata is not enough.
     KeyFirst,
     /// All of it.
     Whole,
@@ -78,8 +78,9 @@ pub(crate) fn read_part(store: &dyn Store, ask: &ListAsk, q: u32) -> Result<Opti
         // The plan could not know which of these have the prefix.
         let is_full = bytes >= ask.bytes_max as usize && passed.is_some();
         match if is_full { None } else { Some(read_state(store, ask, &entry, reading)?) } {
-            Some(Found::Whole(state)) => {
-                bytes += if reading == Reading::KeyFirst { entry.bytes as usize } else { state.key.len() };
+            Some(Found::Whole((state, was_read_whole))) => {
+                bytes +=
+                    if was_read_whole && reading == Reading::KeyFirst { entry.bytes as usize } else { state.key.len() };
                 states.push(state);
             }
             Some(Found::Absent) => {}
@@ -100,43 +101,45 @@ fn reading(entry: &Entry, ask: &ListAsk) -> Reading {
         Reading::Whole
     } else if is_lasting && ask.takes_stubs {
         Reading::Stub
-    } else if ask.filter.prefix.is_empty() {
+    } else if ask.filter.prefix.is_empty() && !ask.filter.omits_values {
         Reading::Whole
     } else {
         Reading::KeyFirst
     }
 }
 
-/// Reads one record. It counts as absent if its key is not wanted.
+/// Reads one record, and says whether that took all of it. It counts as absent if its key is not wanted.
 fn read_state(
     store: &dyn Store,
     ask: &ListAsk,
     entry: &Entry,
     reading: Reading,
-) -> Result<Found<ListedState>, StoreError> {
+) -> Result<Found<(ListedState, bool)>, StoreError> {
     let is_wanted =
         |place: &Bytes| *place >= ask.from && Key::from_storage_key(place).is_some_and(|key| ask.filter.takes(&key));
     if reading != Reading::Whole
         && !entry.is_damaged
-        && let Found::Whole((key, hash)) = store.head(entry.id)?
+        && let Found::Whole(Head { key, hash, metadata }) = store.head(entry.id)?
     {
         if !is_wanted(&key) {
             return Ok(Found::Absent);
         }
-        if reading == Reading::Stub {
-            return Ok(Found::Whole(ListedState { key: Bytes::copy_from_slice(&key), hash, state: Bytes::new() }));
+        let state = if reading == Reading::Stub { Some(Bytes::new()) } else { metadata };
+        if let Some(state) = state.filter(|_| ask.filter.omits_values) {
+            return Ok(Found::Whole((ListedState { key, hash, state }, false)));
         }
     }
     Ok(match store.read(entry.id)? {
         Found::Whole((key, record)) if is_wanted(&key) => {
             let stored = Stored::read(&key, record)?;
             let hash = stored.hash;
-            Found::Whole(if ask.filter.omits_values {
+            let listed = if ask.filter.omits_values {
                 let state = stored.record()?.state.without_values().encode();
                 ListedState { key: Bytes::copy_from_slice(&key), hash, state }
             } else {
                 ListedState { key, hash, state: stored.state }
-            })
+            };
+            Found::Whole((listed, true))
         }
         Found::Damaged(entry) if store.damaged_key(entry.id)?.is_none_or(|key| is_wanted(&key)) => {
             Found::Damaged(entry)
