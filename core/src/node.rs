@@ -379,7 +379,7 @@ impl Node {
         self.tick_chain(store)?;
         // While the log has no room for their removal, old notes do not age.
         if self.room.log.takes(NOTES_REMOVAL_BYTES) {
-            self.covered.tick(store, self.shared.outbox.now)?;
+            self.covered.tick(store, self.shared.outbox.now);
         }
         self.tick_farewell(store);
         if !self.shared.is_former() {

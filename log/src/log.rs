@@ -2,6 +2,7 @@
 //! A change stays in the *overlay* until it is durable, and reads look there first. So they see the open batch,
 //! and never wait for a sync.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -57,7 +58,7 @@ pub struct Log {
     last: u64,
     origin: u64,
     /// What was read ahead for the open batch.
-    fetched: Fetched,
+    fetched: RefCell<Fetched>,
 }
 
 impl Change {
@@ -105,7 +106,7 @@ impl Log {
     pub fn read(&self, id: Id, extent: Extent) -> Result<Found<Pair>, Error> {
         match self.overlay.get(&id) {
             Some(newest) => Ok(newest.change.pair.clone().map_or(Found::Absent, Found::Whole)),
-            None => self.reader.read_with(id, extent, &self.fetched),
+            None => self.reader.read_with(id, extent, &self.fetched.borrow()),
         }
     }
 
@@ -189,6 +190,14 @@ impl Log {
         Ok(pairs)
     }
 
+    /// Up to `limit` ids from `from` (inclusive) to `to` (exclusive), as far as the bytes in the index can tell.
+    pub fn ids(&self, shelf: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Vec<Id> {
+        let namer = &self.shared().namer;
+        let end = to.map(|to| namer.lowest(shelf, to));
+        let entries = self.entries(namer.lowest(shelf, from), end.unwrap_or(Id::last_of(shelf)), limit);
+        entries.iter().map(|entry| entry.id).filter(|id| Some(*id) != end).collect()
+    }
+
     /// The error for a caller that cannot do without the damaged record `id`.
     pub fn damage_of(&self, id: Id) -> Error {
         let place = self.shared().locate(id).map(|(_, location)| location.place);
@@ -197,13 +206,13 @@ impl Log {
     }
 
     /// Reads a record for the open batch if that means no waiting. Returns whether a read of it will not wait.
-    pub fn fetch_cached(&mut self, id: Id, extent: Extent) -> bool {
-        self.overlay.contains_key(&id) || self.reader.fetch_cached(id, extent, &mut self.fetched)
+    pub fn fetch_cached(&self, id: Id, extent: Extent) -> bool {
+        self.overlay.contains_key(&id) || self.reader.fetch_cached(id, extent, &mut self.fetched.borrow_mut())
     }
 
     /// Keeps what [`Reader::fetch`] has read until the end of the open batch.
     pub fn keep(&mut self, fetched: Fetched) {
-        self.fetched.add(fetched);
+        self.fetched.get_mut().add(fetched);
     }
 
     /// Puts a value in the open batch. A key has at most 65,535 bytes.
@@ -232,7 +241,7 @@ impl Log {
     /// it durable.
     pub fn commit(&mut self) -> u64 {
         self.forget_synced();
-        self.fetched = Fetched::default();
+        self.fetched.take();
         if !self.batch.is_empty() {
             self.last += 1;
             let changes = std::mem::take(&mut self.batch);

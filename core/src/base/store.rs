@@ -126,6 +126,14 @@ pub trait Store {
     /// Up to `limit` pairs in key order, from `from` (inclusive) to `to` (exclusive; `None` means
     /// to the end). A damaged record of [`Space::Data`] is an error here, so use [`Store::entries`].
     fn scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError>;
+    /// Deletes the first `limit` pairs of such a range without reading them, and returns how many there were. Only the
+    /// first eight bytes of the bounds may differ from zero.
+    fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8], limit: usize) -> usize;
+    /// Whether this batch can read these records without waiting for the disk. If not, they are fetched in the
+    /// background, and a tick follows. Work that no request waits for asks this first, and again at each tick.
+    fn prefetch(&self, ids: &[RecordId]) -> bool;
+    /// Does the same for a [`Store::scan`].
+    fn prefetch_scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> bool;
     /// Ends the batch atomically and returns its number. An empty batch keeps the last number. The
     /// commit is not durable yet.
     fn commit(&mut self) -> Result<CommitNo, StoreError>;

@@ -54,6 +54,11 @@ impl<K: Copy + Ord> Timers<K> {
         self.due.first().map(|(at, _)| *at)
     }
 
+    /// The keys that are due, in the order in which [`Timers::pop`] returns them.
+    pub(crate) fn due(&self, now: Time) -> impl Iterator<Item = K> {
+        self.due.iter().take_while(move |(at, _)| *at <= now).map(|(_, key)| *key)
+    }
+
     /// Removes and returns one key that is due.
     pub(crate) fn pop(&mut self, now: Time) -> Option<K> {
         let (_, key) = self.due.first().copied().filter(|(at, _)| *at <= now)?;

@@ -2,7 +2,7 @@
 //! records and reserves the space first, so that no other input waits for the disk.
 //!
 //! Invariant: nothing here reads or changes anything. A wrong guess only costs time.
-//! Not here: what ticks read. Each of them reads little.
+//! Not here: what ticks read. That work asks [`Store::prefetch`] first.
 
 use bytes::Bytes;
 
@@ -29,6 +29,8 @@ pub struct Reads {
     pub heads: Vec<RecordId>,
     /// Which of those are read whole after all.
     pub if_wanted: Option<Wanted>,
+    /// The keys of the hints that are read if they exist.
+    pub hints: Vec<Bytes>,
     /// Whether this is a step of a listing, a move or anti-entropy, for which no request for a key waits.
     pub is_scan: bool,
     /// About the most that it writes: what it carries, and the records that this is merged with.
@@ -76,8 +78,8 @@ fn carried_bytes(input: &Input) -> Option<usize> {
 fn records_of(node: &Node, input: &Input, store: &dyn Store) -> Reads {
     match input {
         Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. }
-        | Input::Admin { request: AdminRequest::Inspect(key), .. } => of_keys(store, [key]),
-        Input::Admin { request: AdminRequest::Peek(keys), .. } => Reads { is_scan: true, ..of_keys(store, keys) },
+        | Input::Admin { request: AdminRequest::Inspect(key), .. } => of_keys(node, store, [key]),
+        Input::Admin { request: AdminRequest::Peek(keys), .. } => Reads { is_scan: true, ..of_keys(node, store, keys) },
         Input::Admin { request: AdminRequest::List(list), .. } => {
             let ask = first_question(&node.shared, list);
             let is_asked = list.is_local || node.shared.is_primary(ask.partition, node.shared.me());
@@ -90,14 +92,14 @@ fn records_of(node: &Node, input: &Input, store: &dyn Store) -> Reads {
 
 fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
     match message {
-        Message::Replicate(replicate) => of_keys(store, [&replicate.key]),
+        Message::Replicate(replicate) => of_keys(node, store, [&replicate.key]),
         Message::Fetch(fetch) => {
             let is_answered = fetch.request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
-            of_keys(store, (!is_answered).then_some(&fetch.key))
+            of_keys(node, store, (!is_answered).then_some(&fetch.key))
         }
         Message::Forward { put, .. } => {
             let key = decode_get(put).map(|get| get.key).or_else(|| Some(decode_forwarded_put(put.clone()).ok()?.key));
-            of_keys(store, &key)
+            of_keys(node, store, &key)
         }
         Message::Move(Move::ListAsk(ask)) => of_part(node, store, ListAsk::clone(ask)),
         Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }) if cursor.first() != Some(&NOTES) => {
@@ -110,7 +112,7 @@ fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
             Reads { records: entries.map(|entry| entry.id).collect(), ..Reads::default() }
         }
         Message::Reap(Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
-            of_keys(store, keys.iter().map(|candidate| &candidate.key))
+            of_keys(node, store, keys.iter().map(|candidate| &candidate.key))
         }
         _ => match node.antientropy.needs(store, node.shared.settings.cluster.partitions, message) {
             Some(Needs::Heads(heads)) => Reads { heads, is_scan: true, ..Reads::default() },
@@ -120,9 +122,14 @@ fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
     }
 }
 
-fn of_keys<'a>(store: &dyn Store, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
-    let entries = keys.into_iter().filter_map(|key| store.entry(store.id_of(&key.storage_key())));
-    Reads { records: entries.filter(|entry| !entry.is_damaged).map(|entry| entry.id).collect(), ..Reads::default() }
+fn of_keys<'a>(node: &Node, store: &dyn Store, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
+    let mut reads = Reads::default();
+    for key in keys {
+        let entry = store.entry(store.id_of(&key.storage_key()));
+        reads.records.extend(entry.filter(|entry| !entry.is_damaged).map(|entry| entry.id));
+        reads.hints.extend(node.hints.places(key));
+    }
+    reads
 }
 
 fn of_part(node: &Node, store: &dyn Store, ask: ListAsk) -> Reads {

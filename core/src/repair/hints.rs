@@ -63,6 +63,8 @@ pub(crate) struct Hints {
     in_flight: BTreeMap<u64, Handoff>,
     /// The handoffs that go to this node itself.
     own: Vec<Replicate>,
+    /// The targets whose pass waits for the disk, and for how many hints.
+    prefetching: BTreeMap<Incarnation, usize>,
     next_pass: Time,
     /// How many hints the store had lost to damage when they were last counted.
     lost_count: u64,
@@ -92,6 +94,7 @@ impl Hints {
             targets: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             own: Vec::new(),
+            prefetching: BTreeMap::new(),
             next_pass: Time::default(),
             lost_count: 0,
         };
@@ -177,6 +180,11 @@ impl Hints {
         Ok(state)
     }
 
+    /// The keys in the store under which `key` may have hints.
+    pub(crate) fn places(&self, key: &Key) -> impl Iterator<Item = Bytes> {
+        self.targets.keys().map(|target| hint_key(*target, &key.storage_key()))
+    }
+
     /// The hints for `key`, each with its target.
     pub(crate) fn each(&self, store: &dyn Store, key: &Key) -> Result<Vec<(Incarnation, State)>, StoreError> {
         let storage_key = key.storage_key();
@@ -199,7 +207,8 @@ impl Hints {
         routes: Routes<'_>,
     ) -> Result<(), StoreError> {
         if outbox.now < self.next_pass {
-            return Ok(());
+            let waiting: Vec<Incarnation> = self.prefetching.keys().copied().collect();
+            return waiting.into_iter().try_for_each(|target| self.continue_pass(store, outbox, routes, target));
         }
         self.next_pass = outbox.now.plus(self.interval_ms);
         self.repeat_late(store, outbox, routes)?;

@@ -25,7 +25,7 @@ use std::collections::BTreeSet;
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
-use crate::base::store::{Found, Store, StoreError};
+use crate::base::store::{Entry, Found, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, State};
 use crate::data::index::walk;
@@ -61,6 +61,8 @@ pub(crate) struct Reaping {
     /// The age of the backlog at which a member was last seen to block.
     blocked_at: Time,
     tick_at: Time,
+    /// Whether an offer or a round waits for the disk.
+    is_prefetching: bool,
     offer_at: Time,
     keys_removed: u64,
     writers_dropped: u64,
@@ -78,6 +80,7 @@ impl Reaping {
             granted: Vec::new(),
             blocked_at: Time(0),
             tick_at: now,
+            is_prefetching: false,
             offer_at: now,
             keys_removed: 0,
             writers_dropped: 0,
@@ -117,7 +120,7 @@ impl Node {
 
     pub(crate) fn tick_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         self.reaping.scan.tick(store, &self.shared, &mut self.reaping.backlog)?;
-        if self.shared.now() < self.reaping.tick_at {
+        if !std::mem::take(&mut self.reaping.is_prefetching) && self.shared.now() < self.reaping.tick_at {
             return Ok(());
         }
         self.reaping.tick_at = self.shared.now().plus(self.shared.settings.reap_interval_ms);
@@ -157,6 +160,11 @@ impl Node {
     fn offer(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         let (mut keys, mut bytes) = (Vec::new(), 0);
         let mut left = (self.reaping.backlog.count() / 1_024).clamp(OFFER_KEYS.0, OFFER_KEYS.1);
+        let due = self.reaping.backlog.due().take(left).flat_map(|position| walk(store, position..=position));
+        if !prefetch(store, due) {
+            self.reaping.is_prefetching = true;
+            return Ok(());
+        }
         while left > 0
             && bytes < OFFER_BYTES
             && let Some(position) = self.reaping.backlog.take_due()
@@ -276,4 +284,15 @@ impl Node {
         self.reaping.backlog.dead_writers(state, expires_ms).into_iter().for_each(|writer| next.forget(writer));
         next
     }
+}
+
+/// Prefetches as many of these records as an offer holds, and returns whether they are there.
+fn prefetch(store: &dyn Store, entries: impl Iterator<Item = Entry>) -> bool {
+    let mut bytes = 0;
+    let fitting = entries.take_while(|entry| {
+        let fits = bytes < OFFER_BYTES;
+        bytes += entry.bytes as usize;
+        fits
+    });
+    store.prefetch(&fitting.map(|entry| entry.id).collect::<Vec<_>>())
 }

@@ -112,7 +112,9 @@ impl Node {
             self.end_list(step.token, Err(too_few(step.list.r, primaries as u32)));
             return Ok(());
         }
-        asked.sort_by_key(|node| (*node != me, !self.shared.peers.is_reachable(*node)));
+        // A step without its stubs may read more than was fetched for it here. A peer fetches that before it answers.
+        let prefers_me = step.takes_stubs == step.list.filter.omits_values;
+        asked.sort_by_key(|node| (*node != me && !self.shared.peers.is_reachable(*node), (*node == me) != prefers_me));
         asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
         let is_left_over = step.list.is_local && self.shared.is_sweeping(partition);
         let patience_ms = self.shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };

@@ -248,6 +248,7 @@ impl Engine {
                     }
                 }
                 self.deliver(effects);
+                self.parking.prefetch(&mut self.store);
                 if commit > self.synced || self.parking.waits_for_room() {
                     self.sync.ask();
                 }

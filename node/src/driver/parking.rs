@@ -27,6 +27,8 @@ pub(super) struct Parking {
     readers: Readers<Parked>,
     /// How many are with the readers, or in `read`.
     reading: usize,
+    /// Whether one of them is the tick that follows a prefetch.
+    is_prefetching: bool,
     /// The result for which the engine has woken.
     read: Option<(Parked, Fetched)>,
     /// Those that wait for room, in the order of their arrival.
@@ -38,7 +40,7 @@ impl Parking {
     /// Errors: the system cannot start another thread.
     pub(super) fn start(store: &DiskStore) -> io::Result<Parking> {
         let readers = Readers::start(&store.reader())?;
-        Ok(Parking { readers, reading: 0, read: None, writes: VecDeque::new(), writes_bytes: 0 })
+        Ok(Parking { readers, reading: 0, is_prefetching: false, read: None, writes: VecDeque::new(), writes_bytes: 0 })
     }
 
     /// Returns the inputs for the next batch, of those that have just arrived and those that have waited, and the
@@ -48,6 +50,7 @@ impl Parking {
         ready.extend(self.writes.drain(..));
         for (parked, fetched) in self.read.take().into_iter().chain(self.readers.ready()) {
             self.reading -= 1;
+            self.is_prefetching &= !matches!(parked.input, Input::Tick);
             store.keep(fetched);
             ready.push(parked);
         }
@@ -84,6 +87,14 @@ impl Parking {
         (inputs, room)
     }
 
+    /// Has the records read that the last batch has asked for. If such a read is under way, its tick asks again.
+    pub(super) fn prefetch(&mut self, store: &mut DiskStore) {
+        if let Some(missed) = store.take_missed().filter(|_| !self.is_prefetching) {
+            (self.reading, self.is_prefetching) = (self.reading + 1, true);
+            self.readers.order(Parked { input: Input::Tick, written_bytes: 0 }, missed);
+        }
+    }
+
     /// Waits until the records of an input are read. It is cancel safe.
     pub(super) async fn read(&mut self) {
         if self.read.is_none() {
@@ -102,7 +113,7 @@ impl Parking {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.reading == 0 && self.writes.is_empty()
+        self.reading == usize::from(self.is_prefetching) && self.writes.is_empty()
     }
 }
 

@@ -1,6 +1,8 @@
 //! Implements core's `Store` with the crate `driftkv-log`, and decides whether a directory may be opened.
 //! Invariant: a directory that has had a commit never begins anew with an empty log.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -68,7 +70,11 @@ pub enum OpenError {
 }
 
 /// The store of one node. It belongs to the engine.
-pub struct DiskStore(pub(super) Log);
+pub struct DiskStore {
+    pub(super) log: Log,
+    /// The records that a prefetch has not found in the cache.
+    missed: RefCell<BTreeSet<Id>>,
+}
 
 /// The damaged records that no other node has, and that count as absent.
 #[derive(Clone, Copy, Debug)]
@@ -198,129 +204,161 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
         (true, false) => dir::mark_written(data).map_err(&unseen)?,
         _ => {}
     }
-    Ok((DiskStore(log), Syncer::new(writer, data.to_owned(), has_commit)))
+    Ok((DiskStore::new(log), Syncer::new(writer, data.to_owned(), has_commit)))
 }
 
 impl Store for DiskStore {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match self.0.get(shelf(space), key).map_err(failed("reading"))? {
+        match self.log.get(shelf(space), key).map_err(failed("reading"))? {
             driftkv_log::Found::Absent => Ok(None),
             driftkv_log::Found::Whole(value) => Ok(Some(value)),
-            driftkv_log::Found::Damaged(damaged) => Err(failed("reading")(self.0.damage_of(damaged.id))),
+            driftkv_log::Found::Damaged(damaged) => Err(failed("reading")(self.log.damage_of(damaged.id))),
         }
     }
 
     fn record(&self, key: &[u8]) -> Result<Found<Bytes>, StoreError> {
-        found(self.0.get(DATA, key), |record| record)
+        found(self.log.get(DATA, key), |record| record)
     }
 
     fn read(&self, id: RecordId) -> Result<Found<Pair>, StoreError> {
         // Whoever keeps the key must not keep the whole record with it.
-        found(self.0.read(log_id(id), Extent::Whole), |(key, record)| (Bytes::copy_from_slice(&key), record))
+        found(self.log.read(log_id(id), Extent::Whole), |(key, record)| (Bytes::copy_from_slice(&key), record))
     }
 
     fn head(&self, id: RecordId) -> Result<Found<Head>, StoreError> {
         let head = |(key, record): Pair| Record::head(&key, &record);
         let indexed = self.entry(id).map(|entry| entry.description.item_hash);
-        match found(self.0.read(log_id(id), Extent::Start), head)? {
+        match found(self.log.read(log_id(id), Extent::Start), head)? {
             // The checksum needs the whole record.
             Found::Whole(Head { key, hash, .. }) if indexed != Some(item_hash(&key, hash)) => {
-                found(self.0.read(log_id(id), Extent::Whole), head)
+                found(self.log.read(log_id(id), Extent::Whole), head)
             }
             start => Ok(start),
         }
     }
 
     fn damaged_key(&self, id: RecordId) -> Result<Option<Bytes>, StoreError> {
-        self.0.reader().damaged_key(log_id(id)).map_err(failed("reading"))
+        self.log.reader().damaged_key(log_id(id)).map_err(failed("reading"))
     }
 
     fn id_of(&self, key: &[u8]) -> RecordId {
-        record_id(self.0.id(DATA, key))
+        record_id(self.log.id(DATA, key))
     }
 
     fn label(&self, bucket: &[u8]) -> u32 {
-        self.0.label(bucket_name(bucket))
+        self.log.label(bucket_name(bucket))
     }
 
     fn entry(&self, id: RecordId) -> Option<Entry> {
-        self.0.entry(log_id(id)).map(entry)
+        self.log.entry(log_id(id)).map(entry)
     }
 
     fn entries(&self, from: RecordId, last: u64, limit: usize) -> Vec<Entry> {
         let last = Id { shelf: DATA, group: 0, prefix: last, print: u64::MAX };
-        self.0.entries(log_id(from), last, limit).into_iter().map(entry).collect()
+        self.log.entries(log_id(from), last, limit).into_iter().map(entry).collect()
     }
 
     fn damaged(&self, from: RecordId, limit: usize) -> Vec<Entry> {
-        self.0.damaged(log_id(from), limit).into_iter().map(entry).collect()
+        self.log.damaged(log_id(from), limit).into_iter().map(entry).collect()
     }
 
     fn damaged_count(&self) -> u64 {
-        self.0.damaged_count(DATA)
+        self.log.damaged_count(DATA)
     }
 
     fn lost_hints(&self) -> u64 {
-        Forgotten::of(&self.0.reader().stats()).hints
+        Forgotten::of(&self.log.reader().stats()).hints
     }
 
     fn discard(&mut self, id: RecordId) {
-        self.0.delete(log_id(id));
+        self.log.delete(log_id(id));
     }
 
     fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
-        self.0.put(shelf(space), key, value);
+        self.log.put(shelf(space), key, value);
     }
 
     fn delete(&mut self, space: Space, key: Bytes) {
-        self.0.delete(self.0.id(shelf(space), &key));
+        self.log.delete(self.log.id(shelf(space), &key));
     }
 
     fn scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
-        self.0.scan(shelf(space), from, to, limit).map_err(failed("scanning"))
+        self.log.scan(shelf(space), from, to, limit).map_err(failed("scanning"))
+    }
+
+    fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8], limit: usize) -> usize {
+        let ids = self.log.ids(shelf(space), from, Some(to), limit);
+        ids.iter().for_each(|id| self.log.delete(*id));
+        ids.len()
+    }
+
+    fn prefetch(&self, ids: &[RecordId]) -> bool {
+        self.are_cached(ids.iter().copied().map(log_id))
+    }
+
+    fn prefetch_scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> bool {
+        // A scan that goes on behind a key reads that one too.
+        self.are_cached(self.log.ids(shelf(space), from, to, limit.saturating_add(1)))
     }
 
     fn commit(&mut self) -> Result<CommitNo, StoreError> {
-        Ok(CommitNo(self.0.commit()))
+        Ok(CommitNo(self.log.commit()))
     }
 
     fn last_commit(&self) -> CommitNo {
-        CommitNo(self.0.last_commit())
+        CommitNo(self.log.last_commit())
     }
 }
 
 impl DiskStore {
+    pub(super) fn new(log: Log) -> DiskStore {
+        DiskStore { log, missed: RefCell::default() }
+    }
+
+    fn are_cached(&self, ids: impl IntoIterator<Item = Id>) -> bool {
+        let missed: Vec<Id> = ids.into_iter().filter(|id| !self.log.fetch_cached(*id, Extent::Whole)).collect();
+        self.missed.borrow_mut().extend(&missed);
+        missed.is_empty()
+    }
+
+    /// Takes out what the prefetches since the last call have left for another thread.
+    pub fn take_missed(&mut self) -> Option<Uncached> {
+        let ids: Vec<_> = self.missed.take().into_iter().map(|id| (id, Extent::Whole)).collect();
+        (!ids.is_empty()).then_some(Uncached { ids, if_wanted: None, is_scan: true })
+    }
+
     /// The size of the keys and values that are committed and not yet durable.
     pub fn unsynced_bytes(&self) -> usize {
-        self.0.unsynced_bytes()
+        self.log.unsynced_bytes()
     }
 
     /// The memory that the index takes.
     pub fn index_bytes(&self) -> u64 {
-        self.0.index_bytes()
+        self.log.index_bytes()
     }
 
     /// Says whether a commit of so many bytes would fit, beside those that are not durable yet.
     pub fn room_for(&self, bytes: u64) -> Room {
-        self.0.room_for(bytes)
+        self.log.room_for(bytes)
     }
 
     /// Reads those of `reads` for the open batch that need no waiting, and returns what is left for another thread.
     /// That is all of a scan, because even its reads from the cache would delay the batch.
     pub fn fetch_cached(&mut self, reads: Reads) -> Option<Uncached> {
         let records = reads.records.iter().map(|id| (log_id(*id), Extent::Whole));
-        let all = records.chain(reads.heads.iter().map(|id| (log_id(*id), Extent::Start)));
-        let ids: Vec<_> = all.filter(|(id, extent)| reads.is_scan || !self.0.fetch_cached(*id, *extent)).collect();
+        let hints = reads.hints.iter().map(|key| (self.log.id(shelf(Space::Hints), key), Extent::Whole));
+        let all = records.chain(hints).chain(reads.heads.iter().map(|id| (log_id(*id), Extent::Start)));
+        let ids: Vec<_> = all.filter(|(id, extent)| reads.is_scan || !self.log.fetch_cached(*id, *extent)).collect();
         (!ids.is_empty()).then_some(Uncached { ids, if_wanted: reads.if_wanted, is_scan: reads.is_scan })
     }
 
     /// Keeps what another thread has read until the end of the open batch.
     pub fn keep(&mut self, fetched: Fetched) {
-        self.0.keep(fetched);
+        self.log.keep(fetched);
     }
 
     /// A view of what is durable, for other threads.
     pub fn reader(&self) -> Reader {
-        self.0.reader().clone()
+        self.log.reader().clone()
     }
 }

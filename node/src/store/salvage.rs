@@ -34,7 +34,7 @@ pub fn read(data: &Path, visit: &mut dyn FnMut(Key, State) -> io::Result<()>) ->
     let failed = |error: &dyn std::fmt::Display| StoreError(format!("{} cannot be salvaged: {error}", data.display()));
     let folder = Arc::new(Folder::read_only(&data.join(LOG)));
     let (log, gaps) = driftkv_log::salvage(folder, options(data)).map_err(|error| failed(&error))?;
-    let (store, mut damaged, mut next) = (DiskStore(log), Vec::new(), Some(RecordId::default()));
+    let (store, mut damaged, mut next) = (DiskStore::new(log), Vec::new(), Some(RecordId::default()));
     while let Some(first) = next {
         let entries = store.entries(first, u64::MAX, STEP_ENTRIES + 1);
         next = entries.get(STEP_ENTRIES).map(|entry| entry.id);

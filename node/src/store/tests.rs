@@ -31,7 +31,7 @@ pub(super) fn try_open(dir: &DataDir) -> Result<(DiskStore, Syncer), OpenError> 
 /// A store on any disk, with the options that suit the volume of `path`.
 pub(crate) fn open_on(disk: Arc<dyn Disk>, path: &Path) -> (DiskStore, Writer) {
     let (log, writer) = driftkv_log::open(disk, disk::options(path), &|_, _| {}).unwrap();
-    (DiskStore(log), writer)
+    (DiskStore::new(log), writer)
 }
 
 /// Adds the files below `dir` that are not empty to `into`.

@@ -28,7 +28,7 @@ use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{Key, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
-use crate::base::store::{Pair, Space, Store, StoreError, after};
+use crate::base::store::{Pair, Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::{Dot, Payload, State};
 use crate::data::map;
@@ -88,8 +88,8 @@ pub(crate) struct Covered {
     has_older: bool,
     age_ms: u64,
     looked_at: Time,
-    /// Where the next step goes on to delete old notes; `None` if there are none.
-    sweep: Option<Bytes>,
+    /// Whether old notes may be left to delete.
+    is_sweeping: bool,
     swept_at: Time,
     /// The notes written since the last such step.
     added: usize,
@@ -118,7 +118,7 @@ impl Covered {
             has_older: !older.is_empty(),
             age_ms: 0,
             looked_at: now,
-            sweep: Some(start_of(0)),
+            is_sweeping: true,
             swept_at: now,
             added: 0,
             unnoted: BTreeSet::new(),
@@ -299,7 +299,7 @@ impl Covered {
     }
 
     /// Ends the running generation if it is old enough, and deletes some notes that are too old.
-    pub(crate) fn tick(&mut self, store: &mut dyn Store, now: Time) -> Result<(), StoreError> {
+    pub(crate) fn tick(&mut self, store: &mut dyn Store, now: Time) {
         let passed_ms = self.looked_at.until(now).min(STEP_MS_MAX);
         self.looked_at = self.looked_at.max(now);
         self.age_ms = self.age_ms.saturating_add(passed_ms);
@@ -308,9 +308,8 @@ impl Covered {
         }
         if self.swept_at.until(now) >= SWEEP_MS {
             self.swept_at = now;
-            self.sweep(store)?;
+            self.sweep(store);
         }
-        Ok(())
     }
 
     fn begin_generation(&mut self, store: &mut dyn Store) {
@@ -321,21 +320,14 @@ impl Covered {
         self.generations[1] = std::mem::replace(&mut self.generations[0], Generation::new(self.mark.generation));
         self.count = 0;
         self.age_ms = 0;
-        self.sweep.get_or_insert_with(|| start_of(0));
+        self.is_sweeping = true;
     }
 
     /// Deletes more notes than were written since the last step, so that old ones cannot pile up.
-    fn sweep(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let added = std::mem::take(&mut self.added);
-        let Some(from) = self.sweep.take() else { return Ok(()) };
-        let limit = SWEEP_GROUPS.saturating_add(added / 4);
+    fn sweep(&mut self, store: &mut dyn Store) {
+        let limit = SWEEP_GROUPS.saturating_add(std::mem::take(&mut self.added) / 4);
         let end = start_of(self.mark.generation.saturating_sub(1));
-        let old = store.scan(Space::Meta, &from, Some(&end), limit)?;
-        if old.len() == limit {
-            self.sweep = old.last().map(|(place, _)| after(place));
-        }
-        old.into_iter().for_each(|(place, _)| store.delete(Space::Meta, place));
-        Ok(())
+        self.is_sweeping = self.is_sweeping && store.delete_range(Space::Meta, &start_of(0), &end, limit) == limit;
     }
 }
 

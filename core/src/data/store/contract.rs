@@ -58,7 +58,12 @@ fn scans_are_ordered_and_bounded(s: &mut impl Store) -> Result<(), StoreError> {
     )?;
     ensure(keys(s.scan(Space::Data, &[2], None, 2)?) == [3, 5], "a scan stops at its limit")?;
     s.delete(Space::Data, Bytes::from_static(&[3]));
-    ensure(keys(s.scan(Space::Data, &[1], None, 2)?) == [1, 5], "a deleted pair does not use up the limit")
+    ensure(keys(s.scan(Space::Data, &[1], None, 2)?) == [1, 5], "a deleted pair does not use up the limit")?;
+    let counts = [(); 2].map(|()| s.delete_range(Space::Hints, &[3, 0], &[9, 0], 2));
+    ensure(
+        counts == [2, 1] && keys(s.scan(Space::Hints, &[], None, 10)?) == [1, 9],
+        "a range is deleted as it is scanned",
+    )
 }
 
 /// Writes a real record, and returns its bytes and its state hash.

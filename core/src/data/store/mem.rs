@@ -50,6 +50,8 @@ struct Contents {
 /// An ordered map with numbered commits. Only a synced prefix of them survives [`MemStore::crash`].
 #[derive(Clone, Debug, Default)]
 pub struct MemStore {
+    /// While this is set, no prefetch ends.
+    pub is_cold: bool,
     view: Contents,
     synced: Contents,
     batch: Vec<Write>,
@@ -263,6 +265,21 @@ impl Store for MemStore {
         let is_passed = |key: &Bytes| pairs.len() < limit || pairs.last().is_some_and(|(last, _)| key < last);
         self.notice_hints(|hint| space == Space::Hints && is_inside(hint) && is_passed(hint));
         Ok(pairs)
+    }
+
+    fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8], limit: usize) -> usize {
+        let keys = self.view.pairs(space).range(Bytes::copy_from_slice(from)..).map(|(key, _)| key);
+        let keys: Vec<Bytes> = keys.take_while(|key| key.as_ref() < to).take(limit).cloned().collect();
+        keys.iter().for_each(|key| self.delete(space, key.clone()));
+        keys.len()
+    }
+
+    fn prefetch(&self, ids: &[RecordId]) -> bool {
+        !self.is_cold || ids.is_empty()
+    }
+
+    fn prefetch_scan(&self, _: Space, _: &[u8], _: Option<&[u8]>, _: usize) -> bool {
+        !self.is_cold
     }
 
     fn commit(&mut self) -> Result<CommitNo, StoreError> {

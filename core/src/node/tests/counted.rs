@@ -125,6 +125,18 @@ impl Store for Counted<'_> {
         self.store.delete(space, key)
     }
 
+    fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8], limit: usize) -> usize {
+        self.store.delete_range(space, from, to, limit)
+    }
+
+    fn prefetch(&self, ids: &[RecordId]) -> bool {
+        self.store.prefetch(ids)
+    }
+
+    fn prefetch_scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> bool {
+        self.store.prefetch_scan(space, from, to, limit)
+    }
+
     fn commit(&mut self) -> Result<CommitNo, StoreError> {
         self.store.commit()
     }

@@ -136,3 +136,42 @@ fn the_reads_of_requests_are_foreseen_and_an_equal_replica_reads_nothing_for_a_g
     net.put(fallbacks[0], 4, Put { context, ..put_of("b", 4) });
     assert!(net.replies[&4].is_ok() && net.counts.records >= 6 && net.counts.unforeseen == 0, "{:?}", net.counts);
 }
+
+#[test]
+fn reaping_waits_for_a_cold_disk_without_reading_and_then_goes_on() {
+    // The cold store stops the scan after a start, an offer, and the round of another node's offer.
+    for (restarts, cold) in [(true, 0..3), (false, 0..3), (false, 0..1)] {
+        let mut net = three(Mode::Leaderless);
+        net.nodes.iter_mut().for_each(|node| node.shared.settings.reap_after_ms = 1_000);
+        net.restart_all();
+        net.pass(1_000);
+        net.fill("deleted", 20, delete());
+        net.stores[cold.clone()].iter_mut().for_each(|store| store.is_cold = true);
+        if restarts {
+            net.restart_all();
+        }
+        net.counts = Counts::default();
+        net.pass(5_000);
+        assert!(net.counts.records == 0 || cold.len() == 1, "{:?}", net.counts);
+        assert!(net.stores.iter().all(|store| store.written(Space::Data).len() == 20));
+        net.stores.iter_mut().for_each(|store| store.is_cold = false);
+        net.pass(5_000);
+        assert!(net.stores.iter().all(|store| store.written(Space::Data).is_empty()));
+    }
+}
+
+#[test]
+fn a_handoff_waits_for_a_cold_disk_and_goes_on_at_the_next_tick() {
+    let mut net = five();
+    let (owners, _) = net.owners();
+    net.cut(owners[2]);
+    net.put(owners[0], 1, put_of("a", 1));
+    net.pass(1_000);
+    net.stores.iter_mut().for_each(|store| store.is_cold = true);
+    net.heal(owners[2]);
+    net.pass(3_000);
+    let holder = net.stores.iter().position(|store| !store.written(Space::Hints).is_empty()).unwrap();
+    net.stores[holder].is_cold = false;
+    net.input(holder, Input::Tick);
+    assert!(net.stores[holder].written(Space::Hints).is_empty());
+}

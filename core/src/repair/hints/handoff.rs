@@ -50,13 +50,18 @@ impl Hints {
         (peers, ring, covered): Routes<'_>,
         target: Incarnation,
     ) -> Result<(), StoreError> {
+        // Hints may be large, so the number that is read at once grows only while there is room.
+        let (end, mut limit) = (end_of(target), self.prefetching.remove(&target).unwrap_or(1));
         if planted(Bug::HintsNeverDrain) || (ring.has_member(target) && !peers.is_reachable(target)) {
             return Ok(());
         }
-        // Hints may be large, so the number that is read at once grows only while there is room.
-        let (end, mut limit) = (end_of(target), 1);
         while let Some(from) = self.targets.get(&target).and_then(Target::next_place) {
-            let pairs = store.scan(Space::Hints, &hint_key(target, &from), end.as_deref(), limit)?;
+            let from = hint_key(target, &from);
+            if !store.prefetch_scan(Space::Hints, &from, end.as_deref(), limit) {
+                self.prefetching.insert(target, limit);
+                return Ok(());
+            }
+            let pairs = store.scan(Space::Hints, &from, end.as_deref(), limit)?;
             let is_over = pairs.len() < limit;
             for (place, value) in pairs {
                 let (_, storage_key) = parse(&place)?;

@@ -123,6 +123,11 @@ impl Backlog {
         self.dead.next().is_some_and(|at| at <= self.age)
     }
 
+    /// The positions of the keys that are due.
+    pub(super) fn due(&self) -> impl Iterator<Item = u64> {
+        self.dead.due(self.age)
+    }
+
     /// Takes out the position of a key that is due.
     pub(super) fn take_due(&mut self) -> Option<u64> {
         self.dead.pop(self.age)

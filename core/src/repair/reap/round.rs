@@ -83,6 +83,11 @@ impl Node {
     }
 
     fn begin_reaping(&mut self, store: &mut dyn Store, version: u64) -> Result<(), StoreError> {
+        let entries = self.reaping.rounds.offered.keys().filter_map(|key| store.entry(store.id_of(&key.storage_key())));
+        if !super::prefetch(store, entries) {
+            self.reaping.is_prefetching = true;
+            return Ok(());
+        }
         let offered: Vec<Candidate> = std::mem::take(&mut self.reaping.rounds).offered.into_values().collect();
         let is_first = self.first_member() == Some(self.shared.me()) && version == self.shared.outbox.layout_version;
         if offered.is_empty() || !is_first || !self.may_reap() {

@@ -30,6 +30,8 @@ pub(super) struct Scan {
     pending: BTreeSet<PartitionId>,
     /// The partition that is under way, and the position at which it goes on.
     cursor: Option<(PartitionId, u64)>,
+    /// The records of the running step, while they are fetched.
+    unread: Vec<RecordId>,
     step_at: Time,
     check_at: Time,
     checked: PartitionId,
@@ -41,28 +43,32 @@ impl Scan {
         Scan {
             pending: (0..settings.cluster.partitions).map(PartitionId).collect(),
             cursor: None,
+            unread: Vec::new(),
             step_at: now,
             check_at: now.plus(settings.verify_interval_ms),
             checked: PartitionId(0),
         }
     }
 
-    /// When the next step is due; `None` if nothing is left.
+    /// When the next step is due; `None` if nothing is left, or if this one waits for the disk.
     pub(super) fn wake(&self) -> Option<Time> {
-        (self.cursor.is_some() || !self.pending.is_empty()).then_some(self.step_at)
+        (self.unread.is_empty() && (self.cursor.is_some() || !self.pending.is_empty())).then_some(self.step_at)
     }
 
     /// Takes a step if it is time, and tells the backlog what it finds.
     pub(super) fn tick(&mut self, store: &dyn Store, shared: &Shared, backlog: &mut Backlog) -> Result<(), StoreError> {
-        if shared.now() < self.step_at {
+        if self.unread.is_empty() && shared.now() >= self.step_at {
+            self.step_at = shared.now().plus(STEP_MS);
+            if self.wake().is_none() {
+                let next = backlog.take_missed().or_else(|| self.next_to_check(shared));
+                self.pending.extend(next);
+            }
+            self.unread = self.next_records(store, shared, backlog);
+        }
+        if !store.prefetch(&self.unread) {
             return Ok(());
         }
-        self.step_at = shared.now().plus(STEP_MS);
-        if self.wake().is_none() {
-            let next = backlog.take_missed().or_else(|| self.next_to_check(shared));
-            self.pending.extend(next);
-        }
-        for id in self.next_records(store, shared, backlog) {
+        for id in std::mem::take(&mut self.unread) {
             // A damaged record comes into the backlog when it is healed.
             if let Found::Whole((place, record)) = store.read(id)? {
                 backlog.find(&place, &record);

@@ -100,6 +100,11 @@ impl Fixture {
         Fixture { parking: Parking::start(&store).unwrap(), disk, store, writer, node, _folder: folder }
     }
 
+    fn await_read(&mut self) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), self.parking.read()).await }).unwrap();
+    }
+
     /// The tokens of the next batch, and the room for it.
     fn admit(&mut self, arrived: Vec<Input>) -> (Vec<u64>, Room) {
         let (inputs, room) = self.parking.admit(arrived, &self.node, &mut self.store);
@@ -147,8 +152,7 @@ fn a_write_becomes_durable_while_a_read_waits_for_the_disk() {
     assert!(!fixture.parking.is_empty());
     drop(closed);
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), fixture.parking.read()).await }).unwrap();
+    fixture.await_read();
     let _closed = disk.gate.write().unwrap();
     assert_eq!(fixture.admit(Vec::new()).0, [1]);
     let record = fixture.store.record(&key("stored").storage_key()).unwrap();
@@ -168,4 +172,21 @@ fn writes_beyond_the_reserved_room_wait_for_one_sync_and_delay_no_read() {
         assert_eq!((tokens, matches!(room, Room::Short { .. })), (vec![2, 3], is_full));
         assert!(fixture.parking.is_empty());
     }
+}
+
+#[test]
+fn a_prefetch_never_waits_and_is_followed_by_one_tick_that_finds_its_records() {
+    let mut fixture = Fixture::new();
+    let (disk, id) = (Arc::clone(&fixture.disk), fixture.store.id_of(&key("stored").storage_key()));
+    let closed = disk.gate.write().unwrap();
+    for _ in 0..2 {
+        assert!(!fixture.store.prefetch(&[id]) && !fixture.store.prefetch_scan(Space::Data, b"", None, 1));
+        fixture.parking.prefetch(&mut fixture.store);
+    }
+    drop(closed);
+    fixture.await_read();
+    let _closed = disk.gate.write().unwrap();
+    let (inputs, _) = fixture.parking.admit(Vec::new(), &fixture.node, &mut fixture.store);
+    assert!(matches!(inputs[..], [Input::Tick]) && fixture.parking.reading == 0);
+    assert!(fixture.store.prefetch(&[id]) && fixture.store.scan(Space::Data, b"", None, 1).unwrap().len() == 1);
 }

@@ -49,7 +49,7 @@ impl Memory {
     fn pass(&mut self, ms: u64) {
         for _ in 0..ms / 500 {
             self.now = self.now.plus(500);
-            self.covered.tick(&mut self.store, self.now).unwrap();
+            self.covered.tick(&mut self.store, self.now);
         }
         self.store.commit().unwrap();
     }
