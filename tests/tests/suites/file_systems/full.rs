@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::process::Command;
 
+use driftkv_core::store::{Space, Store};
+use driftkv_node::store::dir::DataDir;
+use driftkv_node::store::disk;
 use driftkv_proto::client::GetOptions;
 use driftkv_proto::v1::ErrorCode;
-use driftkv_tests::cluster::{Cluster, eventually};
+use driftkv_tests::cluster::{Cluster, eventually, unpack};
 use driftkv_tests::mounts::{Kind, Volume};
 use driftkv_tests::numbered::Keys;
 use rand::seq::SliceRandom;
@@ -16,7 +20,11 @@ use crate::store::alone;
 const KEYS: Keys = Keys::of("b", 20_000);
 const COUNT: usize = 400;
 
-on_each_kind!(a_node_goes_on_when_another_program_fills_its_volume, a_node_goes_on_when_the_volume_is_kept_full);
+on_each_kind!(
+    a_node_goes_on_when_another_program_fills_its_volume,
+    a_node_goes_on_when_the_volume_is_kept_full,
+    the_data_of_0_3_0_is_taken_over_on_a_full_volume,
+);
 mounting!(tmpfs:
     deletes_whose_garbage_is_spread_thinly_do_not_end_a_full_node(),
     overwrites_are_not_refused_for_garbage(),
@@ -88,6 +96,26 @@ async fn goes_on<T>(kind: Kind, take_space: impl FnOnce(&Volume) -> T) {
     volume.remount();
     restart(&mut cluster).await;
     check(&cluster, KEYS, COUNT + 1, &deleted).await;
+}
+
+/// That release kept no ballast, and let btrfs copy its files on write.
+async fn the_data_of_0_3_0_is_taken_over_on_a_full_volume(kind: Kind) {
+    let Some(volume) = Volume::new(kind, None) else { return };
+    let home = unpack("ordered-0.3.0.tar.gz");
+    let copied =
+        Command::new("cp").args(["-r", "--sparse=never"]).arg(home.path().join("n0")).arg(&volume.path).status();
+    assert!(copied.unwrap().success());
+    volume.sync();
+    volume.fill();
+    for start in 0..2 {
+        let dir = DataDir::open(&volume.path.join("n0")).unwrap();
+        let (mut store, mut syncer) = disk::open(&dir, Default::default(), &Default::default()).unwrap();
+        assert!(store.scan(Space::Data, b"", None, usize::MAX).unwrap().len() >= 60);
+        assert_eq!(store.get(Space::Meta, b"test").unwrap().is_some(), start > 0);
+        store.put(Space::Meta, "test".into(), "value".into());
+        let commit = store.commit().unwrap();
+        assert_eq!(syncer.sync_held(|| {}, || panic!("start {start} waits for room")), Ok(commit));
+    }
 }
 
 /// Each segment has one long key beside a large value. So a tombstone takes as much as its delete frees.
