@@ -83,7 +83,8 @@ pub enum Found<T> {
     Absent,
     /// It is as it was written.
     Whole(T),
-    /// There is a record, but it cannot be read. It stays so until its key is written or deleted, or it is discarded.
+    /// There is a record, but it cannot be read. That ends when its key is written or deleted, when it is discarded,
+    /// or at any time if the disk reads it whole after all.
     Damaged(Entry),
 }
 

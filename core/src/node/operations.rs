@@ -205,6 +205,7 @@ impl Node {
         if self.healing.is_idle(store) || self.shared.not_ready().is_some() {
             return Ok(());
         }
+        self.healing.forget_recovered(store);
         for entry in self.healing.due(store, &self.shared) {
             let own = self.states_under_way(store, entry.id);
             self.healing.begin(&mut self.shared, entry, own);

@@ -88,12 +88,30 @@ impl Healing {
 
     /// Whether there is nothing to do, as nearly always.
     pub(crate) fn is_idle(&self, store: &dyn Store) -> bool {
-        self.count == 0 && store.damaged_count() == 0 && self.orders.is_empty()
+        self.count == 0 && store.damaged_count() == 0 && self.orders.is_empty() && self.cases.is_empty()
     }
 
     /// When the next look is due, if there is damage. Cases end at a look too.
     pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
         (self.count > 0 && shared.not_ready().is_none()).then_some(self.look_at)
+    }
+
+    /// Forgets the records that the disk has read whole after all. Such a record takes writes again, which the answers
+    /// of its case may lack.
+    pub(crate) fn forget_recovered(&mut self, store: &dyn Store) {
+        self.cases.retain(|id, case| {
+            store.entry(*id).is_some_and(|entry| entry.is_damaged && entry.description == case.entry.description)
+        });
+        let is_damaged = |id: &RecordId| store.entry(*id).is_some_and(|entry| entry.is_damaged);
+        if self.verdicts.len() as u64 > store.damaged_count() {
+            self.verdicts.retain(|id, _| is_damaged(id));
+        }
+        for order in &mut self.orders {
+            while let Some(first) = order.left.first_entry().filter(|first| !is_damaged(first.key())) {
+                first.remove();
+                order.count -= 1;
+            }
+        }
     }
 
     /// The records for which a case should begin now.

@@ -113,6 +113,14 @@ impl MemStore {
         true
     }
 
+    /// Lets a damaged record be whole again, as after a read that has failed only once.
+    #[cfg(test)]
+    pub(crate) fn recover(&mut self, key: &[u8]) {
+        self.view.flaws.remove(&id_of(key));
+        self.synced.flaws.remove(&id_of(key));
+        self.noticed.get_mut().remove(&id_of(key));
+    }
+
     /// Notices all damage.
     pub fn scrub(&self) {
         self.noticed.borrow_mut().extend(self.view.flaws.keys());

@@ -198,3 +198,35 @@ fn a_lost_key_is_not_given_up_without_a_reader_that_had_answered() {
     assert_eq!(net.damaged_keys(0)[0].waits_for, [member(2).incarnation]);
     assert!(matches!(net.operate(0, AdminRequest::GiveUp(vec![lost.position])), AdminReply::GaveUp(1)));
 }
+
+#[test]
+fn a_late_cure_leaves_a_record_alone_that_was_readable_after_all() {
+    let mut net = three(Mode::Leaderless);
+    let other = net.fill("other", 1, put_of("v", 0)).remove(0);
+    net.cut(2);
+    // The answer of this reader waits for its disk.
+    net.unsynced.insert(1);
+    net.put(1, 7, Put { key: Key::new("b", "slow"), ..put_of("v", 7) });
+    net.damage(0, Flaw::Value);
+    net.scrub(0);
+    net.stores[0].recover(&key().storage_key());
+    net.input(0, Input::Tick);
+    net.unsynced.remove(&1);
+    net.sync(1);
+    net.put(0, 8, put_of("b", 8));
+    assert!(net.replies[&8].is_ok() && net.stores[0].damage(Space::Data, &other.storage_key(), Flaw::Value));
+    let written = net.stores[0].record(&key().storage_key());
+    net.scrub(0);
+    assert_eq!((net.stores[0].record(&key().storage_key()), net.is_whole(0)), (written, true));
+}
+
+#[test]
+fn a_lost_key_that_is_readable_after_all_is_no_longer_listed() {
+    let mut net = three(Mode::Leaderless);
+    (0..3).for_each(|node| net.damage(node, Flaw::Value));
+    net.scrub(0);
+    assert_eq!(net.nodes[0].healing.count_lost(), 1);
+    net.stores[0].recover(&key().storage_key());
+    net.pass(100);
+    assert_eq!((net.damaged_keys(0), net.nodes[0].healing.count_lost()), (vec![], 0));
+}
