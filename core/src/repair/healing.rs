@@ -119,13 +119,14 @@ impl Healing {
         let ordered = self.orders.iter().flat_map(|order| order.left.keys().take(2 * CASES_MAX).copied());
         let wanted = std::mem::take(&mut self.urged).into_iter().chain(ordered);
         let mut wanted: Vec<Entry> = wanted.filter_map(|id| store.entry(id)).collect();
-        let (count, now) = (store.damaged_count(), shared.now());
+        let (count, now, mut looked) = (store.damaged_count(), shared.now(), Vec::new());
         if std::mem::replace(&mut self.count, count) != count || now >= self.look_at {
             let found = store.damaged(self.cursor, LOOK_ENTRIES);
             self.cursor = found.get(LOOK_ENTRIES - 1).map(|last| last.id).unwrap_or_default();
             self.look_at = now.plus(LOOK_MS);
             let is_due = |entry: &Entry| self.verdicts.get(&entry.id).is_none_or(|verdict| verdict.again_at <= now);
-            wanted.extend(found.into_iter().filter(is_due));
+            looked.extend(found.into_iter().filter(|entry| is_due(entry) && is_stored(shared, entry.id)));
+            wanted.extend(&looked);
         }
         let mut bytes: u64 = self.cases.values().map(|case| u64::from(case.entry.bytes)).sum();
         let mut due = BTreeMap::new();
@@ -137,6 +138,9 @@ impl Healing {
                 bytes += u64::from(entry.bytes);
             }
         }
+        // The next look begins with those that had no room, so records that never heal cannot keep them waiting.
+        let mut left = looked.iter().map(|entry| entry.id);
+        self.cursor = left.find(|id| !due.contains_key(id) && !self.cases.contains_key(id)).unwrap_or(self.cursor);
         due.into_values().collect()
     }
 

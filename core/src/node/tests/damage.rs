@@ -230,3 +230,19 @@ fn a_lost_key_that_is_readable_after_all_is_no_longer_listed() {
     net.pass(100);
     assert_eq!((net.damaged_keys(0), net.nodes[0].healing.count_lost()), (vec![], 0));
 }
+
+#[test]
+fn many_lost_keys_do_not_keep_others_from_healing() {
+    let mut net = three(Mode::Leaderless);
+    for (number, key) in net.fill("many", 3_000, put_of("v", 0)).iter().enumerate() {
+        let holders = if number % 30 == 29 { 1 } else { 3 };
+        assert!(net.stores[..holders].iter_mut().all(|store| store.damage(
+            Space::Data,
+            &key.storage_key(),
+            Flaw::Value
+        )));
+    }
+    net.scrub(0);
+    net.pass(6_000);
+    assert_eq!((net.counter(0, "records_healed"), net.nodes[0].healing.count_lost()), (100, 2_900));
+}
