@@ -169,6 +169,7 @@ impl Node {
             Owner::Fetch => self.replace_in_fetch(store, op, from, true)?,
             Owner::Lead => self.on_lead_refused(op, from, reason),
             Owner::Handoff => self.hints.on_refused(op),
+            Owner::Copy if reason == Refusal::Damaged => self.postpone_copy(op),
             Owner::Forward
             | Owner::List
             | Owner::Copy

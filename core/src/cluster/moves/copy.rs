@@ -44,6 +44,8 @@ pub(super) struct Copies {
     of: BTreeMap<PartitionId, Copy>,
     /// The questions without an answer.
     asked: BTreeMap<PartitionId, Question>,
+    /// The partitions whose next part has a damaged record, and until when they leave their turn to others.
+    postponed: BTreeMap<PartitionId, Time>,
     flow: Flow,
     /// The size of the last part with records. One record may be larger than what was asked for.
     part_bytes: u64,
@@ -141,7 +143,8 @@ impl Node {
     /// Asks for the next parts, as far as the limit, the link and the disk allow. Repeats late questions.
     pub(super) fn ask_for_copies(&mut self) {
         let (now, least_ms, rate) = (self.shared.now(), self.patience_ms(), self.move_rate());
-        let Copies { of, asked, flow, .. } = &mut self.moves.copies;
+        let Copies { of, asked, postponed, flow, .. } = &mut self.moves.copies;
+        postponed.retain(|_, until| *until > now);
         let source_of = |partition: PartitionId| {
             let source = of.get(&partition)?.sources.last().copied();
             source.filter(|source| self.shared.stores(partition) && self.shared.reaches(*source))
@@ -159,7 +162,7 @@ impl Node {
         // A copy that was lost is made again even beyond the limit of the index. Other moves can wait.
         let refills = |slot: &Slot| matches!(slot, Slot::Filling(joiner) if joiner.node == self.shared.me());
         let fits = |partition| self.room.index.takes_keys() || self.shared.moving(partition).iter().any(refills);
-        let waiting = of.keys().filter(|partition| !is_open(partition) && fits(**partition));
+        let waiting = of.keys().filter(|p| !is_open(p) && !postponed.contains_key(p) && fits(**p));
         let due: Vec<_> = waiting.filter_map(|p| Some((*p, source_of(*p)?))).take(ASKED_MAX).collect();
         let copies = &mut self.moves.copies;
         if copies.wake(now).is_some() || self.room.is_full() || self.is_stopping {
@@ -176,6 +179,15 @@ impl Node {
             let ask = Move::CopyAsk { op, partition, cursor, bytes_max };
             self.shared.outbox.send(Hold::Now, source, Message::Move(ask));
         }
+    }
+
+    /// The part of the question `op` must wait until a record has healed, here or at its source.
+    pub(crate) fn postpone_copy(&mut self, op: u64) {
+        let until = self.shared.now().plus(self.patience_ms());
+        let Copies { asked, postponed, .. } = &mut self.moves.copies;
+        postponed
+            .extend(asked.extract_if(.., |_, question| question.op == op).map(|(partition, _)| (partition, until)));
+        self.ask_for_copies();
     }
 
     /// The link to `peer` is gone. What it was asked is repeated as soon as it is back.
@@ -225,7 +237,10 @@ impl Node {
         };
         for (key, state) in states.into_iter().filter(|_| !planted(Bug::CursorWithoutRecords)) {
             // The part is asked for again. A copy that heals the record need not have what the part brings.
-            let Ok(local) = self.load_for(store, &key, &state)? else { return Ok(()) };
+            let Ok(local) = self.load_for(store, &key, &state)? else {
+                self.postpone_copy(op);
+                return Ok(());
+            };
             self.merge_data(store, &key, local, &state)?;
         }
         self.covered.import(store, notes)?;

@@ -12,7 +12,7 @@ use crate::data::index::positions;
 use crate::data::part::{NOTES, RECORD_COST, read_states};
 use crate::data::tree::partition_range;
 use crate::node::Node;
-use crate::shared::message::{Message, Move};
+use crate::shared::message::{Message, Move, Refusal};
 use crate::shared::outbox::Hold;
 
 impl Node {
@@ -37,9 +37,12 @@ impl Node {
             let cursor = next.map(|next| Bytes::from([&[NOTES], &next[..]].concat())).unwrap_or_default();
             Move::CopyGive { op, states: Vec::new(), notes, cursor }
         } else {
-            // Silence makes the other node ask again, and by then the record is usually healed.
             let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
-            let Some((states, cursor)) = part else { return Ok(()) };
+            let Some((states, cursor)) = part else {
+                // Release 0.3.0 ignores this, and asks again when its patience ends.
+                self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
+                return Ok(());
+            };
             Move::CopyGive { op, states, notes: Vec::new(), cursor }
         };
         self.shared.outbox.send(Hold::Batch, from, Message::Move(part));

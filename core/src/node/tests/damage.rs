@@ -5,6 +5,7 @@ use crate::base::config::Mode;
 use crate::base::store::Space;
 use crate::data::part::cursor_at;
 use crate::data::store::Flaw;
+use crate::placement::layout::Order;
 use crate::shared::effect::{DamagedKey, List};
 use crate::shared::message::Move;
 
@@ -245,4 +246,21 @@ fn many_lost_keys_do_not_keep_others_from_healing() {
     net.scrub(0);
     net.pass(6_000);
     assert_eq!((net.counter(0, "records_healed"), net.nodes[0].healing.count_lost()), (100, 2_900));
+}
+
+#[test]
+fn lost_keys_hold_up_only_the_moves_of_their_partitions() {
+    let mut net = three(Mode::Leaderless);
+    let (lost, whole): (Vec<_>, Vec<_>) =
+        net.fill("many", 200, put_of("v", 0)).into_iter().partition(|key| key.partition(16).0 < 8);
+    net.pass(1_500);
+    for key in &lost {
+        assert!(net.stores.iter_mut().all(|store| store.damage(Space::Data, &key.storage_key(), Flaw::Value)));
+    }
+    net.cut(2);
+    let newcomers = vec![net.start(None)];
+    let reply = net.order(Order { lost: vec![member(2).incarnation], newcomers, ..Order::default() });
+    assert!(matches!(reply, AdminReply::Proposed { .. }), "{reply:?}");
+    net.pass(5_000);
+    assert!(whole.iter().all(|key| net.stores[3].written(Space::Data).contains_key(&key.storage_key())));
 }
