@@ -28,6 +28,8 @@ use fold::Fold;
 
 /// How many steps may be under way at one node.
 const STEPS_MAX: usize = 32;
+/// How soon a step begins anew that waits for a record to heal.
+const HEALING_POLL_MS: u64 = 50;
 
 /// What stays the same when a step begins anew.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ struct Step {
     token: u64,
     list: List,
     deadline: Time,
+    /// Until when it waits for damaged records to heal, once it has met too many.
+    healing_deadline: Option<Time>,
     /// Parts are large, so at first only R primaries are asked. This says that they were not enough.
     asks_all: bool,
     takes_stubs: bool,
@@ -82,7 +86,10 @@ impl Node {
             Ok(r) => {
                 let (deadline, takes_stubs) = (self.shared.deadline(self.shared.now(), 0), list.filter.omits_values);
                 let list = List { r, ..list };
-                return self.ask_for_list(store, Step { token, list, deadline, asks_all: false, takes_stubs });
+                return self.ask_for_list(
+                    store,
+                    Step { token, list, deadline, healing_deadline: None, asks_all: false, takes_stubs },
+                );
             }
             Err(failure) => self.end_list(token, Err(failure)),
         }
@@ -179,6 +186,14 @@ impl Node {
         }
         let r = op.step.list.r as usize;
         let (is_read, is_hopeless) = (op.answered.len() >= r, op.primaries < r + op.damaged.len());
+        if is_hopeless
+            && !is_read
+            && self.shared.now()
+                < *op.step.healing_deadline.get_or_insert(self.shared.healing_deadline(op.step.deadline))
+        {
+            self.shared.timers.set(Owner::List.op(id), self.shared.now().plus(HEALING_POLL_MS));
+            return Ok(());
+        }
         let is_over = is_read || is_hopeless || !(op.damaged.is_empty() || op.step.asks_all);
         let Some(op) = is_over.then(|| self.lists.remove(&id)).flatten() else { return Ok(()) };
         self.shared.timers.remove(Owner::List.op(id));

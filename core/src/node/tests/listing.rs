@@ -82,6 +82,9 @@ fn list(net: &mut Net, node: usize, filter: &Filter) -> Result<Vec<(Key, Option<
     while let Some(from) = next {
         let list = List { from, filter: filter.clone(), ..List::default() };
         net.input(node, Input::Admin { token: 7, request: AdminRequest::List(list) });
+        if !net.told.contains_key(&7) {
+            net.pass(1_000);
+        }
         let Some(AdminReply::Listed(outcome)) = net.told.remove(&7) else { panic!("no answer") };
         let listed = outcome?;
         keys.extend(listed.keys);
@@ -198,4 +201,13 @@ fn whole_parts_of_an_earlier_release_count_like_any_other() {
         assert_eq!(names(&mut net, 0, &bucket("b", omits_values)), keys);
         assert!(bytes_sent(&net) == 0 && (net.counts.heads > 0) == omits_values);
     }
+}
+
+#[test]
+fn a_listing_that_needs_a_damaged_record_waits_until_it_has_healed() {
+    let mut net = three();
+    let keys = net.fill("b", 1, sized(10));
+    net.cut(2);
+    assert!(net.stores[0].damage(Space::Data, &keys[0].storage_key(), Flaw::Value));
+    assert_eq!(names(&mut net, 0, &bucket("b", true)), keys);
 }
