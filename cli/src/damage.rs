@@ -56,13 +56,18 @@ fn table(paint: Paint, keys: &[DamagedKey]) -> String {
 }
 
 fn row(key: &DamagedKey) -> Vec<String> {
+    name(key).into_iter().chain([holders(key).join(", "), state(key)]).collect()
+}
+
+/// The position, the bucket and the key.
+fn name(key: &DamagedKey) -> [String; 3] {
     let (bucket, name) = match &key.name {
         Some(name) => {
             (style::word(name.bucket.as_bytes()), style::word(&name.key) + if name.is_map { " (map)" } else { "" })
         }
         None => (String::new(), "(name is gone)".to_owned()),
     };
-    vec![position(key.position), bucket, name, holders(key).join(", "), state(key)]
+    [position(key.position), bucket, name]
 }
 
 fn position(position: u64) -> String {

@@ -275,8 +275,8 @@ impl Metrics {
             Event::HintRefused(_) => count(&self.0.hints, "result", "refused"),
             Event::HintDropped(_) => count(&self.0.hints, "result", "dropped"),
             Event::RecordHealed => count(&self.0.resolved, "result", "healed"),
-            Event::RecordMerged => count(&self.0.resolved, "result", "merged"),
-            Event::RecordGivenUp => count(&self.0.resolved, "result", "given_up"),
+            Event::RecordMerged(_) => count(&self.0.resolved, "result", "merged"),
+            Event::RecordGivenUp(_) => count(&self.0.resolved, "result", "given_up"),
             Event::StaleRead => drop(self.0.stale_reads.inc()),
             other => count(&self.0.events, "event", other.counter()),
         }

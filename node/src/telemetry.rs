@@ -76,6 +76,13 @@ pub fn event(event: Event, name: impl Fn(Incarnation) -> String) {
             tracing::warn!(partition = partition.0, "a hash tree differed from its records and was rebuilt");
         }
         Event::MalformedMessage(peer) => tracing::warn!(peer = name(peer), "a message of the peer made no sense"),
+        Event::RecordMerged(at) => {
+            tracing::warn!(
+                position = format!("{at:016x}"),
+                "a damaged record was replaced by what the other owners have"
+            );
+        }
+        Event::RecordGivenUp(at) => tracing::warn!(position = format!("{at:016x}"), "a damaged record was given up"),
         other => tracing::trace!(event = other.counter()),
     }
 }

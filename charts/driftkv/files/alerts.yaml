@@ -85,7 +85,8 @@ groups:
       summary: "{{ $labels.namespace }}/{{ $labels.pod }} has checked none of its data for two days"
       runbook_url: docs/troubleshooting.md#scrubbing-stalls
   - alert: DriftkvDamageFound
-    expr: sum by (namespace, pod) (increase(driftkv_damage_found_total[1h])) > 0
+    # A new pod may have counted its damage before its first scrape.
+    expr: sum by (namespace, pod) ((driftkv_damage_found_total unless driftkv_damage_found_total offset 1h) or increase(driftkv_damage_found_total[1h])) > 0
     for: 1m
     labels: {severity: warning}
     annotations:

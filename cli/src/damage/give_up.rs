@@ -1,6 +1,6 @@
 //! `driftkv damage give-up`.
 //! Invariants: without --force, no key is given up that may still heal. A refusal comes before the first change.
-//! The command can be repeated.
+//! Each key is named before it is given up. The command can be repeated.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +22,9 @@ pub async fn run(args: &GiveUpArgs, output: Output, view: &View) -> Result<(), F
         style::note(&format!("no damaged key is listed at {}", position(*unknown)));
     }
     if args.dry_run {
+        if args.all && damage.unlisted_count > 0 {
+            style::note(&format!("{} --all goes on with those too.", unlisted(&damage)));
+        }
         let keys: Vec<DamagedKey> = damage.keys.into_iter().filter(|key| is_chosen(args, key)).collect();
         return print(output, &keys, true);
     }
@@ -54,9 +57,11 @@ fn check(args: &GiveUpArgs, damage: &Damage) -> Result<(), Failure> {
     if named.is_empty() && !args.all {
         let positions: Vec<String> = args.positions.iter().copied().map(position).collect();
         let why = format!("no damaged key is listed at {}; nothing was changed", positions.join(" or "));
-        return Err(
-            Failure::new(Exit::NotFound, why).hint(format!("It may have healed or been given up. {}", look_again()))
-        );
+        let cause = match damage.unlisted_count {
+            0 => "It may have healed or been given up.".to_owned(),
+            _ => format!("{} They move up as others heal or are given up.", unlisted(damage)),
+        };
+        return Err(Failure::new(Exit::NotFound, why).hint(format!("{cause} {}", look_again())));
     }
     Ok(())
 }
@@ -78,6 +83,10 @@ async fn carry_out(
         if chosen.is_empty() {
             return Ok(damage);
         }
+        // Order: the names are gone afterwards, and the command may be interrupted.
+        for key in &chosen {
+            style::note(&format!("giving up {}", super::name(key).join(" ")));
+        }
         let copies = give_up(&chosen, args.force).await?;
         let before = std::mem::replace(&mut damage, Damage::find(view).await?);
         if copies == 0 {
@@ -98,6 +107,10 @@ fn print(output: Output, keys: &[DamagedKey], is_dry_run: bool) -> Result<(), Fa
         true => format!("{table}would give up {keys}; nothing was changed\n"),
         false => format!("{table}gave up {keys}\n"),
     })
+}
+
+fn unlisted(damage: &Damage) -> String {
+    format!("Damaged copies beyond those that the nodes list: {}.", damage.unlisted_count)
 }
 
 fn look_again() -> String {

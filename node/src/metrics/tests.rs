@@ -89,7 +89,7 @@ fn used() -> Metrics {
     for event in [Event::FreshEpoch, Event::StaleRead, Event::ReadRepair(PEER), Event::HintDelivered(PEER)] {
         metrics.event(&event);
     }
-    metrics.event(&Event::RecordMerged);
+    metrics.event(&Event::RecordMerged(7));
     metrics.synced(Written { records: 3, bytes: 300 }, Duration::from_millis(1));
     metrics.synced(Written::default(), Duration::from_millis(1));
     metrics

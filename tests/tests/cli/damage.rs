@@ -130,7 +130,7 @@ fn keys_without_a_good_copy_are_listed_and_only_the_chosen_ones_are_given_up() {
     wait_for_damage(&site, &[], &both);
 
     let give_up_anna = format!("damage give-up {}", position("anna"));
-    site.driftkv(&give_up_anna).ended(0).shows(&["anna", "gave up 1 key"]);
+    site.driftkv(&give_up_anna).ended(0).shows(&["anna", "gave up 1 key"]).told(&["giving up", "default anna"]);
     site.driftkv("get anna").ended(3);
     site.driftkv("get bert").ended(4).told(&["damaged"]);
     site.driftkv("put anna again -w 3").ended(0);

@@ -216,11 +216,11 @@ impl Case {
         let event = if self.is_proven {
             Event::RecordHealed
         } else if self.whole_count >= slots.max(1) {
-            Event::RecordMerged
+            Event::RecordMerged(self.entry.id.position)
         } else if !self.is_late(shared) && self.awaited.keys().any(|reader| may_answer(shared, *reader)) {
             return Outcome::Open(Box::new(self));
         } else if order.is_some_and(|order| order == GiveUp::Waiting || self.has_heard_all()) {
-            Event::RecordGivenUp
+            Event::RecordGivenUp(self.entry.id.position)
         } else {
             return Outcome::Failed(self.awaited.into_keys().chain(self.absent).collect());
         };

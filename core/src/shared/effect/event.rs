@@ -43,9 +43,11 @@ pub enum Event {
     /// A damaged record was replaced by a copy that lacks nothing of it.
     RecordHealed,
     /// A damaged record was replaced by the merge of all other readers.
-    RecordMerged,
+    /// The number is its position.
+    RecordMerged(u64),
     /// An operator has given up a damaged record.
-    RecordGivenUp,
+    /// The number is its position.
+    RecordGivenUp(u64),
 }
 
 impl Event {
@@ -79,8 +81,8 @@ impl Event {
             Event::DoubtsSettled(_) => "maps_settled",
             Event::TalliesCombined => "tallies_combined",
             Event::RecordHealed => "records_healed",
-            Event::RecordMerged => "records_merged",
-            Event::RecordGivenUp => "records_given_up",
+            Event::RecordMerged(_) => "records_merged",
+            Event::RecordGivenUp(_) => "records_given_up",
         }
     }
 }

@@ -82,8 +82,11 @@ impl Damage {
 
     /// A node reports an event.
     pub fn observes(&mut self, event: Event) {
-        let kinds = [Event::RecordHealed, Event::RecordMerged, Event::RecordGivenUp];
-        kinds.iter().zip(&mut self.counts[1..]).for_each(|(kind, count)| *count += usize::from(*kind == event));
+        let kinds = ["records_healed", "records_merged", "records_given_up"];
+        kinds
+            .iter()
+            .zip(&mut self.counts[1..])
+            .for_each(|(kind, count)| *count += usize::from(*kind == event.counter()));
     }
 
     /// Checks the writes of one commit. Returns what a replacement lacks, if anything.
