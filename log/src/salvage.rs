@@ -21,9 +21,10 @@ pub struct Gap {
 }
 
 /// Opens the log in `disk` for reading, whatever it lacks. Nothing that is committed to it becomes durable.
+/// Also returns its gaps, and whether it was closed in order. If not, erased frames at its end leave no gap.
 ///
 /// Errors: the system refuses to read, or neither the anchor nor an image of it is left.
-pub fn salvage(disk: Arc<dyn Disk>, options: Options) -> Result<(Log, Vec<Gap>), Error> {
+pub fn salvage(disk: Arc<dyn Disk>, options: Options) -> Result<(Log, Vec<Gap>, bool), Error> {
     let (anchor, mut gaps) = match Anchor::load(&*disk) {
         Ok(Some(anchor)) => (anchor, Vec::new()),
         Err(error @ Error::Newer(_)) => return Err(error),
@@ -36,7 +37,7 @@ pub fn salvage(disk: Arc<dyn Disk>, options: Options) -> Result<(Log, Vec<Gap>),
     let options = Options { checks_all: true, ..options };
     let recovered = read(Arc::clone(&disk), options, &anchor, &mut Gaps::Note(&mut gaps), &|_, _| {})?;
     let gaps = gaps.into_iter().map(|(file, bytes)| Gap { file: disk.path(file), bytes }).collect();
-    Ok((Log::new(recovered.shared, anchor.origin), gaps))
+    Ok((Log::new(recovered.shared, anchor.origin), gaps, recovered.unsettled.was_closed))
 }
 
 fn find_image(disk: &dyn Disk) -> Result<Anchor, Error> {

@@ -9,16 +9,16 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use driftkv_core::causality::State;
 use driftkv_core::effect::Shown;
 use driftkv_core::id::Key;
 use driftkv_core::store::StoreError;
 use driftkv_json::ExportLine;
 use driftkv_proto::v1;
 use driftkv_typed::file::Target;
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::{Salvage, unix_ms};
-use crate::store::salvage::{Salvaged, read};
+use crate::store::salvage::Source;
 
 /// The name of stdout in `--to`.
 const STDOUT: &str = "-";
@@ -38,6 +38,9 @@ pub enum SalvageError {
     /// The name of the output promises compression.
     #[error("--to {0}: the file is not compressed; use `--to - | gzip`, or end the name with .jsonl")]
     Compressed(PathBuf),
+    /// `--mode` is wrong.
+    #[error("--mode: the data has a readable layout with the other mode; leave this flag out")]
+    OtherMode,
     /// The output cannot be written.
     #[error("--to {path}: {error}")]
     Output {
@@ -65,7 +68,7 @@ struct Exporter {
 impl SalvageError {
     /// Whether the flags must be corrected.
     pub fn is_usage(&self) -> bool {
-        matches!(self, Self::NoDirectory(_) | Self::Exists(_) | Self::Inside(_) | Self::Compressed(_))
+        matches!(self, Self::NoDirectory(_) | Self::Exists(_) | Self::Inside(_) | Self::Compressed(_) | Self::OtherMode)
     }
 }
 
@@ -74,19 +77,17 @@ pub fn run(flags: &Salvage, tell: &mut dyn FnMut(String)) -> Result<(), SalvageE
     let Salvage { data, to, .. } = flags;
     let failed = |error| SalvageError::Output { path: to.clone(), error };
     let mut exporter = Exporter { out: BufWriter::new(open(data, to)?), waiting: None, key_count: 0 };
-    // The mode decides what a state shows, and the layout with the mode may be the last record of the log.
-    let is_led = match flags.is_led() {
-        Some(is_led) => Some(is_led),
-        None => read(data, &mut |_, _| Ok(()))?.layout.map(|layout| layout.leader.is_some()),
-    };
-    let (wall_ms, mut unwritten) = (unix_ms(), None);
-    let salvaged = read(data, &mut |key: Key, state: State| {
-        let shown = Shown::of(&key, &state, is_led.unwrap_or(false), wall_ms);
-        exporter.add(&key, shown).map_err(|error| unwritten.insert(error).kind().into())
-    });
-    unwritten.map_or(Ok(()), |error| Err(failed(error)))?;
-    let salvaged = salvaged?;
-    tell_skipped(&salvaged, tell);
+    exporter.out.get_ref().draft().map_or(Ok(()), remove_at_signal).map_err(failed)?;
+    let source = Source::open(data)?;
+    let is_led = source.layout().map(|layout| layout.leader.is_some()).or(flags.is_led());
+    if flags.is_led().is_some_and(|asked| Some(asked) != is_led) {
+        return Err(SalvageError::OtherMode);
+    }
+    let wall_ms = unix_ms();
+    let damaged = source.read(|key, state| {
+        exporter.add(&key, Shown::of(&key, &state, is_led.unwrap_or(false), wall_ms)).map_err(failed)
+    })?;
+    tell_skipped(&source, &damaged, tell);
     if exporter.key_count == 0 {
         return Err(SalvageError::Empty(data.clone()));
     }
@@ -98,8 +99,7 @@ pub fn run(flags: &Salvage, tell: &mut dyn FnMut(String)) -> Result<(), SalvageE
     // Reading may have taken hours.
     check_absent(to)?;
     target.finish().map_err(failed)?;
-    let (damaged, gaps) =
-        (count(salvaged.damaged.len() as u64, "damaged key"), count(salvaged.gaps.len() as u64, "gap"));
+    let (damaged, gaps) = (count(damaged.len() as u64, "damaged key"), count(source.gaps.len() as u64, "gap"));
     tell(format!("salvaged {}; skipped {damaged} and {gaps}", count(key_count, "key")));
     Ok(())
 }
@@ -122,6 +122,22 @@ fn open(data: &Path, to: &Path) -> Result<Target, SalvageError> {
     Target::open(to, 0o600).map_err(failed)
 }
 
+/// Lets Ctrl-C and SIGTERM remove the draft before they end the process.
+fn remove_at_signal(draft: &Path) -> io::Result<()> {
+    let (draft, runtime) = (draft.to_owned(), tokio::runtime::Builder::new_current_thread().enable_io().build()?);
+    let catch = |kind| runtime.block_on(async { signal(kind) });
+    let (mut interrupt, mut terminate) = (catch(SignalKind::interrupt())?, catch(SignalKind::terminate())?);
+    let end = async move {
+        let kind = tokio::select! {
+            _ = interrupt.recv() => SignalKind::interrupt(),
+            _ = terminate.recv() => SignalKind::terminate(),
+        };
+        let _ = fs::remove_file(draft);
+        128 + kind.as_raw_value()
+    };
+    std::thread::Builder::new().spawn(move || std::process::exit(runtime.block_on(end))).map(drop)
+}
+
 /// A link that leads nowhere exists too, because writing would follow it.
 fn check_absent(to: &Path) -> Result<(), SalvageError> {
     let exists = to != Path::new(STDOUT) && to.symlink_metadata().is_ok();
@@ -137,7 +153,7 @@ fn is_inside(data: &Path, to: &Path) -> io::Result<bool> {
     Ok(directory.ancestors().filter_map(inode).any(|above| sources.contains(&Some(above))))
 }
 
-fn tell_skipped(Salvaged { damaged, gaps, .. }: &Salvaged, tell: &mut dyn FnMut(String)) {
+fn tell_skipped(Source { gaps, was_closed, .. }: &Source, damaged: &[u64], tell: &mut dyn FnMut(String)) {
     for position in damaged {
         tell(format!("skipped the key at {position:016x}: its newest record is damaged"));
     }
@@ -147,6 +163,11 @@ fn tell_skipped(Salvaged { damaged, gaps, .. }: &Salvaged, tell: &mut dyn FnMut(
         } else {
             format!("skipped bytes {} to {} of {file}: their content is unknown", bytes.start, bytes.end)
         });
+    }
+    if !was_closed && gaps.is_empty() {
+        tell(
+            "the node did not stop in order, so the newest writes may be missing if damage has erased them".to_owned(),
+        );
     }
     if !gaps.is_empty() {
         tell(

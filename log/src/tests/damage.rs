@@ -187,7 +187,7 @@ fn a_salvage_shows_an_older_value_only_if_it_names_a_gap_and_changes_nothing() {
             state.files.remove(&(SUMMARIES + file));
         }
         let damaged = Simulated::with(state);
-        let (log, gaps) = crate::salvage(damaged.clone(), OPTIONS).unwrap();
+        let (log, gaps, _) = crate::salvage(damaged.clone(), OPTIONS).unwrap();
         let only_reported = |map: Map| map.into_iter().filter(|((shelf, _), _)| *shelf == 0).collect::<Map>();
         let is_right = |((shelf, key), value): (&(u8, Bytes), &Bytes)| match log.get(*shelf, key).unwrap() {
             Found::Whole(found) => found == value,
@@ -207,7 +207,7 @@ fn a_salvage_reads_a_head_without_headers_and_says_if_the_newest_segment_is_unkn
         let mut state = disk.state().clone();
         let file = head(&state);
         Arc::make_mut(&mut state.files.get_mut(&file).unwrap().content)[..8_192].fill(0);
-        let (log, gaps) = crate::salvage(Simulated::with(state.clone()), OPTIONS).unwrap();
+        let (log, gaps, _) = crate::salvage(Simulated::with(state.clone()), OPTIONS).unwrap();
         assert!(content(&log).unwrap() == history.newest() && !gaps.is_empty(), "seed {seed}");
         state.files.retain(|other, _| ![0, file].contains(other));
         assert_ne!(crate::salvage(Simulated::with(state), OPTIONS).unwrap().1, [], "seed {seed}");

@@ -164,6 +164,12 @@ pub(super) fn is_shut(path: &Path) -> bool {
     path.join(LOCK).is_dir()
 }
 
+/// Keeps nodes out of the directory `path` without changing it, as far as it has its locks. `None` if a node uses it.
+pub(super) fn share(path: &Path) -> Option<Vec<File>> {
+    let locks = [path.join(LOCK), path.join(LOCK).join(FORMAT)].into_iter().flat_map(File::open);
+    locks.map(|lock| (!matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock))).then_some(lock)).collect()
+}
+
 /// Locks the file or the folder `path`.
 fn take(path: &Path) -> Result<File, TryLockError> {
     let until = Instant::now() + LOCK_PATIENCE;

@@ -84,7 +84,10 @@ fn the_values_and_maps_of_a_cluster_with_a_leader_are_those_of_its_export() {
     }
     let exported = sorted(site.driftkv("export"));
     let leader = site.driftkv("layout show -o json").ended(0).json()["leader"].as_str().unwrap().to_owned();
+    salvage(&site, "--data n0 --to -").ended(1).told(&["a node is using it"]);
     drop(nodes);
+    salvage(&site, "--data n0 --to - --mode leaderless").ended(2).told(&["the other mode"]);
+    salvage(&site, &format!("--data {leader} --to -")).ended(0).told(&["did not stop in order"]);
     assert!(exported.contains(r#""count":7"#));
     for flags in ["", " --mode leader"] {
         assert!(sorted(salvage(&site, &format!("--data {leader} --to -{flags}"))) == exported, "{flags}");
