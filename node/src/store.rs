@@ -1,6 +1,6 @@
 //! The node's disk.
 //! - `dir`: the data directory with its lock and its incarnation; `anew`: empties it for a new member
-//! - `incarnation`: stores that twice; `restore`: the new incarnation of a restored directory
+//! - `identity`: stores that twice; `restore`: the new incarnation of a restored directory
 //! - `disk`: the store that core reads and writes, which is a log; `syncer`: its half that writes
 //! - `uncached`: reads that another thread does for the engine
 //! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
@@ -11,7 +11,7 @@ pub mod anew;
 pub mod convert;
 pub mod dir;
 pub mod disk;
-mod incarnation;
+mod identity;
 pub mod monitor;
 mod old;
 pub mod progress;

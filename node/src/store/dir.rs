@@ -18,7 +18,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::convert::CONVERTED;
 use super::disk::LOG;
 use super::old::DB;
-use super::{LOST, incarnation, restore};
+use super::{LOST, identity, restore};
 
 /// Whoever uses the directory locks this. It begins as a file, and becomes a folder with the log.
 const LOCK: &str = "LOCK";
@@ -98,7 +98,9 @@ impl DataDir {
             locks.push(take(&path.join(LOCK).join(FORMAT)).map_err(refused)?);
         }
         super::anew::obey(path).map_err(io)?;
-        let incarnation = incarnation::repair_file(path).map_or_else(|| read_or_create(path), Ok)?;
+        identity::repair_files(path);
+        let copied = identity::of_copy(path, INCARNATION).as_deref().and_then(parse);
+        let incarnation = copied.map_or_else(|| read_or_create(path), Ok)?;
         Ok(DataDir { path: path.to_owned(), incarnation, _locks: locks, folder_locks: OnceLock::new() })
     }
 

@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use driftkv_core::id::Incarnation;
 use driftkv_core::layout::Layout;
 
-use super::dir::{DataDir, fresh, parse, write_whole};
-use super::{COPY_LOST, LOST, incarnation};
+use super::dir::{DataDir, INCARNATION, fresh, parse, write_whole};
+use super::{COPY_LOST, LOST, identity};
 
 /// A file with the incarnations that the data had before its restores, and the name of the last restore.
 pub(super) const DONE: &str = "restored";
@@ -96,8 +96,8 @@ impl Lineage {
     pub fn finish(&self) -> io::Result<()> {
         let Some(name) = &self.open else { return Ok(()) };
         let earlier: Vec<String> = self.earlier.iter().map(ToString::to_string).collect();
-        write_whole(&self.path, DONE, &format!("{} {name}", earlier.join(",")))?;
-        incarnation::change(&self.path, self.incarnation)?;
+        identity::change(&self.path, DONE, &format!("{} {name}", earlier.join(",")))?;
+        identity::change(&self.path, INCARNATION, &self.incarnation.to_string())?;
         match fs::remove_file(self.path.join(BEGUN)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| File::open(&self.path)?.sync_all()),
@@ -118,9 +118,9 @@ pub fn is_pending(path: &Path, asked: Option<&str>) -> bool {
 
 /// The incarnations and the name in one of the two files. Both are empty if it is absent.
 fn read(path: &Path, file: &str) -> io::Result<(Vec<Incarnation>, String)> {
-    let note = match fs::read_to_string(path.join(file)) {
+    let note = match identity::of_copy(path, file).map_or_else(|| fs::read_to_string(path.join(file)), Ok) {
         Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
-        note => note?,
+        note => note.map_err(|error| io::Error::new(error.kind(), format!("the file `{file}`: {error}")))?,
     };
     let (incarnations, name) = note.trim_end().split_once(' ').unwrap_or_default();
     Ok((incarnations.split(',').filter_map(parse).collect(), name.to_owned()))

@@ -9,7 +9,7 @@ use driftkv_log::{Error, Writer, Written};
 
 use super::disk::failed;
 use super::monitor::Monitor;
-use super::{dir, incarnation};
+use super::{dir, identity};
 
 /// The time between two steps of scrubbing, between two looks for something to compact, and between two attempts to
 /// write to a full disk.
@@ -69,7 +69,7 @@ impl Syncer {
                 let unmarked = |error| StoreError(format!("marking the data directory: {error}"));
                 dir::mark_written(&self.path).map_err(unmarked)?;
             }
-            incarnation::repair_copy(&self.path);
+            identity::repair_copies(&self.path);
         }
         // Order: log this before anything is acknowledged. The last number in the log of a killed
         // node was then durable.
@@ -93,8 +93,8 @@ impl Syncer {
             self.writer.review().map_err(failed("reserving space"))?;
             if now >= self.scrub_at && self.writer.scrub().map_err(failed("scrubbing"))? {
                 self.scrub_at = now + self.scrub_pause;
-                incarnation::repair_file(&self.path);
-                incarnation::repair_copy(&self.path);
+                identity::repair_files(&self.path);
+                identity::repair_copies(&self.path);
                 monitor.scrubbed();
             }
         }

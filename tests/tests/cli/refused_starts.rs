@@ -60,11 +60,17 @@ fn a_node_has_its_data_after_a_refused_restore_and_after_errors_of_the_system() 
     let second = incarnation();
     fs::write(&trial, format!("{} meant\n", second.trim())).unwrap();
     fs::write(data.join("incarnation"), &first).unwrap();
-    ["restored", "log/incarnation"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
+    ["restored", "log/restored", "log/incarnation"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
     for flags in [&[][..], &["--restore", "meant"]] {
         assert_eq!((read(&start(flags)), incarnation()), (b"kept".to_vec(), second.clone()));
     }
     assert_ne!(first, second);
+    let restored = fs::read(data.join("restored")).unwrap();
+    for damaged in [&b"0 meanx"[..], b"\xf9"] {
+        fs::write(data.join("restored"), damaged).unwrap();
+        assert_eq!(read(&start(&["--restore", "meant"])), b"kept");
+        assert_eq!(fs::read(data.join("restored")).unwrap(), restored);
+    }
 
     fs::write(data.join("start-anew"), "").unwrap();
     let _empty = start(&[]);
