@@ -62,6 +62,8 @@ pub struct Config {
     pub start_anew: bool,
     /// The name of a restore, if the directory is a copy from a backup.
     pub restore: Option<String>,
+    /// Whether that copy may have damaged records.
+    pub restore_damaged: bool,
     /// How many bytes must stay free on the volume of that directory. With `None`, that depends on
     /// the volume's size.
     pub disk_bytes_reserved: Option<u64>,

@@ -28,6 +28,7 @@ const LOST: &str = "This node is lost to its cluster; keep the others running. S
 
 /// What takes the place of [`LOST`] during a restore, when no cluster exists yet that could replace the node.
 const COPY_LOST: &str = "This copy cannot be restored. Make it again from its snapshot, or use another backup. \
+    If only records are damaged, --restore-damaged lets them heal from the other copies. \
     Otherwise start this node on an empty directory and run `driftkv restore --accept-loss`, which loses the writes \
     that the other copies lack. On Kubernetes, the status of the KVCluster says what to do";
 

@@ -51,6 +51,7 @@ settings! {
     data: PathBuf,
     start_anew: bool,
     restore: String,
+    restore_damaged: bool,
     disk_bytes_reserved: Size<u64>,
     listen_client: SocketAddr,
     listen_peer: SocketAddr,

@@ -91,6 +91,11 @@ pub struct Flags {
     /// without the flag takes it back
     #[arg(long, env = "DRIFTKV_RESTORE", help_heading = NODE, value_name = "NAME")]
     pub restore: Option<String>,
+    /// With --restore, accept a copy that has damaged records. They heal from the other copies afterwards
+    #[arg(long, env = "DRIFTKV_RESTORE_DAMAGED", help_heading = NODE, action = ArgAction::Set,
+          value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false)]
+    pub restore_damaged: bool,
     /// Free space below which this node refuses puts. By default it is a tenth of the volume, and at
     /// most 1 GiB
     #[arg(long, env = "DRIFTKV_DISK_BYTES_RESERVED", help_heading = NODE, value_name = "BYTES",

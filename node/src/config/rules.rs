@@ -73,6 +73,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         allow_faults: flags.allow_faults,
         start_anew: flags.start_anew,
         restore: flags.restore,
+        restore_damaged: flags.restore_damaged,
         traces,
         log_format: flags.log_format,
         log_level: flags.log_level,

@@ -166,3 +166,14 @@ fn a_key_whose_good_copy_is_away_is_given_up_only_by_force() {
     wait_for_damage(&site, &[], &json!([]));
     assert_eq!(site.driftkv("get anna").ended(0).text(), "value-of-anna");
 }
+
+#[test]
+fn copies_that_each_have_another_damaged_record_are_restored_whole_if_that_is_asked_for() {
+    let site = damaged(&[("anna", &["n0"]), ("bert", &["n1"]), ("carl", &["n2"])]);
+    let _nodes = [0, 1, 2].map(|index| site.node(index, &["--restore", "monday", "--restore-damaged"]));
+    site.driftkv("restore --accept-loss").ended(0);
+    site.wait_for_peers(2);
+    for key in ["anna", "bert", "carl"] {
+        assert_eq!(site.driftkv(&format!("get {key} -r 3")).ended(0).text(), format!("value-of-{key}"));
+    }
+}
