@@ -5,9 +5,10 @@
 //! - `uncached`: reads that another thread does for the engine
 //! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
 //! - `progress`: how far the opening is
-//! - `volume`: how much space is left; `monitor`: the figures of the log and of its buckets
+//! - `volume`: how much space is left; `monitor`: the figures of the log; `buckets`: the sizes of buckets
 //! - `salvage`: reads what is intact in a directory that does not open
 pub mod anew;
+pub mod buckets;
 pub mod convert;
 pub mod dir;
 pub mod disk;
