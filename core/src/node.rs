@@ -45,6 +45,7 @@ use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
 use crate::repair::reap::Reaping;
 use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
+use crate::serve::hedge::Hedge;
 use crate::serve::lead::Lead;
 use crate::serve::listing::ListOp;
 use crate::serve::pace::Pace;
@@ -86,6 +87,7 @@ pub struct Node {
     pub(crate) answered: BTreeSet<u64>,
     pub(crate) is_stopping: bool,
     pub(crate) pace: Pace,
+    pub(crate) hedge: Hedge,
     pub(crate) room: Room,
     /// The operations that wait for the sync of a commit.
     pub(crate) local_acks: VecDeque<(CommitNo, Operation)>,
@@ -127,6 +129,7 @@ impl Node {
             answered: BTreeSet::new(),
             is_stopping: false,
             pace: Pace::default(),
+            hedge: Hedge::default(),
             room: Room::default(),
             local_acks: VecDeque::new(),
             held: Vec::new(),

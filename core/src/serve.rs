@@ -8,6 +8,7 @@
 //! - `room`, `pace`: which requests the disk and the time still allow
 
 pub(crate) mod coordinator;
+pub(crate) mod hedge;
 pub(crate) mod lead;
 pub(crate) mod listing;
 mod maps;

@@ -1,6 +1,7 @@
 //! Whom a get asks, and when it asks more.
 
 use super::*;
+use crate::base::store::Space;
 use crate::placement::layout::{Duty, Edit, Order};
 use crate::shared::message::Refusal;
 
@@ -102,6 +103,25 @@ fn after_ten_milliseconds_of_silence_the_next_owner_is_asked() {
     net.tick_after(owners[0], 1);
     assert!(net.is_answered_by_owners() && net.asked().len() == 2, "{:?}", net.asked());
     assert!(net.nodes[owners[0]].shared.peers.is_reachable(id_of(silent[0])), "so short a silence is no suspicion");
+}
+
+#[test]
+fn hedges_wait_longer_while_all_owners_are_slow_but_not_for_one_of_them() {
+    for (slow_count, delays_ms) in [(1, 10..11), (2, 50..61)] {
+        let (mut net, owners, _) = written();
+        let slow = &owners[1..=slow_count];
+        for _ in 0..100 {
+            // An answer waits for the sync of its batch.
+            net.unsynced.extend(slow);
+            slow.iter().for_each(|node| net.stores[*node].put(Space::Meta, "busy".into(), Bytes::new()));
+            net.send(owners[0], Request::Get(get_of(2)));
+            (0..3).for_each(|_| net.tick_after(owners[0], 10));
+            slow.iter().for_each(|node| net.sync(*node));
+            assert!(net.is_answered_by_owners());
+        }
+        let delay_ms = net.nodes[owners[0]].hedge.delay_ms();
+        assert!(delays_ms.contains(&delay_ms), "{slow_count} slow: {delay_ms} ms");
+    }
 }
 
 #[test]

@@ -158,7 +158,7 @@ impl Node {
             healing: _,
             // These hold no state of a key.
             shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, reaping: _, hold: _,
-            forwarded_here: _, answered: _, is_stopping: _, pace: _, room: _, local_acks: _,
+            forwarded_here: _, answered: _, is_stopping: _, pace: _, hedge: _, room: _, local_acks: _,
         } = self;
         let mut busy = Busy::default();
         for owner in Owner::VARIANTS {

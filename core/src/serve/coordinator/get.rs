@@ -319,6 +319,9 @@ impl Node {
         if asked.is_none() && !planted(Bug::AnswersCountedTwice) {
             return Ok(());
         }
+        if let Some(asked) = asked.filter(|_| !op.quorum.is_reached()) {
+            self.hedge.answered(asked.since.until(self.shared.now()));
+        }
         op.evidence.was_applied |= reply.was_applied;
         op.evidence.puts.extend(applied);
         let is_primary = self.shared.ring.as_ref().is_some_and(|r| r.is_primary(op.partition, from));

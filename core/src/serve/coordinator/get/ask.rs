@@ -10,7 +10,6 @@
 
 use bytes::Bytes;
 
-use super::reserve::HEDGE_MS;
 use super::{FetchOp, Phase, Reader, Role};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
@@ -24,7 +23,7 @@ impl Node {
     /// Whether a read whose owners are all reachable may begin with R of them. It must have the time to ask
     /// the others one by one, and to hear the last.
     pub(super) fn may_ask_few(&self, op: &FetchOp) -> bool {
-        let hedges_ms = HEDGE_MS * u64::from(self.shared.settings.cluster.replication_factor);
+        let hedges_ms = self.hedge.delay_ms() * u64::from(self.shared.settings.cluster.replication_factor);
         let may_miss_some = match &op.reader {
             Reader::Client { is_monotonic, .. } => !is_monotonic,
             // These two always read, so it must be cheap. A retry looks for its first attempt everywhere.
@@ -48,7 +47,7 @@ impl Node {
         mut count: usize,
     ) -> Result<(), StoreError> {
         while count > 0
-            && let Some(owner) = op.reserve.take(self.shared.now())
+            && let Some(owner) = op.reserve.take(self.shared.now().plus(self.hedge.delay_ms()))
         {
             if self.shared.peers.is_reachable(owner) {
                 self.ask(op, id, owner, None);

@@ -1,5 +1,4 @@
 //! The owners that a get has not asked yet, because R others should be enough.
-//! The timer is the hedged request of Dean and Barroso, The Tail at Scale (CACM 2013).
 //!
 //! Any R owners meet any W of them if R + W > N, so it does not matter which ones a get asks.
 //! Not here: which reads keep a reserve, and what makes them ask it (`ask`).
@@ -9,8 +8,6 @@ use twox_hash::XxHash3_64;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
 
-/// How long a get waits for its quorum before it asks one more owner.
-pub(super) const HEDGE_MS: u64 = 10;
 /// One get in so many asks all owners. Otherwise read repair would miss an owner that is never needed.
 const ASKS_ALL_ONE_IN: u64 = 32;
 
@@ -18,8 +15,8 @@ const ASKS_ALL_ONE_IN: u64 = 32;
 #[derive(Debug, Default)]
 pub(super) struct Reserve {
     owners: Vec<Incarnation>,
-    /// When an owner was last asked.
-    since: Time,
+    /// When the next of them is asked (`serve/hedge`).
+    next_at: Time,
 }
 
 impl Reserve {
@@ -34,9 +31,9 @@ impl Reserve {
         if draw.is_multiple_of(ASKS_ALL_ONE_IN) { self.owners.len() } else { needed }
     }
 
-    /// Takes out the owner to ask `now`.
-    pub(super) fn take(&mut self, now: Time) -> Option<Incarnation> {
-        self.since = now;
+    /// Takes out the owner to ask now. The one after it is due at `next_at`.
+    pub(super) fn take(&mut self, next_at: Time) -> Option<Incarnation> {
+        self.next_at = next_at;
         self.owners.pop()
     }
 
@@ -46,6 +43,6 @@ impl Reserve {
 
     /// When those that were asked have been silent for too long; `None` if no owner is left.
     pub(super) fn due(&self) -> Option<Time> {
-        (!self.is_empty()).then(|| self.since.plus(HEDGE_MS))
+        (!self.is_empty()).then_some(self.next_at)
     }
 }
