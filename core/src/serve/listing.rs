@@ -28,6 +28,8 @@ use fold::Fold;
 
 /// How many steps may be under way at one node.
 const STEPS_MAX: usize = 32;
+/// The size of a step. Puts wait while one is merged, and their syncs while the disk reads for it.
+const STEP_BYTES: u32 = 128 << 10;
 /// How soon a step begins anew that waits for a record to heal.
 const HEALING_POLL_MS: u64 = 50;
 
@@ -60,7 +62,8 @@ pub(crate) struct ListOp {
 /// The question with which a step of `list` begins.
 pub(crate) fn first_question(shared: &Shared, list: &List) -> ListAsk {
     let partition = PartitionId::at((position_of(&list.from) >> 32) as u32, shared.settings.cluster.partitions);
-    let (from, filter, bytes_max) = (list.from.clone(), list.filter.clone(), shared.settings.part_bytes);
+    let (from, filter, bytes_max) =
+        (list.from.clone(), list.filter.clone(), shared.settings.part_bytes.min(STEP_BYTES));
     ListAsk { op: 0, partition, from, bytes_max, takes_stubs: filter.omits_values, filter }
 }
 
