@@ -5,7 +5,7 @@
 //! - `lead`: the leader, in clusters that have one
 //! - `maps`: what coordinator and leader share when they serve a map
 //! - `listing`: all keys, in the order of the ring
-//! - `room`, `pace`: which requests the disk and the time still allow
+//! - `room`, `pace`: which requests the disk and the time still allow; `hedge`: when a get asks one more owner
 
 pub(crate) mod coordinator;
 pub(crate) mod hedge;

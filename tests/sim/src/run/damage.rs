@@ -45,6 +45,8 @@ pub struct Damage {
     calm_at: Option<Time>,
     /// Whether damage may leave a write with fewer copies than before. No disk is lost after that.
     may_thin: bool,
+    /// The keys that have lost a hint, which may have been the second copy of a write.
+    without_hint: BTreeSet<Key>,
 }
 
 impl Damage {
@@ -54,7 +56,7 @@ impl Damage {
         let (calm_ms, may_thin) = (if rng.random() { 30 } else { 150 }, rng.random_ratio(2, 3));
         // A disk that is set back unnoticed is one fault more than the promise allows.
         let next = Time(if is_on && !shape.hides_rollback { FIRST_MS } else { u64::MAX });
-        Damage { shape, rng, next, calm_ms, calm_at: None, may_thin }
+        Damage { shape, rng, next, calm_ms, calm_at: None, may_thin, without_hint: BTreeSet::new() }
     }
 
     /// If it is time, damages something or scrubs a disk.
@@ -109,7 +111,8 @@ impl Damage {
         let dots = states.flat_map(|(_, state)| tops(&state).collect::<Vec<_>>());
         let sole: Vec<Dot> = dots.filter(|dot| !damage.has_spare(node, &key, *dot, facts)).collect();
         let is_own = |dot: &Dot| dot.actor.incarnation == incarnation(node) && !self.shape.has_own_quorums;
-        let may_go = may_thin && others.is_empty() && (self.shape.is_led || sole.iter().all(is_own));
+        let is_only_damage = others.is_empty() && !self.without_hint.contains(&key);
+        let may_go = may_thin && is_only_damage && (self.shape.is_led || sole.iter().all(is_own));
         let flaw = if self.rng.random() { Flaw::Value } else { Flaw::KeyAndValue };
         if others.contains(&node) || !(sole.is_empty() || may_go) || !world.damage_record(node, &key, flaw) {
             return;
@@ -127,6 +130,7 @@ impl Damage {
         let damage = &world.judge.damage;
         let is_spare = tops(&state).all(|dot| damage.has_spare(usize::MAX, &key, dot, &world.judge.facts));
         if is_spare && world.damage_other(node, Space::Hints, &place) {
+            self.without_hint.insert(key);
             world.judge.damage.counts[4] += 1;
             world.judge.damage.is_thin = true;
         }
