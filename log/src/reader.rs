@@ -3,7 +3,7 @@
 //! No lock is held during a read. So the writer may move the record and use its file again meanwhile. The checksum
 //! then fails, and the reader looks it up once more. Only a record that has not moved counts as damaged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -35,17 +35,22 @@ impl Extent {
 
 /// Bytes that were read before they are needed. They are checked when they are used.
 #[derive(Debug, Default)]
-pub struct Fetched(BTreeMap<Place, (Location, Extent, Bytes)>);
+pub struct Fetched {
+    read: BTreeMap<Place, (Location, Extent, Bytes)>,
+    /// Nobody waits for these any longer, so that their next read reports its error.
+    failed: BTreeSet<Place>,
+}
 
 impl Fetched {
     fn get(&self, location: Location, extent: Extent) -> Option<Bytes> {
-        let (found, has, bytes) = self.0.get(&location.place)?;
+        let (found, has, bytes) = self.read.get(&location.place)?;
         (*found == location && has.bytes(location.place) >= extent.bytes(location.place)).then(|| bytes.clone())
     }
 
     /// Adds what was read later.
     pub fn add(&mut self, mut other: Fetched) {
-        self.0.append(&mut other.0);
+        self.read.append(&mut other.read);
+        self.failed.append(&mut other.failed);
     }
 }
 
@@ -137,13 +142,13 @@ impl Reader {
     /// Adds a record to `fetched` if that means no waiting. Returns whether a read of it will not wait.
     pub(crate) fn fetch_cached(&self, id: Id, extent: Extent, fetched: &mut Fetched) -> bool {
         let Some((_, location)) = self.0.locate(id).filter(|(entry, _)| !entry.is_damaged) else { return true };
-        if fetched.get(location, extent).is_some() {
+        if fetched.get(location, extent).is_some() || fetched.failed.contains(&location.place) {
             return true;
         }
         let (place, mut bytes) = (location.place, vec![0; extent.bytes(location.place) as usize]);
         let Some(read) = self.0.disk.read_cached(place.file(), place.offset(), &mut bytes) else { return false };
         bytes.truncate(read);
-        fetched.0.insert(place, (location, extent, bytes.into()));
+        fetched.read.insert(place, (location, extent, bytes.into()));
         true
     }
 
@@ -158,7 +163,9 @@ impl Reader {
         }
         for (location, extent) in cold {
             if let Ok(bytes) = self.bytes(location, extent.bytes(location.place)) {
-                fetched.0.insert(location.place, (location, extent, bytes));
+                fetched.read.insert(location.place, (location, extent, bytes));
+            } else {
+                fetched.failed.insert(location.place);
             }
         }
         fetched

@@ -128,6 +128,12 @@ impl Segments {
         self.all().filter(|segment| segment.file != file).map(|segment| segment.sequence).min().unwrap_or(0)
     }
 
+    /// Whether compaction has fallen behind. `slack` is the size of a segment.
+    pub(crate) fn is_overgrown(&self, slack: u64) -> bool {
+        let (size, live) = self.all().fold((0, 0), |(size, live), segment| (size + segment.size, live + segment.live));
+        size > 2 * live + 4 * slack
+    }
+
     /// The segment to compact next, if any. `slack` is the size of a segment.
     pub(crate) fn victim(&self, need: Need, room: Room, slack: u64) -> Option<Segment> {
         let oldest = self.oldest_but(0);

@@ -209,7 +209,7 @@ fn compaction_begins_before_the_disk_is_full() {
 #[test]
 fn commits_go_on_while_compaction_and_scrubbing_wait_for_the_disk() {
     let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
-    write(&mut log, &mut writer, 0..100, Some(VALUE)).unwrap();
+    (0..10_000).step_by(100).for_each(|first| write(&mut log, &mut writer, first..first + 100, Some(VALUE)).unwrap());
     disk.state().is_cold = true;
     let reads = disk.state().reads;
     for _ in 0..50 {
@@ -218,12 +218,20 @@ fn commits_go_on_while_compaction_and_scrubbing_wait_for_the_disk() {
         assert!(!writer.scrub().unwrap());
     }
     assert!(writer.is_prefetching() && disk.state().reads == reads);
+    for _ in 0..500 {
+        write(&mut log, &mut writer, 1..100, Some(VALUE)).unwrap();
+        writer.compact(0).unwrap();
+        writer.review().unwrap();
+        let stats = log.reader().stats();
+        assert!(stats.garbage_bytes < stats.live_bytes + 6 * SEGMENT, "compaction has fallen behind");
+    }
 
+    let compacted = log.reader().stats().compacted_segments;
     disk.state().is_cold = false;
     disk.state().prefetches.clear();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
     while writer.compact(0).unwrap() || writer.is_prefetching() || !writer.scrub().unwrap() {
         assert!(std::time::Instant::now() < deadline, "they never go on");
     }
-    assert!(log.reader().stats().compacted_segments > 5);
+    assert!(log.reader().stats().compacted_segments > compacted + 5);
 }

@@ -4,7 +4,7 @@
 //! It goes by the victim's summary, so it reads no dead record, and needs no grave to be readable. It runs between
 //! two syncs, in steps that are short enough not to be felt. Only this thread changes the index, so no key changes
 //! between the look at its entry and the copy. Another thread reads the victim first, so that no commit waits for
-//! that, unless the disk is filling up.
+//! that, unless compaction falls behind or the disk fills up.
 
 use std::sync::Arc;
 
@@ -110,7 +110,7 @@ impl Writer {
     }
 
     fn choose(&mut self, need: Need) -> Result<(), Error> {
-        let victim = if need == Need::Pressure(0) {
+        let victim = if need == Need::Pressure(0) && !self.segments.is_overgrown(self.space.segment_bytes) {
             self.prefetched_victim()?
         } else {
             self.next_victim = None;

@@ -27,12 +27,14 @@ struct Cold {
     /// Reads wait while a test holds this.
     gate: RwLock<()>,
     is_full: AtomicBool,
+    refuses_reads: AtomicBool,
 }
 
 impl Disk for Cold {
     fn read(&self, file: FileId, at: u64, into: &mut [u8]) -> io::Result<usize> {
         let _open = self.gate.read().unwrap();
-        self.folder.read(file, at, into)
+        let is_refused = self.refuses_reads.load(Ordering::Relaxed);
+        if is_refused { Err(io::ErrorKind::PermissionDenied.into()) } else { self.folder.read(file, at, into) }
     }
     fn read_cached(&self, _: FileId, _: u64, _: &mut [u8]) -> Option<usize> {
         None
@@ -88,8 +90,12 @@ impl Fixture {
     /// Its disk has the key `stored`.
     fn new() -> Fixture {
         let folder = TempDir::new().unwrap();
-        let disk =
-            Arc::new(Cold { folder: Folder::new(folder.path()), gate: RwLock::default(), is_full: false.into() });
+        let disk = Arc::new(Cold {
+            folder: Folder::new(folder.path()),
+            gate: RwLock::default(),
+            is_full: false.into(),
+            refuses_reads: false.into(),
+        });
         let (mut store, mut writer) = open_on(disk.clone(), folder.path());
         let node = Node::open(Settings::new(Incarnation(1), ClusterConfig::default()), &mut store, Time(1)).unwrap();
         store.put(Space::Data, key("stored").storage_key(), Bytes::from_static(b"record"));
@@ -189,4 +195,16 @@ fn a_prefetch_never_waits_and_is_followed_by_one_tick_that_finds_its_records() {
     let (inputs, _) = fixture.parking.admit(Vec::new(), &fixture.node, &mut fixture.store);
     assert!(matches!(inputs[..], [Input::Tick]) && fixture.parking.reading == 0);
     assert!(fixture.store.prefetch(&[id]) && fixture.store.scan(Space::Data, b"", None, 1).unwrap().len() == 1);
+}
+
+#[test]
+fn a_prefetch_that_fails_ends_so_that_the_read_reports_why() {
+    let mut fixture = Fixture::new();
+    let id = fixture.store.id_of(&key("stored").storage_key());
+    fixture.disk.refuses_reads.store(true, Ordering::Relaxed);
+    assert!(!fixture.store.prefetch(&[id]));
+    fixture.parking.prefetch(&mut fixture.store);
+    fixture.await_read();
+    fixture.parking.admit(Vec::new(), &fixture.node, &mut fixture.store);
+    assert!(fixture.store.prefetch(&[id]) && fixture.store.read(id).is_err());
 }
