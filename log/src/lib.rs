@@ -82,8 +82,10 @@ pub struct Options {
     pub segment_bytes: u64,
     /// A new random number at each start. A new log keeps it, so that nobody can choose keys or values that confuse it.
     pub secret: u128,
-    /// Whether to read every segment, and to refuse the log if a record that it must report is damaged.
+    /// Whether to read every segment.
     pub checks_all: bool,
+    /// Whether to refuse the log if that finds a damaged record that it must report.
+    pub refuses_damage: bool,
 }
 
 /// A key and its value.

@@ -111,7 +111,7 @@ pub(crate) fn read(
             shared.note_damaged_dead(&item);
             continue;
         };
-        let is_refused = options.checks_all && matches!(gaps, Gaps::Refuse);
+        let is_refused = options.refuses_damage && matches!(gaps, Gaps::Refuse);
         if is_refused && item.kind == Kind::Value && namer.on_damage(item.id) == OnDamage::Report {
             return Err(shared.disk.damaged(
                 item.place.file(),

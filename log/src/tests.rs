@@ -29,8 +29,14 @@ const SHELVES: [Shelf; 3] = [
     Shelf { is_grouped: true, describe, labelled: None, on_damage: by_group },
     Shelf { is_grouped: true, describe, labelled: None, on_damage: |_| OnDamage::Forget },
 ];
-const OPTIONS: Options =
-    Options { shelves: &SHELVES, segment_bytes_min: SEGMENT, segment_bytes: SEGMENT, secret: 7, checks_all: false };
+const OPTIONS: Options = Options {
+    shelves: &SHELVES,
+    segment_bytes_min: SEGMENT,
+    segment_bytes: SEGMENT,
+    secret: 7,
+    checks_all: false,
+    refuses_damage: false,
+};
 
 /// A limit that no disk has free.
 const TIGHT: u64 = u64::MAX;

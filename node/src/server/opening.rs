@@ -96,9 +96,10 @@ fn open(config: &Config, clock: &Clock, progress: &Progress) -> Result<Opened, S
         let me = lineage.map_err(|error| dir_failed(config, error))?.incarnation;
         contradictions::check(Some(&layout), me, config)?;
     }
-    let checks_all = !config.restore_damaged && is_pending(&config.data, config.restore.as_deref());
+    let checks_all = is_pending(&config.data, config.restore.as_deref());
     let (index_bytes_max, disk_bytes_reserved) = (config.index_bytes_max, config.disk_bytes_reserved);
-    let limits = Limits { index_bytes_max, disk_bytes_reserved, checks_all };
+    let refuses_damage = checks_all && !config.restore_damaged;
+    let limits = Limits { index_bytes_max, disk_bytes_reserved, checks_all, refuses_damage };
     let (mut store, syncer) = disk::open(&dir, limits, progress).map_err(|error| match error {
         OpenError::Store(error) => ServeError::Store(error),
         OpenError::CannotConvert(why) => ServeError::CannotConvert(why),

@@ -48,13 +48,15 @@ pub struct Limits {
     pub index_bytes_max: u64,
     /// Data is not converted if less than this would stay free on the volume. `None` is the default of the volume.
     pub disk_bytes_reserved: Option<u64>,
-    /// Whether every segment is read, and a damaged record refuses the start. A restore asks for that.
+    /// Whether every segment is read. A restore asks for that.
     pub checks_all: bool,
+    /// Whether a damaged record that this finds refuses the start.
+    pub refuses_damage: bool,
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { index_bytes_max: u64::MAX, disk_bytes_reserved: None, checks_all: false }
+        Limits { index_bytes_max: u64::MAX, disk_bytes_reserved: None, checks_all: false, refuses_damage: false }
     }
 }
 
@@ -157,6 +159,7 @@ pub(super) fn options(path: &Path) -> Options {
         segment_bytes,
         secret: rand::random(),
         checks_all: false,
+        refuses_damage: false,
     }
 }
 
@@ -195,7 +198,7 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
     }
     dir.shut_out_earlier_releases().and_then(|()| dir::make(&path)).map_err(&unseen)?;
     let read = |done, total| progress.set(Phase::Reading, done, total);
-    let options = Options { checks_all: limits.checks_all, ..options(data) };
+    let options = Options { checks_all: limits.checks_all, refuses_damage: limits.refuses_damage, ..options(data) };
     let (log, writer) = driftkv_log::open(Arc::new(folder), options, &read).map_err(|e| unopened(data, e))?;
     let has_commit = log.last_commit() > 0;
     match (has_commit, is_written) {

@@ -173,6 +173,7 @@ fn copies_that_each_have_another_damaged_record_are_restored_whole_if_that_is_as
     let _nodes = [0, 1, 2].map(|index| site.node(index, &["--restore", "monday", "--restore-damaged"]));
     site.driftkv("restore --accept-loss").ended(0);
     site.wait_for_peers(2);
+    assert_eq!(metric(&site, "driftkv_damage_found_total{kind=\"live\"}"), 1, "it is found before any read");
     for key in ["anna", "bert", "carl"] {
         assert_eq!(site.driftkv(&format!("get {key} -r 3")).ended(0).text(), format!("value-of-{key}"));
     }
