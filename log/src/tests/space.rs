@@ -190,6 +190,20 @@ fn a_full_disk_that_copies_on_write_does_not_prevent_a_start() {
 }
 
 #[test]
+fn a_log_without_ballast_whose_head_is_full_starts_again_and_again_on_a_disk_that_copies_on_write() {
+    let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
+    write(&mut log, &mut writer, 0..1, Some(SEGMENT as usize)).unwrap();
+    disk.state().when_full = WhenFull::Writes;
+    for start in 1..4 {
+        let full = disk.state().bytes();
+        disk.state().capacity = Some(full);
+        (log, writer) = open(&disk).unwrap();
+        write(&mut log, &mut writer, start..start + 1, Some(VALUE)).unwrap();
+        assert_eq!(log.keys(), start + 1);
+    }
+}
+
+#[test]
 fn compaction_begins_before_the_disk_is_full() {
     const KEYS: u64 = 5_000;
     const LARGE: usize = 4_000;

@@ -5,7 +5,8 @@
 //! compaction has its room even if another program fills the disk.
 //!
 //! Some file systems need new space for every write. For those there is *ballast*: files that only take up space,
-//! and are removed one by one when a commit finds the disk full. A log of format 3 has none, so spares go next.
+//! and are removed one by one when a commit finds the disk full. A log of format 3 has none, so a spare
+//! becomes ballast.
 
 use rustix::io::Errno;
 
@@ -143,6 +144,10 @@ impl Writer {
             disk.discard(file)?;
             // The space may be free only when the removal is durable. The next write shows any error.
             let _ = disk.sync_names();
+            if file < BALLAST {
+                // Another program may take what this write leaves, and the next start needs some space too.
+                self.fill_ballast(BALLAST_FILES - 1)?;
+            }
             self.draft.clear();
         }
     }
@@ -155,9 +160,23 @@ impl Writer {
         }
         while !self.find_room(bytes, usize::from(!planted(Bug::LastSpareTaken)))? {
             if !self.compact_now()? {
-                return Err(self.no_room());
+                return self.extend_head(bytes);
             }
         }
+        Ok(())
+    }
+
+    /// Makes room for one frame on a disk that has none for a whole segment.
+    fn extend_head(&mut self, bytes: u64) -> Result<(), Error> {
+        let (disk, head) = (&*self.shared.disk, self.segments.head);
+        let grown = (head.end + bytes).next_multiple_of(head.alignment.max(1));
+        if head.file == 0 || self.space.is_head_abandoned || !disk.reserve(head.file, grown)? {
+            return Err(self.no_room());
+        }
+        // The head may have grown before, and a cut there must not pass for a torn write.
+        self.anchor.end = head.end;
+        self.anchor.save(disk)?;
+        self.segments.head.size = grown;
         Ok(())
     }
 
@@ -241,22 +260,26 @@ impl Writer {
         }
         self.fill_spares(SPARES_MIN)?;
         self.reserve_wanted()?;
-        let (disk, share) = (&*self.shared.disk, segment_bytes / BALLAST_FILES as u64);
         // A disk that has only the space of the ballast left must not lose it again at once.
-        if disk.free() < 2 * segment_bytes {
-            return Ok(());
+        if self.shared.disk.free() >= 2 * segment_bytes && self.fill_ballast(BALLAST_FILES)? {
+            self.space.is_starved = false;
         }
-        for (file, size) in (BALLAST..).zip(&mut self.space.ballast).filter(|(_, size)| **size != share) {
+        Ok(())
+    }
+
+    /// Gives so many files of ballast their size, and returns whether the disk has allowed that.
+    fn fill_ballast(&mut self, count: usize) -> Result<bool, Error> {
+        let (disk, share) = (&*self.shared.disk, self.space.segment_bytes / BALLAST_FILES as u64);
+        for (file, size) in (BALLAST..).zip(&mut self.space.ballast).take(count).filter(|(_, size)| **size != share) {
             if std::mem::take(size) > share {
                 disk.discard(file)?;
             }
             if !disk.reserve(file, share)? {
-                return disk.discard(file);
+                return disk.discard(file).map(|()| false);
             }
             *size = share;
         }
-        self.space.is_starved = false;
-        Ok(())
+        Ok(true)
     }
 
     /// Makes new spares as far as the disk allows.

@@ -141,8 +141,10 @@ impl Writer {
         self.draft_frame_at(start)?;
         self.draft.clear();
         // A torn frame loses its header. Otherwise the next torn frame could happen to complete it.
-        let zeros = vec![0; head.alignment.min(head.size - head.end) as usize];
-        self.shared.disk.write_synced(head.file, head.end, &zeros)
+        let disk = &*self.shared.disk;
+        let length = disk.size(head.file).map_err(disk.failed(head.file))?.length;
+        let zeros = vec![0; head.alignment.min(length.saturating_sub(head.end)) as usize];
+        disk.write_synced(head.file, head.end, &zeros)
     }
 
     /// Makes the draft the head's last frame, which begins at `start`. It is empty if the head has none.
