@@ -59,7 +59,7 @@ impl Damage {
         Damage { shape, rng, next, calm_ms, calm_at: None, may_thin, without_hint: BTreeSet::new() }
     }
 
-    /// If it is time, damages something or scrubs a disk.
+    /// If it is time, damages something or scrubs a disk. That disk is cold until the next time.
     pub fn act(&mut self, world: &mut World) {
         if world.now < self.next {
             return;
@@ -67,6 +67,7 @@ impl Damage {
         self.next = world.now.plus(self.rng.random_range(1..self.calm_ms));
         let members = world.members().into_iter().filter(|node| !world.judge.facts.is_lost(*node));
         let Some(node) = members.choose(&mut self.rng) else { return };
+        world.cool_disk(Some(node));
         let may_thin = self.may_thin && world.judge.facts.lost.is_none();
         match self.rng.random_range(0..8) {
             0 => world.disk(node).scrub(),
@@ -80,6 +81,7 @@ impl Damage {
 
     /// Once the faults have ended, scrubs all disks and gives up the keys that are reported as lost.
     pub fn mend(&mut self, world: &mut World) {
+        world.cool_disk(None);
         world.judge.damage.is_thin = false;
         let calm_at = *self.calm_at.get_or_insert(world.now.plus(RECOVERY_MS));
         for (node, keys) in std::mem::take(&mut world.damage_lists) {

@@ -46,6 +46,11 @@ impl World {
         true
     }
 
+    /// Holds up the prefetches of one node, if any, and lets those of all others end.
+    pub fn cool_disk(&mut self, cold: Option<usize>) {
+        self.machines.iter_mut().enumerate().for_each(|(node, machine)| machine.disk.is_cold = cold == Some(node));
+    }
+
     /// Sends the request of an operator. Lists of damaged keys come back in [`World::damage_lists`].
     pub fn operate(&mut self, node: usize, request: AdminRequest) {
         self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
