@@ -56,16 +56,18 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
-test-long: ## much more of what chance decides: 20,000 seeds and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, new keys under load, every fault at every call of the operator
+test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, new keys under load, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
 	tests/run rolling
+	packaging/try-install cargo
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
+	for mode in leaderless leader; do SEEDS=10000 DAMAGE=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done
 	SEEDS=100000 MODE=maps cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	cargo build --quiet --release --locked -p driftkv-node --bin driftkv-node
 	COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::old -- --nocapture
-	CRASH_POINTS=1000000 DAMAGE_TRIALS=2000 cargo test --locked -p driftkv-log -- --nocapture
+	CRASH_POINTS=1000000 DAMAGE_TRIALS=2000 cargo test --release --locked -p driftkv-log -- --nocapture
 	PROPTEST_CASES=20000 NEXTEST_PROFILE=long tests/run decoders
 	JUDGE_HISTORIES=100000 cargo test --locked -p driftkv-judge judges
 	JUDGED_RUNS=20 NEXTEST_PROFILE=long tests/run judged
