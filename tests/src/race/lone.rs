@@ -26,7 +26,7 @@ use crate::cluster::{Cluster, Shape, within};
 pub(super) const BUCKET: &str = "race";
 pub(super) const IN_FLIGHT: u64 = 64;
 pub(super) const MIB: f64 = (1 << 20) as f64;
-const PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const PATIENCE: Duration = Duration::from_secs(600);
 
 /// The way to one bucket of a cluster, and the processes of its nodes. Its puts have no context.
 pub(super) struct Lone {

@@ -7,11 +7,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::laps::{Course, Until};
-use super::lone::{MIB, all_serve, evict, files, lap, start, trees_built};
+use super::lone::{MIB, PATIENCE, all_serve, evict, files, lap, start, trees_built};
 use crate::bench::runs::Kind;
 use crate::bench::turns::Turns;
 use crate::bench::usage::Usage;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, within};
+use crate::segments::{self, Segment};
 
 /// For so long a node takes puts before it is killed.
 const BUSY: Duration = Duration::from_millis(500);
@@ -47,6 +48,12 @@ impl Side {
         // An earlier release reads all records again for its trees, which takes a quarter of an hour for ten million.
         if self.program.is_none() {
             trees_built(cluster).await;
+            // After the takeover, the summaries are written in the background.
+            let is_summarized =
+                |segment: &Segment| segment.path.with_extension("summary").exists() || segment.is_compacted();
+            let are_summarized =
+                async || segments::sealed(&cluster.nodes[0].data).iter().all(is_summarized).then_some(());
+            within(PATIENCE, "all sealed segments have a summary", are_summarized).await;
         }
         let used = Usage::read(cluster.nodes[0].pid());
         lap(cluster, course, Kind::Puts, Until::After(BUSY)).await;
