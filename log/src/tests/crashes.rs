@@ -103,6 +103,25 @@ fn after_a_crash_at_any_call_the_log_has_a_commit_from_the_last_synced_one_on() 
     trial(setting("CRASH_POINTS", 5_000)).unwrap();
 }
 
+#[test]
+fn a_start_that_is_interrupted_loses_no_head_of_which_a_torn_anchor_knows_nothing() {
+    let mut rng = seeded(0);
+    let (disk, mut log, mut writer, mut history) = worked(0, &mut rng).unwrap();
+    for _ in 0..30 {
+        history.commit(&mut log, &mut rng);
+        history.synced = writer.sync().unwrap();
+    }
+    for torn_at in [0, 4_096] {
+        let mut state = disk.state().clone();
+        Arc::make_mut(&mut state.files.get_mut(&ANCHOR).unwrap().content)[torn_at] ^= 1;
+        for call in (1..16).cycle().take(600) {
+            let disk = failing(&state, call);
+            drop(open(&disk));
+            live(&Simulated::with(crashed(&disk, &mut rng)), &mut history.clone(), 0, &mut rng).unwrap();
+        }
+    }
+}
+
 /// The log of a node of release 0.3.0, and what it holds.
 fn of_format_3(node: u64) -> (State, History) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Simulated::with(State::default()));
@@ -131,13 +150,14 @@ fn a_log_of_format_3_is_taken_over_whole_after_a_crash_at_any_call() {
 fn a_log_of_format_3_is_taken_over_on_a_disk_without_a_free_byte() {
     for when_full in [WhenFull::Growth, WhenFull::Allocations, WhenFull::Writes] {
         let (state, mut history) = of_format_3(0);
-        let disk = Simulated::with(state);
+        let (disk, head) = (Simulated::with(state.clone()), damage::head(&state));
         let full = disk.state().bytes();
         disk.state().capacity = Some(full);
         disk.state().when_full = when_full;
         let (mut log, mut writer) = open(&disk).unwrap();
         history.commit(&mut log, &mut seeded(0));
         history.synced = writer.sync().unwrap_or_else(|error| panic!("{when_full:?}: {error}"));
+        assert!(disk.state().files[&head].content == state.files[&head].content, "a page of old frames was written");
         history.judge(&open(&disk).unwrap().0).unwrap();
     }
 }

@@ -41,7 +41,7 @@ fn harm_summary(state: &mut State, file: u32, rng: &mut SmallRng) -> bool {
     true
 }
 
-fn head(state: &State) -> u32 {
+pub(super) fn head(state: &State) -> u32 {
     let sequence = |content: &[u8]| content.get(8..16).map(|bytes| u64::from_le_bytes(bytes.try_into().unwrap()));
     *state.files.range(1..SUMMARIES).max_by_key(|(_, file)| sequence(&file.content)).unwrap().0
 }

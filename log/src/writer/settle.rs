@@ -39,9 +39,8 @@ impl Writer {
             writer.draft.clear();
             let confirmed = writer.confirm_head(&found);
             writer.space.is_starved |= matches!(confirmed, Err(Error::Full { .. }));
-            // The header that the anchor names is durable. So the spares are known, and can make room for the anchor.
-            if confirmed.is_ok() || (writer.space.is_starved && writer.anchor.sequence == writer.segments.head.sequence)
-            {
+            // With a durable head the spares are known, and can make room for the anchor.
+            if confirmed.is_ok() || (writer.space.is_starved && writer.is_head_durable(&found)) {
                 writer.adopt(&mut found.files)?;
             }
             confirmed?;
@@ -58,6 +57,13 @@ impl Writer {
         Ok(())
     }
 
+    /// Whether every later start finds this head, even if the anchor is not saved.
+    fn is_head_durable(&self, found: &Unsettled) -> bool {
+        let (head, has_commit) =
+            (self.segments.head, found.header.as_ref().is_some_and(|it| it.commit < self.synced()));
+        has_commit || (head.alignment != PAGE && self.anchor.sequence == head.sequence)
+    }
+
     /// Makes the head's header and the anchor durable. That also shuts out the releases that know only format 3.
     fn confirm_head(&mut self, found: &Unsettled) -> Result<(), Error> {
         let (disk, head) = (&*self.shared.disk, self.segments.head);
@@ -65,13 +71,10 @@ impl Writer {
             return Ok(());
         }
         // The anchor is saved only when the header is durable, and in format 3 the first frame is too.
-        if let Some(header) = found.header.as_ref().filter(|_| self.anchor.sequence < head.sequence)
-            && (head.alignment == PAGE || head.end == head.start)
-        {
-            let copy = header.write(&self.anchor, head.file);
-            for at in (0..head.start).step_by(copy.len()).collect::<Vec<_>>().into_iter().rev() {
-                disk.write_synced(head.file, at, &copy)?;
-            }
+        let is_doubtful = self.anchor.sequence < head.sequence && (head.alignment == PAGE || head.end == head.start);
+        let copy = found.header.as_ref().filter(|_| is_doubtful).map(|header| header.write(&self.anchor, head.file));
+        if let Some(copy) = &copy {
+            disk.write_synced(head.file, head.start - copy.len() as u64, copy)?;
         }
         disk.sync_names().map_err(disk.failed(ANCHOR))?;
         if self.anchor.sequence < head.sequence {
@@ -79,7 +82,11 @@ impl Writer {
         }
         self.anchor.take_over(head.sequence);
         self.anchor.is_closed = false;
-        self.anchor.save_both(disk)
+        self.anchor.save_both(disk)?;
+        // Order: the second header counts only once the anchor names it, so the first must not be torn before. The head
+        // may have commits, because a torn anchor falls back to its older copy.
+        copy.filter(|copy| (copy.len() as u64) < head.start)
+            .map_or(Ok(()), |copy| disk.write_synced(head.file, 0, &copy))
     }
 
     /// Keeps or removes the files that are no part of the log, and takes them out of `files`.
@@ -126,7 +133,8 @@ impl Writer {
             return disk.write_synced(head.file, start, &disk.read_vec(head.file, start, head.end - start)?);
         }
         self.draft_frame_at(start)?;
-        match self.spare_for(self.draft.len(), 1)? {
+        // The frames of format 3 share pages, so leaving such a head is worth the last spare.
+        match self.spare_for(self.draft.len(), usize::from(head.alignment == PAGE))? {
             Some(size) => self.begin_segment(start, size),
             None if self.space.is_head_abandoned => Err(self.no_room()),
             None => self.stay_in_head(start),
