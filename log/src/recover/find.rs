@@ -172,6 +172,10 @@ fn find_end(
         match walk.next(disk)? {
             Some(Step::Record(offset, record)) => items.extend(shared.namer.item(&record, head.file, offset)),
             Some(Step::Frame { start, frame, is_mixed: false, .. }) => {
+                // The head has grown for this frame, and a crash has kept only a part of its new length.
+                if walk.at > head.size {
+                    break;
+                }
                 if frame.retired != 0 {
                     items.insert(whole, Item::retirement(head.file, start, frame.retired));
                 }

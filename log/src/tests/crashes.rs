@@ -122,6 +122,19 @@ fn a_start_that_is_interrupted_loses_no_head_of_which_a_torn_anchor_knows_nothin
     }
 }
 
+#[test]
+fn a_frame_for_which_the_head_grew_is_torn_also_if_only_its_padding_is_missing() {
+    let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
+    for bytes in [100, SEGMENT as usize] {
+        log.put(0, key(0), vec![1; bytes].into());
+        log.commit();
+        writer.sync().unwrap();
+    }
+    let mut state = disk.state().clone();
+    Arc::make_mut(&mut state.files.get_mut(&damage::head(&disk.state())).unwrap().content).pop();
+    assert_eq!(open(&Simulated::with(state)).unwrap().0.last_commit(), 1);
+}
+
 /// The log of a node of release 0.3.0, and what it holds.
 fn of_format_3(node: u64) -> (State, History) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Simulated::with(State::default()));
