@@ -11,7 +11,7 @@ use driftkv_admin::{AdminEndpoint, ask, ring};
 use driftkv_proto::v1::GiveUpRequest;
 use serde_json::{Value, json};
 
-use crate::harness::wait_for;
+use crate::harness::{run, wait_for};
 use crate::members::Site;
 use crate::node::Node;
 
@@ -170,8 +170,9 @@ fn a_key_whose_good_copy_is_away_is_given_up_only_by_force() {
 #[test]
 fn copies_that_each_have_another_damaged_record_are_restored_whole_if_that_is_asked_for() {
     let site = damaged(&[("anna", &["n0"]), ("bert", &["n1"]), ("carl", &["n2"])]);
-    let _nodes = [0, 1, 2].map(|index| site.node(index, &["--restore", "monday", "--restore-damaged"]));
-    site.driftkv("restore --accept-loss").ended(0);
+    let nodes = [0, 1, 2].map(|index| site.node(index, &["--restore", "monday", "--restore-damaged"]));
+    let all = nodes.each_ref().map(|node| node.client.as_str()).join(",");
+    run(&["restore", "--accept-loss", "--endpoint", &all], site.directory.path(), b"").ended(0);
     site.wait_for_peers(2);
     assert_eq!(metric(&site, "driftkv_damage_found_total{kind=\"live\"}"), 1, "it is found before any read");
     for key in ["anna", "bert", "carl"] {
