@@ -135,6 +135,26 @@ fn a_frame_for_which_the_head_grew_is_torn_also_if_only_its_padding_is_missing()
     assert_eq!(open(&Simulated::with(state)).unwrap().0.last_commit(), 1);
 }
 
+#[test]
+fn a_segment_that_is_begun_twice_on_a_full_disk_never_counts_without_its_first_frame() {
+    let mut rng = seeded(0);
+    let (disk, mut log, mut writer, mut history) = worked(0, &mut rng).unwrap();
+    log.put(0, key(0), key(0));
+    history.maps.insert(log.commit(), Arc::new(content(&log).unwrap()));
+    history.synced = writer.sync().unwrap();
+    writer.review().unwrap();
+    let mut state = disk.state().clone();
+    // That is enough for the copy of the last frame, but not for the two headers.
+    (state.capacity, state.when_full) = (Some(state.bytes() + 6_000), WhenFull::Writes);
+    for call in (1..41).cycle().take(600) {
+        // The count decides how much a failed write has written.
+        state.calls += 1;
+        let disk = failing(&state, call);
+        drop(open(&disk));
+        live(&Simulated::with(crashed(&disk, &mut rng)), &mut history.clone(), 0, &mut rng).unwrap();
+    }
+}
+
 /// The log of a node of release 0.3.0, and what it holds.
 fn of_format_3(node: u64) -> (State, History) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), Simulated::with(State::default()));

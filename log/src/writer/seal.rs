@@ -4,6 +4,7 @@ use super::Writer;
 use super::room::Spare;
 use crate::Error;
 use crate::disk::SUMMARIES;
+use crate::format::PAGE;
 use crate::header::{Header, Sealed};
 use crate::planted::{Bug, planted};
 use crate::segments::Segment;
@@ -15,6 +16,12 @@ impl Writer {
     /// records, they become its first frame. They are durable before the segment counts.
     pub(super) fn begin_segment(&mut self, end: u64, size: u64) -> Result<(), Error> {
         let Some(&Spare { file, .. }) = self.space.spares.last() else { return Err(self.no_room()) };
+        if self.space.is_head_abandoned {
+            // The last attempt may have left a header, which would make this file the head without its first frame.
+            // Order: the anchor must no longer demand that header when it is erased.
+            self.anchor.save_both(&*self.shared.disk)?;
+            self.shared.disk.write_synced(file, 0, &[0; PAGE as usize])?;
+        }
         let kept = self.items.get(..self.items.partition_point(|item| item.place.offset() < end)).unwrap_or_default();
         let mut old = Segment { end, graves: 0, ..self.segments.head };
         kept.iter().for_each(|item| old.count(item));
