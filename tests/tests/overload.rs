@@ -126,14 +126,9 @@ fn twice_the_capacity_leaves_four_fifths_of_it_and_what_comes_too_late_reaches_n
         .collect();
     let goodput = median(rounds.iter().map(|(peak, overload)| overload.goodput / peak.goodput));
     let failed: u64 = rounds.iter().map(|(_, overload)| overload.failed).sum();
-    // A load client that is held up times out on writes that the nodes have answered in time.
-    let waste = median(rounds.iter().map(|(_, overload)| overload.wasted as f64 / overload.failed.max(1) as f64));
-    println!(
-        "goodput {:.0} % of the peak; {:.0} % of the failed writes reached a disk",
-        100.0 * goodput,
-        100.0 * waste
-    );
+    let wasted: u64 = rounds.iter().map(|(_, overload)| overload.wasted).sum();
+    println!("goodput {:.0} % of the peak; {wasted} of {failed} writes that failed reached a disk", 100.0 * goodput);
     assert!(goodput >= GOODPUT_MIN, "goodput is {:.0} % of the peak", 100.0 * goodput);
     assert!(failed > 1_000, "twice the capacity was offered, but only {failed} writes failed");
-    assert!(waste < WASTE_MAX, "{:.0} % of the failed writes reached a disk", 100.0 * waste);
+    assert!((wasted as f64) < WASTE_MAX * failed as f64, "{wasted} of {failed} failed writes reached a disk");
 }
