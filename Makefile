@@ -65,7 +65,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	SEEDS=100000 MODE=maps cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	STORM_SECONDS=600 NEXTEST_PROFILE=long tests/run storm
 	cargo build --quiet --release --locked -p driftkv-node --bin driftkv-node
-	COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
+	MAP_ROLLOUTS=50 COUNTER_SECONDS=60 COUNTER_INCREMENTS=1000000 COUNTER_CRASHES=50 COUNTER_NODE="$$(cd "$${CARGO_TARGET_DIR:-target}" && pwd)/release/driftkv-node" NEXTEST_PROFILE=long tests/run maps
 	DAMAGE_TRIALS=500 cargo test --locked -p driftkv-node --lib store::old -- --nocapture
 	CRASH_POINTS=1000000 DAMAGE_TRIALS=2000 cargo test --release --locked -p driftkv-log -- --nocapture
 	PROPTEST_CASES=20000 NEXTEST_PROFILE=long tests/run decoders

@@ -30,6 +30,13 @@
     - {op: get, key: k, mode: monotonic, ok: ""}
     - {op: put, key: k, value: v, w: 9, error: {code: INVALID_ARGUMENT, maybe_applied: false}}
 
+- name: a_write_beyond_a_quota_is_not_repeated
+  modes: [leaderless]
+  cluster: {flags: [--bucket, "b,max-keys=1"]}
+  steps:
+    - {op: put, key: k, value: one, w: 3}
+    - {op: put, key: l, value: two, error: {code: DISK_FULL, maybe_applied: false, message: quota}, sent: {writes: 1}}
+
 - name: siblings_are_an_error_until_they_are_merged
   modes: [leaderless]
   steps:

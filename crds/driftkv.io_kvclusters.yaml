@@ -126,6 +126,20 @@ spec:
                           the defaultTtl of a bucket must be never, or a duration of at least 1s, such as
                           90s, 1h30m or 7d
                         rule: self.matches('^never$|[1-9]')
+                    maxBytes:
+                      description: >-
+                        The same for the size of their records, such as 500Mi or 10G. Each key counts
+                        once, however many copies it has.
+                      minimum: 1
+                      nullable: true
+                      pattern: ^[1-9]([0-9]{0,17}|[0-9]{0,5}([kMGT]|[KMGT]i))$
+                      x-kubernetes-int-or-string: true
+                    maxKeys:
+                      description: How many keys and maps it may hold. Without it, there is no limit.
+                      maximum: 1000000000000000
+                      minimum: 1
+                      nullable: true
+                      type: integer
                     name:
                       description: The whole name of the bucket, of at most 128 characters.
                       maxLength: 128
@@ -609,6 +623,22 @@ spec:
                         One user. A bucket is given by its name, or by the beginning of names followed
                         by `*`.
                       properties:
+                        maxBytes:
+                          description: >-
+                            The same for the size of their records, such as 500Mi or 10G. Each key counts
+                            once, however many copies it has.
+                          minimum: 1
+                          nullable: true
+                          pattern: ^[1-9]([0-9]{0,17}|[0-9]{0,5}([kMGT]|[KMGT]i))$
+                          x-kubernetes-int-or-string: true
+                        maxKeys:
+                          description: >-
+                            How many keys and maps all buckets in `write` may hold together. Without it,
+                            there is no limit.
+                          maximum: 1000000000000000
+                          minimum: 1
+                          nullable: true
+                          type: integer
                         name:
                           description: The name, of a-z, 0-9 and -.
                           maxLength: 63

@@ -16,6 +16,7 @@ spec:
   - name: sessions
     conflicts: LastWriteWins    # a put replaces the value, and needs no context
     defaultTtl: 1h
+    maxBytes: 1Gi               # puts that would exceed it are refused (docs/limits.md)
   - name: rates
     defaultTtl: 1m              # a counter begins again a minute after its first increment
   - name: orders

@@ -195,10 +195,19 @@ fn hint_of(error: &KvError) -> String {
         ErrorCode::DeadlineExceeded => {
             return format!("`{}` shows which nodes are reachable. A longer --timeout waits longer.", status());
         }
+        // These reasons say what to do, and waiting would not help.
+        ErrorCode::NotReady
+            if ["has left", "a copy of", "rolled back"].iter().any(|why| error.message.contains(why)) =>
+        {
+            return format!("`{}` shows which nodes serve.", status());
+        }
         ErrorCode::NotReady => {
             return format!("The node is starting, or was never bootstrapped. `{}` shows which.", status());
         }
         ErrorCode::Overloaded | ErrorCode::ShuttingDown => "Try again, perhaps through another node.",
+        ErrorCode::DiskFull if error.is_over_quota() => {
+            return format!("Reads and deletes go on. `{}` shows how much of each quota is used.", status());
+        }
         ErrorCode::DiskFull if error.is_index_full() => {
             return format!("Reads, overwrites and deletes go on. `{}` shows which nodes are full.", status());
         }

@@ -20,6 +20,7 @@ use crate::leader;
 use crate::style::{self, Paint, bytes, count, hex, one_line};
 
 mod divergence;
+mod limits;
 mod members;
 mod reaping;
 mod security;
@@ -124,7 +125,8 @@ impl Seen {
         }
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let security = Summary::of(&known(&self.answers)).remarks(now_ms);
-        for line in reaping::remarks(&known(&self.answers)).into_iter().chain(security) {
+        let limits = [limits::clients, limits::quotas].into_iter().flat_map(|lines| lines(&known(&self.answers)));
+        for line in reaping::remarks(&known(&self.answers)).into_iter().chain(security).chain(limits) {
             out += &format!("{}\n", wrapped(&line, width));
         }
         out += &self.divergence.as_ref().map(|found| divergence::line(found, paint)).unwrap_or_default();
@@ -380,6 +382,7 @@ fn node_json(status: &StatusReply) -> Value {
         "leadership": leader::json(status), "partitionsDirty": status.partitions_dirty, "syncs": status.syncs, "recordsSynced": status.records_synced,
         "bytesSynced": status.bytes_synced, "disk": disk, "moves": moves, "hold": hold, "settings": status.settings,
         "reaping": status.reaping.as_ref().map(reaping::json), "index": index,
+        "quotas": limits::quotas_json(status), "clients": limits::clients_json(status),
         "store": status.store.as_ref().map(store::json),
         "security": status.security.as_ref().map(security::json),
         "operationsInFlight": status.operations_in_flight, "faults": faults(status.faults.as_ref()),

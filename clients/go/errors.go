@@ -69,7 +69,8 @@ const (
 	ErrNotResponsible = Code(pb.ErrorCode_ERROR_CODE_NOT_RESPONSIBLE)
 	// ErrShuttingDown says that the node is stopping.
 	ErrShuttingDown = Code(pb.ErrorCode_ERROR_CODE_SHUTTING_DOWN)
-	// ErrDiskFull says that a node lacks disk space, or memory for a new key.
+	// ErrDiskFull says that a node lacks disk space, or memory for a new key. If the message begins
+	// with "quota exceeded", the bucket or the user has reached a limit.
 	ErrDiskFull = Code(pb.ErrorCode_ERROR_CODE_DISK_FULL)
 	// ErrTooOld says that the data of the node may be older than the read allows.
 	ErrTooOld = Code(pb.ErrorCode_ERROR_CODE_TOO_OLD)
@@ -143,7 +144,8 @@ func (e *Error) Unwrap() error { return e.cause }
 // isRetriable reports whether the same request may succeed at another node or later.
 func (e *Error) isRetriable() bool {
 	if e.Code != ErrNoAnswer {
-		return !e.Code.isFinal()
+		isOverQuota := e.Code == ErrDiskFull && strings.HasPrefix(e.Message, "quota exceeded")
+		return !e.Code.isFinal() && !isOverQuota
 	}
 	switch e.transport {
 	// Internal is how gRPC reports a stream that a stopping node has reset.

@@ -7,6 +7,7 @@ pub mod config;
 pub(crate) mod flow;
 pub mod id;
 pub mod planted;
+pub mod quota;
 pub(crate) mod recent;
 pub(crate) mod settings;
 pub mod store;

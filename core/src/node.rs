@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
+use crate::base::quota::UserQuota;
 use crate::base::recent::Recent;
 pub use crate::base::settings::Settings;
 use crate::base::store::{Store, StoreError};
@@ -43,12 +44,13 @@ use crate::placement::membership::Membership;
 use crate::repair::antientropy::AntiEntropy;
 use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
-use crate::repair::reap::Reaping;
+use crate::repair::reap::{Reaping, Waiting};
 use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::Lead;
 use crate::serve::listing::ListOp;
 use crate::serve::pace::Pace;
+use crate::serve::quotas::Quotas;
 use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
@@ -89,6 +91,7 @@ pub struct Node {
     pub(crate) pace: Pace,
     pub(crate) hedge: Hedge,
     pub(crate) room: Room,
+    pub(crate) quotas: Quotas,
     /// The operations that wait for the sync of a commit.
     pub(crate) local_acks: VecDeque<(CommitNo, Operation)>,
     /// The effects that wait for the sync of a commit.
@@ -112,6 +115,7 @@ impl Node {
             hints: Hints::open(store, &settings)?,
             antientropy: AntiEntropy::new(&settings),
             reaping: Reaping::new(&settings, now),
+            quotas: Quotas::new(&settings.buckets),
             shared: Shared::new(settings, Outbox::new(process, commit_at_boot, now), Peers::open(store)?),
             minting,
             commit_at_boot,
@@ -169,6 +173,9 @@ impl Node {
                 self.step(store, early)?;
             }
         }
+        for waiting in self.reaping.pauses.take_resumed(self.shared.now()) {
+            self.begin_request(store, waiting)?;
+        }
         self.heal(store)?;
         self.covered.save(store);
         let commit = store.commit()?;
@@ -213,6 +220,8 @@ impl Node {
         [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake(), self.reap_wake()]
             .into_iter()
             .flatten()
+            .chain(self.reaping.pauses.wake())
+            .chain(self.quotas.wake(&self.shared))
             .chain(self.healing.wake(&self.shared))
             .fold(housekeeping, Time::min)
     }
@@ -261,6 +270,11 @@ impl Node {
     /// Notes how much memory the index of the store takes now, and how much it may take.
     pub fn look_at_index(&mut self, bytes: u64, bytes_max: u64) {
         self.room.index.look(bytes, bytes_max);
+    }
+
+    /// Replaces the quotas of users. Those of buckets are among the settings.
+    pub fn set_user_quotas(&mut self, users: &[UserQuota]) {
+        self.quotas.set_users(users);
     }
 
     /// Whether the node takes client requests: it has a layout that names it, has passed the
@@ -356,13 +370,22 @@ impl Node {
         } else if self.is_hopeless(at, &request) {
             let in_flight = self.in_flight() as u32;
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
-        } else {
-            return match request {
-                Request::Get(get) => self.start_get(store, token, at, get),
-                Request::Put(put) => self.start_put(store, token, at, put),
-            };
+        } else if let Some(admitted) = self.reaping.pauses.keep(&self.shared, (token, at, request)) {
+            return self.begin_request(store, admitted);
         }
         Ok(())
+    }
+
+    fn begin_request(&mut self, store: &mut dyn Store, (token, at, request): Waiting) -> Result<(), StoreError> {
+        // The node may have left its cluster while the request waited.
+        if let Some(why) = self.shared.not_ready() {
+            self.shared.outbox.reply(Hold::Now, token, Err(Failure::NotReady(why.to_owned())));
+            return Ok(());
+        }
+        match request {
+            Request::Get(get) => self.start_get(store, token, at, get),
+            Request::Put(put) => self.start_put(store, token, at, put),
+        }
     }
 
     fn on_tick(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
@@ -399,14 +422,15 @@ impl Node {
         self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring);
         self.take_own_handoffs(store)?;
         self.tick_moves(store)?;
+        self.quotas.tick(store, &self.shared)?;
         self.tick_reaping(store)
     }
 
     /// Whether the request could not end in its time because too many others are under way.
     fn is_hopeless(&mut self, at: Time, request: &Request) -> bool {
         let timeout_ms = at.until(self.shared.deadline(at, request.timeout_ms()));
-        // While there is no leader, nothing can end. That says nothing about how much this node can do.
-        let in_flight = self.in_flight().saturating_sub(self.lead.parked_count());
+        // Without a leader, or during a pause, nothing can end. That says nothing about how much this node can do.
+        let in_flight = self.in_flight().saturating_sub(self.lead.parked_count() + self.reaping.pauses.waiting_count());
         self.pace.is_hopeless(self.shared.now(), at, timeout_ms, in_flight)
     }
 }

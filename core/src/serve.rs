@@ -5,6 +5,7 @@
 //! - `lead`: the leader, in clusters that have one
 //! - `maps`: what coordinator and leader share when they serve a map
 //! - `listing`: all keys, in the order of the ring
+//! - `quotas`: how much buckets and users may store
 //! - `room`, `pace`: which requests the disk and the time still allow; `hedge`: when a get asks one more owner
 
 pub(crate) mod coordinator;
@@ -14,5 +15,6 @@ pub(crate) mod listing;
 mod maps;
 pub(crate) mod pace;
 pub(crate) mod quorum;
+pub(crate) mod quotas;
 pub(crate) mod replica;
 pub mod room;

@@ -106,6 +106,8 @@ pub struct Config {
     pub reap_after_ms: u64,
     /// How many client requests may be in flight at a time.
     pub in_flight_max: u32,
+    /// How many connections the client port takes.
+    pub connections_max: u32,
     /// How much memory the index of the store may take.
     pub index_bytes_max: u64,
     /// The flags that were given, but have no effect.

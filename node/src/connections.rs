@@ -6,7 +6,7 @@
 //! 10 seconds, or it is closed. It is closed at once if another connection needs its place. A
 //! connection that has greeted may stay idle. Under `Required`, it counts as silent until a call other than health is
 //! accepted, and a port keeps at most 1,024 silent ones.
-//! Not here: what a connection may ask (`api`), and how dead connections are found, which is
+//! Not here: whose a connection is (`fairness`), what it may ask (`api`), and how dead connections are found, which is
 //! HTTP/2's keepalive (`server`).
 
 mod connection;
@@ -23,10 +23,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{MissedTickBehavior, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::api::door;
+use crate::fairness::Clients;
 use crate::security::{PortKind, Security};
 pub use connection::{ConnectInfo, Connection};
 use greeting::{Greeter, Newcomer};
@@ -46,6 +47,7 @@ const REFUSED_MAX: usize = 128;
 const REFUSED_PATIENCE: Duration = Duration::from_secs(1);
 /// How long accepting pauses after the system had no file left.
 const REST: Duration = Duration::from_millis(50);
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// Raises this process's limit on open files as far as the system allows. Returns how many clients
 /// there is room for.
@@ -71,17 +73,30 @@ pub fn accept(
     connections_max: usize,
     security: Option<Security>,
     port: PortKind,
+    clients: Clients,
 ) -> ReceiverStream<io::Result<Connection>> {
+    if port == PortKind::Client {
+        // Nobody knows whose a connection is before its first call, so some places stay free for newcomers.
+        let spare = if security.is_some() { SILENT_FEW.min(connections_max / 4) } else { 0 };
+        clients.limit(connections_max - spare);
+    }
     let (to, accepted) = mpsc::channel(1);
-    tokio::spawn(accept_all(listener, connections_max, Greeter { security, port, to }));
+    tokio::spawn(accept_all(listener, connections_max, Greeter { security, port, clients, to }));
     ReceiverStream::new(accepted)
 }
 
 async fn accept_all(listener: TcpListener, connections_max: usize, greeter: Greeter) {
     let mut door = Door::new(connections_max, greeter);
+    let mut sweeps = tokio::time::interval(SWEEP_EVERY);
+    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let stream = tokio::select! {
             accepted = listener.accept() => accepted,
+            _ = sweeps.tick(), if door.greeter.port == PortKind::Client => {
+                let Greeter { security, clients, .. } = &door.greeter;
+                clients.sweep(|visitor| security.as_ref().is_some_and(|security| visitor.is_revoked(security)));
+                continue;
+            }
             () = door.greeter.to.closed() => return,
         };
         match stream {
@@ -146,6 +161,7 @@ impl Door {
             tracing::warn!(connections_max, "no room for another connection; refusing until one closes");
         }
         self.is_full = true;
+        self.greeter.clients.refused();
         if let Ok(permit) = Arc::clone(&self.refused).try_acquire_owned() {
             tokio::spawn(refuse(stream, connections_max, self.greeter.security.is_some(), self.greeter.port, permit));
         }
@@ -208,7 +224,9 @@ async fn refuse(
     port: PortKind,
     _permit: OwnedSemaphorePermit,
 ) {
-    let words = format!("no room: {connections_max} connections are open, as many as the limit on open files allows");
+    let words = format!(
+        "no room: {connections_max} connections are open, as many as --connections-max and the limit on open files allow"
+    );
     let told = async {
         if offers_tls && greeting::speaks_tls(&stream).await? {
             // Clear text would make the caller believe that this node is open.
@@ -260,7 +278,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let kv = KvApi::new(Handle::new().0, ClusterConfig::default()).into_service();
-        let connections = accept(listener, connections_max, None, PortKind::Client);
+        let connections = accept(listener, connections_max, None, PortKind::Client, Clients::default());
         tokio::spawn(Server::builder().serve_with_incoming(kv, connections));
         address
     }

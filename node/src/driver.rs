@@ -7,14 +7,13 @@
 //! Durability).
 //!
 //! The handle's queue holds 8,192 jobs, and half of its places are kept for peers and operators.
-//! Client requests may have 256 MiB together. A client beyond either limit gets `Overloaded` at
-//! once.
+//! A client beyond that limit, or beyond those of `admission`, gets `Overloaded` at once.
 //!
 //! Invariant: a failed sync ends the process at once, without destructors.
 //! Not here: the streams between nodes (`peers`) and what clients see (`api`).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Reply, Request};
@@ -24,11 +23,13 @@ use driftkv_core::time::Time;
 use driftkv_wire::traceparent::Caller;
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::fairness::{Client, Clients, Held, Tenant};
 use crate::metrics::{Metrics, Operation};
 use crate::security::Permitted;
 use crate::store::monitor::Monitor;
 use crate::store::volume::Volume;
 
+mod admission;
 mod engine;
 mod flights;
 mod parking;
@@ -37,6 +38,8 @@ mod sync;
 mod turning;
 mod watchdog;
 
+pub use admission::Budget;
+use admission::{Admission, reply_bytes};
 pub use engine::{End, Engine, Parts};
 pub use turning::{STUCK_AFTER, Turning};
 
@@ -45,11 +48,12 @@ const JOBS_MAX: usize = 8_192;
 /// How many places in the queue clients leave to peers and operators. An acknowledgement must not
 /// wait behind new work.
 const JOBS_FOR_PEERS: usize = JOBS_MAX / 2;
-/// How many bytes the client requests that are queued or in flight may have together.
-const CLIENT_BYTES_MAX: usize = 256 << 20;
 
 /// The result of a client's request.
 pub type Outcome = Result<Reply, Failure>;
+
+/// An outcome on its way to a session, with the number of its request.
+pub type Answer = (u64, Outcome, Option<Held>);
 
 /// Where the outcome of a client's request goes.
 #[derive(Debug)]
@@ -61,7 +65,11 @@ pub enum ReplyTo {
         /// The session's own number for the request.
         id: u64,
         /// The channel to the session.
-        to: mpsc::Sender<(u64, Outcome)>,
+        to: mpsc::Sender<Answer>,
+        /// Its connection, among whose unread replies the outcome counts at once.
+        client: Option<Client>,
+        /// Whether the request only reads, so that its reply may be refused.
+        is_read: bool,
     },
 }
 
@@ -70,7 +78,15 @@ impl ReplyTo {
     pub fn send(self, outcome: Outcome) {
         match self {
             ReplyTo::Once(to) => drop(to.send(outcome)),
-            ReplyTo::Session { id, to } => drop(to.try_send((id, outcome))),
+            ReplyTo::Session { id, to, client, is_read } => {
+                let bytes = outcome.as_ref().map_or(0, reply_bytes);
+                let may_refuse = is_read && outcome.is_ok();
+                let held = client.map(|client| if may_refuse { client.reserve(bytes) } else { Ok(client.hold(bytes)) });
+                drop(to.try_send(match held.transpose() {
+                    Ok(held) => (id, outcome, held),
+                    Err(why) => (id, Err(Failure::OverShare(why)), None),
+                }));
+            }
         }
     }
 }
@@ -130,28 +146,6 @@ pub enum Job {
     },
 }
 
-/// A request's share of the bytes that may be in flight. Dropping it gives the share back.
-#[derive(Debug)]
-pub struct Budget {
-    bytes: usize,
-    used: Arc<AtomicUsize>,
-}
-
-impl Budget {
-    fn take(used: &Arc<AtomicUsize>, bytes: usize) -> Option<Budget> {
-        let before = used.fetch_add(bytes, Ordering::Relaxed);
-        let budget = Budget { bytes, used: Arc::clone(used) };
-        // A request that is alone always fits, however large it is. Core checks its size.
-        (before == 0 || before.saturating_add(bytes) <= CLIENT_BYTES_MAX).then_some(budget)
-    }
-}
-
-impl Drop for Budget {
-    fn drop(&mut self) {
-        self.used.fetch_sub(self.bytes, Ordering::Relaxed);
-    }
-}
-
 /// Core's time: the milliseconds since the process opened its store. It follows the monotonic
 /// clock, plus an injected skew.
 /// Invariant: it never runs backwards. When the skew gets smaller, the time stands still until the
@@ -209,7 +203,8 @@ impl Clock {
 pub struct Handle {
     jobs: mpsc::Sender<Job>,
     serving: watch::Receiver<bool>,
-    used: Arc<AtomicUsize>,
+    admission: Admission,
+    clients: Clients,
     layout_version: Arc<AtomicU64>,
     turning: Turning,
     syncing: Turning,
@@ -233,12 +228,18 @@ pub struct Inbox {
 impl Handle {
     /// Makes a handle and the inbox that it fills.
     pub fn new() -> (Handle, Inbox) {
+        Handle::with_in_flight_max(usize::MAX)
+    }
+
+    /// The same for an engine that takes so many requests at a time.
+    pub fn with_in_flight_max(in_flight_max: usize) -> (Handle, Inbox) {
         let (jobs, inbox) = mpsc::channel(JOBS_MAX);
         let (state, serving) = watch::channel(false);
         let handle = Handle {
             jobs,
             serving,
-            used: Arc::default(),
+            admission: Admission::new(in_flight_max.min(JOBS_MAX - JOBS_FOR_PEERS)),
+            clients: Clients::default(),
             layout_version: Arc::default(),
             turning: Turning::default(),
             syncing: Turning::default(),
@@ -254,17 +255,17 @@ impl Handle {
     ///
     /// Errors: too much is queued already, or the engine has ended. Nothing was done.
     pub fn ask(&self, request: Permitted, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
-        let request = request.into_request();
+        let (request, tenant) = request.into_parts();
         let (operation, is_retry) = (Operation::from_request(&request), request.is_retry());
-        self.hand_over(request, caller, to)
+        self.hand_over(request, tenant, caller, to)
             .map_err(|failure| if is_retry { failure.of_retry() } else { failure })
             .inspect_err(|failure| self.metrics.refused(operation, failure))
     }
 
-    fn hand_over(&self, request: Request, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
+    fn hand_over(&self, request: Request, tenant: Option<Tenant>, caller: Caller, to: ReplyTo) -> Result<(), Failure> {
         let overloaded = |waiting| Failure::Overloaded { in_flight: u32::try_from(waiting).unwrap_or(u32::MAX) };
         let waiting = self.queued();
-        let Some(budget) = Budget::take(&self.used, size(&request)) else { return Err(overloaded(waiting)) };
+        let budget = self.admission.take(&request, tenant)?.ok_or_else(|| overloaded(waiting))?;
         if self.jobs.capacity() <= JOBS_FOR_PEERS && !self.jobs.is_closed() {
             return Err(overloaded(waiting));
         }
@@ -339,6 +340,11 @@ impl Handle {
         self.is_alive() && !self.syncing.is_stuck() && *self.serving.borrow()
     }
 
+    /// The connections of the client port.
+    pub fn clients(&self) -> &Clients {
+        &self.clients
+    }
+
     /// The volume with the data directory.
     pub fn volume(&self) -> &Volume {
         &self.volume
@@ -361,16 +367,6 @@ impl Inbox {
     #[cfg(test)]
     pub fn serves(&self, is_serving: bool) {
         self.serving.send_replace(is_serving);
-    }
-}
-
-fn size(request: &Request) -> usize {
-    match request {
-        Request::Get(get) => get.key.key().len() + get.key.bucket().len(),
-        Request::Put(put) => {
-            let value = put.value.as_ref().map_or(0, |value| value.len());
-            put.key.key().len() + put.key.bucket().len() + put.context.len() + value
-        }
     }
 }
 

@@ -17,6 +17,7 @@ pub mod api;
 pub mod config;
 pub mod connections;
 pub mod driver;
+pub mod fairness;
 pub mod faults;
 pub mod metrics;
 pub mod peers;

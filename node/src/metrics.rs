@@ -314,6 +314,8 @@ fn result(failure: &Failure) -> &'static str {
         Failure::ShuttingDown { .. } => "shutting_down",
         Failure::DiskFull { .. } => "disk_full",
         Failure::IndexFull { .. } => "index_full",
+        Failure::QuotaExceeded(_) => "quota_exceeded",
+        Failure::OverShare(_) => "over_share",
         Failure::Damaged { .. } => "damaged",
         Failure::RequestIdReused => "request_id_reused",
         Failure::Conflict => "conflict",

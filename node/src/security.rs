@@ -1,11 +1,13 @@
 //! What closes a node to strangers: the folder of `--security-dir`, as it is in use now.
 //!
 //! - `trust`: the certificates. `rules`: the mode and the tokens. `reload`: how both follow their files.
+//! - `admins`: which admin tokens count.
 //! - `pass`: who calls, and what they may do. `audit`: what is logged and counted.
 //!
-//! Invariant: core knows nothing of users. The node that receives a request checks it.
+//! Invariant: core knows nothing of rights. The node that receives a request checks it.
 //! Not here: handshakes (`connections/greeting`), and which call needs a pass (`api/guard`).
 
+mod admins;
 mod audit;
 mod pass;
 mod reload;
@@ -16,6 +18,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use driftkv_core::quota::UserQuota;
 use driftkv_proto::security::Mode;
 use driftkv_proto::security::tls::Tls;
 use driftkv_proto::v1;
@@ -48,6 +51,7 @@ pub struct Security(Arc<Shared>);
 
 struct Shared {
     state: watch::Sender<State>,
+    quotas: watch::Sender<Vec<UserQuota>>,
     report: Mutex<Report>,
     /// The newest last.
     anonymous: Mutex<VecDeque<(IpAddr, u64)>>,
@@ -75,6 +79,13 @@ impl Security {
     /// Whether callers need TLS and a token.
     pub fn is_required(&self) -> bool {
         self.0.state.borrow().rules.mode == Mode::Required
+    }
+
+    /// The quotas of the users. The first look at them counts as a change.
+    pub fn quotas(&self) -> watch::Receiver<Vec<UserQuota>> {
+        let mut quotas = self.0.quotas.subscribe();
+        quotas.mark_changed();
+        quotas
     }
 
     /// How to shake hands with a caller now.
@@ -132,6 +143,7 @@ impl Security {
             is_required: state.rules.mode == Mode::Required,
             folder_hash,
             certificate_ends_ms: state.trust.validity_ms.end,
+            external_ends_ms: state.trust.external_ends_ms(),
             problem,
             tokens: state.rules.uses(),
             anonymous,

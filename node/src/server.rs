@@ -112,7 +112,7 @@ pub enum ServeError {
 
 /// The ports that answer before the data is open.
 struct Ports {
-    /// How many client connections fit into the limit on open files.
+    /// How many client connections the flag and the limit on open files allow.
     clients_max: usize,
     client: TcpListener,
     admin: TcpListener,
@@ -129,7 +129,8 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     let security = reloader.as_ref().map(Reloader::security);
     let (ports, peer_port) = bind(&config).await?;
     let (clock, cluster, mut stop) = (Clock::start(), config.cluster, pin!(stop));
-    let ((handle, inbox), faults) = (Handle::new(), Faults::new(&config.name, config.allow_faults));
+    let ((handle, inbox), faults) =
+        (Handle::with_in_flight_max(config.in_flight_max as usize), Faults::new(&config.name, config.allow_faults));
     let mut services = Services::start(ports, &config, &handle, faults.clone(), gate, security.clone()).await?;
     let (node, store, syncer, lineage, _dir) = tokio::select! {
         opened = opening::run(&config, clock, &services.opening) => opened?,
@@ -162,7 +163,9 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     tokio::spawn(faults.clone().run(crash));
     let (spans, exporting) = start_traces(&config);
     let index_bytes_max = config.index_bytes_max;
-    let parts = Parts { node, store, syncer, clock, inbox, peers, faults: faults.clone(), spans, index_bytes_max };
+    let quotas = identity.security.as_ref().map(Security::quotas);
+    let parts =
+        Parts { node, store, syncer, clock, inbox, peers, faults: faults.clone(), spans, index_bytes_max, quotas };
     let engine = start_engine(parts)?;
     services.complete(peer_port, &config, &handle, identity, faults);
     let ended = run(engine, stop, &handle, &mut services.tasks).await;
@@ -216,7 +219,7 @@ async fn bind(config: &Config) -> Result<(Ports, TcpListener), ServeError> {
     let listen = |address: SocketAddr, use_of: &'static str| async move {
         TcpListener::bind(address).await.map_err(|error| ServeError::Bind { address, use_of, error })
     };
-    let clients_max = connections::raise_file_limit();
+    let clients_max = connections::raise_file_limit().min(config.connections_max as usize);
     let client = listen(config.listen_client, "clients").await?;
     let peer = listen(config.listen_peer, "peers").await?;
     let admin = listen(config.listen_admin, "operators").await?;

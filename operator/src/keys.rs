@@ -50,7 +50,7 @@ pub struct Keys {
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Holder {
     name: String,
     read: Vec<String>,
@@ -58,6 +58,10 @@ struct Holder {
     tokens: BTreeMap<u32, String>,
     /// The number of the token in the user's files. `None`: it has no files yet.
     given: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_keys: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_bytes: Option<u64>,
 }
 
 /// What is known of one node. A node that does not exist yet has no report.
@@ -181,8 +185,9 @@ impl Keys {
         let known = self.users.iter().find(|holder| holder.name == user.name);
         let token = |number| known.and_then(|known| known.tokens.get(number)).cloned().unwrap_or_else(secret);
         let tokens = user.tokens.iter().map(|number| (*number, token(number))).collect();
-        let UserSpec { name, read, write, .. } = user.clone();
-        let mut holder = Holder { name, read, write, tokens, given: known.and_then(|known| known.given) };
+        let UserSpec { name, read, write, max_keys, max_bytes, .. } = user.clone();
+        let (given, max_bytes) = (known.and_then(|known| known.given), max_bytes.and_then(|size| size.bytes()));
+        let mut holder = Holder { name, read, write, tokens, given, max_keys, max_bytes };
         if holder.given.is_some_and(|given| !holder.tokens.contains_key(&given)) {
             holder.give_newest();
         }
@@ -293,7 +298,14 @@ impl Holder {
         let hash =
             |(number, token): (&u32, &String)| TokenHash { number: *number, sha256: token_hash(token.as_bytes()) };
         let tokens = self.tokens.iter().map(hash).collect();
-        User { name: self.name.clone(), read: self.read.clone(), write: self.write.clone(), tokens }
+        User {
+            name: self.name.clone(),
+            read: self.read.clone(),
+            write: self.write.clone(),
+            tokens,
+            max_keys: self.max_keys,
+            max_bytes: self.max_bytes,
+        }
     }
 }
 

@@ -60,6 +60,7 @@ pub struct Client {
     max_age_ms: u32,
     /// How long the values of puts live; `None` is the default of the bucket or of the cluster.
     ttl_ms: Option<u64>,
+    is_importing: bool,
     /// Whether a request ends with its first attempt.
     is_once: bool,
 }
@@ -96,6 +97,7 @@ impl Client {
             reply_bytes_max: 0,
             max_age_ms: 0,
             ttl_ms: None,
+            is_importing: false,
             is_once: false,
         })
     }
@@ -119,6 +121,11 @@ impl Client {
     pub fn no_older_than(&self, age: Duration) -> Self {
         // 0 is no limit on the wire, so the strictest one is a millisecond.
         Self { max_age_ms: u32::try_from(age.as_millis()).unwrap_or(u32::MAX).max(1), ..self.clone() }
+    }
+
+    /// The same client, but the siblings that it adds are from an export, and may exceed their limit.
+    pub fn importing(&self) -> Self {
+        Self { is_importing: true, ..self.clone() }
     }
 
     /// The same client, but the values and fields that it puts expire after `ttl`, and so do the counters that it
@@ -168,7 +175,7 @@ impl Client {
         options::check_size(&options.put_request(bucket, key.clone(), value.clone(), 0))?;
         let call = |mut kv: KvAs, attempt: Attempt| {
             let mut request = options.put_request(bucket, key.clone(), value.clone(), attempt.timeout_ms);
-            request.ttl_ms = self.ttl_ms;
+            (request.ttl_ms, request.is_import) = (self.ttl_ms, self.is_importing);
             request.is_retry = attempt.is_retry;
             let request = self.request(request);
             async move { kv.put(request).await }

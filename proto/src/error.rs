@@ -77,6 +77,7 @@ impl KvError {
     /// A refusal is final if it depends on the request or on the data alone.
     pub fn is_retriable(&self) -> bool {
         match self.code {
+            ErrorCode::DiskFull if self.is_over_quota() => false,
             ErrorCode::InvalidArgument
             | ErrorCode::TooLarge
             | ErrorCode::BadContext
@@ -100,6 +101,11 @@ impl KvError {
             | ErrorCode::DiskFull
             | ErrorCode::TooOld => true,
         }
+    }
+
+    /// Whether the bucket or the user has reached its quota. That shares its code with a full disk.
+    pub fn is_over_quota(&self) -> bool {
+        self.code == ErrorCode::DiskFull && self.message.starts_with("quota exceeded")
     }
 
     /// Whether a node lacks memory for a new key. That shares its code with a full disk.

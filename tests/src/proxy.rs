@@ -211,6 +211,7 @@ fn changes(update: &UpdateRequest) -> MapUpdate {
     update.changes.iter().cloned().fold(first, |all, change| match change.what.expect("a change has a kind") {
         change::What::Put(value) => all.put(change.name, value),
         change::What::Add(amount) => all.add(change.name, amount),
+        change::What::Imported(imported) => all.import(change.name, imported),
         change::What::Remove(_) => all.remove(change.name),
     })
 }

@@ -190,6 +190,20 @@ groups:
     annotations:
       summary: "The certificate of {{ $labels.namespace }}/{{ $labels.pod }} ends within 60 days"
       runbook_url: docs/troubleshooting.md#the-certificate-ends
+  - alert: DriftkvExternalCertificateEnds
+    expr: min by (namespace, pod) (driftkv_external_certificate_end_timestamp_seconds > 0) - time() < 7 * 86400
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "The external certificate of {{ $labels.namespace }}/{{ $labels.pod }} ends within 7 days"
+      runbook_url: docs/troubleshooting.md#the-external-certificate-ends
+  - alert: DriftkvQuotaNearlyUsed
+    expr: max by (namespace, pod) (driftkv_quota_used_ratio) >= 0.8
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "A bucket or user has used four fifths of its quota on {{ $labels.namespace }}/{{ $labels.pod }}"
+      runbook_url: docs/troubleshooting.md#a-quota-is-nearly-used
   - alert: DriftkvSecurityProblem
     expr: max by (namespace, pod) (driftkv_security_problem) > 0
     for: 10m

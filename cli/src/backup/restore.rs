@@ -108,6 +108,7 @@ fn members<N: Candidate>(
             restored_from,
             layout_version,
             hold: status.hold.unwrap_or_default().id,
+            age: status.age,
         });
     }
     Ok(members)

@@ -82,6 +82,15 @@ fn keeps_majority(view: &View, newcomers: usize) -> bool {
 
 /// Adds advice to a refusal, if the newcomers could only join in the place of a member that is down.
 fn with_way_out(failure: Failure, view: &View, nodes: &[Node]) -> Failure {
+    for (at, status) in nodes {
+        let Ok(new) = Remote::of(at, status).map(|remote| remote.member(0)) else { continue };
+        let addresses = |it: &Member| [&it.client_address, &it.peer_address, &it.admin_address].map(String::clone);
+        let is_there = |old: &&Member| addresses(old).iter().any(|address| addresses(&new).contains(address));
+        if let Some(old) = view.layout.members.iter().filter(|old| !view.serves(old.incarnation)).find(is_there) {
+            let why = format!("{} has an address of the member {}, which does not answer", new.name, old.name);
+            return Failure::new(failure.exit, why).hint(advice::replacement(&old.name, &at.address));
+        }
+    }
     let is_full = view.layout.mode() == Mode::Leader || !keeps_majority(view, nodes.len());
     let absent = view.layout.members.iter().find(|member| !view.serves(member.incarnation));
     match absent.zip(nodes.first()) {

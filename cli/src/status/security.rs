@@ -113,6 +113,7 @@ impl<'a> Summary<'a> {
 pub fn json(told: &SecurityStatus) -> Value {
     json!({
         "mode": mode(Some(told)), "folderHash": told.folder_hash, "certificateEndsMs": told.certificate_ends_ms,
+        "externalCertificateEndsMs": Some(told.external_ends_ms).filter(|ms| *ms > 0),
         "problem": told.problem,
     })
 }
@@ -131,6 +132,7 @@ mod tests {
     fn a_cluster_is_as_open_as_its_weakest_node_and_uses_are_summed_up() {
         let node = |name: &str, is_required, last_used_ms, problem: &str| {
             let security = SecurityStatus {
+                external_ends_ms: 0,
                 is_required,
                 folder_hash: format!("{name}{name}"),
                 certificate_ends_ms: 86_400_000,

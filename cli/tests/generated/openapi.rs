@@ -121,8 +121,10 @@ fn header(header: Header) -> Value {
     let text = json!({"type": "string", "minLength": 1});
     let (description, schema) = match header {
         Header::Context => ("The context of a read. The write replaces only what that read has seen.", text),
-        Header::IfMatch => ("One ETag. The write happens only if the key still has it. It needs a leader.", text),
-        Header::IfNoneMatch => ("Writes only if the key has no value.", json!({"type": "string", "enum": ["*"]})),
+        Header::IfMatch => ("ETags or *. The request succeeds only if the value matches. It needs a leader.", text),
+        Header::IfNoneMatch => {
+            ("* or, with a leader, ETags. If the value matches, a read gives 304 and a write 412.", text)
+        }
         Header::IdempotencyKey => (
             "A random word that all attempts of one write share, so that it is applied once.",
             json!({"type": "string", "minLength": 1, "maxLength": 255}),
@@ -147,7 +149,8 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
             one["content"][BYTES] = json!({"schema": {"type": "string", "format": "binary"}});
             let mut none = json("The key has no value. This is a problem unless `Accept` asks for JSON.", read.clone());
             none["content"][PROBLEM] = json!({"schema": types.subschema_for::<types::Problem>()});
-            json!({"200": one, "300": json("The key has siblings.", read), "404": none})
+            let same = json!({"description": "The value matches If-None-Match."});
+            json!({"200": one, "300": json("The key has siblings.", read), "304": same, "404": none})
         }
         Call::Put | Call::Delete => {
             json!({"200": json(asked, types.subschema_for::<types::Written>().into()), "204": stored})
@@ -171,9 +174,10 @@ fn responses(route: &Operation, types: &mut SchemaGenerator) -> Value {
     }
     let failures: &[u16] = match route.call {
         Call::Describe => &[400, 401, 403, 503],
-        Call::Get | Call::List | Call::GetMap => &[400, 401, 403, 404, 413, 414, 503, 504],
-        Call::Put | Call::Delete => &[400, 401, 403, 404, 409, 412, 413, 414, 415, 422, 503, 504, 507],
-        Call::Update | Call::Clear => &[400, 401, 403, 404, 413, 414, 415, 422, 503, 504, 507],
+        Call::Get => &[400, 401, 403, 404, 412, 413, 414, 503, 504],
+        Call::List | Call::GetMap => &[400, 401, 403, 404, 413, 414, 503, 504],
+        Call::Put | Call::Delete => &[400, 401, 403, 404, 409, 412, 413, 414, 415, 417, 422, 501, 503, 504, 507],
+        Call::Update | Call::Clear => &[400, 401, 403, 404, 413, 414, 415, 417, 422, 501, 503, 504, 507],
     };
     for status in failures {
         let problem = json!({"$ref": "#/components/responses/Problem"});

@@ -156,7 +156,7 @@ const (
 	ErrorCode_ERROR_CODE_SHUTTING_DOWN   ErrorCode = 11 // UNAVAILABLE
 	// Too little space is left on the disk of a node. Reads and deletes go on, and puts succeed again
 	// once there is space. If the message begins with "index full", a node lacks memory instead, and only
-	// puts of new keys are refused.
+	// puts of new keys are refused. If it begins with "quota exceeded", the bucket or the user has reached a limit.
 	ErrorCode_ERROR_CODE_DISK_FULL ErrorCode = 12 // RESOURCE_EXHAUSTED
 	// The reply exceeds `reply_bytes_max`. The message says how large it is.
 	ErrorCode_ERROR_CODE_REPLY_TOO_LARGE ErrorCode = 13 // OUT_OF_RANGE
@@ -293,8 +293,9 @@ type RingReply struct {
 	Nodes             []*RingNode            `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// For each partition in order, `replication_factor` indices into `nodes`, in one flat list.
 	Owners        []uint32 `protobuf:"varint,6,rep,packed,name=owners,proto3" json:"owners,omitempty"`
-	Leader        string   `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`                           // the name of the node that takes all writes; empty in leaderless clusters
-	AnsweredBy    string   `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"` // the name of the node that sent this reply
+	Leader        string   `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"`                                      // the name of the node that takes all writes; empty in leaderless clusters
+	AnsweredBy    string   `protobuf:"bytes,8,opt,name=answered_by,json=answeredBy,proto3" json:"answered_by,omitempty"`            // the name of the node that sent this reply
+	LastWriteWins []string `protobuf:"bytes,9,rep,name=last_write_wins,json=lastWriteWins,proto3" json:"last_write_wins,omitempty"` // the buckets with that setting on this node, if the caller may read them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -383,6 +384,13 @@ func (x *RingReply) GetAnsweredBy() string {
 		return x.AnsweredBy
 	}
 	return ""
+}
+
+func (x *RingReply) GetLastWriteWins() []string {
+	if x != nil {
+		return x.LastWriteWins
+	}
+	return nil
 }
 
 type RingNode struct {
@@ -1181,7 +1189,10 @@ type PutRequest struct {
 	Options *Options `protobuf:"bytes,8,opt,name=options,proto3" json:"options,omitempty"`
 	// How long the value lives, from the moment of the write. Reads do not show it afterwards.
 	// Missing: the default of the bucket, or of the cluster. 0: for ever.
-	TtlMs         *uint64 `protobuf:"varint,9,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
+	TtlMs *uint64 `protobuf:"varint,9,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
+	// The value is from an export. ADD_SIBLING may then give the key eight times as many siblings as usual, because
+	// merges can exceed the limit.
+	IsImport      bool `protobuf:"varint,10,opt,name=is_import,json=isImport,proto3" json:"is_import,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1277,6 +1288,13 @@ func (x *PutRequest) GetTtlMs() uint64 {
 		return *x.TtlMs
 	}
 	return 0
+}
+
+func (x *PutRequest) GetIsImport() bool {
+	if x != nil {
+		return x.IsImport
+	}
+	return false
 }
 
 type DeleteRequest struct {
@@ -1586,6 +1604,7 @@ type Change struct {
 	//	*Change_Put
 	//	*Change_Add
 	//	*Change_Remove
+	//	*Change_Imported
 	What          isChange_What `protobuf_oneof:"what"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1662,6 +1681,15 @@ func (x *Change) GetRemove() bool {
 	return false
 }
 
+func (x *Change) GetImported() *Imported {
+	if x != nil {
+		if x, ok := x.What.(*Change_Imported); ok {
+			return x.Imported
+		}
+	}
+	return nil
+}
+
 type isChange_What interface {
 	isChange_What()
 }
@@ -1678,11 +1706,109 @@ type Change_Remove struct {
 	Remove bool `protobuf:"varint,4,opt,name=remove,proto3,oneof"` // the field and the counter; must be true
 }
 
+type Change_Imported struct {
+	Imported *Imported `protobuf:"bytes,5,opt,name=imported,proto3,oneof"`
+}
+
 func (*Change_Put) isChange_What() {}
 
 func (*Change_Add) isChange_What() {}
 
 func (*Change_Remove) isChange_What() {}
+
+func (*Change_Imported) isChange_What() {}
+
+// A field or a count from an export. Equal imports of a count that miss each other count once. The count may have any
+// size, and the map may grow to eight times its limits, because merges can exceed them.
+type Imported struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to What:
+	//
+	//	*Imported_Value
+	//	*Imported_Count
+	What          isImported_What `protobuf_oneof:"what"`
+	Overwrites    bool            `protobuf:"varint,3,opt,name=overwrites,proto3" json:"overwrites,omitempty"` // otherwise a field or counter that exists stays as it is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Imported) Reset() {
+	*x = Imported{}
+	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Imported) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Imported) ProtoMessage() {}
+
+func (x *Imported) ProtoReflect() protoreflect.Message {
+	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Imported.ProtoReflect.Descriptor instead.
+func (*Imported) Descriptor() ([]byte, []int) {
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Imported) GetWhat() isImported_What {
+	if x != nil {
+		return x.What
+	}
+	return nil
+}
+
+func (x *Imported) GetValue() []byte {
+	if x != nil {
+		if x, ok := x.What.(*Imported_Value); ok {
+			return x.Value
+		}
+	}
+	return nil
+}
+
+func (x *Imported) GetCount() int64 {
+	if x != nil {
+		if x, ok := x.What.(*Imported_Count); ok {
+			return x.Count
+		}
+	}
+	return 0
+}
+
+func (x *Imported) GetOverwrites() bool {
+	if x != nil {
+		return x.Overwrites
+	}
+	return false
+}
+
+type isImported_What interface {
+	isImported_What()
+}
+
+type Imported_Value struct {
+	Value []byte `protobuf:"bytes,1,opt,name=value,proto3,oneof"`
+}
+
+type Imported_Count struct {
+	Count int64 `protobuf:"zigzag64,2,opt,name=count,proto3,oneof"`
+}
+
+func (*Imported_Value) isImported_What() {}
+
+func (*Imported_Count) isImported_What() {}
 
 // A field or a counter. One name can have both.
 type Entry struct {
@@ -1700,7 +1826,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1838,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[17]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1851,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{17}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Entry) GetName() []byte {
@@ -1800,7 +1926,7 @@ type MapReply struct {
 
 func (x *MapReply) Reset() {
 	*x = MapReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1938,7 @@ func (x *MapReply) String() string {
 func (*MapReply) ProtoMessage() {}
 
 func (x *MapReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[18]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1951,7 @@ func (x *MapReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapReply.ProtoReflect.Descriptor instead.
 func (*MapReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{18}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MapReply) GetEntries() []*Entry {
@@ -1899,7 +2025,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2037,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[19]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2050,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{19}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SessionRequest) GetId() uint64 {
@@ -2050,7 +2176,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2188,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[20]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2201,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{20}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SessionReply) GetId() uint64 {
@@ -2173,7 +2299,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2311,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_driftkv_v1_kv_proto_msgTypes[21]
+	mi := &file_driftkv_v1_kv_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2324,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{21}
+	return file_driftkv_v1_kv_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Error) GetCode() ErrorCode {
@@ -2256,7 +2382,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"\x13driftkv/v1/kv.proto\x12\n" +
 	"driftkv.v1\"\r\n" +
-	"\vRingRequest\"\x90\x02\n" +
+	"\vRingRequest\"\xb8\x02\n" +
 	"\tRingReply\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
@@ -2269,7 +2395,8 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\x06owners\x18\x06 \x03(\rR\x06owners\x12\x16\n" +
 	"\x06leader\x18\a \x01(\tR\x06leader\x12\x1f\n" +
 	"\vanswered_by\x18\b \x01(\tR\n" +
-	"answeredBy\"L\n" +
+	"answeredBy\x12&\n" +
+	"\x0flast_write_wins\x18\t \x03(\tR\rlastWriteWins\"L\n" +
 	"\bRingNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x18\n" +
@@ -2337,7 +2464,7 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\tfallbacks\x18\x02 \x01(\rR\tfallbacks\x12\x16\n" +
 	"\x06strict\x18\x03 \x01(\bR\x06strict\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
-	"\x06needed\x18\x05 \x01(\rR\x06needed\"\xa2\x02\n" +
+	"\x06needed\x18\x05 \x01(\rR\x06needed\"\xbf\x02\n" +
 	"\n" +
 	"PutRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
@@ -2349,7 +2476,9 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"request_id\x18\x06 \x01(\fR\trequestId\x12\x19\n" +
 	"\bis_retry\x18\a \x01(\bR\aisRetry\x12-\n" +
 	"\aoptions\x18\b \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12\x1a\n" +
-	"\x06ttl_ms\x18\t \x01(\x04H\x00R\x05ttlMs\x88\x01\x01B\t\n" +
+	"\x06ttl_ms\x18\t \x01(\x04H\x00R\x05ttlMs\x88\x01\x01\x12\x1b\n" +
+	"\tis_import\x18\n" +
+	" \x01(\bR\bisImportB\t\n" +
 	"\a_ttl_ms\"\xe8\x01\n" +
 	"\rDeleteRequest\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\tR\x06bucket\x12\x10\n" +
@@ -2381,12 +2510,20 @@ const file_driftkv_v1_kv_proto_rawDesc = "" +
 	"\bis_retry\x18\x06 \x01(\bR\aisRetry\x12-\n" +
 	"\aoptions\x18\a \x01(\v2\x13.driftkv.v1.OptionsR\aoptions\x12\x1a\n" +
 	"\x06ttl_ms\x18\b \x01(\x04H\x00R\x05ttlMs\x88\x01\x01B\t\n" +
-	"\a_ttl_ms\"f\n" +
+	"\a_ttl_ms\"\x9a\x01\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x12\n" +
 	"\x03put\x18\x02 \x01(\fH\x00R\x03put\x12\x12\n" +
 	"\x03add\x18\x03 \x01(\x12H\x00R\x03add\x12\x18\n" +
-	"\x06remove\x18\x04 \x01(\bH\x00R\x06removeB\x06\n" +
+	"\x06remove\x18\x04 \x01(\bH\x00R\x06remove\x122\n" +
+	"\bimported\x18\x05 \x01(\v2\x14.driftkv.v1.ImportedH\x00R\bimportedB\x06\n" +
+	"\x04what\"b\n" +
+	"\bImported\x12\x16\n" +
+	"\x05value\x18\x01 \x01(\fH\x00R\x05value\x12\x16\n" +
+	"\x05count\x18\x02 \x01(\x12H\x00R\x05count\x12\x1e\n" +
+	"\n" +
+	"overwrites\x18\x03 \x01(\bR\n" +
+	"overwritesB\x06\n" +
 	"\x04what\"w\n" +
 	"\x05Entry\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x16\n" +
@@ -2482,7 +2619,7 @@ func file_driftkv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_driftkv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_driftkv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_driftkv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_driftkv_v1_kv_proto_goTypes = []any{
 	(ReadMode)(0),          // 0: driftkv.v1.ReadMode
 	(Intent)(0),            // 1: driftkv.v1.Intent
@@ -2504,16 +2641,17 @@ var file_driftkv_v1_kv_proto_goTypes = []any{
 	(*PutReply)(nil),       // 17: driftkv.v1.PutReply
 	(*UpdateRequest)(nil),  // 18: driftkv.v1.UpdateRequest
 	(*Change)(nil),         // 19: driftkv.v1.Change
-	(*Entry)(nil),          // 20: driftkv.v1.Entry
-	(*MapReply)(nil),       // 21: driftkv.v1.MapReply
-	(*SessionRequest)(nil), // 22: driftkv.v1.SessionRequest
-	(*SessionReply)(nil),   // 23: driftkv.v1.SessionReply
-	(*Error)(nil),          // 24: driftkv.v1.Error
+	(*Imported)(nil),       // 20: driftkv.v1.Imported
+	(*Entry)(nil),          // 21: driftkv.v1.Entry
+	(*MapReply)(nil),       // 22: driftkv.v1.MapReply
+	(*SessionRequest)(nil), // 23: driftkv.v1.SessionRequest
+	(*SessionReply)(nil),   // 24: driftkv.v1.SessionReply
+	(*Error)(nil),          // 25: driftkv.v1.Error
 }
 var file_driftkv_v1_kv_proto_depIdxs = []int32{
 	5,  // 0: driftkv.v1.RingReply.nodes:type_name -> driftkv.v1.RingNode
 	8,  // 1: driftkv.v1.ListReply.keys:type_name -> driftkv.v1.ListedKey
-	20, // 2: driftkv.v1.ListedKey.entries:type_name -> driftkv.v1.Entry
+	21, // 2: driftkv.v1.ListedKey.entries:type_name -> driftkv.v1.Entry
 	0,  // 3: driftkv.v1.GetRequest.mode:type_name -> driftkv.v1.ReadMode
 	9,  // 4: driftkv.v1.GetRequest.options:type_name -> driftkv.v1.Options
 	11, // 5: driftkv.v1.GetReply.siblings:type_name -> driftkv.v1.Sibling
@@ -2527,40 +2665,41 @@ var file_driftkv_v1_kv_proto_depIdxs = []int32{
 	13, // 13: driftkv.v1.PutReply.by:type_name -> driftkv.v1.Answerer
 	19, // 14: driftkv.v1.UpdateRequest.changes:type_name -> driftkv.v1.Change
 	9,  // 15: driftkv.v1.UpdateRequest.options:type_name -> driftkv.v1.Options
-	20, // 16: driftkv.v1.MapReply.entries:type_name -> driftkv.v1.Entry
-	14, // 17: driftkv.v1.MapReply.achieved:type_name -> driftkv.v1.Achieved
-	13, // 18: driftkv.v1.MapReply.by:type_name -> driftkv.v1.Answerer
-	10, // 19: driftkv.v1.SessionRequest.get:type_name -> driftkv.v1.GetRequest
-	15, // 20: driftkv.v1.SessionRequest.put:type_name -> driftkv.v1.PutRequest
-	16, // 21: driftkv.v1.SessionRequest.delete:type_name -> driftkv.v1.DeleteRequest
-	18, // 22: driftkv.v1.SessionRequest.update:type_name -> driftkv.v1.UpdateRequest
-	10, // 23: driftkv.v1.SessionRequest.get_map:type_name -> driftkv.v1.GetRequest
-	12, // 24: driftkv.v1.SessionReply.get:type_name -> driftkv.v1.GetReply
-	17, // 25: driftkv.v1.SessionReply.put:type_name -> driftkv.v1.PutReply
-	24, // 26: driftkv.v1.SessionReply.error:type_name -> driftkv.v1.Error
-	21, // 27: driftkv.v1.SessionReply.map:type_name -> driftkv.v1.MapReply
-	2,  // 28: driftkv.v1.Error.code:type_name -> driftkv.v1.ErrorCode
-	10, // 29: driftkv.v1.Kv.Get:input_type -> driftkv.v1.GetRequest
-	15, // 30: driftkv.v1.Kv.Put:input_type -> driftkv.v1.PutRequest
-	16, // 31: driftkv.v1.Kv.Delete:input_type -> driftkv.v1.DeleteRequest
-	22, // 32: driftkv.v1.Kv.Session:input_type -> driftkv.v1.SessionRequest
-	6,  // 33: driftkv.v1.Kv.List:input_type -> driftkv.v1.ListRequest
-	18, // 34: driftkv.v1.Kv.Update:input_type -> driftkv.v1.UpdateRequest
-	10, // 35: driftkv.v1.Kv.GetMap:input_type -> driftkv.v1.GetRequest
-	3,  // 36: driftkv.v1.Kv.GetRing:input_type -> driftkv.v1.RingRequest
-	12, // 37: driftkv.v1.Kv.Get:output_type -> driftkv.v1.GetReply
-	17, // 38: driftkv.v1.Kv.Put:output_type -> driftkv.v1.PutReply
-	17, // 39: driftkv.v1.Kv.Delete:output_type -> driftkv.v1.PutReply
-	23, // 40: driftkv.v1.Kv.Session:output_type -> driftkv.v1.SessionReply
-	7,  // 41: driftkv.v1.Kv.List:output_type -> driftkv.v1.ListReply
-	21, // 42: driftkv.v1.Kv.Update:output_type -> driftkv.v1.MapReply
-	21, // 43: driftkv.v1.Kv.GetMap:output_type -> driftkv.v1.MapReply
-	4,  // 44: driftkv.v1.Kv.GetRing:output_type -> driftkv.v1.RingReply
-	37, // [37:45] is the sub-list for method output_type
-	29, // [29:37] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	20, // 16: driftkv.v1.Change.imported:type_name -> driftkv.v1.Imported
+	21, // 17: driftkv.v1.MapReply.entries:type_name -> driftkv.v1.Entry
+	14, // 18: driftkv.v1.MapReply.achieved:type_name -> driftkv.v1.Achieved
+	13, // 19: driftkv.v1.MapReply.by:type_name -> driftkv.v1.Answerer
+	10, // 20: driftkv.v1.SessionRequest.get:type_name -> driftkv.v1.GetRequest
+	15, // 21: driftkv.v1.SessionRequest.put:type_name -> driftkv.v1.PutRequest
+	16, // 22: driftkv.v1.SessionRequest.delete:type_name -> driftkv.v1.DeleteRequest
+	18, // 23: driftkv.v1.SessionRequest.update:type_name -> driftkv.v1.UpdateRequest
+	10, // 24: driftkv.v1.SessionRequest.get_map:type_name -> driftkv.v1.GetRequest
+	12, // 25: driftkv.v1.SessionReply.get:type_name -> driftkv.v1.GetReply
+	17, // 26: driftkv.v1.SessionReply.put:type_name -> driftkv.v1.PutReply
+	25, // 27: driftkv.v1.SessionReply.error:type_name -> driftkv.v1.Error
+	22, // 28: driftkv.v1.SessionReply.map:type_name -> driftkv.v1.MapReply
+	2,  // 29: driftkv.v1.Error.code:type_name -> driftkv.v1.ErrorCode
+	10, // 30: driftkv.v1.Kv.Get:input_type -> driftkv.v1.GetRequest
+	15, // 31: driftkv.v1.Kv.Put:input_type -> driftkv.v1.PutRequest
+	16, // 32: driftkv.v1.Kv.Delete:input_type -> driftkv.v1.DeleteRequest
+	23, // 33: driftkv.v1.Kv.Session:input_type -> driftkv.v1.SessionRequest
+	6,  // 34: driftkv.v1.Kv.List:input_type -> driftkv.v1.ListRequest
+	18, // 35: driftkv.v1.Kv.Update:input_type -> driftkv.v1.UpdateRequest
+	10, // 36: driftkv.v1.Kv.GetMap:input_type -> driftkv.v1.GetRequest
+	3,  // 37: driftkv.v1.Kv.GetRing:input_type -> driftkv.v1.RingRequest
+	12, // 38: driftkv.v1.Kv.Get:output_type -> driftkv.v1.GetReply
+	17, // 39: driftkv.v1.Kv.Put:output_type -> driftkv.v1.PutReply
+	17, // 40: driftkv.v1.Kv.Delete:output_type -> driftkv.v1.PutReply
+	24, // 41: driftkv.v1.Kv.Session:output_type -> driftkv.v1.SessionReply
+	7,  // 42: driftkv.v1.Kv.List:output_type -> driftkv.v1.ListReply
+	22, // 43: driftkv.v1.Kv.Update:output_type -> driftkv.v1.MapReply
+	22, // 44: driftkv.v1.Kv.GetMap:output_type -> driftkv.v1.MapReply
+	4,  // 45: driftkv.v1.Kv.GetRing:output_type -> driftkv.v1.RingReply
+	38, // [38:46] is the sub-list for method output_type
+	30, // [30:38] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_driftkv_v1_kv_proto_init() }
@@ -2575,19 +2714,24 @@ func file_driftkv_v1_kv_proto_init() {
 		(*Change_Put)(nil),
 		(*Change_Add)(nil),
 		(*Change_Remove)(nil),
+		(*Change_Imported)(nil),
 	}
 	file_driftkv_v1_kv_proto_msgTypes[17].OneofWrappers = []any{
+		(*Imported_Value)(nil),
+		(*Imported_Count)(nil),
+	}
+	file_driftkv_v1_kv_proto_msgTypes[18].OneofWrappers = []any{
 		(*Entry_Value)(nil),
 		(*Entry_Count)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[19].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[20].OneofWrappers = []any{
 		(*SessionRequest_Get)(nil),
 		(*SessionRequest_Put)(nil),
 		(*SessionRequest_Delete)(nil),
 		(*SessionRequest_Update)(nil),
 		(*SessionRequest_GetMap)(nil),
 	}
-	file_driftkv_v1_kv_proto_msgTypes[20].OneofWrappers = []any{
+	file_driftkv_v1_kv_proto_msgTypes[21].OneofWrappers = []any{
 		(*SessionReply_Get)(nil),
 		(*SessionReply_Put)(nil),
 		(*SessionReply_Error)(nil),
@@ -2599,7 +2743,7 @@ func file_driftkv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driftkv_v1_kv_proto_rawDesc), len(file_driftkv_v1_kv_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::base::config::{ClusterConfig, Mode, TTL_MS_MAX};
+use crate::base::quota::Quota;
 
 /// The most buckets that can be declared. Any other bucket works too, with the cluster's settings.
 pub const BUCKETS_MAX: usize = 256;
@@ -34,6 +35,8 @@ pub struct Bucket {
     pub read_quorum: Option<u32>,
     /// W.
     pub write_quorum: Option<u32>,
+    /// How much it may hold.
+    pub quota: Quota,
 }
 
 /// The declared buckets of a cluster. Clones share them.
@@ -66,7 +69,11 @@ pub enum BucketProblem {
     Quorum { value: u32, replication_factor: u32 },
     #[error("is too long; allowed is at most a hundred years")]
     TtlTooLong,
-    #[error("has no meaning with a leader, which orders all writes; a bucket then has only a default time to live")]
+    #[error("is 0; allowed is 1 or more, and without it there is no limit")]
+    QuotaZero,
+    #[error(
+        "has no meaning with a leader, which orders all writes; a bucket then has only a default time to live and a quota"
+    )]
     WithLeader,
 }
 
@@ -109,6 +116,9 @@ impl Bucket {
         }
         if self.default_ttl_ms.is_some_and(|ttl_ms| ttl_ms > TTL_MS_MAX) {
             problems.push(("defaultTtl", BucketProblem::TtlTooLong));
+        }
+        for (field, limit) in [("maxKeys", self.quota.keys_max), ("maxBytes", self.quota.bytes_max)] {
+            problems.extend((limit == Some(0)).then_some((field, BucketProblem::QuotaZero)));
         }
         for (field, quorum) in [("readQuorum", self.read_quorum), ("writeQuorum", self.write_quorum)] {
             match quorum {

@@ -44,6 +44,21 @@ pub struct Limits {
     pub names_max: u32,
 }
 
+impl Limits {
+    /// How far an import may let a key grow. An export can exceed the limits, because each side of a cut may have
+    /// reached them.
+    pub(crate) fn for_imports(self) -> Limits {
+        const FACTOR: u32 = 8;
+        let values_max = (STATE_BYTES_CEILING / u64::from(self.value_bytes_max.max(1))) as u32;
+        Limits {
+            siblings_max: self.siblings_max.saturating_mul(FACTOR).min(values_max),
+            names_max: self.names_max.saturating_mul(FACTOR),
+            value_bytes_max: self.value_bytes_max.saturating_mul(FACTOR.min(values_max)),
+            ..self
+        }
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Limits {

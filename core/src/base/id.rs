@@ -68,6 +68,15 @@ impl PartitionId {
     }
 }
 
+/// The name of one round of reaping. Later rounds have higher marks, and none is made twice.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Mark {
+    /// The version of the layout whose members are asked.
+    pub version: u64,
+    /// An operation number of its first member.
+    pub op: u64,
+}
+
 /// A bucket and a key in it, with the MD5 of both.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {

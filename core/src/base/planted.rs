@@ -279,6 +279,36 @@ pub enum Bug {
     StandInHidesDamage,
     /// A part of a partition skips a damaged record (Damage).
     PartPassesDamage,
+    /// The read of a first attempt does not ask whether its retry was applied.
+    FirstAttemptAsksNobody,
+    /// A replica does not look for the inverted id, under which the retry of an update has written.
+    InvertedIdOverlooked,
+    /// A leader does not ask what earlier leaders have applied.
+    LeaderTrustsItsNotes,
+    /// A write takes its time when its read has ended.
+    TimeTakenAfterRead,
+    /// Each field of an update gets a time of its own.
+    TimeForEachField,
+    /// Each put adds a millisecond to the time that it replaces.
+    TimeRunsAhead,
+    /// Old doubts take the room of new ones.
+    OldDoubtsKeepRoom,
+    /// An imported count has the id of its request.
+    ImportNamedByRequest,
+    /// An import keeps to the limits of other updates.
+    ImportKeepsLimits,
+    /// A restore takes a copy from before writers of a map were forgotten.
+    OutdatedCopyRestored,
+    /// A full follower refuses a value that is no larger than the one that it replaces.
+    FullFollowerRefusesAll,
+    /// Only a map that pauses by itself is tidied.
+    BusyMapNeverTidied,
+    /// The round for a busy map combines young doubts too.
+    YoungDoubtsCombined,
+    /// The round for a busy map removes its record if nothing lives.
+    BusyMapRemoved,
+    /// Requests wait until the node that has paused their map lets them go on.
+    PauseNeverExpires,
 }
 
 #[cfg(feature = "planted")]

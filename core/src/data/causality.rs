@@ -24,10 +24,12 @@ use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{ClusterId, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 
+mod clock;
 mod expiry;
 mod outline;
 mod payload;
-pub(crate) use expiry::next_time;
+pub(crate) use clock::HybridClock;
+pub use clock::Timestamp;
 pub(crate) use outline::{GARBAGE_MARKED, Outline};
 pub use payload::{Item, Kind, Part, Payload, Sum};
 
@@ -213,6 +215,11 @@ impl State {
             }
         }
         self
+    }
+
+    /// The bytes of the values whose dots `counts` accepts.
+    pub(crate) fn value_bytes(&self, counts: impl Fn(Dot) -> bool) -> usize {
+        self.dots().filter(|(dot, _)| counts(*dot)).filter_map(|(_, p)| p.value.as_ref()).map(Bytes::len).sum()
     }
 
     /// How many dots carry more than one payload. This is 0 unless a dot was minted twice.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::base::id::Key;
-use crate::data::causality::{Dot, Payload, State};
+use crate::data::causality::{Dot, Payload, State, Timestamp};
 use crate::data::map::{self, Entry};
 use crate::data::minting::term_of;
 use crate::data::winner::winner;
@@ -72,7 +72,7 @@ impl Held {
 
 /// The living writes that have the latest time of their field, or of the key. The later dot wins a tie.
 fn newest(state: &State, wall_ms: u64) -> BTreeSet<Dot> {
-    let mut newest: BTreeMap<Option<&Bytes>, (u64, Dot)> = BTreeMap::new();
+    let mut newest: BTreeMap<Option<&Bytes>, (Timestamp, Dot)> = BTreeMap::new();
     for (dot, payload) in state.dots().filter(|(_, payload)| payload.lives(wall_ms)) {
         let Some(time) = payload.time() else { continue };
         let best = newest.entry(payload.item().map(|item| &item.name)).or_insert((time, dot));

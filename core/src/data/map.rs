@@ -4,11 +4,13 @@
 //! - A field shows the newest of its live items.
 //! - A counter is the sum of its *shares*. A share is a doubt, or a tally less its baseline.
 //! - `update` says what clients ask for, and `apply` writes it. `settle` cancels the doubts that are resolved.
-//!   `combine` says what reaping leaves of a map. `whole` holds a map in one value, for a leader.
+//!   `combine` says what reaping leaves of a map, and `checkpoint` marks a busy one.
+//!   `whole` holds a map in one value, for a leader.
 //!
 //! All functions here are pure. Invariant: states merge as bags of dots, so no rule here takes part in a merge.
 
 mod apply;
+pub(crate) mod checkpoint;
 mod combine;
 mod settle;
 mod update;
@@ -22,7 +24,7 @@ use bytes::Bytes;
 use crate::base::id::RequestId;
 use crate::data::causality::{Dot, Item, Kind, Part, Payload, State, Sum};
 pub(crate) use apply::{Author, Doubting, Refusal, apply};
-pub(crate) use combine::{expired_by, is_wasteful, reaped, ripe_at};
+pub(crate) use combine::{expired_by, is_wasteful, is_worth_a_pause, reaped, ripe_at};
 pub(crate) use settle::{doubted, settle};
 pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, Update};
 pub use whole::led_entries;

@@ -94,7 +94,8 @@ fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
     match message {
         Message::Replicate(replicate) => of_keys(node, store, [&replicate.key]),
         Message::Fetch(fetch) => {
-            let is_answered = fetch.request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
+            let is_answered =
+                node.request_to_find(fetch).is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
             of_keys(node, store, (!is_answered).then_some(&fetch.key))
         }
         Message::Forward { put, .. } => {

@@ -238,6 +238,7 @@ fn put_of(value: &'static str, request: u128) -> Put {
         request: RequestId(request),
         is_retry: false,
         is_timed: false,
+        user: Bytes::new(),
         r: 0,
         w: 0,
         timeout_ms: 0,

@@ -6,21 +6,27 @@
 //! - Each member says once of which of them it holds no other state (`reap/grant`). From then on it takes
 //!   nothing that was sent before the mark (`reap/stamps`).
 //!
-//! Of a map that lives, readers also drop the dead items and combine the tallies (`data/map/combine`).
+//! Of a map that lives, readers also drop the dead items and combine the tallies (`data/map/combine`). One that
+//! is never idle (`reap/busy`) is paused for that (`reap/tidying`, `reap/pause`).
 //!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
 //! takes those.
 
 mod backlog;
 mod blockers;
+mod busy;
 mod grant;
+mod pause;
 mod round;
 mod scan;
 mod stamps;
 #[cfg(test)]
 mod tests;
+mod tidying;
 
 use std::collections::BTreeSet;
+
+use bytes::Bytes;
 
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
@@ -29,14 +35,17 @@ use crate::base::store::{Entry, Found, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, State};
 use crate::data::index::walk;
-use crate::data::map::{self, Doubting};
+use crate::data::map::{self, Doubting, checkpoint};
 use crate::data::record::{Record, Stored};
+use crate::data::tree::item_hash;
 use crate::node::Node;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
-use crate::shared::message::{Candidate, Message, Reap};
+use crate::shared::message::{Candidate, Mark, Message, PauseReport, Purpose, Reap, Replicate};
 use crate::shared::outbox::Hold;
 use backlog::Backlog;
+pub(crate) use pause::Waiting;
+use tidying::{Step, Tidying};
 
 /// The fewest and the most keys that a full offer has. Requests wait while a round is stepped, so offers grow
 /// only with the backlog.
@@ -46,11 +55,20 @@ const OFFER_BYTES: usize = 4 << 20;
 /// After an offer that was not full, keys are gathered for this part of `reap_after_ms`. Each round costs every
 /// member a sync, however few its keys are.
 const GATHER_SHARE: u64 = 24;
+/// How many busy maps one tick looks at.
+const BUSY_LOOKS: usize = 16;
+/// A round leaves the writers of all owners behind, and fewer than so many more. That must not cause the next pause.
+const BUSY_GARBAGE_FREE: usize = 4;
 
 /// The keys that this node has to reap, and its part in the rounds.
 #[derive(Debug)]
 pub(crate) struct Reaping {
     pub(crate) backlog: Backlog,
+    pub(crate) pauses: pause::Pauses,
+    /// A restore must not mix this disk with a copy whose mark is lower.
+    pub(crate) restore_floor: Mark,
+    busy: busy::BusyMaps,
+    tidying: Option<Tidying>,
     scan: scan::Scan,
     blockers: blockers::Blockers,
     rounds: round::Rounds,
@@ -60,6 +78,8 @@ pub(crate) struct Reaping {
     granted: Vec<bool>,
     /// The age of the backlog at which a member was last seen to block.
     blocked_at: Time,
+    /// The doubts from before this age are old. They stay so when a member goes away later.
+    old_before: Time,
     tick_at: Time,
     /// Whether an offer or a round waits for the disk.
     is_prefetching: bool,
@@ -72,6 +92,10 @@ impl Reaping {
     pub(crate) fn new(settings: &Settings, now: Time) -> Reaping {
         Reaping {
             backlog: Backlog::new(settings, now),
+            pauses: Default::default(),
+            restore_floor: Mark::default(),
+            busy: Default::default(),
+            tidying: None,
             scan: scan::Scan::new(settings, now),
             blockers: Default::default(),
             rounds: Default::default(),
@@ -79,6 +103,7 @@ impl Reaping {
             grants: Default::default(),
             granted: Vec::new(),
             blocked_at: Time(0),
+            old_before: Time(0),
             tick_at: now,
             is_prefetching: false,
             offer_at: now,
@@ -88,12 +113,27 @@ impl Reaping {
     }
 
     /// The clock of this node's doubts in the map `key`. One is old when all members have been reachable for
-    /// `reap_after_ms` since it was written. While the partition moves, the note of its first attempt may be on the way.
+    /// `reap_after_ms` since it was written.
     pub(crate) fn doubting(&self, shared: &Shared, key: &Key) -> Doubting {
-        let now = self.backlog.age;
-        let before = Time(now.0.saturating_sub(shared.settings.reap_after_ms));
-        let is_calm = self.blocked_at < before && shared.moving(shared.partition_of(key)).is_empty();
-        Doubting { now, old_before: if is_calm { before } else { Time(0) } }
+        let is_moving = !shared.moving(shared.partition_of(key)).is_empty();
+        Doubting { now: self.backlog.age, old_before: self.old_before, is_moving }
+    }
+
+    /// The record of `key`, which lies at `place`, has a new state.
+    pub(crate) fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
+        self.backlog.note(place, state, hash);
+        // What tidying writes does not make a map busy.
+        let is_update = key.is_map() && shared.leader().is_none() && !self.pauses.has(key);
+        if is_update && !self.busy.touch(key, self.backlog.age) && self.backlog.is_first_to_offer(place) {
+            self.busy.watch(key, state, self.backlog.age, shared.settings.reap_after_ms);
+        }
+    }
+
+    fn take_offer(&mut self, keys: Vec<Candidate>) {
+        if keys.iter().any(|candidate| self.pauses.has(&candidate.key)) {
+            self.tick_at = Time(0);
+        }
+        self.rounds.take_offer(keys);
     }
 }
 
@@ -109,7 +149,17 @@ impl Node {
             return Ok(());
         }
         match message {
-            Reap::Offer(keys) => self.reaping.rounds.take_offer(keys),
+            Reap::Pause { op, key } => {
+                let report = self.pause(store, from, op, &key)?;
+                self.shared.outbox.send(Hold::Now, from, Message::Reap(Reap::Paused { op, report }));
+            }
+            Reap::Paused { op, report } => {
+                if let Some(tidying) = self.reaping.tidying.as_mut().filter(|tidying| tidying.op == op) {
+                    tidying.reports.insert(from, report);
+                }
+            }
+            Reap::Resume { op } => self.reaping.pauses.end(from, op),
+            Reap::Offer(keys) => self.reaping.take_offer(keys),
             Reap::Ask { mark, keys } => self.on_reap_ask(store, from, mark, &keys)?,
             Reap::Free { mark, granted } => self.on_reap_free(store, from, mark, &granted)?,
             Reap::Drop(keys) => self.drop_dead_writers(store, keys)?,
@@ -120,6 +170,7 @@ impl Node {
 
     pub(crate) fn tick_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         self.reaping.scan.tick(store, &self.shared, &mut self.reaping.backlog)?;
+        self.tick_tidying(store)?;
         if !std::mem::take(&mut self.reaping.is_prefetching) && self.shared.now() < self.reaping.tick_at {
             return Ok(());
         }
@@ -128,6 +179,13 @@ impl Node {
         self.look_for_blockers();
         if !self.reaping.blockers.is_empty() {
             self.reaping.blocked_at = self.reaping.backlog.age;
+        }
+        let before = Time(self.reaping.backlog.age.0.saturating_sub(self.shared.settings.reap_after_ms));
+        if self.reaping.blocked_at < before {
+            self.reaping.old_before = before;
+        }
+        if self.may_tidy() {
+            self.look_at_busy_maps(store)?;
         }
         if self.may_offer() {
             self.offer(store)?;
@@ -138,10 +196,11 @@ impl Node {
     /// When reaping wants its next tick, if it has work.
     pub(crate) fn reap_wake(&self) -> Option<Time> {
         self.shared.not_ready().is_none().then_some(())?;
-        let has_work = self.may_offer() || self.reaping.rounds.has_offers();
+        let has_work = self.may_offer() || self.may_tidy() || self.reaping.rounds.has_offers();
         has_work
             .then_some(self.reaping.tick_at)
             .into_iter()
+            .chain(self.reaping.tidying.as_ref().map(|tidying| tidying.poll_at))
             .chain(self.stamps_wake())
             .chain(self.reaping.scan.wake())
             .min()
@@ -183,13 +242,89 @@ impl Node {
         if !self.reaping.backlog.has_due() {
             self.reaping.offer_at = self.shared.now().plus(self.shared.settings.reap_after_ms / GATHER_SHARE);
         }
+        self.send_offer(keys);
+        Ok(())
+    }
+
+    fn send_offer(&mut self, keys: Vec<Candidate>) {
         match self.first_member().filter(|_| !keys.is_empty()) {
             Some(first) if first != self.shared.me() => {
                 self.shared.outbox.send(Hold::Batch, first, Message::Reap(Reap::Offer(keys)))
             }
-            _ => self.reaping.rounds.take_offer(keys),
+            _ => self.reaping.take_offer(keys),
+        }
+    }
+
+    fn may_tidy(&self) -> bool {
+        self.reaping.busy.due(self.reaping.backlog.age).next().is_some()
+            && self.reaping.tidying.is_none()
+            && self.may_reap()
+            && self.shared.is_upgraded()
+            && !planted(Bug::BusyMapNeverTidied)
+    }
+
+    /// Begins to tidy the first of the watched maps that is due and worth it.
+    fn look_at_busy_maps(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        let (age, settings) = (self.reaping.backlog.age, &self.shared.settings);
+        let least = settings.dead_writers_max.min(settings.cluster.replication_factor as usize + BUSY_GARBAGE_FREE);
+        let keys: Vec<Key> = self.reaping.busy.due(age).take(BUSY_LOOKS).cloned().collect();
+        if !prefetch(store, keys.iter().filter_map(|key| store.entry(store.id_of(&key.storage_key())))) {
+            self.reaping.is_prefetching = true;
+            return Ok(());
+        }
+        for key in keys {
+            if let Some(old) = self.reaping.busy.take_due(age, settings.reap_after_ms)
+                && self.is_still(&key)
+                && self.load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
+            {
+                self.reaping.tidying = Some(Tidying::new(&mut self.shared, key, old));
+                break;
+            }
+            self.reaping.busy.forget(&key);
         }
         Ok(())
+    }
+
+    fn tick_tidying(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let (me, now) = (self.shared.me(), self.shared.now());
+        let Some(mut tidying) = self.reaping.tidying.take_if(|tidying| tidying.poll_at <= now) else { return Ok(()) };
+        let key = tidying.key.clone();
+        let own = if self.is_owner(&key) { self.pause(store, me, tidying.op, &key)? } else { PauseReport::Refused };
+        match tidying.poll(&mut self.shared, own) {
+            Step::Wait => {}
+            Step::WriteCheckpoint => tidying.checkpoint = self.write_checkpoint(store, &tidying)?,
+            Step::Offer => {
+                let local = self.load(store, &key)?.ok();
+                self.send_offer(Vec::from_iter(local.map(|local| Candidate { key, hash: local.hash, expires_ms: 0 })));
+            }
+            Step::End { is_reaped } => {
+                self.reaping.pauses.end(me, tidying.op);
+                // A member that has gone away says nothing about the next attempt.
+                let has_failed = !is_reaped && self.may_reap() && tidying.was_costly(now);
+                self.reaping.busy.put_back(key, self.reaping.backlog.age, self.reaping.backlog.again_ms(), has_failed);
+                return Ok(());
+            }
+        }
+        self.reaping.tidying = Some(tidying);
+        Ok(())
+    }
+
+    /// Gives a paused map its checkpoint, and sends it to the other readers. Returns its new item hash.
+    fn write_checkpoint(&mut self, store: &mut dyn Store, tidying: &Tidying) -> Result<Option<u64>, StoreError> {
+        let Tidying { key, old, .. } = tidying;
+        let local = self.load(store, key)?.ok().filter(|local| local.is_present);
+        let Some(mut local) = local.filter(|local| self.room.log.admit(key, local.record.state.size()).is_ok()) else {
+            return Ok(None);
+        };
+        self.settle(store, key, &mut local.record.state)?;
+        checkpoint::write(&mut local.record.state, old);
+        let encoded = self.save(store, key, local.hash, &local.record);
+        let (me, state, purpose, applied) = (self.shared.me(), encoded.state, Purpose::Repair, Bytes::new());
+        let copy = Replicate { op: 0, key: key.clone(), state, hint_for: None, remaining_ms: 0, purpose, applied };
+        for reader in self.shared.primaries(self.shared.partition_of(key)).into_iter().filter(|reader| *reader != me) {
+            self.shared.outbox.send(Hold::Batch, reader, Message::Replicate(copy.clone()));
+        }
+        Ok(Some(item_hash(&key.storage_key(), encoded.hash)))
     }
 
     /// What is to be offered of a key that is due, if anything.
@@ -259,6 +394,9 @@ impl Node {
                 self.covered.note(store, &key, state.dots().filter(|_| self.shared.leader().is_none()), &next);
                 self.covered.keep_receipts(store, &key, &state, &dead)?;
                 self.reaping.writers_dropped += dead.len() as u64;
+            }
+            if !dead.is_empty() && map::has_counters(&next) {
+                self.raise_restore_floor(store, &key);
             }
             if next.dots().any(|(dot, _)| !state.knows(dot)) {
                 self.shared.outbox.observe(Event::TalliesCombined);

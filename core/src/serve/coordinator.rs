@@ -17,6 +17,7 @@ use crate::base::time::Time;
 use crate::data::causality::{Context, Kind, Payload};
 use crate::data::minting::COUNTER_MAX;
 use crate::node::Node;
+use crate::placement::chain::{LEVEL, MAP_LEVEL};
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::shared::effect::{Failure, Intent, Origin, Put, Reply, Request};
@@ -127,15 +128,20 @@ impl Node {
         }
         maps::check(&self.shared, put)?;
         // A setting that comes with an upgrade must not stop all puts until the last node has it.
-        if put.is_timed && self.shared.member_without_maps().is_some() {
+        if put.is_timed && self.shared.member_below(MAP_LEVEL).is_some() {
             put.is_timed = false;
             put.intent = if put.intent == Intent::CreateOnly { Intent::CreateOnly } else { Intent::OverwriteAll };
+        }
+        // A member of an earlier release could not read the forward.
+        if (!put.user.is_empty() || put.intent == Intent::Import) && self.shared.member_below(LEVEL).is_some() {
+            put.intent = if put.intent == Intent::Import { Intent::AddSibling } else { put.intent };
+            put.user.clear();
         }
         put.ttl_ms = Some(self.ttl_of(put)?);
         put.r = self.shared.quorum_of("r", put.r, self.shared.settings.cluster.read_quorum)?;
         put.w = self.shared.quorum_of("w", put.w, self.shared.settings.cluster.write_quorum)?;
         if self.shared.leader().is_some() {
-            if put.intent == Intent::AddSibling {
+            if matches!(put.intent, Intent::AddSibling | Intent::Import) {
                 let why = "intent: with a leader, a key has one value, and no other can stand beside it; put with a context, or overwrite";
                 return Err(Failure::InvalidArgument(why.to_owned()));
             }
@@ -233,7 +239,11 @@ impl Node {
 
     /// The number of all operations for clients, answered or not.
     pub(crate) fn operations(&self) -> usize {
-        self.fetches.len() + self.puts.len() + self.forwards.len() + self.lead.in_flight()
+        self.fetches.len()
+            + self.puts.len()
+            + self.forwards.len()
+            + self.lead.in_flight()
+            + self.reaping.pauses.waiting_count()
     }
 
     /// Whether the node takes no further request: too many clients wait, or far too many operations

@@ -59,6 +59,8 @@ pub(crate) struct Lead {
     waiting_count: usize,
     /// Keys whose newest write this leader knows, because it was its own and succeeded.
     own: BTreeSet<Key>,
+    /// When this boot learnt of the present term.
+    term_since: Time,
     trails: Trails,
     hearing: Hearing,
     /// Requests that wait for a leader, and when they are tried again.

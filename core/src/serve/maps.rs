@@ -6,6 +6,7 @@ use crate::base::planted::{Bug, planted};
 use crate::data::applied::value_hash;
 use crate::data::causality::{Actor, Payload, State};
 use crate::data::map::{Author, CHANGES_MAX, COUNT_MAX, Doubting, Refusal, Update, whole};
+use crate::placement::chain::{LEVEL, MAP_LEVEL};
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put};
 
@@ -17,11 +18,14 @@ pub(super) fn check(shared: &Shared, put: &Put) -> Result<(), Failure> {
     if put.intent != Intent::Update {
         return Ok(());
     }
-    if let Some(old) = shared.member_without_maps() {
+    if let Some(old) = shared.member_below(MAP_LEVEL) {
         return Err(Failure::InvalidArgument(format!("{old} runs a release without maps; upgrade all nodes first")));
     }
-    let limits = &shared.settings.cluster.limits;
-    update_of(put)?.check(limits).map_err(|refusal| failure(refusal, limits))
+    let (limits, update) = (&shared.settings.cluster.limits, update_of(put)?);
+    if let Some(old) = shared.member_below(LEVEL).filter(|_| update.imports()) {
+        return Err(Failure::InvalidArgument(format!("{old} runs a release before 0.4.0; upgrade all nodes first")));
+    }
+    update.check(limits).map_err(|refusal| failure(refusal, limits))
 }
 
 /// The update that `put` carries.
@@ -30,16 +34,26 @@ pub(super) fn update_of(put: &Put) -> Result<Update, Failure> {
     update.map_err(|malformed| Failure::InvalidArgument(format!("changes: {}", malformed.0)))
 }
 
-/// The author of `put`, if `actor` writes it now.
-pub(super) fn author(shared: &Shared, put: &Put, actor: Actor, doubting: Doubting) -> Author {
+/// The author of `put`, if `actor` writes it now. `began_ms`: the wall clock before its read.
+pub(super) fn author(shared: &Shared, put: &Put, actor: Actor, doubting: Doubting, began_ms: u64) -> Author {
     let (update_hash, wall_ms) = (value_hash(put.value.as_ref()), shared.wall_ms());
     let (request, is_retry, expires_ms) = (put.request, put.is_retry, put.expires_ms(wall_ms));
-    Author { actor, request, update_hash, is_retry, wall_ms, expires_ms, doubting }
+    Author {
+        actor,
+        request,
+        update_hash,
+        is_retry,
+        wall_ms,
+        expires_ms,
+        doubting,
+        clock: shared.hybrid_clock(began_ms),
+    }
 }
 
 /// What a leader writes over the winner of `state` for the update in `put`.
 pub(super) fn led_payload(shared: &Shared, put: &Put, state: &State) -> Result<Payload, Failure> {
-    let (author, limits) = (author(shared, put, whole::LEADER, Doubting::default()), &shared.settings.cluster.limits);
+    let author = author(shared, put, whole::LEADER, Doubting::default(), shared.wall_ms());
+    let limits = &shared.settings.cluster.limits;
     whole::updated(state, &update_of(put)?, author, limits).map_err(|refusal| failure(refusal, limits))
 }
 

@@ -105,13 +105,15 @@ impl Node {
         if old_hash != 0 {
             self.healing.note_superseded(item_hash(&storage_key, old_hash));
         }
-        self.reaping.backlog.note(&storage_key, &record.state, encoded.hash);
+        self.reaping.wrote(&self.shared, (key, &storage_key), &record.state, encoded.hash);
         self.room.wrote(key, encoded.record.len());
+        self.quotas.count(store, &self.shared, key, -1);
         if record.state.is_empty() {
             store.delete(Space::Data, storage_key);
         } else {
             store.put(Space::Data, storage_key, encoded.record.clone());
         }
+        self.quotas.count(store, &self.shared, key, 1);
         encoded
     }
 
@@ -379,9 +381,10 @@ impl Node {
             self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op: fetch.op, reason });
             return Ok(());
         }
+        let request = self.request_to_find(&fetch);
         let (hash, encoded) = match is_owner {
             // The index is enough to say that both hold the same.
-            true if fetch.request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash) => {
+            true if request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash) => {
                 (fetch.known_hash, Bytes::new())
             }
             true => match self.stored(store, &fetch.key)? {
@@ -398,7 +401,7 @@ impl Node {
                 (state_hash(&encoded), encoded)
             }
         };
-        let mut applied = match fetch.request {
+        let mut applied = match request {
             Some(request) => {
                 let state = State::decode(encoded.clone()).map_err(|malformed| StoreError(malformed.0.to_owned()))?;
                 self.applied_here(store, &fetch.key, &state, request)?
@@ -414,6 +417,11 @@ impl Node {
         let reply = FetchReply { op: fetch.op, state, was_applied, as_fallback: !is_owner, applied };
         self.shared.outbox.send(Hold::Batch, from, Message::FetchReply(reply));
         Ok(())
+    }
+
+    /// The put that this node must look for to answer `fetch`, if any.
+    pub(crate) fn request_to_find(&self, fetch: &Fetch) -> Option<RequestId> {
+        fetch.request.filter(|request| !fetch.is_first_attempt || self.covered.may_have(&fetch.key, *request))
     }
 
     /// What this node holds of a key: its record if it is a primary, otherwise the merge of its
@@ -437,6 +445,8 @@ impl Node {
             return Ok(true);
         }
         let known = self.read_local(store, &replicate.key)?.unwrap_or_default();
-        Ok(self.room.takes_merge(&replicate.key, incoming, &known.record.state))
+        let (key, known) = (&replicate.key, &known.record.state);
+        let is_led = self.shared.leader().is_some() && !planted(Bug::FullFollowerRefusesAll);
+        Ok(self.room.takes_merge(key, incoming, known) || (is_led && self.room.takes_replacement(key, incoming, known)))
     }
 }

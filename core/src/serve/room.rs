@@ -156,12 +156,7 @@ impl Room {
             }
         }
         if self.log.is_limited() {
-            let is_covered = |dot| match put.intent {
-                Intent::Update | Intent::AddSibling => false,
-                _ if shared.leader().is_some() => true,
-                Intent::WithContext => context.covers(dot),
-                Intent::CreateOnly | Intent::OverwriteAll => seen.knows(dot),
-            };
+            let is_covered = |dot| replaces(shared, (put, context), seen, dot);
             let mut merged = local.clone();
             // What was read is stored first, if it has news.
             let news_bytes = if merged.merge(seen) { merged.size() } else { 0 };
@@ -181,6 +176,15 @@ impl Room {
     pub(crate) fn takes_merge(&self, key: &Key, incoming: &State, known: &State) -> bool {
         (self.takes_copy(incoming.size()) || brings_no_value(incoming, known))
             && self.check_merge(key, incoming, known).is_ok()
+    }
+
+    /// Whether `incoming` leaves no more bytes of values than `known` has. A leader writes a value to remove a name
+    /// from a map, and before it shows or deletes what an earlier leader wrote.
+    pub(crate) fn takes_replacement(&self, key: &Key, incoming: &State, known: &State) -> bool {
+        let mut merged = known.clone();
+        merged.merge(incoming);
+        let is_no_larger = merged.value_bytes(|_| true) <= known.value_bytes(|_| true);
+        !known.is_empty() && is_no_larger && self.check_merge(key, incoming, known).is_ok()
     }
 
     /// Refuses to merge `incoming` into `known` if that changes it, and the log has no room for the result.
@@ -220,6 +224,16 @@ impl Room {
     /// Whether this peer lately had no room for a value.
     pub(crate) fn is_full_at(&self, peer: Incarnation, now: Time) -> bool {
         self.others.get(&peer).is_some_and(|until| *until > now)
+    }
+}
+
+/// Whether `put` replaces the write `dot`. The arguments are those of [`Room::check_write`].
+pub(super) fn replaces(shared: &Shared, (put, context): (&Put, &Context), seen: &State, dot: Dot) -> bool {
+    match put.intent {
+        Intent::Update | Intent::AddSibling | Intent::Import => false,
+        _ if shared.leader().is_some() || put.is_timed => true,
+        Intent::WithContext => context.covers(dot),
+        Intent::CreateOnly | Intent::OverwriteAll => seen.knows(dot),
     }
 }
 

@@ -11,10 +11,11 @@ mod failure;
 use bytes::Bytes;
 
 use crate::base::id::{ClusterId, CommitNo, Incarnation, Key, PartitionId, Process};
+use crate::base::quota::QuotaUsage;
 use crate::base::time::Time;
 use crate::data::held::Held;
 use crate::placement::layout::{Layout, Leader, Order, Restored};
-use crate::shared::message::{Class, Envelope};
+use crate::shared::message::{Class, Envelope, Mark};
 pub use admin::{BackupHold, Blocker, DamagedKey, Filter, List, Listed, MoveStatus, ReapStatus, Shown};
 pub use client::{Achieved, Answerer, Get, Intent, Put, ReadMode, Reply, Request};
 pub use event::Event;
@@ -209,6 +210,10 @@ pub struct Status {
     pub moves: MoveStatus,
     pub reaping: ReapStatus,
     pub index: IndexStatus,
+    pub quotas: Vec<QuotaUsage>,
+    /// The last round of reaping, and the lowest mark of a copy that may be restored together with this disk.
+    pub mark: Mark,
+    pub restore_floor: Mark,
     pub hold: Option<BackupHold>,
     /// The member whose disk this is a copy of, while the node waits for the restore.
     pub restoring: Option<Incarnation>,

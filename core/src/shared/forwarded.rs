@@ -48,8 +48,11 @@ pub(crate) fn encode_put(put: &Put) -> Bytes {
     out.put_u8(u8::from(put.is_retry));
     out.put_u32(put.r);
     out.put_u32(put.w);
-    if let Some(ttl_ms @ 1..) = put.ttl_ms {
-        out.put_u64(ttl_ms);
+    if put.ttl_ms > Some(0) || !put.user.is_empty() {
+        out.put_u64(put.ttl_ms.unwrap_or(0));
+    }
+    if !put.user.is_empty() {
+        put_bytes(&mut out, &put.user);
     }
     out.freeze()
 }
@@ -75,6 +78,7 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
             2 => Intent::CreateOnly,
             3 => Intent::OverwriteAll,
             4 => Intent::Update,
+            5 => Intent::Import,
             _ => return Err(Malformed("unknown intent")),
         },
         request: RequestId(r.u128()?),
@@ -82,6 +86,7 @@ pub fn decode_forwarded_put(bytes: Bytes) -> Result<Put, Malformed> {
         r: r.u32()?,
         w: r.u32()?,
         ttl_ms: Some(if r.is_empty() { 0 } else { r.u64()? }),
+        user: if r.is_empty() { Bytes::new() } else { r.bytes()? },
         timeout_ms: 0,
     };
     r.end()?;
@@ -146,6 +151,7 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
             counts(1, [*needed, *primaries, *fallbacks].map(u64::from), *maybe_applied, "damaged")
         }
         Err(Failure::Overloaded { in_flight }) => counts(3, [u64::from(*in_flight), 0, 0], false, ""),
+        Err(Failure::OverShare(_)) => counts(3, [0; 3], false, ""),
         Err(Failure::InvalidArgument(text)) => counts(4, [0; 3], false, text),
         Err(Failure::TooLarge { what, bytes, bytes_max }) => counts(5, [*bytes, *bytes_max, 0], false, what),
         Err(Failure::BadContext(text)) => counts(6, [0; 3], false, text),
@@ -161,6 +167,7 @@ fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
         }
         // Earlier releases read this as full disks of other nodes.
         Err(Failure::IndexFull { node, bytes_max }) => counts(12, [0, 0, *bytes_max], false, node),
+        Err(Failure::QuotaExceeded(which)) => counts(12, [1, 0, 0], false, which),
         Err(Failure::RequestIdReused) => counts(13, [0; 3], false, ""),
         Err(Failure::Conflict) => counts(14, [0; 3], false, ""),
         Err(Failure::InDoubt(cause)) => return encode_with(&Err(*cause.clone()), true),
@@ -248,6 +255,7 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
         9 => Failure::NotReady(text()),
         10 => Failure::NotResponsible,
         11 => Failure::ShuttingDown { maybe_applied: flag },
+        12 if !said.is_empty() && x == 1 => Failure::QuotaExceeded(text()),
         12 if !said.is_empty() => Failure::IndexFull { node: text(), bytes_max: z },
         12 => Failure::DiskFull { bytes_free: x, bytes_reserved: y },
         13 => Failure::RequestIdReused,

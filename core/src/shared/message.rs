@@ -30,6 +30,8 @@
 //!               M -> all     Ask               all -> M     Free
 //!               M -> P       Drop
 //!               M is the first member; OldMark refuses a state that was sent before the last Ask
+//! busy map      P -> all     Pause             all -> P     Paused
+//!               P -> all     Resume            after the round of reaping
 //! anti-entropy  a -> b       TreeRoot          b -> a       TreeSame | TreeBranches
 //!               a -> b       TreeLeaves        b -> a       TreeKeys
 //!               a -> b       Replicate(AntiEntropy) and TreeWant
@@ -44,11 +46,12 @@ mod reap;
 
 use bytes::Bytes;
 
+pub use crate::base::id::Mark;
 use crate::base::id::{CommitNo, Incarnation, Key, PartitionId, Process, RequestId};
 use crate::base::time::Time;
 use crate::placement::chain::{Ballot, Vote};
 pub use moves::{ListAsk, ListPart, ListedState, Move, Seen, Witness};
-pub use reap::{Candidate, Mark, Reap};
+pub use reap::{Candidate, PauseReport, Reap};
 
 /// Identifies a request that is traced across nodes (W3C Trace Context). Core neither reads nor
 /// sets it; the driver does.
@@ -157,6 +160,9 @@ pub struct Fetch {
     pub known_hash: u64,
     /// A put; the answer says whether the receiver has applied it.
     pub request: Option<RequestId>,
+    /// Whether that put is no retry. The sender then looks for it in the state itself, so a receiver without a note
+    /// of it need not read its record.
+    pub is_first_attempt: bool,
     /// Time left, in milliseconds; 0 means no limit.
     pub remaining_ms: u32,
     /// Whether to answer from the hints held for this key.

@@ -58,6 +58,9 @@ pub struct Header {
     pub read_mode: String,
     /// How long a request might take from the moment it was sent.
     pub timeout_ms: u64,
+    /// Whether the last write wins in the bucket, as a node said when the run began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub last_write_wins: bool,
 }
 
 impl Header {
@@ -224,6 +227,14 @@ pub struct Record {
     pub degraded: Option<bool>,
     /// Whether the answer leaves out siblings. Answers of driftkv never do.
     pub truncated: bool,
+}
+
+impl Record {
+    /// Whether this write replaces or beats values that its client has not seen, if the last write wins in its bucket.
+    /// A delete does not, and neither does a put that asks for a sibling.
+    pub fn competes_by_time(&self) -> bool {
+        self.op != Op::Delete && self.ctx_in.as_ref().is_none_or(|context| context.intent != Intent::AddSibling)
+    }
 }
 
 /// What a write replaces.

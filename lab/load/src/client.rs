@@ -150,7 +150,8 @@ pub async fn run(plan: &Plan, endpoints: &[String], mut options: Options) -> Res
             return Err(LoadError::Options(why.to_owned()));
         }
     }
-    let logs = options.out.as_ref().map(|out| run.keep(out)).transpose()?;
+    let last_write_wins = options.out.is_some() && last_write_wins(&options.connector, endpoints, plan).await;
+    let logs = options.out.as_ref().map(|out| run.keep(out, last_write_wins)).transpose()?;
     run.started = Instant::now();
     // The receiver may be gone, and then nobody needs the time.
     let _ = options.on_start.take().map(|on_start| on_start.send(run.started));
@@ -234,7 +235,7 @@ impl Run {
     }
 
     /// Creates the files of the run in `out`.
-    fn keep(&mut self, out: &RunDir) -> Result<HdrLogs, FileError> {
+    fn keep(&mut self, out: &RunDir, last_write_wins: bool) -> Result<HdrLogs, FileError> {
         out.write_plan(&self.plan)?;
         let now = SystemTime::now();
         let since_epoch = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -246,6 +247,7 @@ impl Run {
             targets: self.targets.clone(),
             read_mode: self.plan.request.read_mode.to_string(),
             timeout_ms: millis(self.plan.request.timeout),
+            last_write_wins,
         };
         let path = out.history();
         let writer = Writer::create(&path, &header, Arc::clone(&self.stop));
@@ -273,6 +275,12 @@ impl Run {
     fn halt(&self) {
         self.stop.store(true, Ordering::Relaxed);
     }
+}
+
+/// Whether a node says that the last write wins in the bucket. Those before release 0.4.0 never do.
+async fn last_write_wins(connector: &Connector, endpoints: &[String], plan: &Plan) -> bool {
+    let Ok(client) = connector.client(endpoints.to_vec()) else { return false };
+    client.ring(CONNECT_MAX).await.is_ok_and(|ring| ring.last_write_wins.contains(&plan.workload.bucket))
 }
 
 fn millis(duration: Duration) -> u64 {

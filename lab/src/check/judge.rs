@@ -5,7 +5,7 @@
 //! - A delete leaves no value by which to recognise it, so every delete that was not refused counts
 //!   as there.
 //! - The history does not contain what an `overwrite_all` found. It may have replaced everything
-//!   that was sent before it ended.
+//!   that was sent before it ended. So may any put where the last write wins.
 //! - If somebody else wrote to the key or deleted it, that may have replaced the missing writes.
 //!   They are not judged.
 //!

@@ -100,7 +100,7 @@ fn number(path: &Path, run: &str) -> Result<u64, ReadError> {
 }
 
 fn add(written: &mut Written, reader: &mut Reader, start_ns: u128) -> Result<(), ReadError> {
-    let mut shown = Shown::new();
+    let (mut shown, last_write_wins) = (Shown::new(), reader.header().last_write_wins);
     let mut pending: Vec<Record> = Vec::new();
     for record in reader {
         let mut record = record?;
@@ -117,7 +117,10 @@ fn add(written: &mut Written, reader: &mut Reader, start_ns: u128) -> Result<(),
         }
     }
     for record in pending {
-        let write = write(&record, &shown, start_ns);
+        let mut write = write(&record, &shown, start_ns);
+        if last_write_wins && record.competes_by_time() {
+            write.covers = Covers::AnythingBefore;
+        }
         written.keys.entry(record.key).or_default().push(write);
     }
     Ok(())

@@ -235,6 +235,7 @@ impl Admin for AdminApi {
                     security: self.identity.security.as_ref().map(Security::status),
                     requests: Some(self.handle.metrics().requests()),
                     store: Some(store::status(self.handle.monitor(), &status)),
+                    clients: Some(self.handle.clients().status()),
                     faults,
                     disk,
                     settings: self.settings.clone(),

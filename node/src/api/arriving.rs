@@ -11,24 +11,30 @@ mod room;
 #[cfg(test)]
 mod tests;
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use hyper::body::{Body as _, Frame};
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::{Instant, Sleep, sleep_until, timeout};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 
 use super::{health, status};
+use crate::fairness::UserName;
+use crate::security::Pass;
 use room::{Room, Ticket};
 
 /// How many bytes may wait at a port, unless two of its largest messages need more.
 const ROOM_BYTES_MIN: usize = 64 << 20;
 /// How long a request that has begun may go without another byte.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// hyper cannot send `100 Continue` over HTTP/2. Curl and Go send their body after a second all the same, so only
+/// clients that wait longer than this are refused.
+const CONTINUE_PATIENCE: Duration = Duration::from_millis(1_500);
 /// gRPC puts a flag and a length before each message.
 pub(super) const PREFIX_BYTES: usize = 5;
 /// The methods whose callers send a stream of messages.
@@ -61,13 +67,22 @@ pub struct Uploads {
 }
 
 impl Uploads {
-    /// The whole of `body`. The code of the error is `OutOfRange` if it is too large.
-    pub async fn collect(&self, body: Body) -> Result<Bytes, Status> {
+    /// The whole of `body`. The code of the error is `OutOfRange` if it is too large, and `FailedPrecondition` if its
+    /// sender waits for a `100 Continue` that cannot be sent.
+    pub async fn collect(&self, head: &http::request::Parts, body: Body) -> Result<Bytes, Status> {
         if body.size_hint().lower() > self.bytes_max as u64 {
             return Err(too_large());
         }
-        let mut arriving = Arriving::new(body, self.room.clone(), self.bytes_max, Framing::Plain);
-        Ok(std::future::poll_fn(|cx| arriving.poll_whole(cx)).await?.unwrap_or_default())
+        let mut arriving = Arriving::new(body, self.room.clone(), self.bytes_max, Framing::Plain).of(head);
+        let mut expectations = head.headers.get_all(http::header::EXPECT).iter();
+        if arriving.is_http2 && expectations.any(|said| said.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
+            match timeout(CONTINUE_PATIENCE, poll_fn(|cx| arriving.poll_whole(cx))).await {
+                Ok(whole) => return Ok(whole?.unwrap_or_default()),
+                Err(_) if !arriving.has_begun => return Err(Status::failed_precondition("no body has come")),
+                Err(_) => {}
+            }
+        }
+        Ok(poll_fn(|cx| arriving.poll_whole(cx)).await?.unwrap_or_default())
     }
 }
 
@@ -86,8 +101,9 @@ impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S
         let message_bytes_max = if is_health { health::REQUEST_BYTES_MAX } else { self.message_bytes_max };
         let room = self.room.clone();
         let framing = if is_stream { Framing::Messages } else { Framing::OneMessage };
-        let arriving = |body| Arriving::new(body, room, message_bytes_max, framing);
-        self.service.call(request.map(|body| Body::new(arriving(body))))
+        let (head, body) = request.into_parts();
+        let arriving = Arriving::new(body, room, message_bytes_max, framing).of(&head);
+        self.service.call(http::Request::from_parts(head, Body::new(arriving)))
     }
 }
 
@@ -106,6 +122,9 @@ struct Arriving {
     room: Room,
     message_bytes_max: usize,
     framing: Framing,
+    user: UserName,
+    is_http2: bool,
+    has_begun: bool,
     /// The bytes that were not handed on yet. They begin with a message.
     part: BytesMut,
     /// The place of `part` in the room, while it waits there.
@@ -116,18 +135,26 @@ struct Arriving {
 impl Arriving {
     fn new(body: Body, room: Room, message_bytes_max: usize, framing: Framing) -> Arriving {
         let (body, part) = (Some(body), BytesMut::new());
-        Arriving { body, room, message_bytes_max, framing, part, ticket: None, silence: None }
+        let (user, is_http2, has_begun, ticket, silence) = Default::default();
+        Arriving { body, room, message_bytes_max, framing, user, is_http2, has_begun, part, ticket, silence }
+    }
+
+    /// The same body, as that of the request with this head.
+    fn of(mut self, head: &http::request::Parts) -> Arriving {
+        self.user = head.extensions.get().map(Pass::user).unwrap_or_default();
+        self.is_http2 = head.version == http::Version::HTTP_2;
+        self
     }
 
     /// The next bytes for gRPC, or `None` at the end of the call.
     fn poll_whole(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         let waited = self.ticket.take();
         if let Some(ticket) = waited {
-            self.part = self.room.leave(ticket).ok_or_else(crowded_out)?;
+            self.part = self.room.leave(&self.user, ticket).ok_or_else(crowded_out)?;
         }
         let had = self.part.len();
         while let Some(body) = &mut self.body {
-            let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) else {
+            let Poll::Ready(frame) = Pin::new(&mut *body).poll_frame(cx) else {
                 return self.wait(waited, self.part.len() - had, cx).map(Err);
             };
             match frame.transpose()?.map(Frame::into_data) {
@@ -135,6 +162,10 @@ impl Arriving {
                     if let Some(whole) = self.add(data)? {
                         return Poll::Ready(Ok(Some(whole)));
                     }
+                }
+                // hyper also ends a body when its stream is reset with NO_ERROR, which its own keepalive does.
+                None if self.is_http2 && self.framing != Framing::Messages && !body.is_end_stream() => {
+                    return Poll::Ready(Err(Status::aborted("the request broke off, and had no effect")));
                 }
                 // Requests of gRPC have no trailers, so these only end the call.
                 Some(Err(_)) | None => self.body = None,
@@ -145,6 +176,7 @@ impl Arriving {
 
     /// Takes more bytes. Returns those that gRPC can have now.
     fn add(&mut self, data: Bytes) -> Result<Option<Bytes>, Status> {
+        self.has_begun = true;
         if self.framing == Framing::Messages && self.part.is_empty() && self.measure(&data) == Some(data.len()) {
             return Ok(Some(data).filter(|data| !data.is_empty()));
         }
@@ -200,7 +232,7 @@ impl Arriving {
             let seconds = SILENCE_MAX.as_secs();
             return Poll::Ready(dropped(format!("the rest of the request did not come for {seconds} s")));
         }
-        self.ticket = Some(self.room.enter(std::mem::take(&mut self.part), waited, grown, cx.waker()));
+        self.ticket = Some(self.room.enter(&self.user, std::mem::take(&mut self.part), waited, grown, cx.waker()));
         Poll::Pending
     }
 }
@@ -221,7 +253,7 @@ impl hyper::body::Body for Arriving {
 impl Drop for Arriving {
     fn drop(&mut self) {
         if let Some(ticket) = self.ticket {
-            self.room.leave(ticket);
+            self.room.leave(&self.user, ticket);
         }
     }
 }

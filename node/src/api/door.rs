@@ -5,6 +5,7 @@
 //! route comes from [`OPERATIONS`]. Whatever changes the meaning of a request is obeyed or refused, never ignored.
 
 mod calls;
+mod conditions;
 mod fork;
 mod headers;
 mod hosts;
@@ -26,12 +27,13 @@ use axum::routing::{MethodFilter, on};
 use driftkv_core::config::{ClusterConfig, Mode};
 
 use super::arriving::Uploads;
-use super::guard;
 use super::kv::KvService;
 use super::late::Late;
+use super::{guard, status};
 use crate::config::Config;
 use crate::connections::ConnectInfo;
 use crate::driver::Handle;
+use crate::fairness::{Clients, Turns};
 use crate::security::{Pass, PortKind, Security};
 pub use fork::Fork;
 pub use headers::Header;
@@ -43,6 +45,8 @@ pub use target::Parameter;
 
 /// How large the head of a request may be besides its bucket and key. A context takes most of that.
 const HEAD_BYTES_MORE: usize = 32 << 10;
+/// How many large replies become JSON at a time. The text may be six times as large as the values.
+const ENCODINGS_MAX: usize = 2;
 /// What the audit log calls a request that fits no route.
 const NO_CALL: &str = "HTTP";
 
@@ -51,12 +55,14 @@ const NO_CALL: &str = "HTTP";
 pub struct Door {
     router: Router,
     head_bytes_max: usize,
+    clients: Clients,
 }
 
 /// What all requests share.
 struct Shared {
     kv: Late<KvService>,
     uploads: Uploads,
+    encodings: Turns,
     security: Option<Security>,
     hosts: Hosts,
     cluster: ClusterConfig,
@@ -71,7 +77,9 @@ impl Door {
         uploads: Uploads,
         security: Option<Security>,
     ) -> Door {
-        let shared = Shared { kv, uploads, security, hosts: Hosts::new(config, handle), cluster: config.cluster };
+        let (clients, encodings) = (handle.clients().clone(), Turns::new(ENCODINGS_MAX, "large replies"));
+        let shared =
+            Shared { kv, uploads, encodings, security, hosts: Hosts::new(config, handle), cluster: config.cluster };
         let mut router = Router::new();
         for operation in &OPERATIONS {
             let Ok(method) = MethodFilter::try_from(operation.method.clone()) else { continue };
@@ -80,7 +88,12 @@ impl Door {
         }
         let router = router.fallback(no_route).method_not_allowed_fallback(no_method).with_state(Arc::new(shared));
         // Each byte of a bucket and a key may take three in a path.
-        Door { router, head_bytes_max: HEAD_BYTES_MORE + 6 * config.cluster.limits.key_bytes_max as usize }
+        Door { router, clients, head_bytes_max: HEAD_BYTES_MORE + 6 * config.cluster.limits.key_bytes_max as usize }
+    }
+
+    /// The connections of its port.
+    pub fn clients(&self) -> Clients {
+        self.clients.clone()
     }
 
     /// The largest head of a request, with its path.
@@ -96,24 +109,28 @@ impl Shared {
 
     /// Judges who calls, and gives the request its pass.
     async fn admit(&self, call: &str, head: &mut Parts) -> Result<(), Problem> {
-        let Some(visitor) = head.extensions.get::<ConnectInfo>().map(|info| Arc::clone(&info.visitor)) else {
+        let Some(connection) = head.extensions.get::<ConnectInfo>().cloned() else {
             let why = "a request has no connection; this is a bug in driftkv";
             return Err(Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL", why));
         };
-        if head.headers.contains_key(ORIGIN) {
-            let why = "web pages may not call this port, so a request must have no header Origin";
+        // The images and prefetches of a page have no Origin. An address that a person has typed has the site `none`.
+        let is_foreign = head.headers.get("sec-fetch-site").is_some_and(|site| site != "none" && site != "same-origin");
+        if is_foreign || head.headers.contains_key(ORIGIN) {
+            let why = "web pages may not call this port, so a request must have no header Origin, and no foreign Sec-Fetch-Site";
             return Err(Problem::new(StatusCode::FORBIDDEN, "FOREIGN_ORIGIN", why));
         }
         match &self.security {
             Some(security) => {
                 let token = guard::token(&head.headers);
-                head.extensions.insert(Pass::new(security, visitor, PortKind::Client, call, token)?);
+                let pass = Pass::new(security, Arc::clone(&connection.visitor), PortKind::Client, call, token)?;
+                connection.seat(&pass).map_err(status::overloaded)?;
+                head.extensions.insert(pass);
                 if token.is_some() {
                     return Ok(());
                 }
             }
             // An open node cannot check a token, so any page could make one up.
-            None => visitor.accepted.notify_one(),
+            None => connection.visitor.accepted.notify_one(),
         }
         self.hosts.check(head, &self.kv).await
     }

@@ -42,15 +42,16 @@ impl<S> Guard<S> {
     }
 
     fn admit(&self, security: &Security, request: &http::Request<Body>) -> Result<Pass, Status> {
-        let Some(visitor) = request.extensions().get::<ConnectInfo>().map(|info| Arc::clone(&info.visitor)) else {
+        let Some(connection) = request.extensions().get::<ConnectInfo>() else {
             return Err(Status::internal("a call has no connection; this is a bug in driftkv"));
         };
         // The path of a request that was meant for the HTTP door ends with a key, which no log may have.
         let path = request.uri().path();
         let call = if path.starts_with("/v1/") { "HTTP" } else { path.rsplit('/').next().unwrap_or_default() };
         let token = token(request.headers());
-        let pass =
-            Pass::new(security, visitor, self.port, call, token).map_err(|error| status::status(&error, None))?;
+        let pass = Pass::new(security, Arc::clone(&connection.visitor), self.port, call, token)
+            .map_err(|error| status::status(&error, None))?;
+        connection.seat(&pass).map_err(status::overloaded)?;
         if self.port == PortKind::Admin && !LOOKS.contains(&call) {
             pass.audit(call);
         }

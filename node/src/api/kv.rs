@@ -14,7 +14,7 @@ mod tests;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use driftkv_core::buckets::Buckets;
+use driftkv_core::buckets::{Buckets, Conflicts};
 use driftkv_core::config::ClusterConfig;
 use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Request};
 use driftkv_core::id::RequestId;
@@ -22,14 +22,13 @@ use driftkv_proto::v1::kv_server::Kv;
 use driftkv_proto::v1::session_reply::Reply as Wire;
 use driftkv_proto::{FRAME_BYTES_MAX, v1};
 use prost::Message;
-use tokio::sync::Semaphore;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Response, Status, Streaming};
 
-use super::replies::UNSENT_BYTES_MAX;
 use super::{deadline, status};
 use crate::connections::ConnectInfo;
 use crate::driver::{Handle, Outcome};
+use crate::fairness::Turns;
 use crate::security::Pass;
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
@@ -46,7 +45,7 @@ const REQUEST_BYTES_MORE: usize = 4 << 20;
 const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// How many pages are made at a time. Each of them takes turns with the requests of all other clients.
-const PAGES_MAX: u32 = 8;
+const PAGES_MAX: usize = 8;
 
 /// Serves `Kv`.
 #[derive(Clone, Debug)]
@@ -55,7 +54,7 @@ pub struct KvApi {
     cluster: ClusterConfig,
     buckets: Buckets,
     name: Arc<str>,
-    pages: Arc<Semaphore>,
+    pages: Turns,
 }
 
 impl KvApi {
@@ -66,7 +65,7 @@ impl KvApi {
     /// session goes on.
     /// gRPC itself refuses larger requests, which ends the call or the session (`oversize`).
     pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
-        let pages = Arc::new(Semaphore::new(PAGES_MAX as usize));
+        let pages = Turns::new(PAGES_MAX, "listings");
         KvApi { handle, cluster, buckets: Buckets::default(), name: Arc::default(), pages }
     }
 
@@ -158,9 +157,13 @@ impl Kv for KvApi {
         }
     }
 
-    async fn get_ring(&self, _: tonic::Request<v1::RingRequest>) -> Result<Response<v1::RingReply>, Status> {
+    async fn get_ring(&self, mut request: tonic::Request<v1::RingRequest>) -> Result<Response<v1::RingReply>, Status> {
+        let pass = pass(request.extensions_mut());
+        let timed =
+            self.buckets.iter().filter(|it| it.conflicts == Conflicts::LastWriteWins && pass.may_read(&it.name));
+        let timed = timed.map(|bucket| bucket.name.clone()).collect();
         match self.handle.admin(AdminRequest::GetLayout).await {
-            Some(AdminReply::Layout(Some(layout))) => Ok(Response::new(ring::ring(&layout, &self.name))),
+            Some(AdminReply::Layout(Some(layout))) => Ok(Response::new(ring::ring(&layout, &self.name, timed))),
             Some(AdminReply::Layout(None)) => Err(refused(v1::Error {
                 code: v1::ErrorCode::NotReady.into(),
                 message: "this node has no layout yet".to_owned(),
@@ -175,9 +178,8 @@ impl Kv for KvApi {
         let (_, mut extensions, request) = request.into_parts();
         let mut pass = pass(&mut extensions);
         let request = pass.permit_listing(request).map_err(refused)?;
-        let (mut page, began) = (Page::new(request, &self.buckets).map_err(status::invalid)?, Instant::now());
-        let too_many = |_| status::failed(&Failure::Overloaded { in_flight: PAGES_MAX });
-        let _turn = self.pages.try_acquire().map_err(too_many)?;
+        let mut page = Page::new(request, &self.buckets).map_err(status::invalid)?;
+        let (_turn, began) = (self.pages.take(&pass.user()).await.map_err(status::overloaded)?, Instant::now());
         while let Some(step) = page.next_step() {
             match self.handle.admin(AdminRequest::List(step)).await {
                 Some(AdminReply::Listed(listed)) => {
@@ -240,18 +242,15 @@ fn read<T: Message>(reply: T, reply_bytes_max: u32, extensions: &Extensions) -> 
 
 /// Makes a response of `reply` if the connection has room for it.
 fn held<T: Message>(reply: T, connection: Option<&ConnectInfo>) -> Result<Response<T>, Status> {
-    let held =
-        connection.map(|connection| connection.unsent.take(reply.encoded_len()).ok_or_else(unread)).transpose()?;
+    let held = connection
+        .map(|connection| connection.client.reserve_unary(reply.encoded_len()))
+        .transpose()
+        .map_err(status::overloaded)?;
     let mut response = Response::new(reply);
     if let Some(held) = held {
-        response.extensions_mut().insert(held);
+        response.extensions_mut().insert(Arc::new(held));
     }
     Ok(response)
-}
-
-/// The refusal of a reply for which its connection has no room.
-pub(super) fn unread() -> Status {
-    status::overloaded(format!("this connection has left {} MiB of replies unread", UNSENT_BYTES_MAX >> 20))
 }
 
 /// What the client says about the trace of its call.

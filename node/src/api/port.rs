@@ -19,6 +19,8 @@ use tonic_reflection::server::{v1, v1alpha};
 use super::arriving::STREAMS;
 use super::reflection::Reflection;
 use super::{replies, status};
+use crate::fairness::Shares;
+use crate::security::Pass;
 
 /// The largest request to reflection. It has only a name, and on an open node it needs no token.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
@@ -34,6 +36,7 @@ pub struct Port<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> {
     health: HealthServer<HealthService>,
     reflection: Reflection<R, A>,
     streams: Arc<Semaphore>,
+    shares: Shares,
 }
 
 impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
@@ -49,6 +52,7 @@ impl<S, R: v1::ServerReflection, A: v1alpha::ServerReflection> Port<S, R, A> {
             health: health.max_decoding_message_size(super::health::REQUEST_BYTES_MAX),
             reflection,
             streams,
+            shares: Shares::lasting(STREAMS_MAX),
         }
     }
 }
@@ -57,7 +61,13 @@ impl<S: Clone, R: v1::ServerReflection, A: v1alpha::ServerReflection> Clone for 
     /// A derived `Clone` would demand that `R` and `A` can be cloned too.
     fn clone(&self) -> Self {
         let (reflection, streams) = (self.reflection.clone(), Arc::clone(&self.streams));
-        Port { service: self.service.clone(), health: self.health.clone(), reflection, streams }
+        Port {
+            service: self.service.clone(),
+            health: self.health.clone(),
+            reflection,
+            streams,
+            shares: self.shares.clone(),
+        }
     }
 }
 
@@ -82,8 +92,12 @@ where
         if method != "Watch" && !STREAMS.contains(&method) {
             return self.route(request);
         }
-        let Ok(place) = Arc::clone(&self.streams).try_acquire_owned() else {
-            let words = format!("this port has {STREAMS_MAX} streams open; close some, or use unary calls");
+        let tenant = request.extensions().get::<Pass>().and_then(Pass::tenant);
+        let share = tenant.map_or(Some(None), |tenant| self.shares.take(tenant, 1).map(Some));
+        let Some(place) = share.zip(Arc::clone(&self.streams).try_acquire_owned().ok()) else {
+            let words = format!(
+                "this port takes {STREAMS_MAX} streams, and has none left for this caller; close some, or use unary calls"
+            );
             return Box::pin(std::future::ready(Ok(status::overloaded(words).into_http())));
         };
         let response = self.route(request);
@@ -101,8 +115,7 @@ where
     fn route(&mut self, request: Request) -> BoxFuture<Response, Infallible> {
         let name = request.uri().path().split('/').nth(1).unwrap_or_default();
         if name == S::NAME {
-            let response = self.service.call(request);
-            return Box::pin(async move { response.await.map(replies::keep) });
+            return Box::pin(self.service.call(request));
         }
         if name == HealthServer::<HealthService>::NAME {
             return self.health.call(request);

@@ -1,57 +1,83 @@
-//! Limits the unary replies that one connection may leave unread to 32 MiB, so that a client that
-//! does not read cannot use up the memory.
-//! The bytes of a reply count from the engine's answer until its body is sent or dropped.
-//! Invariant: a reply that is alone always fits, however large it is.
-//! Not here: sessions, which read fewer requests while replies are large.
+//! Counts each reply of the client port among the unread ones of its connection, until its last byte has left.
+//!
+//! The servers queue the bytes of a body and drop the body at once, so the bytes carry the count. They leave in pieces,
+//! and each piece that the server lets go is progress of the reader.
+//! Not here: the budgets, and who is dropped (`fairness/clients`).
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use hyper::body::{Frame, SizeHint};
 use tonic::body::Body;
 use tonic::codegen::{Bytes, http};
 
-/// How many bytes of replies a connection may leave unread.
-pub const UNSENT_BYTES_MAX: usize = 32 << 20;
+use crate::fairness::{Client, Held};
 
-/// The unread replies of one connection.
-#[derive(Clone, Debug, Default)]
-pub struct Unsent(Arc<AtomicUsize>);
+const PIECE_BYTES: usize = 64 << 10;
+/// What a reply costs besides its bytes: its stream, its task and the buffer of gRPC.
+const REPLY_BYTES: usize = 8 << 10;
 
-/// The bytes of one reply. They are given back when the last clone is dropped.
-#[derive(Clone, Debug)]
-pub struct Held(#[allow(dead_code, reason = "it is kept to be dropped")] Arc<Share>);
-
-#[derive(Debug)]
-struct Share {
-    bytes: usize,
-    of: Unsent,
+/// Counts `response` for `client`. Room that was reserved for it must be among its extensions, as an `Arc<Held>`.
+pub fn meter(mut response: http::Response<Body>, client: Client) -> http::Response<Body> {
+    let held = response.extensions_mut().remove().unwrap_or_else(|| Arc::new(client.hold(REPLY_BYTES)));
+    response
+        .map(|body| Body::new(Metered { body, client, rest: Bytes::new(), held: Some(held), overhead: REPLY_BYTES }))
 }
 
-impl Unsent {
-    /// Makes room for a reply of `bytes`. Returns `None` if the connection has left too much
-    /// unread.
-    pub fn take(&self, bytes: usize) -> Option<Held> {
-        let before = self.0.fetch_add(bytes, Ordering::Relaxed);
-        let share = Share { bytes, of: self.clone() };
-        (before == 0 || before.saturating_add(bytes) <= UNSENT_BYTES_MAX).then(|| Held(Arc::new(share)))
+struct Metered {
+    body: Body,
+    client: Client,
+    /// What is left of the last frame.
+    rest: Bytes,
+    held: Option<Arc<Held>>,
+    /// What the first frame costs besides its bytes.
+    overhead: usize,
+}
+
+/// A piece keeps the memory of its whole frame.
+struct Piece {
+    bytes: Bytes,
+    held: Option<Arc<Held>>,
+}
+
+impl AsRef<[u8]> for Piece {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 
-impl Drop for Share {
+impl Drop for Piece {
     fn drop(&mut self) {
-        self.of.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.held.iter().for_each(|held| held.note_progress());
     }
 }
 
-/// Ties the [`Held`] bytes that `response` has as an extension to its body, so that both end
-/// together.
-pub fn keep(mut response: http::Response<Body>) -> http::Response<Body> {
-    match response.extensions_mut().remove::<Held>() {
-        Some(held) => tie(response, held),
-        None => response,
+impl hyper::body::Body for Metered {
+    type Data = Bytes;
+    type Error = tonic::Status;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, tonic::Status>>> {
+        let Metered { body, client, rest, held, overhead } = self.get_mut();
+        if rest.is_empty() {
+            (*rest, *held) = (Bytes::new(), None);
+            match ready!(Pin::new(body).poll_frame(cx)) {
+                Some(Ok(frame)) if frame.is_data() => *rest = frame.into_data().unwrap_or_default(),
+                other => return Poll::Ready(other),
+            }
+            *held = Some(Arc::new(client.hold(std::mem::take(overhead) + rest.len())));
+        }
+        let piece = Piece { bytes: rest.split_to(rest.len().min(PIECE_BYTES)), held: held.clone() };
+        Poll::Ready(Some(Ok(Frame::data(Bytes::from_owner(piece)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let exact = self.body.size_hint().exact();
+        exact.map(|bytes| SizeHint::with_exact(bytes + self.rest.len() as u64)).unwrap_or_default()
     }
 }
 
@@ -80,24 +106,5 @@ impl<T: Unpin> hyper::body::Body for Keeping<T> {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::{UNSENT_BYTES_MAX, Unsent};
-
-    #[test]
-    fn a_connection_holds_so_many_bytes_and_one_reply_of_any_size() {
-        let unsent = Unsent::default();
-        let large = unsent.take(UNSENT_BYTES_MAX * 2).unwrap();
-        assert!(unsent.take(1).is_none());
-        drop(large);
-        let half = unsent.take(UNSENT_BYTES_MAX / 2).unwrap();
-        let _other = unsent.take(UNSENT_BYTES_MAX / 2).unwrap();
-        assert!(unsent.take(1).is_none());
-        drop(half);
-        assert!(unsent.take(1).is_some());
     }
 }

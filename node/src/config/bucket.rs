@@ -5,11 +5,15 @@
 use std::str::FromStr;
 
 use driftkv_core::buckets::{self, Bucket};
+use driftkv_core::quota::Quota;
 use driftkv_typed::duration;
 use serde::Deserialize;
 
+use super::size::{self, Size};
+
 /// How the flag is written.
-const FORM: &str = "NAME[,conflicts=last-write-wins][,default-ttl=1h][,read-quorum=2][,write-quorum=2]";
+const FORM: &str = "NAME[,conflicts=last-write-wins][,default-ttl=1h][,read-quorum=2][,write-quorum=2]\
+                    [,max-keys=1000][,max-bytes=1Gi]";
 
 /// One declaration.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -24,6 +28,8 @@ pub struct Declared {
     default_ttl: Option<Ttl>,
     read_quorum: Option<u32>,
     write_quorum: Option<u32>,
+    max_keys: Option<u64>,
+    max_bytes: Option<Size<u64>>,
 }
 
 /// It may also be spelt as in a manifest.
@@ -47,11 +53,14 @@ impl FromStr for Declared {
         for part in parts {
             let (setting, value) = part.split_once('=').unwrap_or((part, ""));
             let quorum = || value.parse().map_err(|_| format!("{setting} is `{value}`; allowed is a number of nodes"));
+            let keys = || value.parse().map_err(|_| format!("{setting} is `{value}`; allowed is a number of keys"));
             let was_set = match setting {
                 "conflicts" => bucket.conflicts.replace(value.to_owned().try_into()?).is_some(),
                 "default-ttl" => bucket.default_ttl.replace(value.to_owned().try_into()?).is_some(),
                 "read-quorum" => bucket.read_quorum.replace(quorum()?).is_some(),
                 "write-quorum" => bucket.write_quorum.replace(quorum()?).is_some(),
+                "max-keys" => bucket.max_keys.replace(keys()?).is_some(),
+                "max-bytes" => bucket.max_bytes.replace(Size(size::parse(value)?)).is_some(),
                 _ => return Err(format!("`{setting}` is no setting of a bucket: write {FORM}")),
             };
             if was_set {
@@ -70,6 +79,7 @@ impl From<&Declared> for Bucket {
             default_ttl_ms: declared.default_ttl.map(|ttl| ttl.0),
             read_quorum: declared.read_quorum,
             write_quorum: declared.write_quorum,
+            quota: Quota { keys_max: declared.max_keys, bytes_max: declared.max_bytes.map(u64::from) },
         }
     }
 }
@@ -107,6 +117,8 @@ pub fn written(bucket: &Bucket) -> String {
         bucket.default_ttl_ms.map(|ms| format!("default-ttl={}", ttl(ms))),
         bucket.read_quorum.map(|r| format!("read-quorum={r}")),
         bucket.write_quorum.map(|w| format!("write-quorum={w}")),
+        bucket.quota.keys_max.map(|keys| format!("max-keys={keys}")),
+        bucket.quota.bytes_max.map(|bytes| format!("max-bytes={bytes}")),
     ];
     settings.into_iter().flatten().fold(bucket.name.clone(), |text, setting| format!("{text},{setting}"))
 }

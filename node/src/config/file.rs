@@ -84,6 +84,7 @@ settings! {
     reap_after: Span,
     replica_timeout: Span,
     in_flight_max: u32,
+    connections_max: u32,
     index_bytes_max: Size<u64>,
     memtable_bytes: Size<u64>,
     cache_bytes: Size<u64>,

@@ -234,6 +234,9 @@ pub struct Flags {
     #[arg(long, env = "DRIFTKV_IN_FLIGHT_MAX", help_heading = WORK, value_name = "REQUESTS",
           default_value_t = 4_096)]
     pub in_flight_max: u32,
+    /// Connections to the client port, unless the limit on open files allows fewer
+    #[arg(long, env = "DRIFTKV_CONNECTIONS_MAX", help_heading = WORK, value_name = "COUNT", default_value_t = 16_384)]
+    pub connections_max: u32,
     /// Memory that the index of the keys may take. New keys are refused from nine tenths of it on. By
     /// default it is half of the memory limit of the process, or else of the machine
     #[arg(long, env = "DRIFTKV_INDEX_BYTES_MAX", help_heading = WORK, value_name = "BYTES",

@@ -68,6 +68,7 @@ pub fn check(flags: Flags, traces: Traces) -> Result<Config, Vec<String>> {
         default_ttl_ms: flags.default_ttl.map_or(0, |ttl| ttl.0),
         reap_after_ms: flags.reap_after.map_or(2 * flags.request_timeout_max.0, |span| span.0),
         in_flight_max: flags.in_flight_max,
+        connections_max: flags.connections_max,
         index_bytes_max: flags.index_bytes_max.or_else(|| Some(memory::allowed()? / 2)).unwrap_or(u64::MAX),
         ignored: ignored.into_iter().filter_map(|(flag, value)| value.map(|_| flag)).collect(),
         allow_faults: flags.allow_faults,
@@ -187,6 +188,7 @@ impl Problems {
 
     fn resources(&mut self, flags: &Flags) {
         self.range("--in-flight-max", flags.in_flight_max.into(), 1..=IN_FLIGHT_CEILING);
+        self.range("--connections-max", flags.connections_max.into(), 16..=1 << 20);
         if flags.index_bytes_max == Some(0) {
             self.add("--index-bytes-max is 0; allowed is 1 or more");
         }

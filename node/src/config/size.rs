@@ -13,8 +13,8 @@ pub fn parse<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
 }
 
 /// A size in a file: a number of bytes, or a text with a unit.
-#[derive(Debug)]
-pub struct Size<T>(T);
+#[derive(Clone, Copy, Debug)]
+pub struct Size<T>(pub T);
 
 impl From<Size<u32>> for u32 {
     fn from(size: Size<u32>) -> u32 {

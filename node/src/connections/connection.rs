@@ -12,27 +12,36 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-use crate::api::replies::Unsent;
-use crate::security::Visitor;
+use crate::fairness::{Client, Clients};
+use crate::security::{Pass, Visitor};
 
 /// What every request knows about its connection.
 #[derive(Clone, Debug)]
 pub struct ConnectInfo {
-    /// The replies that the connection has not taken yet.
-    pub unsent: Unsent,
+    /// What it holds of the port.
+    pub client: Client,
     /// Who is at its other end.
     pub visitor: Arc<Visitor>,
+}
+
+impl ConnectInfo {
+    /// Lets the connection keep its place, because a call with `pass` was accepted.
+    /// Errors: a sentence that says why there is no room.
+    pub fn seat(&self, pass: &Pass) -> Result<(), String> {
+        pass.tenant().map_or(Ok(()), |tenant| self.client.seat(&tenant.user))?;
+        self.visitor.accepted.notify_one();
+        Ok(())
+    }
 }
 
 /// An accepted connection. Dropping it frees its place.
 #[derive(Debug)]
 pub struct Connection {
     stream: Stream,
-    visitor: Arc<Visitor>,
+    info: ConnectInfo,
     _permit: OwnedSemaphorePermit,
-    /// `None` once nobody can cut it any more. Order: it is dropped after the permit, so the place is free when
-    /// the sender sees that.
-    cut: Option<mpsc::Receiver<()>>,
+    /// Order: it is dropped after the permit, so the place is free when the sender sees that.
+    cut: mpsc::Receiver<()>,
     is_cut: bool,
     pub(super) is_http1: bool,
 }
@@ -61,9 +70,15 @@ impl Stream {
 
 impl Connection {
     /// A message to the sender cuts the connection, and dropping the sender does not.
-    pub(super) fn new(stream: Stream, visitor: Arc<Visitor>, permit: OwnedSemaphorePermit) -> (Self, mpsc::Sender<()>) {
+    pub(super) fn new(
+        stream: Stream,
+        visitor: Arc<Visitor>,
+        permit: OwnedSemaphorePermit,
+        port: &Clients,
+    ) -> (Self, mpsc::Sender<()>) {
         let (sender, cut) = mpsc::channel(1);
-        (Connection { stream, visitor, _permit: permit, cut: Some(cut), is_cut: false, is_http1: false }, sender)
+        let info = ConnectInfo { client: port.open(Arc::clone(&visitor), sender.clone()), visitor };
+        (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false }, sender)
     }
 
     /// Whether it came to the client port, and did not greet as HTTP/2 does.
@@ -72,11 +87,7 @@ impl Connection {
     }
 
     fn check_cut(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        match self.cut.as_mut().map(|cut| cut.poll_recv(cx)) {
-            Some(Poll::Ready(Some(()))) => self.is_cut = true,
-            Some(Poll::Ready(None)) => self.cut = None,
-            _ => {}
-        }
+        self.is_cut |= self.cut.poll_recv(cx).is_ready();
         if self.is_cut { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
     }
 
@@ -89,25 +100,34 @@ impl Connection {
     }
 }
 
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.info.client.close();
+    }
+}
+
 impl Connected for Connection {
     type ConnectInfo = ConnectInfo;
 
     fn connect_info(&self) -> ConnectInfo {
-        ConnectInfo { unsent: Unsent::default(), visitor: Arc::clone(&self.visitor) }
+        self.info.clone()
     }
 }
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.check_cut(cx)?;
-        match &mut self.stream {
+        let before = buf.filled().len();
+        let read = match &mut self.stream {
             Stream::Clear(stream) => Pin::new(stream).poll_read(cx, buf),
             Stream::Tls { stream, unread } if unread.is_empty() => Pin::new(stream).poll_read(cx, buf),
             Stream::Tls { unread, .. } => {
                 buf.put_slice(unread.drain(..unread.len().min(buf.remaining())).as_slice());
                 Poll::Ready(Ok(()))
             }
-        }
+        };
+        self.info.client.received(buf.filled().len() - before);
+        read
     }
 }
 

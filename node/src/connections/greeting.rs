@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::connection::{Connection, Stream};
+use crate::fairness::Clients;
 use crate::security::{PortKind, Security, Visitor};
 
 /// How long a new connection may take to greet if no other needs its place.
@@ -40,6 +41,7 @@ const CUT_PATIENCE: Duration = Duration::from_millis(100);
 pub(super) struct Greeter {
     pub(super) security: Option<Security>,
     pub(super) port: PortKind,
+    pub(super) clients: Clients,
     pub(super) to: mpsc::Sender<io::Result<Connection>>,
 }
 
@@ -63,19 +65,20 @@ impl Greeter {
         let Ok(Ok((stream, is_http2))) = greeted else { return };
         let is_http1 = !is_http2 && self.port == PortKind::Client;
         let (chain, visitor) = (stream.chain(), Arc::new(Visitor::new(address, stream.has_tls())));
-        let (mut connection, cut) = Connection::new(stream, Arc::clone(&visitor), permit);
+        let (mut connection, cut) = Connection::new(stream, Arc::clone(&visitor), permit, &self.clients);
         connection.is_http1 = is_http1;
         // This runs in a task of its own, because the server may be slow to take the connection,
         // and an eviction waits for the task that we are in. The receiver is gone only when the
         // server ends.
         tokio::spawn(async move { self.to.send(Ok(connection)).await });
         let is_required = self.security.as_ref().is_some_and(Security::is_required);
+        let has_users = self.security.is_some() && self.port == PortKind::Client;
         if let Some(security) = self.security
             && self.port == PortKind::Peer
             && (visitor.has_tls || !is_required)
         {
             tokio::spawn(cut_when_distrusted(security, chain, cut));
-        } else if is_required || is_http1 {
+        } else if is_required || has_users || is_http1 {
             tokio::select! {
                 biased;
                 () = visitor.accepted.notified() => {}

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use driftkv_core::effect::{AdminReply, Effect, Failure, Input};
 use driftkv_core::id::CommitNo;
 use driftkv_core::node::Node;
+use driftkv_core::quota::UserQuota;
 use driftkv_core::store::{Store, StoreError};
 use driftkv_core::time::Time;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -71,13 +72,15 @@ pub struct Parts {
     pub spans: Option<Spans>,
     /// How much memory the index of the store may take.
     pub index_bytes_max: u64,
+    /// The quotas of the users, or `None` on an open node.
+    pub quotas: Option<watch::Receiver<Vec<UserQuota>>>,
 }
 
 struct Client {
     to: ReplyTo,
     at: Instant,
     operation: Operation,
-    _budget: Budget,
+    budget: Budget,
 }
 
 /// The engine. [`Engine::run`] has a thread of its own, or shares one with the sockets.
@@ -94,6 +97,7 @@ pub struct Engine {
     turning: Turning,
     volume: Volume,
     index_bytes_max: u64,
+    quotas: Option<watch::Receiver<Vec<UserQuota>>>,
     peers: Peers,
     faults: Faults,
     metrics: Metrics,
@@ -124,7 +128,7 @@ impl Engine {
     ///
     /// Errors: the store failed, and nothing was served.
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
-        let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max } = parts;
+        let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max, quotas } = parts;
         let Inbox { jobs, serving, layout_version, turning, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
         let watchdog = Watchdog::start(turning.clone(), syncing.clone()).map_err(no_thread)?;
@@ -146,6 +150,7 @@ impl Engine {
             turning,
             volume,
             index_bytes_max,
+            quotas,
             peers,
             paused: faults.paused(),
             faults,
@@ -227,6 +232,9 @@ impl Engine {
         let at = Instant::now();
         self.look_at_disk();
         self.look_at_index();
+        if let Some(quotas) = self.quotas.as_mut().filter(|quotas| quotas.has_changed().unwrap_or(false)) {
+            self.node.set_user_quotas(&quotas.borrow_and_update());
+        }
         self.node.set_displaced(self.peers.is_displaced());
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
@@ -327,13 +335,18 @@ impl Engine {
         self.next_token += 1;
         let token = self.next_token;
         match job {
-            Job::Client { at, request, caller, to, budget } => {
+            Job::Client { at, request, caller, to, mut budget } => {
                 self.metrics.stage(Stage::Queue, now.saturating_duration_since(at));
                 let operation = Operation::from_request(&request);
+                if let Err(failure) = budget.add_record(&request, &self.store) {
+                    self.metrics.refused(operation, &failure);
+                    to.send(Err(failure));
+                    return None;
+                }
                 if let Some(spans) = &mut self.spans {
                     spans.client(token, operation, caller, at, now);
                 }
-                self.clients.insert(token, Client { to, at, operation, _budget: budget });
+                self.clients.insert(token, Client { to, at, operation, budget });
                 Some(Input::Client { token, at: self.clock.time(at), request })
             }
             Job::Admin { request, to } => {
@@ -412,6 +425,7 @@ impl Engine {
             spans.answered(token, &outcome, now);
         }
         self.metrics.answered(client.operation, now.saturating_duration_since(client.at), &outcome);
+        outcome.iter().for_each(|reply| client.budget.answered(reply));
         client.to.send(outcome);
     }
 

@@ -19,6 +19,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::store::Figures;
 use crate::driver::Handle;
+use crate::fairness::Clients;
 use crate::faults::Faults;
 use crate::security::Security;
 use crate::store::volume::Space;
@@ -43,6 +44,10 @@ pub struct Snapshot {
     pub faults: Vec<(&'static str, u64)>,
     /// How many jobs wait for the engine.
     pub queued: usize,
+    /// The size of the largest record.
+    pub largest_record_bytes: u64,
+    /// The connections of the client port.
+    pub clients: Clients,
     /// What a closed node says of its folder, and how many callers it has refused for each reason.
     pub security: Option<(SecurityStatus, Vec<(&'static str, u64)>)>,
 }
@@ -59,7 +64,18 @@ impl Snapshot {
         };
         let disk = handle.volume().space().map(|(path, space)| (path.display().to_string(), space));
         let store = Figures::of(handle.monitor());
-        Snapshot { is_ready, disk, store, status, faults: faults.active_kinds(), queued: handle.queued(), security }
+        let (largest_record_bytes, clients) = (handle.monitor().largest_record_bytes().await, handle.clients().clone());
+        Snapshot {
+            is_ready,
+            disk,
+            store,
+            status,
+            faults: faults.active_kinds(),
+            queued: handle.queued(),
+            largest_record_bytes,
+            clients,
+            security,
+        }
     }
 
     fn registry(&self) -> Registry {
@@ -76,6 +92,9 @@ impl Snapshot {
             tell_disk(&mut registry, path, *space);
         }
         self.store.tell(&mut registry);
+        let words = "The largest value or map on this node, with its siblings and its history";
+        registry.register_with_unit("largest_record", words, Unit::Bytes, gauge(self.largest_record_bytes));
+        tell_clients(&mut registry, &self.clients);
         if let Some((status, refusals)) = &self.security {
             tell_security(&mut registry, status, refusals);
         }
@@ -83,6 +102,7 @@ impl Snapshot {
             tell(&mut registry, status);
             tell_index(&mut registry, status.index);
             tell_damage(&mut registry, status);
+            tell_quotas(&mut registry, status);
             tell_moves(&mut registry, status);
             tell_reaping(&mut registry, status);
         }
@@ -104,8 +124,29 @@ fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&
     registry.register("refusals", "Callers that were refused for want of TLS, a token or a right", refusals);
     let end = gauge(status.certificate_ends_ms / 1_000);
     registry.register_with_unit("certificate_end_timestamp", "When the node's certificate ends", Unit::Seconds, end);
+    let (words, end) = ("When the external certificate ends; 0: there is none", gauge(status.external_ends_ms / 1_000));
+    registry.register_with_unit("external_certificate_end_timestamp", words, Unit::Seconds, end);
     let words = "1 while some of the security folder is not in use, or the certificate is not valid";
     registry.register("security_problem", words, gauge(u64::from(!status.problem.is_empty())));
+}
+
+fn tell_clients(registry: &mut Registry, clients: &Clients) {
+    let status = clients.status();
+    let counts = [("open", status.users.iter().map(|user| user.connections).sum()), ("limit", status.connections_max)];
+    let counts = counts.map(|(state, count)| (state.to_owned(), count));
+    registry.register("client_connections", "Connections of the client port", family("state", counts));
+    let words = "Connections that the client port has refused or closed";
+    registry.register("client_connections_dropped", words, counters("reason", &clients.dropped()));
+    let unread = gauge(status.users.iter().map(|user| user.unread_bytes).sum());
+    registry.register_with_unit("unread_replies", "Replies that clients have not taken yet", Unit::Bytes, unread);
+}
+
+/// Metrics need no token, so they name neither users nor buckets.
+fn tell_quotas(registry: &mut Registry, status: &Status) {
+    let limits = status.quotas.iter().flat_map(|it| [(it.keys, it.quota.keys_max), (it.bytes, it.quota.bytes_max)]);
+    let fullest = Gauge::<f64, AtomicU64>::default();
+    fullest.set(limits.filter_map(|(used, max)| Some(used as f64 / max?.max(1) as f64)).fold(0.0, f64::max));
+    registry.register("quota_used_ratio", "How much of the fullest quota of a bucket or user is used", fullest);
 }
 
 fn tell_index(registry: &mut Registry, index: IndexStatus) {

@@ -40,6 +40,9 @@ fn status() -> Status {
         leads: false,
         moves: Default::default(),
         hold: None,
+        quotas: Vec::new(),
+        mark: Default::default(),
+        restore_floor: Default::default(),
         restoring: None,
         age_ms: Some(200),
         boot: 3,
@@ -73,6 +76,8 @@ fn snapshot(status: Option<Status>) -> Snapshot {
         status: status.map(Box::new),
         faults: vec![("pause", 2)],
         queued: 5,
+        largest_record_bytes: 0,
+        clients: Default::default(),
         security: Some((Default::default(), vec![("no_token", 1)])),
     }
 }

@@ -19,6 +19,7 @@ use super::audit::{Line, Reason, short};
 use super::rules::{Holder, Usage};
 use super::{PortKind, Security, State, lock};
 use crate::config::unix_ms;
+use crate::fairness::{Tenant, UserName};
 
 /// What a signature adds to a page token.
 const SIGNATURE_BYTES: usize = 32;
@@ -39,8 +40,8 @@ pub struct Visitor {
     pub has_tls: bool,
     /// Is told when a call other than health is accepted.
     pub accepted: Notify,
-    /// The hashes of the tokens whose first call is in the audit log.
-    audited: Mutex<Vec<String>>,
+    /// The hashes of the tokens that were accepted on it. `None` stands for a call without one.
+    shown: Mutex<Vec<Option<String>>>,
 }
 
 /// The leave to make one call. The default is that of an open node, and allows everything.
@@ -57,6 +58,7 @@ struct Checked {
     hash: Option<String>,
     /// `None`: no token was shown, or it is no longer valid.
     holder: Option<Holder>,
+    tenant: Tenant,
     /// Counts this call among the sessions of its token.
     seat: Option<Arc<Seat>>,
     is_session: bool,
@@ -65,7 +67,7 @@ struct Checked {
 }
 
 /// A request that its sender may make.
-pub struct Permitted(Request);
+pub struct Permitted(Request, Option<Tenant>);
 
 struct Seat(Arc<Usage>);
 
@@ -73,7 +75,14 @@ impl Visitor {
     /// One that has made no call yet.
     pub fn new(address: SocketAddr, has_tls: bool) -> Visitor {
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        Visitor { address, has_tls, accepted: Notify::new(), audited: Mutex::default() }
+        Visitor { address, has_tls, accepted: Notify::new(), shown: Mutex::default() }
+    }
+
+    /// Whether it has made calls, and all of them showed tokens that are no longer valid.
+    pub fn is_revoked(&self, security: &Security) -> bool {
+        let (shown, state) = (lock(&self.shown), security.0.state.borrow());
+        !shown.is_empty()
+            && shown.iter().all(|hash| hash.as_ref().is_some_and(|hash| state.rules.holder(hash).is_none()))
     }
 }
 
@@ -83,9 +92,9 @@ impl Permitted {
         matches!(self.0, Request::Put(_))
     }
 
-    /// The request.
-    pub fn into_request(self) -> Request {
-        self.0
+    /// The request, and who sends it to a closed node.
+    pub fn into_parts(self) -> (Request, Option<Tenant>) {
+        (self.0, self.1)
     }
 }
 
@@ -100,11 +109,36 @@ impl Pass {
     ) -> Result<Pass, v1::Error> {
         let (security, states, hash) = (security.clone(), security.0.state.subscribe(), token.map(token_hash));
         let is_session = call == "Session";
-        let mut checked =
-            Checked { security, states, visitor, port, hash, holder: None, seat: None, is_session, noted_ms: 0 };
+        let mut checked = Checked {
+            security,
+            states,
+            visitor,
+            port,
+            hash,
+            holder: None,
+            tenant: Tenant::default(),
+            seat: None,
+            is_session,
+            noted_ms: 0,
+        };
         checked.identify(call)?;
-        checked.visitor.accepted.notify_one();
         Ok(Pass(Some(checked)))
+    }
+
+    /// Who calls. An open node does not tell its callers apart.
+    pub fn tenant(&self) -> Option<&Tenant> {
+        self.0.as_ref().map(|checked| &checked.tenant)
+    }
+
+    /// Whose share the call uses.
+    pub fn user(&self) -> UserName {
+        self.tenant().map(|tenant| Arc::clone(&tenant.user)).unwrap_or_default()
+    }
+
+    /// Whether the caller may read `bucket`. Nothing is audited.
+    pub fn may_read(&self, bucket: &str) -> bool {
+        let holder = self.0.as_ref().and_then(|checked| checked.holder.as_ref());
+        !matches!(holder, Some(Holder::User { user, .. }) if !user.may(Right::Read, bucket.as_bytes()))
     }
 
     /// Writes an allowed call to the audit log.
@@ -138,15 +172,20 @@ impl Pass {
     }
 
     /// Judges a request for one key. The right to a bucket covers its values and its maps.
-    pub fn permit(&mut self, call: &str, request: Request) -> Result<Permitted, v1::Error> {
+    pub fn permit(&mut self, call: &str, mut request: Request) -> Result<Permitted, v1::Error> {
         self.renew(call)?;
         if let Some(checked) = &mut self.0 {
             match &request {
                 Request::Get(get) => checked.demand(call, Right::Read, Some(&get.key.bucket_name()))?,
                 Request::Put(put) => checked.demand(call, Right::Write, Some(&put.key.bucket_name()))?,
             }
+            if let (Request::Put(put), Some(Holder::User { user, .. })) = (&mut request, &checked.holder)
+                && user.max_keys.or(user.max_bytes).is_some()
+            {
+                put.user = user.name.clone().into();
+            }
         }
-        Ok(Permitted(request))
+        Ok(Permitted(request, self.tenant().cloned()))
     }
 
     /// Judges a listing, and takes the signature off its page token.
@@ -159,7 +198,8 @@ impl Pass {
         let bucket = if list.bucket.is_empty() { BUCKET_DEFAULT } else { &list.bucket };
         let is_wide = list.all_buckets || list.this_node_only;
         checked.demand("List", Right::Read, Some(bucket.as_bytes()).filter(|_| !is_wide))?;
-        if is_wide && list.page_token.is_empty() {
+        // Each page is audited, because a token does not prove that the first one was.
+        if is_wide {
             Line { bucket: Some(b"*"), ..checked.line("List") }.allowed();
         }
         let Some(key) = checked.page_key() else { return Ok(list) };
@@ -189,6 +229,7 @@ impl Checked {
     fn identify(&mut self, call: &str) -> Result<(), v1::Error> {
         let (mode, holder) = {
             let rules = &self.states.borrow_and_update().rules;
+            self.tenant = Tenant { user: UserName::default(), user_count: rules.user_count };
             (rules.mode, self.hash.as_ref().and_then(|hash| rules.holder(hash)))
         };
         (self.holder, self.seat) = (holder, None);
@@ -197,11 +238,16 @@ impl Checked {
             self.states.mark_changed();
             return Err(self.refuse(reason, &self.line(call), why.to_owned()));
         }
-        if let (Some(Holder::User { usage, .. }), Some(hash)) = (&self.holder, &self.hash) {
+        let is_first = {
+            let mut shown = lock(&self.visitor.shown);
+            let is_first = !shown.contains(&self.hash);
+            shown.extend(is_first.then(|| self.hash.clone()));
+            is_first
+        };
+        if let Some(Holder::User { user, usage, .. }) = &self.holder {
+            self.tenant.user = user.name.as_str().into();
             self.seat = self.is_session.then(|| Arc::new(Seat::new(usage)));
-            let mut audited = lock(&self.visitor.audited);
-            if !audited.contains(hash) {
-                audited.push(hash.clone());
+            if is_first {
                 self.line(call).authenticated();
             }
         }

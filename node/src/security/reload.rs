@@ -21,10 +21,10 @@ use rustls::sign::CertifiedKey;
 use tokio::sync::watch;
 
 use super::rules::{self, Rules};
-use super::trust::Trust;
-use super::{Era, Report, Security, Shared, State, lock};
+use super::trust::{Trust, untimely};
+use super::{Era, Report, Security, Shared, State, admins, lock};
 use crate::api::admin::Gate;
-use crate::config::{Config, unix_ms};
+use crate::config::Config;
 
 /// The file in a data directory that says that its node must not start open.
 pub const CLOSED: &str = "closed";
@@ -38,15 +38,22 @@ pub struct Reloader {
     folder: PathBuf,
     data: PathBuf,
     gate: Gate,
-    last_read: Result<Files, String>,
+    last_read: Reading,
     /// The newest content that was read twice.
-    wanted: Result<Files, String>,
+    wanted: Reading,
     /// The files as they are in use, and what was made of them.
     used: Files,
     access: Access,
-    admins: Vec<String>,
+    admins: Vec<Vec<u8>>,
     external: Option<Arc<CertifiedKey>>,
     past_eras: Vec<Weak<()>>,
+}
+
+/// The files that could be read, and what is wrong with each of the others.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Reading {
+    files: Files,
+    unreadable: Vec<(&'static str, String)>,
 }
 
 /// Reads the folder for the first time. An open node gets `None`.
@@ -76,23 +83,30 @@ pub fn start(config: &Config, gate: &Gate) -> Result<Option<Reloader>, String> {
 
 impl Reloader {
     fn new(folder: &Path, data: &Path, gate: &Gate) -> Result<Reloader, String> {
-        let files = read(folder)?;
-        let (access, admins) = (rules::parse(files.get(ACCESS).unwrap_or_default())?, gate.hashes());
-        let mut used = files.clone();
-        let external = external(&files).unwrap_or_else(|_| {
+        let reading = Reading::of(folder);
+        let files = reading.part(&OF_NODES)?;
+        let access = rules::parse(files.get(ACCESS).unwrap_or_default())?;
+        let (admins, mut used) = (admin_tokens(gate, &[]).unwrap_or_default(), files.clone());
+        let external = reading.part(&EXTERNAL).and_then(external).unwrap_or_else(|_| {
             used.0.retain(|name, _| !EXTERNAL.contains(&name.as_str()));
             None
         });
-        let trust = Arc::new(Trust::new(&files, external.clone())?);
+        let trust = Arc::new(Trust::new(files, external.clone())?);
         let state = watch::Sender::new(State { trust, rules: Rules::new(&access, &admins, None), era: Era::default() });
-        let shared = Shared { state, report: Mutex::default(), anonymous: Mutex::default(), audit: Default::default() };
+        let shared = Shared {
+            state,
+            quotas: watch::Sender::new(rules::quotas(&access)),
+            report: Mutex::default(),
+            anonymous: Mutex::default(),
+            audit: Default::default(),
+        };
         Ok(Reloader {
             security: Security(Arc::new(shared)),
             folder: folder.to_owned(),
             data: data.to_owned(),
             gate: gate.clone(),
-            last_read: Ok(files.clone()),
-            wanted: Ok(files),
+            last_read: reading.clone(),
+            wanted: reading,
             used,
             access,
             admins,
@@ -122,7 +136,7 @@ impl Reloader {
     }
 
     fn look(&mut self) {
-        let read = read(&self.folder);
+        let read = Reading::of(&self.folder);
         if std::mem::replace(&mut self.last_read, read.clone()) == read {
             self.wanted = read;
         }
@@ -131,27 +145,21 @@ impl Reloader {
         problems.extend(
             marked.as_ref().err().map(|error| format!("cannot update the file `{CLOSED}` of the data: {error}")),
         );
-        problems
-            .extend(untimely(&self.security.0.state.borrow().trust).map(|why| format!("the certificate in use {why}")));
+        problems.extend(self.security.0.state.borrow().trust.problems());
         self.past_eras.retain(|era| era.strong_count() > 0);
         self.report(marked.is_ok() && self.past_eras.is_empty(), problems.join("; "));
     }
 
     /// Puts to use what can be used. Returns what is wrong with the rest.
     fn adopt(&mut self) -> Vec<String> {
-        let (ca, mode, admins) = (self.used.get(CA).map(str::to_owned), self.access.mode, self.gate.hashes());
-        let (before, mut problems, mut trust) = (self.used.clone(), Vec::new(), None);
-        match self.wanted.clone() {
-            Err(why) => problems.push(why),
-            Ok(wanted) => {
-                problems.extend(self.adopt_access(&wanted).err());
-                problems.extend(self.adopt_external(&wanted).err());
-                match self.adopt_certificate(&wanted) {
-                    Ok(new) => trust = new,
-                    Err(why) => problems.push(why),
-                }
-            }
-        }
+        let (ca, mode) = (self.used.get(CA).map(str::to_owned), self.access.mode);
+        let (before, wanted, mut problems) = (self.used.clone(), self.wanted.clone(), Vec::new());
+        problems.extend(wanted.part(&[ACCESS]).and_then(|files| self.adopt_access(files)).err());
+        problems.extend(wanted.part(&EXTERNAL).and_then(|files| self.adopt_external(files)).err());
+        let trust = wanted.part(&OWN).and_then(|files| self.adopt_certificate(files));
+        let trust = trust.map_err(|why| problems.push(why)).ok().flatten();
+        let admins = admin_tokens(&self.gate, &self.admins).map_err(|why| problems.push(why));
+        let admins = admins.unwrap_or_else(|()| self.admins.clone());
         if self.used == before && self.admins == admins {
             return problems;
         }
@@ -171,6 +179,8 @@ impl Reloader {
     fn adopt_access(&mut self, wanted: &Files) -> Result<(), String> {
         if self.lacks(wanted, &[ACCESS]) {
             self.access = rules::parse(wanted.get(ACCESS).unwrap_or_default())?;
+            let quotas = rules::quotas(&self.access);
+            self.security.0.quotas.send_if_modified(|old| std::mem::replace(old, quotas) != *old);
             self.take(wanted, &[ACCESS]);
         }
         Ok(())
@@ -189,7 +199,7 @@ impl Reloader {
             return Ok(None);
         }
         let trust = Trust::new(wanted, self.external.clone())?;
-        if let Some(why) = untimely(&trust) {
+        if let Some(why) = untimely(trust.own.cert.first()) {
             return Err(format!("the new {CERTIFICATE} {why}"));
         }
         self.take(wanted, &OWN);
@@ -220,28 +230,40 @@ impl Reloader {
     }
 }
 
-fn read(folder: &Path) -> Result<Files, String> {
-    let files = Files::read(folder, &[&OF_NODES[..], &EXTERNAL].concat())?;
-    match OF_NODES.into_iter().find(|name| files.get(name).is_none()) {
-        Some(name) => Err(format!("there is no {name}")),
-        None => Ok(files),
+impl Reading {
+    fn of(folder: &Path) -> Reading {
+        let mut reading = Reading::default();
+        for name in OF_NODES.into_iter().chain(EXTERNAL) {
+            match Files::read(folder, &[name]) {
+                Ok(read) if read.0.is_empty() && OF_NODES.contains(&name) => {
+                    reading.unreadable.push((name, format!("there is no {name}")));
+                }
+                Ok(read) => reading.files.0.extend(read.0),
+                Err(why) => reading.unreadable.push((name, why)),
+            }
+        }
+        reading
     }
+
+    /// The files, if all of `names` could be read.
+    fn part(&self, names: &[&str]) -> Result<&Files, String> {
+        let unreadable = self.unreadable.iter().find(|(name, _)| names.contains(name));
+        unreadable.map_or(Ok(&self.files), |(_, why)| Err(why.clone()))
+    }
+}
+
+fn admin_tokens(gate: &Gate, known: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, String> {
+    let tokens = gate.lines().map_or(Ok(Vec::new()), |lines| admins::tokens(lines?, known));
+    tokens.map_err(|why| format!("the file of admin tokens cannot be used: {why}"))
 }
 
 fn external(files: &Files) -> Result<Option<Arc<CertifiedKey>>, String> {
-    let [chain, key] = EXTERNAL.map(|name| files.get(name).unwrap_or_default());
-    if chain.is_empty() && key.is_empty() {
+    if EXTERNAL.iter().all(|name| files.get(name).is_none()) {
         return Ok(None);
     }
-    tls::identity(chain, key).map(Some).map_err(|why| format!("{EXTERNAL_CERTIFICATE} {why}"))
-}
-
-fn untimely(trust: &Trust) -> Option<&'static str> {
-    match unix_ms() {
-        now_ms if now_ms < trust.validity_ms.start => Some("is not valid yet by this node's clock"),
-        now_ms if now_ms > trust.validity_ms.end => Some("has expired by this node's clock"),
-        _ => None,
-    }
+    let [chain, key] = EXTERNAL.map(|name| files.get(name).unwrap_or_default());
+    let identity = tls::identity(chain, key).map_err(|why| format!("{EXTERNAL_CERTIFICATE} {why}"))?;
+    untimely(identity.cert.first()).map_or(Ok(Some(identity)), |why| Err(format!("{EXTERNAL_CERTIFICATE} {why}")))
 }
 
 /// Makes the data directory say whether it is closed.

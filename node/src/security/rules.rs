@@ -5,8 +5,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
+use driftkv_core::quota::{Quota, UserQuota};
 use driftkv_proto::security::folder::ACCESS;
-use driftkv_proto::security::{Access, Mode, User};
+use driftkv_proto::security::{Access, Mode, User, token_hash};
 use driftkv_proto::v1;
 use ring::hmac;
 
@@ -15,6 +16,7 @@ const PAGE_KEY_BYTES_MIN: usize = 32;
 
 pub(super) struct Rules {
     pub(super) mode: Mode,
+    pub(super) user_count: usize,
     pub(super) page_key: hmac::Key,
     holders: HashMap<String, Holder>,
 }
@@ -46,10 +48,20 @@ pub(super) fn parse(text: &str) -> Result<Access, String> {
     Ok(access)
 }
 
+/// The quotas of the users that have one.
+pub(super) fn quotas(access: &Access) -> Vec<UserQuota> {
+    let all = access.users.iter().map(|user| UserQuota {
+        name: user.name.clone(),
+        patterns: user.write.clone(),
+        quota: Quota { keys_max: user.max_keys, bytes_max: user.max_bytes },
+    });
+    all.filter(|user| user.quota != Quota::default()).collect()
+}
+
 impl Rules {
-    /// `admins`: the hashes of the admin tokens. Tokens that `before` has too keep their usage.
-    pub(super) fn new(access: &Access, admins: &[String], before: Option<&Rules>) -> Rules {
-        let mut holders: HashMap<_, _> = admins.iter().map(|hash| (hash.clone(), Holder::Admin)).collect();
+    /// `admins`: the admin tokens. Tokens that `before` has too keep their usage.
+    pub(super) fn new(access: &Access, admins: &[Vec<u8>], before: Option<&Rules>) -> Rules {
+        let mut holders: HashMap<_, _> = admins.iter().map(|token| (token_hash(token), Holder::Admin)).collect();
         for user in access.users.iter().cloned().map(Arc::new) {
             for token in &user.tokens {
                 let usage = match before.and_then(|before| before.holder(&token.sha256)) {
@@ -60,7 +72,12 @@ impl Rules {
                 holders.insert(token.sha256.clone(), holder);
             }
         }
-        Rules { mode: access.mode, page_key: hmac::Key::new(hmac::HMAC_SHA256, access.page_key.as_bytes()), holders }
+        Rules {
+            mode: access.mode,
+            user_count: access.users.len(),
+            page_key: hmac::Key::new(hmac::HMAC_SHA256, access.page_key.as_bytes()),
+            holders,
+        }
     }
 
     pub(super) fn holder(&self, hash: &str) -> Option<Holder> {

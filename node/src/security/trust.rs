@@ -6,9 +6,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use driftkv_proto::security::folder::{CA, CERTIFICATE, Files, KEY};
+use driftkv_proto::security::folder::{CA, CERTIFICATE, EXTERNAL_CERTIFICATE, Files, KEY};
 use driftkv_proto::security::tls::{self, ALPN, NODE_NAME, Tls};
 use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{
@@ -19,11 +20,16 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use yasna::tags::TAG_UTCTIME;
 
 use super::PortKind;
+use crate::config::unix_ms;
 
 pub(super) struct Trust {
     /// When the node's own certificate is valid, since 1970.
     pub(super) validity_ms: Range<u64>,
     pub(super) dialling: Tls,
+    pub(super) own: Arc<CertifiedKey>,
+    external: Option<Arc<CertifiedKey>>,
+    /// The newest CA.
+    ca: Option<CertificateDer<'static>>,
     members: Arc<Members>,
     for_clients: Arc<ServerConfig>,
     for_peers: Arc<ServerConfig>,
@@ -50,11 +56,37 @@ impl Trust {
         Ok(Trust {
             validity_ms,
             dialling: Tls::new(roots, Some(Arc::clone(&own))).map_err(|error| error.to_string())?,
-            for_clients: config(WebPkiClientVerifier::no_client_auth(), external, &[ALPN, b"http/1.1"])?,
+            for_clients: config(WebPkiClientVerifier::no_client_auth(), external.clone(), &[ALPN, b"http/1.1"])?,
             for_admins: config(WebPkiClientVerifier::no_client_auth(), None, &[ALPN])?,
             for_peers: config(members.clone(), None, &[ALPN])?,
             members,
+            ca: CertificateDer::from_pem_slice(text(CA).as_bytes()).ok(),
+            own,
+            external,
         })
+    }
+
+    /// The end of the external certificate, or 0 without one.
+    pub(super) fn external_ends_ms(&self) -> u64 {
+        self.external.as_ref().and_then(|external| validity_ms(external.cert.first()?)).map_or(0, |valid| valid.end)
+    }
+
+    /// Why some callers cannot use these certificates now.
+    pub(super) fn problems(&self) -> impl Iterator<Item = String> {
+        let external = self.external.as_ref().and_then(|external| external.cert.first());
+        let new_ca = "if that clock is right, raise spec.security.caGeneration";
+        let hidden = |name| {
+            format!(
+                "{EXTERNAL_CERTIFICATE} is not shown for {name}, because {CERTIFICATE} has that name too; take it out of spec.security.names and --address"
+            )
+        };
+        let problems = [
+            untimely(self.own.cert.first()).map(|why| format!("the certificate in use {why}")),
+            untimely(self.ca.as_ref()).map(|why| format!("{CA} {why}; {new_ca}")),
+            untimely(external).map(|why| format!("the {EXTERNAL_CERTIFICATE} in use {why}")),
+            self.own.cert.first().zip(external).and_then(|(own, external)| shared_name(own, external)).map(hidden),
+        ];
+        problems.into_iter().flatten()
     }
 
     pub(super) fn server_config(&self, port: PortKind) -> Arc<ServerConfig> {
@@ -149,6 +181,26 @@ impl ClientCertVerifier for Members {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.0.supported_verify_schemes()
     }
+}
+
+/// Why a certificate is not valid now, if so.
+pub(super) fn untimely(certificate: Option<&CertificateDer<'_>>) -> Option<&'static str> {
+    let validity_ms = validity_ms(certificate?)?;
+    match unix_ms() {
+        now_ms if now_ms < validity_ms.start => Some("is not valid yet by this node's clock"),
+        now_ms if now_ms > validity_ms.end => Some("has expired by this node's clock"),
+        _ => None,
+    }
+}
+
+/// A name from outside the cluster that both certificates have. Either may have it as a wildcard.
+fn shared_name(own: &CertificateDer<'_>, external: &CertificateDer<'_>) -> Option<String> {
+    let is_outside = |name: &&str| name.contains('.') && !name.split('.').any(|label| label == "svc");
+    [(own, external), (external, own)].into_iter().find_map(|(one, other)| {
+        let one = webpki::EndEntityCert::try_from(one).ok()?;
+        let mut names = one.valid_dns_names().filter(is_outside);
+        names.find(|name| check_name(other, &name.replace('*', "any")).is_ok()).map(str::to_owned)
+    })
 }
 
 fn check_name(certificate: &CertificateDer<'_>, name: &str) -> Result<(), Error> {

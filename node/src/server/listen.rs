@@ -16,10 +16,9 @@ use super::ServeError;
 use crate::api::door::{Door, Fork};
 use crate::api::guard::Guard;
 use crate::connections;
+use crate::fairness::WINDOW_BYTES;
 use crate::security::{PortKind, Security};
 
-/// How many bytes may be on their way before the other side has read them.
-const WINDOW_BYTES: u32 = 8 << 20;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How many calls one connection may have open at a time. A session allows as many requests in
 /// flight.
@@ -50,7 +49,8 @@ where
     }
     let service = Fork::new(Guard::new(service, security.clone(), port), door.clone());
     let (mut http1, mut closing) = (JoinSet::new(), closed.clone());
-    let http2 = connections::accept(listener, connections_max, security, port).filter_map(|accepted| {
+    let clients = door.as_ref().map(Door::clients).unwrap_or_default();
+    let http2 = connections::accept(listener, connections_max, security, port, clients).filter_map(|accepted| {
         while http1.try_join_next().is_some() {}
         match (accepted, &door) {
             (Ok(connection), Some(door)) if connection.is_http1() => {

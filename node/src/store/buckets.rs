@@ -117,6 +117,11 @@ fn largest_labels(entries: impl Iterator<Item = Entry>) -> Vec<u64> {
     weights.into_keys().collect()
 }
 
+/// The size of the largest record.
+pub(super) fn largest_record_bytes(reader: &Reader) -> u64 {
+    entries(reader).map(|entry| entry.bytes).max().unwrap_or(0)
+}
+
 fn label_of(entry: &Entry) -> u64 {
     entry.id.print >> 32
 }

@@ -3,16 +3,20 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use driftkv_log::{Reader, Stats};
 
-use super::buckets::{Buckets, Count};
+use super::buckets::{Buckets, Count, largest_record_bytes};
 use super::volume::bytes_in;
 
 /// A count is used again for so many times as long as it took. That bounds what watching costs.
 const REUSE_FACTOR: u32 = 10;
+/// The same for the largest record, which every page of metrics asks for, and how long a page waits for it.
+const LARGEST_REUSE_FACTOR: u32 = 100;
+const LARGEST_PATIENCE: Duration = Duration::from_millis(200);
 /// How long the size of the folders that were moved aside is used again.
 const ASIDE_FOR: Duration = Duration::from_secs(2);
 
@@ -28,6 +32,8 @@ struct Inner {
     /// The data directory and its log.
     store: OnceLock<(PathBuf, Reader)>,
     count: Cached<Arc<Count>>,
+    largest_search: Cached<()>,
+    largest_bytes: AtomicU64,
     aside: Cached<Vec<(PathBuf, u64)>>,
     last_scrub: Mutex<Option<SystemTime>>,
 }
@@ -84,6 +90,21 @@ impl Monitor {
             found.sort();
             (found, ASIDE_FOR)
         })
+    }
+
+    /// The size of the largest record. If the index is large, this is what the last search found.
+    pub async fn largest_record_bytes(&self) -> u64 {
+        let inner = Arc::clone(&self.0);
+        let search = tokio::task::spawn_blocking(move || {
+            let Some((_, reader)) = inner.store.get() else { return };
+            cached(&inner.largest_search, || {
+                let began = Instant::now();
+                inner.largest_bytes.store(largest_record_bytes(reader), Ordering::Relaxed);
+                ((), began.elapsed() * LARGEST_REUSE_FACTOR)
+            });
+        });
+        let _ = tokio::time::timeout(LARGEST_PATIENCE, search).await;
+        self.0.largest_bytes.load(Ordering::Relaxed)
     }
 
     /// The `limit` largest buckets. It blocks while it counts the index and reads their names.

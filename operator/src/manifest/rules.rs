@@ -14,8 +14,8 @@ use super::words::{
 use super::{Metadata, NAME_BYTES_MAX};
 use crate::amount::billionths;
 use crate::spec::{
-    BackupsSpec, BucketSpec, Conflicts, Effect, KVClusterSpec, Matching, Mode, NEVER, PodsSpec, Resources,
-    SecuritySpec, Toleration, TracingSpec, UserSpec,
+    BackupsSpec, BucketSpec, Conflicts, Effect, KVClusterSpec, Matching, MaxBytes, Mode, NEVER, PodsSpec, Resources,
+    SecuritySpec, Toleration, TracingSpec, UserSpec, quota,
 };
 
 /// How a manifest says what `--ttl never` says.
@@ -29,6 +29,7 @@ const ZONES_MAX: usize = 1024;
 const USERS_MAX: usize = 64;
 /// The most names of a certificate, and the most buckets in each list of a user.
 const TEXTS_MAX: usize = 32;
+const QUOTA_KEYS_MAX: u64 = 10u64.pow(15);
 const TOKENS_MAX: usize = 4;
 
 /// One sentence for each broken rule, which starts with the field.
@@ -43,9 +44,15 @@ pub(super) fn problems(metadata: &Metadata, spec: &KVClusterSpec) -> Vec<String>
         "spec.unsafeLeadership is true; it needs mode: Leader and allowFaults: true, because such a cluster can lose writes"
             .to_owned()
     });
-    let duration = "a duration of at least 1s, such as 90s, 1h30m or 7d";
+    let duration = allowed_duration(spec.default_ttl.as_deref());
     problems.text("spec.defaultTtl", spec.default_ttl.as_deref(), 24, is_duration, &format!("{duration}; {NO_TTL}"));
-    problems.text("spec.reapAfter", spec.reap_after.as_deref(), 24, is_duration, duration);
+    problems.text(
+        "spec.reapAfter",
+        spec.reap_after.as_deref(),
+        24,
+        is_duration,
+        allowed_duration(spec.reap_after.as_deref()),
+    );
     problems.buckets(spec);
     problems.storage(spec);
     problems.backups(spec.backups.as_ref());
@@ -112,14 +119,32 @@ impl Problems {
             let name = Some(bucket.name.as_str()).filter(|name| !name.is_empty());
             self.text(&field("name"), name, 128, is_bucket, allowed);
             let is_ttl = |text: &str| text == NEVER || is_duration(text);
-            let allowed = "never, or a duration of at least 1s, such as 90s, 1h30m or 7d";
-            self.text(&field("defaultTtl"), bucket.default_ttl.as_deref(), 24, is_ttl, allowed);
+            let allowed = format!("never, or {}", allowed_duration(bucket.default_ttl.as_deref()));
+            self.text(&field("defaultTtl"), bucket.default_ttl.as_deref(), 24, is_ttl, &allowed);
+            self.quota(field, bucket.max_keys, bucket.max_bytes.as_ref());
             self.check(spec.mode != Mode::Leader || bucket.conflicts != Some(Conflicts::Siblings), || {
                 format!("{} is Siblings; with a leader there are none, so leave the field out", field("conflicts"))
             });
         }
         let buckets = Buckets::new(spec.buckets.iter().map(BucketSpec::for_rules).collect(), &spec.into());
         self.0.extend(buckets.err().into_iter().flatten().map(|error| format!("spec.{error}")));
+    }
+
+    fn quota(&mut self, field: impl Fn(&str) -> String, keys: Option<u64>, bytes: Option<&MaxBytes>) {
+        if let Some(keys) = keys.filter(|keys| !(1..=QUOTA_KEYS_MAX).contains(keys)) {
+            self.0.push(format!(
+                "{} is {keys}; allowed is 1 to 10^15, and without it there is no limit",
+                field("maxKeys")
+            ));
+        }
+        if let Some(bytes) = bytes.filter(|bytes| bytes.bytes().is_none()) {
+            self.0.push(format!(
+                "{} is {}; allowed is {}",
+                field("maxBytes"),
+                serde_json::json!(bytes),
+                quota::ALLOWED
+            ));
+        }
     }
 
     fn storage(&mut self, spec: &KVClusterSpec) {
@@ -167,7 +192,8 @@ impl Problems {
         names.iter().for_each(|name| self.text(field, Some(name), NAME_MAX, is_host, allowed));
     }
 
-    fn user(&mut self, UserSpec { name, read, write, tokens }: &UserSpec) {
+    fn user(&mut self, UserSpec { name, read, write, tokens, max_keys, max_bytes }: &UserSpec) {
+        self.quota(|field| format!("spec.security.users[{name:?}].{field}"), *max_keys, max_bytes.as_ref());
         let allowed = "a name of a-z and 0-9, with - only in between, 1 to 63 characters";
         self.text("spec.security.users.name", Some(name), 63, is_label, allowed);
         let field = |field: &str| format!("spec.security.users[{}].{field}", name.escape_debug());
@@ -288,5 +314,13 @@ impl Problems {
         let allowed = "http://HOST:PORT, such as http://collector.monitoring:4317";
         self.text("spec.tracing.otlpEndpoint", Some(otlp_endpoint), 300, is_endpoint, allowed);
         self.text("spec.tracing.otlpSample", Some(otlp_sample), 8, is_share, "a share from 0% to 100%, such as 1%");
+    }
+}
+
+/// What to say is allowed in place of `text`. Only a long number needs the limits.
+fn allowed_duration(text: Option<&str>) -> &'static str {
+    match text.unwrap_or_default().split(|c: char| !c.is_ascii_digit()).any(|number| number.len() > 4) {
+        true => "a duration such as 90s, 1h30m or 7d, whose parts are at most 9999d, 9999h, 99999m and 9999999s",
+        false => "a duration of at least 1s, such as 90s, 1h30m or 7d",
     }
 }

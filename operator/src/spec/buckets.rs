@@ -7,6 +7,8 @@ use driftkv_core::buckets::{self, Bucket};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
+use super::MaxBytes;
+
 /// The `defaultTtl` of a bucket whose values do not expire.
 pub const NEVER: &str = "never";
 
@@ -45,6 +47,14 @@ pub struct BucketSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 7)))]
     pub write_quorum: Option<u32>,
+    /// How many keys and maps it may hold. Without it, there is no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1_000_000_000_000_000u64)))]
+    pub max_keys: Option<u64>,
+    /// The same for the size of their records, such as 500Mi or 10G. Each key counts once, however many copies it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "super::quota::schema"))]
+    pub max_bytes: Option<MaxBytes>,
 }
 
 /// What becomes of concurrent puts to one key.
@@ -67,11 +77,13 @@ impl BucketSpec {
             ("default-ttl", self.default_ttl.clone()),
             ("read-quorum", self.read_quorum.map(|r| r.to_string())),
             ("write-quorum", self.write_quorum.map(|w| w.to_string())),
+            ("max-keys", self.max_keys.map(|keys| keys.to_string())),
+            ("max-bytes", self.max_bytes.as_ref().and_then(MaxBytes::bytes).map(|bytes| bytes.to_string())),
         ];
         settings.into_iter().filter_map(|(name, value)| Some((name, value?)))
     }
 
-    /// The bucket for the rules of core. It has no time to live, for which the CRD has a stricter rule.
+    /// The bucket for the rules of core. It has no time to live and no quota, for which the CRD has stricter rules.
     pub(crate) fn for_rules(&self) -> Bucket {
         Bucket {
             name: self.name.clone(),
@@ -82,6 +94,7 @@ impl BucketSpec {
             default_ttl_ms: None,
             read_quorum: self.read_quorum,
             write_quorum: self.write_quorum,
+            quota: Default::default(),
         }
     }
 }

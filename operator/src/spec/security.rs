@@ -8,6 +8,8 @@ use kube::KubeSchema;
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+use super::MaxBytes;
+
 /// TLS, and users with rights to buckets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -97,6 +99,14 @@ pub struct UserSpec {
             .message("the tokens of a user have a number twice"))
     )]
     pub tokens: Vec<u32>,
+    /// How many keys and maps all buckets in `write` may hold together. Without it, there is no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(range(min = 1, max = 1_000_000_000_000_000u64)))]
+    pub max_keys: Option<u64>,
+    /// The same for the size of their records, such as 500Mi or 10G. Each key counts once, however many copies it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "super::quota::schema"))]
+    pub max_bytes: Option<MaxBytes>,
 }
 
 impl Default for SecuritySpec {
@@ -148,7 +158,14 @@ fn texts(length_max: u32, rule: &str, message: &str) -> Schema {
 }
 
 fn users() -> Vec<UserSpec> {
-    vec![UserSpec { name: "app".to_owned(), read: Vec::new(), write: vec!["*".to_owned()], tokens: tokens() }]
+    vec![UserSpec {
+        name: "app".to_owned(),
+        read: Vec::new(),
+        write: vec!["*".to_owned()],
+        tokens: tokens(),
+        max_keys: None,
+        max_bytes: None,
+    }]
 }
 
 fn tokens() -> Vec<u32> {

@@ -11,7 +11,7 @@ use super::connector::KvAs;
 use super::options::check_size;
 use super::{Attempt, Client, GetOptions, PutOptions};
 use crate::error::{KvError, to_status};
-use crate::v1::{self, Change, ErrorCode, GetRequest, Intent, MapReply, UpdateRequest, change, entry};
+use crate::v1::{self, Change, ErrorCode, GetRequest, Imported, Intent, MapReply, UpdateRequest, change, entry};
 
 /// How a node without maps begins its refusal of their requests in a session.
 const UNKNOWN_IN_SESSION: &str = "request: neither a get, a put nor a delete is set";
@@ -55,6 +55,12 @@ impl MapUpdate {
     #[must_use]
     pub fn remove(self, name: impl Into<Bytes>) -> Self {
         self.with(name.into(), change::What::Remove(true))
+    }
+
+    /// Brings back a field or a count from an export. See [`Imported`]. It needs nodes of release 0.4.0.
+    #[must_use]
+    pub fn import(self, name: impl Into<Bytes>, imported: Imported) -> Self {
+        self.with(name.into(), change::What::Imported(imported))
     }
 
     fn with(mut self, name: Bytes, what: change::What) -> Self {

@@ -57,6 +57,7 @@ impl PutOptions {
             key,
             value,
             ttl_ms: None,
+            is_import: false,
             context: self.context.clone(),
             intent: self.intent.into(),
             request_id: self.request_id.clone().unwrap_or_default(),

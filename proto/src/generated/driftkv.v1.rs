@@ -28,6 +28,9 @@ pub struct RingReply {
     /// the name of the node that sent this reply
     #[prost(string, tag = "8")]
     pub answered_by: ::prost::alloc::string::String,
+    /// the buckets with that setting on this node, if the caller may read them
+    #[prost(string, repeated, tag = "9")]
+    pub last_write_wins: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RingNode {
@@ -233,6 +236,10 @@ pub struct PutRequest {
     /// Missing: the default of the bucket, or of the cluster. 0: for ever.
     #[prost(uint64, optional, tag = "9")]
     pub ttl_ms: ::core::option::Option<u64>,
+    /// The value is from an export. ADD_SIBLING may then give the key eight times as many siblings as usual, because
+    /// merges can exceed the limit.
+    #[prost(bool, tag = "10")]
+    pub is_import: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteRequest {
@@ -313,7 +320,7 @@ pub struct UpdateRequest {
 pub struct Change {
     #[prost(bytes = "bytes", tag = "1")]
     pub name: ::prost::bytes::Bytes,
-    #[prost(oneof = "change::What", tags = "2, 3, 4")]
+    #[prost(oneof = "change::What", tags = "2, 3, 4, 5")]
     pub what: ::core::option::Option<change::What>,
 }
 /// Nested message and enum types in `Change`.
@@ -329,6 +336,28 @@ pub mod change {
         /// the field and the counter; must be true
         #[prost(bool, tag = "4")]
         Remove(bool),
+        #[prost(message, tag = "5")]
+        Imported(super::Imported),
+    }
+}
+/// A field or a count from an export. Equal imports of a count that miss each other count once. The count may have any
+/// size, and the map may grow to eight times its limits, because merges can exceed them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Imported {
+    /// otherwise a field or counter that exists stays as it is
+    #[prost(bool, tag = "3")]
+    pub overwrites: bool,
+    #[prost(oneof = "imported::What", tags = "1, 2")]
+    pub what: ::core::option::Option<imported::What>,
+}
+/// Nested message and enum types in `Imported`.
+pub mod imported {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum What {
+        #[prost(bytes, tag = "1")]
+        Value(::prost::bytes::Bytes),
+        #[prost(sint64, tag = "2")]
+        Count(i64),
     }
 }
 /// A field or a counter. One name can have both.
@@ -557,7 +586,7 @@ pub enum ErrorCode {
     ShuttingDown = 11,
     /// Too little space is left on the disk of a node. Reads and deletes go on, and puts succeed again
     /// once there is space. If the message begins with "index full", a node lacks memory instead, and only
-    /// puts of new keys are refused.
+    /// puts of new keys are refused. If it begins with "quota exceeded", the bucket or the user has reached a limit.
     ///
     /// RESOURCE_EXHAUSTED
     DiskFull = 12,
@@ -1454,9 +1483,11 @@ pub struct Handshake {
     /// from the listening node: why it ends the stream
     #[prost(string, tag = "8")]
     pub refusal: ::prost::alloc::string::String,
-    /// from 2 on the node can change its layout, from 3 on it reaps, from 4 on it knows maps
+    /// from 2 on the node can change its layout, from 3 on it reaps, from 4 on it knows maps,
     #[prost(uint32, tag = "9")]
     pub level: u32,
+    /// and from 5 on it pauses them
+    ///
     /// of this boot, as in BootMark; 0: the release does not send it
     #[prost(fixed64, tag = "10")]
     pub nonce: u64,
@@ -1957,6 +1988,9 @@ pub struct Fetch {
     /// answer from the hints for this key
     #[prost(bool, tag = "7")]
     pub as_fallback: bool,
+    /// the asker looks for the put in the state itself, so only a note of it matters
+    #[prost(bool, tag = "8")]
+    pub is_first_attempt: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchReply {
@@ -2051,10 +2085,10 @@ pub struct TreeWant {
 /// Removes what was deleted or has expired, once no member holds an older state.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reap {
-    /// missing in offer and drop
+    /// of ask, free and old_mark
     #[prost(message, optional, tag = "6")]
     pub mark: ::core::option::Option<ReapMark>,
-    #[prost(oneof = "reap::Kind", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "reap::Kind", tags = "1, 2, 3, 4, 5, 7, 8, 9")]
     pub kind: ::core::option::Option<reap::Kind>,
 }
 /// Nested message and enum types in `Reap`.
@@ -2072,7 +2106,33 @@ pub mod reap {
         /// refuses a message with a lower stamp than `mark`; its operation, or 0
         #[prost(uint64, tag = "5")]
         OldMark(u64),
+        #[prost(message, tag = "7")]
+        Pause(super::ReapPause),
+        #[prost(message, tag = "8")]
+        Paused(super::ReapPaused),
+        /// the operation of the pause
+        #[prost(uint64, tag = "9")]
+        Resume(u64),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapPause {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub bucket: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReapPaused {
+    #[prost(uint64, tag = "1")]
+    pub op: u64,
+    #[prost(bool, tag = "2")]
+    pub is_refused: bool,
+    /// missing while requests for the map are under way
+    #[prost(fixed64, optional, tag = "3")]
+    pub item_hash: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReapMark {
@@ -2721,6 +2781,22 @@ pub struct RestoredMember {
     pub hold: u64,
     #[prost(uint64, tag = "4")]
     pub layout_version: u64,
+    /// as the status of the node has it
+    #[prost(message, optional, tag = "5")]
+    pub age: ::core::option::Option<CopyAge>,
+}
+/// Two rounds of reaping, each named by a version of the layout and a number. A restore refuses a copy whose last round
+/// lies before the floor of another one.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyAge {
+    #[prost(uint64, tag = "1")]
+    pub last_version: u64,
+    #[prost(uint64, tag = "2")]
+    pub last_number: u64,
+    #[prost(uint64, tag = "3")]
+    pub floor_version: u64,
+    #[prost(uint64, tag = "4")]
+    pub floor_number: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeadRequest {
@@ -2866,6 +2942,50 @@ pub struct StatusReply {
     /// missing: the node runs a release before 0.4.0
     #[prost(message, optional, tag = "37")]
     pub store: ::core::option::Option<StoreStatus>,
+    /// only while it is "restoring"
+    #[prost(message, optional, tag = "38")]
+    pub age: ::core::option::Option<CopyAge>,
+    #[prost(message, repeated, tag = "39")]
+    pub quotas: ::prost::alloc::vec::Vec<QuotaUsage>,
+    /// missing: the node runs a release before 0.4.0
+    #[prost(message, optional, tag = "40")]
+    pub clients: ::core::option::Option<ClientStatus>,
+}
+/// How much of a quota the cluster uses, if the rest of the ring is like the partitions of this node.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaUsage {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// otherwise the name is that of a bucket
+    #[prost(bool, tag = "2")]
+    pub is_user: bool,
+    #[prost(uint64, tag = "3")]
+    pub keys: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    #[prost(uint64, optional, tag = "5")]
+    pub keys_max: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "6")]
+    pub bytes_max: ::core::option::Option<u64>,
+}
+/// Who holds what of the client port.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClientStatus {
+    #[prost(uint64, tag = "1")]
+    pub connections_max: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub users: ::prost::alloc::vec::Vec<UserLoad>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UserLoad {
+    /// empty: the administrator and all callers without a token
+    #[prost(string, tag = "1")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub connections: u64,
+    /// of replies
+    #[prost(uint64, tag = "3")]
+    pub unread_bytes: u64,
 }
 /// The log in which a node keeps its records.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2952,6 +3072,9 @@ pub struct SecurityStatus {
     /// the last 16 that were served without a token
     #[prost(message, repeated, tag = "6")]
     pub anonymous: ::prost::alloc::vec::Vec<AnonymousCaller>,
+    /// the end of the external certificate in use, since 1970; 0: there is none
+    #[prost(uint64, tag = "7")]
+    pub external_ends_ms: u64,
 }
 /// How one valid token is used at this node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

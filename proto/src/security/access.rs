@@ -32,7 +32,7 @@ pub enum Mode {
 
 /// One user, with patterns of buckets. A pattern is a name, or the beginning of names followed by `*`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct User {
     /// How messages and the audit log call it.
     pub name: String,
@@ -42,6 +42,12 @@ pub struct User {
     pub write: Vec<String>,
     /// Its valid tokens.
     pub tokens: Vec<TokenHash>,
+    /// How many keys the buckets in `write` may have together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_keys: Option<u64>,
+    /// How many bytes they may have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
 }
 
 /// What nodes know of a token.
@@ -110,7 +116,7 @@ mod tests {
     #[test]
     fn a_pattern_is_a_whole_name_or_a_beginning() {
         let (read, write) = (vec!["catalog".to_owned()], vec!["carts".to_owned(), "orders-*".to_owned()]);
-        let user = User { name: "shop".to_owned(), read, write, tokens: Vec::new() };
+        let user = User { name: "shop".to_owned(), read, write, tokens: Vec::new(), max_keys: None, max_bytes: None };
         let rights = |bucket: &str| [Right::Read, Right::Write].map(|right| user.may(right, bucket.as_bytes()));
         for bucket in ["carts", "orders-", "orders-2026"] {
             assert_eq!(rights(bucket), [true, true], "{bucket}");

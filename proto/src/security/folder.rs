@@ -85,6 +85,10 @@ impl fmt::Debug for Files {
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a named pipe would wait for ever.
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is no regular file"));
+    }
     let mut bytes = Vec::new();
     let mut limited = std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1);
     limited.read_to_end(&mut bytes)?;

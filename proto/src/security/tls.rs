@@ -107,9 +107,12 @@ pub fn identity(chain: &str, key: &str) -> Result<Arc<CertifiedKey>, String> {
 }
 
 fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
+    // `cat` joins files without a line break, and leaves the byte order mark of each.
+    let pem = pem.replace("-----BEGIN", "\n-----BEGIN");
     match CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>() {
         Ok(all) if all.is_empty() => Err("has no certificate in the format PEM".to_owned()),
-        Ok(all) => Ok(all),
-        Err(_) => Err("is damaged or cut short".to_owned()),
+        // The parser skips a certificate whose first or last line is damaged.
+        Ok(all) if pem.matches(" CERTIFICATE-----").count() == 2 * all.len() => Ok(all),
+        _ => Err("is damaged or cut short".to_owned()),
     }
 }

@@ -10,6 +10,8 @@ use driftkv_core::effect::{
 };
 use driftkv_core::id::{ClusterId, Incarnation, Key, PartitionId};
 use driftkv_core::layout::{Duty, Edit, Former, Layout, Member, Order, Restored, Slot};
+use driftkv_core::message::Mark;
+use driftkv_core::quota::QuotaUsage;
 use driftkv_proto::v1;
 use prost::Message;
 
@@ -201,7 +203,10 @@ pub fn restore(request: v1::RestoreRequest) -> Result<AdminRequest, String> {
             newcomer(node.member.unwrap_or_default())?,
             (node.restored_from != 0).then_some(Incarnation(node.restored_from)),
         );
-        Ok(Restored { member, from, hold: node.hold, layout_version: node.layout_version })
+        let age = node.age.unwrap_or_default();
+        let mark = Mark { version: age.last_version, op: age.last_number };
+        let restore_floor = Mark { version: age.floor_version, op: age.floor_number };
+        Ok(Restored { member, from, hold: node.hold, layout_version: node.layout_version, mark, restore_floor })
     };
     let nodes = request.members.into_iter().map(node).collect::<Result<_, String>>()?;
     Ok(AdminRequest::Restore { nodes, accepts_loss: request.accept_loss })
@@ -257,6 +262,8 @@ pub fn status(about: &About, status: Status) -> v1::StatusReply {
             bytes_max: status.index.bytes_max,
             is_full: status.index.is_full,
         }),
+        quotas: status.quotas.iter().cloned().map(quota_usage).collect(),
+        age: status.restoring.map(|_| copy_age(status.mark, status.restore_floor)),
         hold: status.hold.map(hold),
         restored_from: status.restoring.map_or(0, |old| old.0),
         incarnation: about.incarnation.0,
@@ -403,5 +410,18 @@ fn member_from_wire(member: v1::Member) -> Member {
         client_address: member.client_address,
         peer_address: member.peer_address,
         admin_address: member.admin_address,
+    }
+}
+
+fn quota_usage(QuotaUsage { name, is_user, quota, keys, bytes }: QuotaUsage) -> v1::QuotaUsage {
+    v1::QuotaUsage { name, is_user, keys, bytes, keys_max: quota.keys_max, bytes_max: quota.bytes_max }
+}
+
+fn copy_age(last: Mark, floor: Mark) -> v1::CopyAge {
+    v1::CopyAge {
+        last_version: last.version,
+        last_number: last.op,
+        floor_version: floor.version,
+        floor_number: floor.op,
     }
 }

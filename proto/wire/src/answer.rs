@@ -160,7 +160,7 @@ fn code(failure: &Failure) -> ErrorCode {
     match failure {
         Failure::QuorumNotReached { .. } | Failure::Damaged { .. } => ErrorCode::QuorumNotReached,
         Failure::DeadlineExceeded { .. } => ErrorCode::DeadlineExceeded,
-        Failure::Overloaded { .. } => ErrorCode::Overloaded,
+        Failure::Overloaded { .. } | Failure::OverShare(_) => ErrorCode::Overloaded,
         Failure::InvalidArgument(_) => ErrorCode::InvalidArgument,
         Failure::TooLarge { .. } | Failure::TooManyNames { .. } => ErrorCode::TooLarge,
         Failure::BadContext(_) => ErrorCode::BadContext,
@@ -170,7 +170,7 @@ fn code(failure: &Failure) -> ErrorCode {
         Failure::NotResponsible => ErrorCode::NotResponsible,
         Failure::ShuttingDown { .. } => ErrorCode::ShuttingDown,
         // Clients of every release know this code, and what they do about it is right for both.
-        Failure::DiskFull { .. } | Failure::IndexFull { .. } => ErrorCode::DiskFull,
+        Failure::DiskFull { .. } | Failure::IndexFull { .. } | Failure::QuotaExceeded(_) => ErrorCode::DiskFull,
         Failure::RequestIdReused => ErrorCode::RequestIdReused,
         Failure::Conflict => ErrorCode::Conflict,
         Failure::TooOld { .. } => ErrorCode::TooOld,

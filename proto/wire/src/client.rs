@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Request};
 use driftkv_core::id::{Key, RequestId};
-use driftkv_core::map::{Change, Edit, Update};
+use driftkv_core::map::{Change, Content, Edit, Update};
 use driftkv_proto::v1::change::What;
 use driftkv_proto::v1::session_request::Request as SessionRequest;
 use driftkv_proto::{BUCKET_DEFAULT, REQUEST_ID_BYTES, v1};
@@ -61,10 +61,14 @@ pub fn put(put: v1::PutRequest) -> Result<Put, Invalid> {
         value: Some(put.value),
         ttl_ms: put.ttl_ms,
         context: put.context,
-        intent: intent(put.intent)?,
+        intent: match intent(put.intent)? {
+            Intent::AddSibling if put.is_import => Intent::Import,
+            other => other,
+        },
         request: identity(&put.request_id, put.is_retry)?,
         is_retry: put.is_retry,
         is_timed: false,
+        user: Bytes::new(),
         r: options.r,
         w: options.w,
         timeout_ms: options.timeout_ms,
@@ -91,6 +95,7 @@ pub fn delete(delete: v1::DeleteRequest) -> Result<Put, Invalid> {
         request: identity(&delete.request_id, delete.is_retry)?,
         is_retry: delete.is_retry,
         is_timed: false,
+        user: Bytes::new(),
         r: options.r,
         w: options.w,
         timeout_ms: options.timeout_ms,
@@ -115,6 +120,7 @@ pub fn update(update: v1::UpdateRequest) -> Result<Put, Invalid> {
         request: identity(&update.request_id, update.is_retry)?,
         is_retry: update.is_retry,
         is_timed: false,
+        user: Bytes::new(),
         r: options.r,
         w: options.w,
         timeout_ms: options.timeout_ms,
@@ -156,7 +162,11 @@ fn change((index, v1::Change { name, what }): (usize, v1::Change)) -> Result<Cha
         Some(What::Put(value)) => Edit::Put(value),
         Some(What::Add(amount)) => Edit::Add(amount),
         Some(What::Remove(true)) => Edit::Remove,
-        Some(What::Remove(false)) | None => {
+        Some(What::Imported(v1::Imported { what: Some(what), overwrites })) => match what {
+            v1::imported::What::Value(value) => Edit::Import { content: Content::Value(value), overwrites },
+            v1::imported::What::Count(count) => Edit::Import { content: Content::Count(count), overwrites },
+        },
+        Some(What::Remove(false) | What::Imported(_)) | None => {
             let why = format!(
                 "the change at index {index} says nothing that this version knows; set put, add, or remove to true"
             );

@@ -2,7 +2,7 @@
 
 use driftkv_core::effect::{Blocker, ReapStatus};
 use driftkv_core::id::Incarnation;
-use driftkv_core::message::{Candidate, Mark, Reap};
+use driftkv_core::message::{Candidate, Mark, PauseReport, Reap};
 use driftkv_proto::v1;
 use v1::reap::Kind;
 
@@ -29,6 +29,14 @@ pub(super) fn to_wire(message: Reap) -> v1::Reap {
         Reap::Ask { mark, keys } => (Kind::Ask(all(keys)), Some(mark)),
         Reap::Free { mark, granted } => (Kind::Free(v1::ReapFree { granted }), Some(mark)),
         Reap::Drop(keys) => (Kind::Drop(all(keys)), None),
+        Reap::Pause { op, key } => {
+            (Kind::Pause(v1::ReapPause { op, bucket: key.bucket().clone(), key: key.key().clone() }), None)
+        }
+        Reap::Paused { op, report } => {
+            let item_hash = if let PauseReport::Idle(hash) = report { Some(hash) } else { None };
+            (Kind::Paused(v1::ReapPaused { op, is_refused: report == PauseReport::Refused, item_hash }), None)
+        }
+        Reap::Resume { op } => (Kind::Resume(op), None),
         Reap::OldMark { op, mark } => (Kind::OldMark(op), Some(mark)),
     };
     v1::Reap { kind: Some(kind), mark: mark.and_then(mark_to_wire) }
@@ -44,6 +52,12 @@ pub(super) fn from_wire(message: v1::Reap) -> Result<Reap, Malformed> {
         Kind::Ask(keys) => Reap::Ask { mark, keys: all(keys)? },
         Kind::Free(free) => Reap::Free { mark, granted: free.granted },
         Kind::Drop(keys) => Reap::Drop(all(keys)?),
+        Kind::Pause(m) => Reap::Pause { op: m.op, key: key(m.bucket, m.key)? },
+        Kind::Paused(m) if m.is_refused => Reap::Paused { op: m.op, report: PauseReport::Refused },
+        Kind::Paused(m) => {
+            Reap::Paused { op: m.op, report: m.item_hash.map_or(PauseReport::Draining, PauseReport::Idle) }
+        }
+        Kind::Resume(op) => Reap::Resume { op },
         Kind::OldMark(op) => Reap::OldMark { op, mark },
     })
 }

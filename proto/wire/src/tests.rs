@@ -9,7 +9,9 @@ mod pages;
 use bytes::Bytes;
 use driftkv_core::effect::Filter;
 use driftkv_core::id::{CommitNo, Incarnation, Key, PartitionId, RequestId};
-use driftkv_core::message::{BootMark, Envelope, Fetch, FetchReply, Message, Purpose, Refusal, Replicate, Trace};
+use driftkv_core::message::{
+    BootMark, Envelope, Fetch, FetchReply, Message, PauseReport, Purpose, Refusal, Replicate, Trace,
+};
 use driftkv_core::message::{Candidate, ListAsk, ListPart, ListedState, Mark, Move, Reap, Witness};
 use driftkv_proto::v1;
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
@@ -56,9 +58,9 @@ fn replicate() -> impl Strategy<Value = Message> {
 
 fn fetch() -> impl Strategy<Value = Message> {
     let request = proptest::option::of(any::<u128>().prop_map(RequestId));
-    (any::<u64>(), key(), any::<u64>(), request, any::<u32>(), any::<bool>()).prop_map(
-        |(op, key, known_hash, request, remaining_ms, as_fallback)| {
-            Message::Fetch(Fetch { op, key, known_hash, request, remaining_ms, as_fallback })
+    (any::<u64>(), key(), any::<u64>(), request, any::<u32>(), any::<[bool; 2]>()).prop_map(
+        |(op, key, known_hash, request, remaining_ms, [is_first_attempt, as_fallback])| {
+            Message::Fetch(Fetch { op, key, known_hash, request, is_first_attempt, remaining_ms, as_fallback })
         },
     )
 }
@@ -135,6 +137,10 @@ fn reap() -> impl Strategy<Value = Message> {
         (mark(), keys()).prop_map(|(mark, keys)| Reap::Ask { mark, keys }),
         (mark(), vec(any::<bool>(), 0..4)).prop_map(|(mark, granted)| Reap::Free { mark, granted }),
         (mark(), 0..3u64).prop_map(|(mark, op)| Reap::OldMark { op, mark }),
+        (any::<u64>(), key()).prop_map(|(op, key)| Reap::Pause { op, key }),
+        prop_oneof![Just(PauseReport::Refused), Just(PauseReport::Draining), (0..2u64).prop_map(PauseReport::Idle)]
+            .prop_map(|report| Reap::Paused { op: 7, report }),
+        any::<u64>().prop_map(|op| Reap::Resume { op }),
     ]
     .prop_map(Message::Reap)
 }

@@ -308,7 +308,7 @@ impl Facts {
         match sent.put.intent {
             Intent::WithContext => covers(&sent.context, dot) && sent.seen.contains(&other),
             Intent::OverwriteAll => self.mints_of(key, request).any(|(_, m)| hides(&m.after, dot)),
-            Intent::AddSibling | Intent::CreateOnly | Intent::Update => false,
+            Intent::AddSibling | Intent::Import | Intent::CreateOnly | Intent::Update => false,
         }
     }
 
@@ -318,7 +318,8 @@ impl Facts {
     pub fn must_recognise(&self, put: &Put, sent: &Sent) -> bool {
         let r = if put.r == 0 { self.config.read_quorum } else { put.r };
         let forgetful = u32::from(self.set_back.is_some());
-        let is_owed = put.is_retry && !self.config.sloppy && Some(put.request) > self.forgotten_up_to;
+        let reads = put.is_retry || matches!(put.intent, Intent::OverwriteAll | Intent::CreateOnly);
+        let is_owed = reads && !self.config.sloppy && Some(put.request) > self.forgotten_up_to;
         is_owed && sent.primaries + r > self.config.replication_factor + forgetful
     }
 

@@ -60,7 +60,7 @@ pub enum Mode {
     Reaping,
     /// With copies of disks that run beside their originals, or are put back unnoticed.
     Copies,
-    /// With maps, last write wins and settings of buckets, and with all of the faults above except copies.
+    /// With maps, last write wins and settings of buckets, and with limits, restores and the faults above.
     Maps,
 }
 

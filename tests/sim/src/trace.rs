@@ -62,7 +62,7 @@ fn payload(payload: &Payload) -> String {
         Some(Part::Whole) => payload.value.as_ref().map(state_of).unwrap_or_default(),
     };
     let name = payload.item().map(|item| format!(" {:?}", text(&item.name))).unwrap_or_default();
-    let time = payload.time().map(|time| format!(" at {time}")).unwrap_or_default();
+    let time = payload.time().map(|time| format!(" at {time:?}")).unwrap_or_default();
     let until = payload.expires_ms.map(|at| format!(" until {at}")).unwrap_or_default();
     format!("{}{name}={what}{time}{until}", put_number(payload.request))
 }
@@ -70,6 +70,7 @@ fn payload(payload: &Payload) -> String {
 /// What a put writes, or what an update changes.
 fn written(put: &Put) -> String {
     let change = |Change { name, edit }: &Change| match edit {
+        Edit::Import { content, .. } => format!("import {:?} {content:?}", text(name)),
         Edit::Put(value) => format!("put {:?} {}", text(name), text(value)),
         Edit::Add(amount) => format!("add {:?} {}", text(name), count(*amount)),
         Edit::Remove => format!("remove {:?}", text(name)),

@@ -101,3 +101,21 @@ fn a_second_run_on_the_same_keys_makes_no_loss_of_the_first() {
     fs::write(history.with_file_name("history.end"), "{}").unwrap();
     check(&["second", "--settle", "0s"]).ended(1).told(&["lost: 1 acknowledged write;"]);
 }
+
+#[test]
+fn values_that_lose_where_the_last_write_wins_are_neither_stale_nor_lost() {
+    let up =
+        Up::start(&manifest(3, "  sloppy: false\n  buckets: [{name: newest, conflicts: LastWriteWins, maxKeys: 5}]\n"));
+    let words = "--ops 600 --keys 4 --workers 8 --value-bytes 100 --mix put=1,get=1 --bucket newest --out run";
+    up.driftkv(&load(&Vec::from_iter(words.split(' ')))).ended(0);
+    up.driftkv(&["status"]).shows(&["the bucket newest is near its quota: 4 of 5 keys"]);
+    let check = || {
+        let offline = crate::harness::run(&["lab", "check", "run"], up.directory.path(), b"");
+        [offline.code, up.driftkv(&["lab", "check", "run", "--settle", "0s"]).code]
+    };
+    assert_eq!(check(), [0, 0]);
+    let path = up.directory.path().join("run/history.jsonl");
+    let history = fs::read_to_string(&path).unwrap();
+    fs::write(path, history.replacen(",\"last_write_wins\":true", &" ".repeat(23), 1)).unwrap();
+    assert_eq!(check(), [1, 1], "a bucket with siblings must not behave so");
+}

@@ -151,3 +151,15 @@ fn a_leader_is_chosen_through_any_node_and_a_follower_is_replaced_by_one_of_anot
     site.driftkv("layout lead n1").ended(0).shows(&["n1 leads"]);
     a_dead_node_of_three_is_replaced_by_one_of_another_name(&site, n2, &["--mode", "leader"]);
 }
+
+#[test]
+fn a_successor_at_the_old_address_is_told_how_to_replace_and_a_former_member_is_not_called_starting() {
+    let (site, [_n0, _n1, _n2, n3]) = Site::start();
+    drop(n3);
+    let n4 = Node::start(site.directory.path(), "n4", site.port + 30, &[]);
+    let refusal = site.driftkv(&format!("layout add {}", n4.admin)).told(&["n4 has an address of the member n3"]);
+    follow(&site, &refusal.stderr, "layout replace", &n4.admin).ended(0);
+    site.driftkv("layout remove n4").ended(0);
+    let get = run(&["get", "k", "--timeout", "1s", "--endpoint", &n4.client], site.directory.path(), b"");
+    assert!(!get.told(&["has left its cluster"]).stderr.contains("starting"));
+}

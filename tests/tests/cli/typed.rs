@@ -115,3 +115,12 @@ fn times_and_sizes_are_read_as_in_files() {
     driftkv(&["lab", "load", "--duration", "5w"]).ended(2).told(&["`5w`", "1m30s"]);
     driftkv(&["lab", "load", "--value-bytes", "1 apple"]).ended(2).told(&["`1 apple`", "64KiB"]);
 }
+
+#[test]
+fn a_manifest_with_too_much_or_too_little_is_told_the_limit() {
+    let directory = tempfile::tempdir().unwrap();
+    let fields = "  defaultTtl: 36500d\n  buckets: [{name: b, maxKeys: 0, maxBytes: 1 GB}]\n";
+    std::fs::write(directory.path().join("kv.yaml"), crate::harness::manifest(3, fields)).unwrap();
+    let refusal = crate::harness::run(&["up", "-f", "kv.yaml", "--dry-run"], directory.path(), b"");
+    refusal.ended(2).told(&["at most 9999d", "buckets[0].maxKeys is 0", "such as 500Mi"]);
+}

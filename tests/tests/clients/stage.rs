@@ -148,6 +148,13 @@ fn shape(setting: &Setting, mode: Mode) -> Shape {
 }
 
 fn security() -> SecuritySpec {
-    let user = UserSpec { name: USER.to_owned(), read: Vec::new(), write: vec![BUCKET.to_owned()], tokens: vec![1] };
+    let user = UserSpec {
+        name: USER.to_owned(),
+        read: Vec::new(),
+        write: vec![BUCKET.to_owned()],
+        tokens: vec![1],
+        max_keys: None,
+        max_bytes: None,
+    };
     SecuritySpec { mode: SecurityMode::Required, users: vec![user], ..SecuritySpec::default() }
 }

@@ -115,6 +115,7 @@ impl Talk {
             }),
             _ => Request::Put(Put {
                 is_timed: false,
+                user: Bytes::new(),
                 ttl_ms: None,
                 key,
                 value: (!number.is_multiple_of(7)).then(|| Bytes::from(format!("value {number}"))),

@@ -25,6 +25,7 @@ fn requests() -> Vec<Bytes> {
         ..Default::default()
     };
     let put = v1::PutRequest {
+        is_import: false,
         ttl_ms: Some(5),
         bucket: "b".to_owned(),
         key: Bytes::from_static(b"k"),

@@ -2,8 +2,10 @@
 
 pub mod calls;
 mod changes;
+mod flood;
 mod folders;
 mod matrix;
+mod quotas;
 mod routes;
 mod strangers;
 
@@ -15,7 +17,14 @@ const DAY: u64 = 86_400;
 
 fn user(name: &str, read: &[&str], write: &[&str]) -> UserSpec {
     let owned = |patterns: &[&str]| patterns.iter().map(ToString::to_string).collect();
-    UserSpec { name: name.to_owned(), read: owned(read), write: owned(write), tokens: vec![1] }
+    UserSpec {
+        name: name.to_owned(),
+        read: owned(read),
+        write: owned(write),
+        tokens: vec![1],
+        max_keys: None,
+        max_bytes: None,
+    }
 }
 
 /// The user `shop` writes the bucket `carts`.

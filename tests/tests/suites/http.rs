@@ -4,6 +4,8 @@ mod hosts;
 mod limits;
 mod maps;
 mod mistakes;
+mod proxy;
+mod standards;
 mod tools;
 mod values;
 

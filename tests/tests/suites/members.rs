@@ -158,6 +158,7 @@ pub async fn restore_copies(cluster: &mut Cluster) {
         node.start_with(&["--restore", "second"]);
         let StatusReply { restored_from, hold, layout_version, .. } = is(node, "restoring").await;
         members.push(RestoredMember {
+            age: None,
             member: Some(node.member().await),
             restored_from,
             hold: hold.unwrap().id,

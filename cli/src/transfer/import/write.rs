@@ -76,7 +76,7 @@ pub async fn write(client: &Client, record: Record, overwrites: bool) -> Result<
         false => (missing, Bytes::new(), if others.is_empty() { Outcome::Written } else { Outcome::Merged }),
     };
     for (written, (value, at_ms)) in values.into_iter().enumerate() {
-        let client = client.with_ttl(time_left(at_ms).unwrap_or(Duration::from_millis(1)));
+        let client = client.importing().with_ttl(time_left(at_ms).unwrap_or(Duration::from_millis(1)));
         // Only the first put may replace anything. The others must say so, because the last write may win.
         let intent = if replaces && written == 0 { Intent::WithContext } else { Intent::AddSibling };
         let context = std::mem::take(&mut context);

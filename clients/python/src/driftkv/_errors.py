@@ -84,7 +84,7 @@ class ShuttingDown(Unavailable):
 
 
 class DiskFull(Unavailable):
-    """A node lacks space, or memory for a new key. Reads and deletes go on."""
+    """A node lacks space or memory, or a quota is exceeded. Reads and deletes go on."""
 
     code = "DISK_FULL"
 

@@ -125,7 +125,7 @@ class _ErrorCodeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_ErrorCode.V
     ERROR_CODE_DISK_FULL: _ErrorCode.ValueType  # 12
     """Too little space is left on the disk of a node. Reads and deletes go on, and puts succeed again
     once there is space. If the message begins with "index full", a node lacks memory instead, and only
-    puts of new keys are refused.
+    puts of new keys are refused. If it begins with "quota exceeded", the bucket or the user has reached a limit.
     RESOURCE_EXHAUSTED
     """
     ERROR_CODE_REPLY_TOO_LARGE: _ErrorCode.ValueType  # 13
@@ -188,7 +188,7 @@ ERROR_CODE_SHUTTING_DOWN: ErrorCode.ValueType  # 11
 ERROR_CODE_DISK_FULL: ErrorCode.ValueType  # 12
 """Too little space is left on the disk of a node. Reads and deletes go on, and puts succeed again
 once there is space. If the message begins with "index full", a node lacks memory instead, and only
-puts of new keys are refused.
+puts of new keys are refused. If it begins with "quota exceeded", the bucket or the user has reached a limit.
 RESOURCE_EXHAUSTED
 """
 ERROR_CODE_REPLY_TOO_LARGE: ErrorCode.ValueType  # 13
@@ -249,6 +249,7 @@ class RingReply(_message.Message):
     OWNERS_FIELD_NUMBER: _builtins.int
     LEADER_FIELD_NUMBER: _builtins.int
     ANSWERED_BY_FIELD_NUMBER: _builtins.int
+    LAST_WRITE_WINS_FIELD_NUMBER: _builtins.int
     version: _builtins.int
     """of the layout; it grows with each change"""
     cluster_id: _builtins.bytes
@@ -266,6 +267,10 @@ class RingReply(_message.Message):
     def owners(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """For each partition in order, `replication_factor` indices into `nodes`, in one flat list."""
 
+    @_builtins.property
+    def last_write_wins(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """the buckets with that setting on this node, if the caller may read them"""
+
     def __init__(
         self,
         *,
@@ -277,10 +282,11 @@ class RingReply(_message.Message):
         owners: _abc.Iterable[_builtins.int] | None = ...,
         leader: _builtins.str = ...,
         answered_by: _builtins.str = ...,
+        last_write_wins: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["answered_by", b"answered_by", "cluster_id", b"cluster_id", "leader", b"leader", "nodes", b"nodes", "owners", b"owners", "partitions", b"partitions", "replication_factor", b"replication_factor", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["answered_by", b"answered_by", "cluster_id", b"cluster_id", "last_write_wins", b"last_write_wins", "leader", b"leader", "nodes", b"nodes", "owners", b"owners", "partitions", b"partitions", "replication_factor", b"replication_factor", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -681,6 +687,7 @@ class PutRequest(_message.Message):
     IS_RETRY_FIELD_NUMBER: _builtins.int
     OPTIONS_FIELD_NUMBER: _builtins.int
     TTL_MS_FIELD_NUMBER: _builtins.int
+    IS_IMPORT_FIELD_NUMBER: _builtins.int
     bucket: _builtins.str
     key: _builtins.bytes
     value: _builtins.bytes
@@ -702,6 +709,10 @@ class PutRequest(_message.Message):
     """How long the value lives, from the moment of the write. Reads do not show it afterwards.
     Missing: the default of the bucket, or of the cluster. 0: for ever.
     """
+    is_import: _builtins.bool
+    """The value is from an export. ADD_SIBLING may then give the key eight times as many siblings as usual, because
+    merges can exceed the limit.
+    """
     @_builtins.property
     def options(self) -> Global___Options: ...
     def __init__(
@@ -716,10 +727,11 @@ class PutRequest(_message.Message):
         is_retry: _builtins.bool = ...,
         options: Global___Options | None = ...,
         ttl_ms: _builtins.int | None = ...,
+        is_import: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "options", b"options", "ttl_ms", b"ttl_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "context", b"context", "intent", b"intent", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id", "ttl_ms", b"ttl_ms", "value", b"value"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms", "bucket", b"bucket", "context", b"context", "intent", b"intent", "is_import", b"is_import", "is_retry", b"is_retry", "key", b"key", "options", b"options", "request_id", b"request_id", "ttl_ms", b"ttl_ms", "value", b"value"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__ttl_ms: _TypeAlias = _typing.Literal["ttl_ms"]  # noqa: Y015
     _WhichOneofArgType__ttl_ms: _TypeAlias = _typing.Literal["_ttl_ms", b"_ttl_ms"]  # noqa: Y015
@@ -887,6 +899,7 @@ class Change(_message.Message):
     PUT_FIELD_NUMBER: _builtins.int
     ADD_FIELD_NUMBER: _builtins.int
     REMOVE_FIELD_NUMBER: _builtins.int
+    IMPORTED_FIELD_NUMBER: _builtins.int
     name: _builtins.bytes
     put: _builtins.bytes
     """replaces the field"""
@@ -894,6 +907,8 @@ class Change(_message.Message):
     """to the counter; the amount and the count stay within 2^53 on either side of 0"""
     remove: _builtins.bool
     """the field and the counter; must be true"""
+    @_builtins.property
+    def imported(self) -> Global___Imported: ...
     def __init__(
         self,
         *,
@@ -901,16 +916,49 @@ class Change(_message.Message):
         put: _builtins.bytes = ...,
         add: _builtins.int = ...,
         remove: _builtins.bool = ...,
+        imported: Global___Imported | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["add", b"add", "put", b"put", "remove", b"remove", "what", b"what"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["add", b"add", "imported", b"imported", "put", b"put", "remove", b"remove", "what", b"what"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["add", b"add", "name", b"name", "put", b"put", "remove", b"remove", "what", b"what"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["add", b"add", "imported", b"imported", "name", b"name", "put", b"put", "remove", b"remove", "what", b"what"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_what: _TypeAlias = _typing.Literal["put", "add", "remove"]  # noqa: Y015
+    _WhichOneofReturnType_what: _TypeAlias = _typing.Literal["put", "add", "remove", "imported"]  # noqa: Y015
     _WhichOneofArgType_what: _TypeAlias = _typing.Literal["what", b"what"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_what) -> _WhichOneofReturnType_what | None: ...
 
 Global___Change: _TypeAlias = Change  # noqa: Y015
+
+@_typing.final
+class Imported(_message.Message):
+    """A field or a count from an export. Equal imports of a count that miss each other count once. The count may have any
+    size, and the map may grow to eight times its limits, because merges can exceed them.
+    """
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VALUE_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    OVERWRITES_FIELD_NUMBER: _builtins.int
+    value: _builtins.bytes
+    count: _builtins.int
+    overwrites: _builtins.bool
+    """otherwise a field or counter that exists stays as it is"""
+    def __init__(
+        self,
+        *,
+        value: _builtins.bytes = ...,
+        count: _builtins.int = ...,
+        overwrites: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "value", b"value", "what", b"what"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["count", b"count", "overwrites", b"overwrites", "value", b"value", "what", b"what"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_what: _TypeAlias = _typing.Literal["value", "count"]  # noqa: Y015
+    _WhichOneofArgType_what: _TypeAlias = _typing.Literal["what", b"what"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_what) -> _WhichOneofReturnType_what | None: ...
+
+Global___Imported: _TypeAlias = Imported  # noqa: Y015
 
 @_typing.final
 class Entry(_message.Message):

@@ -84,6 +84,8 @@ class Attempts:
             return cluster.has_new_token(metadata)
         if kind is errors.Unsupported:
             return self._moves < len(self._route)
+        if kind is errors.DiskFull:
+            return not failure.message.startswith("quota exceeded")
         return issubclass(kind, errors.Unavailable)
 
     def error(self) -> errors.Error:

@@ -245,9 +245,15 @@ impl Covered {
         }
     }
 
+    /// Whether any attempt of this request may have a note. It reads nothing, and is seldom true in vain.
+    pub(crate) fn may_have(&self, key: &Key, request: RequestId) -> bool {
+        let may_have = |id| self.generations.iter().any(|generation| generation.may_have(id));
+        may_have(request) || (key.is_map() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
+    }
+
     /// The note of `key` with this id, if there is one.
     fn find(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<Option<AppliedPut>, StoreError> {
-        for generation in &self.generations {
+        for generation in self.generations.iter().filter(|generation| generation.may_have(request)) {
             if let Some((Content::Put(put), _)) = generation.find(store, position_of(key), Some(request))? {
                 return Ok(Some(put));
             }

@@ -71,10 +71,3 @@ impl State {
         self.actors.remove(&writer);
     }
 }
-
-/// The time for a value that replaces those `found`. By the clock alone, a value that had lost against one of them
-/// could beat their successor.
-pub(crate) fn next_time<'a>(found: impl Iterator<Item = &'a Payload>, wall_ms: u64) -> u64 {
-    let latest = found.filter_map(Payload::time).max().filter(|_| !planted(Bug::TimeOnlyFromClock));
-    latest.map_or(wall_ms, |time| time.saturating_add(1).max(wall_ms))
-}

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{Dot, put_actor, read_actor};
+use super::{Dot, Timestamp, put_actor, read_actor};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::RequestId;
 use crate::base::time::Time;
@@ -39,7 +39,7 @@ pub enum Kind {
     /// It is a sibling of all others.
     #[default]
     Plain,
-    /// It has this time, and hides the values that have an earlier one.
+    /// It has this stored [`Timestamp`], and hides the values that have an earlier one.
     Timed(u64),
     /// It is a part of a map.
     Item(Arc<Item>),
@@ -75,7 +75,7 @@ pub enum Part {
         /// When, by a clock that only its writer can read.
         at: Time,
     },
-    /// An update took place that left no other item.
+    /// An update took place that left no other item of its request. Reaping uses one as a checkpoint.
     Receipt,
     /// The value of the payload is the state of a whole map, as a leader writes it.
     Whole,
@@ -102,9 +102,9 @@ impl Payload {
     }
 
     /// The time of a value or field for which the last write wins.
-    pub fn time(&self) -> Option<u64> {
+    pub fn time(&self) -> Option<Timestamp> {
         match (&self.kind, self.item().map(|item| item.part)) {
-            (&Kind::Timed(time), _) | (_, Some(Part::Field { time })) => Some(time),
+            (&Kind::Timed(time), _) | (_, Some(Part::Field { time })) => Some(Timestamp::from_stored(time)),
             _ => None,
         }
     }

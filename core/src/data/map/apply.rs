@@ -1,24 +1,29 @@
 //! Writes one update into the state of a map. See `docs/design.md`, Maps.
 //!
-//! - A put covers the fields of its name, and adds one with a later time.
+//! - A put covers the fields of its name, and adds one with a later time. All fields of an update share that time.
 //! - An increment covers the author's own tally, and adds it again with the new sum. A retry adds a doubt instead.
 //! - A remove covers the field and the shares of its name, and leaves a baseline for each tally.
+//! - An imported count is a doubt whose id is made from its name and amount, so that equal ones cancel each other.
 //!
 //! Invariants: an update leaves at least one item, so that its retry is recognised. A refused one changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use twox_hash::XxHash3_128;
 
+use super::whole::LEADER;
 use super::{Baselines, COUNT_MAX, Content, Edit, Update, counts, entries, expiry, items, part_of, payload, tally_of};
 use crate::base::config::Limits;
 use crate::base::id::RequestId;
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
-use crate::data::causality::{Actor, Dot, Item, Part, Payload, State, Sum, next_time};
+use crate::data::causality::{Actor, Dot, HybridClock, Item, Part, Payload, State, Sum};
 
-/// The most doubts that one writer has in a map. The oldest stay, because real doubles arise when a fault begins.
+/// The most young doubts that one writer has in a map. The oldest stay, because real doubles arise when a fault begins.
 pub(super) const DOUBTS_MAX: usize = 256;
+/// The `update_hash` of an imported count. No update has it.
+const IMPORTED: u64 = 0;
 
 /// Who writes an update, and when.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +38,7 @@ pub(crate) struct Author {
     /// The expiry of new fields and counters.
     pub(crate) expires_ms: Option<u64>,
     pub(crate) doubting: Doubting,
+    pub(crate) clock: HybridClock,
 }
 
 /// The clock by which a writer knows the age of its doubts.
@@ -41,6 +47,8 @@ pub(crate) struct Doubting {
     pub(crate) now: Time,
     /// Repair has had enough time to settle the doubts from before this time.
     pub(crate) old_before: Time,
+    /// Whether the partition moves. The note of a first attempt may then be on its way, so no doubt joins a tally.
+    pub(crate) is_moving: bool,
 }
 
 /// An update that was written.
@@ -72,6 +80,9 @@ type Named = Vec<(Dot, Payload)>;
 pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Limits) -> Result<Applied, Refusal> {
     let (mut state, mut writing) = (before.clone(), Writing::new(before, author));
     let mut named: BTreeMap<&Bytes, Named> = update.changes().iter().map(|change| (&change.name, Vec::new())).collect();
+    let mut piled = if update.grows() { writing.names_with_old_doubts(before) } else { BTreeSet::new() };
+    piled.retain(|name| !named.contains_key(name));
+    named.extend(piled.iter().map(|name| (*name, Vec::new())));
     let mut stays = BTreeSet::new();
     for (dot, payload, item) in items(before).filter(|(_, payload, _)| writing.is_needed(payload)) {
         if *update == Update::Clear {
@@ -85,11 +96,18 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
     if *update == Update::Clear {
         named.iter_mut().for_each(|(name, items)| writing.remove(name, items));
     }
+    for name in piled {
+        writing.add(name, named.entry(name).or_default(), None);
+    }
+    // With a time for each field, two concurrent updates could each win one of them.
+    let replaced = update.changes().iter().filter_map(|change| named.get(&change.name)).flatten();
+    writing.time = author.clock.after(replaced.map(|(_, payload)| payload));
     for change in update.changes() {
         let items = named.entry(&change.name).or_default();
         match &change.edit {
             Edit::Put(value) => writing.put(&change.name, items, value),
-            Edit::Add(amount) => writing.add(&change.name, items, *amount),
+            Edit::Add(amount) => writing.add(&change.name, items, Some(*amount)),
+            Edit::Import { content, overwrites } => writing.import(&change.name, items, content, *overwrites),
             Edit::Remove => writing.remove(&change.name, items),
         }
     }
@@ -100,7 +118,8 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
     new.into_iter().for_each(|(dot, payload)| state.add(dot, payload));
     writing.finish(&mut state, before);
     if update.grows() {
-        check_size(before, &state, author.wall_ms, limits)?;
+        let limits = if update.imports() && !planted(Bug::ImportKeepsLimits) { limits.for_imports() } else { *limits };
+        check_size(before, &state, author.wall_ms, &limits)?;
         check_counts(before, &state, author.wall_ms, update)?;
     }
     Ok(Applied { state, has_added_doubts: writing.has_added_doubts, has_lacked_room: writing.has_lacked_room })
@@ -112,7 +131,9 @@ struct Writing {
     baselines: Baselines,
     /// The counter of the author's last dot.
     counter: u64,
-    /// How many doubts the author has.
+    /// The time of the new fields.
+    time: u64,
+    /// How many young doubts of retries the author has.
     doubts: usize,
     has_added_doubts: bool,
     has_lacked_room: bool,
@@ -125,11 +146,13 @@ impl Writing {
             author.request = author.request.inverted();
         }
         let is_own_doubt = |(dot, payload, item): &(Dot, &Payload, &Item)| {
-            dot.actor == author.actor && matches!(item.part, Part::Doubt { .. }) && payload.lives(author.wall_ms)
+            let Part::Doubt { at, .. } = item.part else { return false };
+            let is_young = at >= author.doubting.old_before || planted(Bug::OldDoubtsKeepRoom);
+            dot.actor == author.actor && is_young && item.update_hash != IMPORTED && payload.lives(author.wall_ms)
         };
         let (counter, doubts) = (state.top(author.actor), items(state).filter(is_own_doubt).count());
         let baselines = Baselines::of(state);
-        Writing { author, baselines, counter, doubts, has_added_doubts: false, has_lacked_room: false }
+        Writing { author, baselines, counter, time: 0, doubts, has_added_doubts: false, has_lacked_room: false }
     }
 
     /// Any update covers receipts, and what has expired or is dead.
@@ -138,7 +161,8 @@ impl Writing {
     }
 
     fn put(&mut self, name: &Bytes, items: &mut Named, value: &Bytes) {
-        let time = next_time(items.iter().map(|(_, payload)| payload), self.author.wall_ms);
+        let own_time = || self.author.clock.after(items.iter().map(|(_, payload)| payload));
+        let time = if planted(Bug::TimeForEachField) { own_time() } else { self.time };
         items.retain(|(_, payload)| payload.time().is_none());
         items.push(self.mint(name, Part::Field { time }, value.clone(), self.author.expires_ms));
     }
@@ -152,26 +176,52 @@ impl Writing {
         }
     }
 
-    fn add(&mut self, name: &Bytes, items: &mut Named, amount: i64) {
+    fn import(&mut self, name: &Bytes, items: &mut Named, content: &Content, overwrites: bool) {
+        let lacks = |is_kind: fn(&Payload) -> bool| overwrites || !items.iter().any(|(_, payload)| is_kind(payload));
+        match content {
+            Content::Value(value) if lacks(|payload| payload.time().is_some()) => self.put(name, items, value),
+            Content::Count(count) if lacks(is_share) => self.import_count(name, items, *count),
+            _ => {}
+        }
+    }
+
+    /// Replaces the counter. Its life is never shortened.
+    fn import_count(&mut self, name: &Bytes, items: &mut Named, count: i64) {
+        let request = RequestId(XxHash3_128::oneshot_with_seed(count.cast_unsigned(), name));
+        let request =
+            if planted(Bug::ImportNamedByRequest) { RequestId(request.0 ^ self.author.request.0) } else { request };
+        let ends = items.iter().filter(|(_, payload)| is_share(payload)).map(|(_, payload)| payload.lives_until());
+        let expires_ms = expiry(ends.fold(self.author.expires_ms.unwrap_or(u64::MAX), u64::max));
+        // An equal import stays as it is, because a third one may have been cancelled in its favour.
+        let is_equal = |payload: &Payload| (payload.request, payload.expires_ms) == (request, expires_ms);
+        let kept: Named = items.extract_if(.., |(_, payload)| payload.time().is_some() || is_equal(payload)).collect();
+        self.remove(name, items);
+        if self.author.actor == LEADER {
+            items.push(self.mint_tally(name, None, count, expires_ms));
+        } else if !kept.iter().any(|(_, payload)| is_equal(payload)) {
+            let part = Part::Doubt { amount: count, at: self.author.doubting.now };
+            let item = Item { name: name.clone(), update_hash: IMPORTED, part };
+            items.push((self.next_dot(), payload(request, item, Bytes::new(), expires_ms)));
+        }
+        items.extend(kept);
+    }
+
+    /// Moves the author's old doubts into its tally, and adds `amount` if there is one.
+    fn add(&mut self, name: &Bytes, items: &mut Named, amount: Option<i64>) {
         let own = items.iter().find(|(dot, payload)| self.may_continue(*dot) && tally_of(payload).is_some()).cloned();
-        let shares = items.iter().filter(|(_, p)| matches!(part_of(p), Some(Part::Tally(_) | Part::Doubt { .. })));
+        let shares = items.iter().filter(|(_, payload)| is_share(payload));
         let latest = shares.map(|(_, payload)| payload.lives_until()).max().map(expiry);
         let known = own.as_ref().map(|(_, payload)| payload.expires_ms).or(latest);
         let expires_ms = known.filter(|_| !planted(Bug::ExpirySlides)).unwrap_or(self.author.expires_ms);
 
         let joined = self.take_old_doubts(items, expires_ms);
-        let doubts = self.author.is_retry && !planted(Bug::RetryJoinsTally);
+        let doubts = amount.is_some() && self.author.is_retry && !planted(Bug::RetryJoinsTally);
         let is_doubt = doubts && self.doubts < DOUBTS_MAX;
-        if joined.is_some() || !is_doubt {
-            let more = joined.unwrap_or(0).wrapping_add(if is_doubt { 0 } else { amount });
-            let next = Dot { actor: self.author.actor, counter: self.counter + 1 };
-            let so_far = own.as_ref().and_then(|(_, payload)| tally_of(payload));
-            let (start, total) = so_far.map_or((next, 0), |sum| (sum.start, sum.total));
+        if let Some(more) = joined.into_iter().chain(amount.filter(|_| !is_doubt)).reduce(i64::wrapping_add) {
             items.retain(|item| Some(item) != own.as_ref());
-            let tally = Part::Tally(Sum { start, upto: next.counter, total: total.wrapping_add(more) });
-            items.push(self.mint(name, tally, Bytes::new(), expires_ms));
+            items.push(self.mint_tally(name, own.and_then(|(_, payload)| tally_of(&payload)), more, expires_ms));
         }
-        if is_doubt {
+        if let Some(amount) = amount.filter(|_| is_doubt) {
             items.push(self.mint(name, Part::Doubt { amount, at: self.author.doubting.now }, Bytes::new(), expires_ms));
             self.doubts += 1;
         }
@@ -185,21 +235,24 @@ impl Writing {
             || (planted(Bug::TallyOutlivesEpoch) && dot.actor.incarnation == self.author.actor.incarnation)
     }
 
-    /// Takes out the author's old doubts of this expiry, and returns their sum. Two nodes must not take the same one.
-    fn take_old_doubts(&mut self, items: &mut Named, expires_ms: Option<u64>) -> Option<i64> {
-        let mut sum = None;
-        items.retain(|(dot, payload)| {
-            let Some(Part::Doubt { amount, at }) = part_of(payload) else { return true };
-            let is_own = dot.actor == self.author.actor;
-            let is_old = at < self.author.doubting.old_before && payload.expires_ms == expires_ms;
-            let joins = is_old && (is_own || planted(Bug::ForeignDoubtsJoin));
-            if joins {
-                sum = Some(amount.wrapping_add(sum.unwrap_or(0)));
-                self.doubts -= usize::from(is_own);
-            }
-            !joins
-        });
-        sum
+    /// The amount of a doubt that may join the author's tally. Two nodes must not take the same one.
+    fn old_doubt(&self, dot: Dot, payload: &Payload) -> Option<i64> {
+        let Part::Doubt { amount, at } = part_of(payload)? else { return None };
+        let is_own = dot.actor == self.author.actor || planted(Bug::ForeignDoubtsJoin);
+        (is_own && at < self.author.doubting.old_before && !self.author.doubting.is_moving).then_some(amount)
+    }
+
+    /// The counters with several such doubts. A single one is no larger than the tally that it would become.
+    fn names_with_old_doubts<'a>(&self, state: &'a State) -> BTreeSet<&'a Bytes> {
+        let old = items(state).filter(|(dot, payload, _)| self.old_doubt(*dot, payload).is_some());
+        let mut seen = BTreeSet::new();
+        old.map(|(_, _, item)| &item.name).filter(|name| !seen.insert(*name)).collect()
+    }
+
+    /// Takes out those of this expiry, and returns their sum.
+    fn take_old_doubts(&self, items: &mut Named, expires_ms: Option<u64>) -> Option<i64> {
+        let amount = |(dot, p): &(Dot, Payload)| self.old_doubt(*dot, p).filter(|_| p.expires_ms == expires_ms);
+        items.extract_if(.., |item| amount(item).is_some()).filter_map(|item| amount(&item)).reduce(i64::wrapping_add)
     }
 
     /// Covers the baselines of the author's tallies that are over, and leaves a receipt if nothing else is new.
@@ -212,18 +265,33 @@ impl Writing {
                 seen.start.actor == self.author.actor || (planted(Bug::BaselineCoveredByAnyone) && before.knows(dot));
             running.contains(&seen.start) || !knows
         });
-        if state.dots().all(|(dot, _)| before.knows(dot)) && !planted(Bug::NoReceipt) {
+        let is_named = state.dots().any(|(dot, payload)| payload.request == self.author.request && !before.knows(dot));
+        if !is_named && !planted(Bug::NoReceipt) {
             let (dot, receipt) = self.mint(&Bytes::new(), Part::Receipt, Bytes::new(), None);
             state.add(dot, receipt);
         }
     }
 
     fn mint(&mut self, name: &Bytes, part: Part, value: Bytes, expires_ms: Option<u64>) -> (Dot, Payload) {
-        let Author { actor, request, update_hash, .. } = self.author;
-        self.counter += 1;
-        let item = Item { name: name.clone(), update_hash, part };
-        (Dot { actor, counter: self.counter }, payload(request, item, value, expires_ms))
+        let item = Item { name: name.clone(), update_hash: self.author.update_hash, part };
+        (self.next_dot(), payload(self.author.request, item, value, expires_ms))
     }
+
+    fn mint_tally(&mut self, name: &Bytes, so_far: Option<Sum>, more: i64, expires_ms: Option<u64>) -> (Dot, Payload) {
+        let next = Dot { actor: self.author.actor, counter: self.counter + 1 };
+        let (start, total) = so_far.map_or((next, 0), |sum| (sum.start, sum.total));
+        let tally = Part::Tally(Sum { start, upto: next.counter, total: total.wrapping_add(more) });
+        self.mint(name, tally, Bytes::new(), expires_ms)
+    }
+
+    fn next_dot(&mut self) -> Dot {
+        self.counter += 1;
+        Dot { actor: self.author.actor, counter: self.counter }
+    }
+}
+
+fn is_share(payload: &Payload) -> bool {
+    matches!(part_of(payload), Some(Part::Tally(_) | Part::Doubt { .. }))
 }
 
 /// Merges may have made a map too large, so only growth is refused. Tallies do not count, or crashes could block a

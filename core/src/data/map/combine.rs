@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::{Baselines, expiry, items, payload, tally_of};
+use super::{Baselines, checkpoint, expiry, items, payload, tally_of};
 use crate::base::id::{Incarnation, RequestId};
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::{Actor, Dot, Epoch, Item, Part, Payload, State, Sum};
+use crate::data::causality::{Actor, Context, Dot, Epoch, Item, Part, Payload, State, Sum};
 
 /// A map is worth a round when it has so many more useless dots and writers than useful ones. That keeps a lone
 /// counter below 1 KiB.
@@ -44,6 +44,21 @@ pub(crate) fn is_wasteful(garbage: usize, useful: usize, garbage_max: usize) -> 
     garbage >= garbage_max.min(GARBAGE_FREE + useful)
 }
 
+/// Whether a round would take a fifth off a busy map, and `least` dots and writers more. `old` covers what the map knew
+/// `reapAfter` ago. The shares of those who have written since do not count, because they would be back at once.
+pub(crate) fn is_worth_a_pause(state: &State, old: &Context, least: usize) -> bool {
+    let baselines = Baselines::of(state);
+    let is_idle = |dot: Dot| old.covers(Dot { counter: state.top(dot.actor), ..dot });
+    let mut useful = state.dots().filter(|(_, payload)| baselines.lives_until(payload) > 0).count();
+    for shares in groups(state, &baselines).into_values() {
+        if shares.iter().any(|(_, payload)| tally_of(payload).is_some()) {
+            useful -= shares.iter().filter(|(dot, _)| is_idle(*dot)).count().saturating_sub(1);
+        }
+    }
+    let garbage = state.dots().count() - useful + state.writer_count() - writers_with_dots(state).len();
+    garbage >= least + useful / 4
+}
+
 /// The latest expiry in `state` that is not after `wall_ms`, or 0. The members must agree that it has passed.
 pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
     state.dots().filter_map(|(_, payload)| payload.expires_ms).filter(|at| *at <= wall_ms).max().unwrap_or(0)
@@ -53,7 +68,9 @@ pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
 pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> State {
     let baselines = Baselines::of(state);
     let lives = |payload: &Payload| baselines.lives_until(payload) > expired_ms;
-    if !state.dots().any(|(_, payload)| lives(payload)) {
+    let old = checkpoint::read(state);
+    // The notes of a busy map would go with its record, and retries of its last updates may still come.
+    if !state.dots().any(|(_, payload)| lives(payload)) && (old.is_none() || planted(Bug::BusyMapRemoved)) {
         return State::default();
     }
     let (hash, mut next, mut combined) = (state.hash(), state.clone(), BTreeSet::new());
@@ -62,7 +79,10 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
     let actor = Actor { incarnation: Incarnation(hash), epoch: Epoch { boot: 0, number } };
     next.retain(|_, payload| baselines.lives_until(payload) > 0);
     // Expired counters take their dots too, or two rounds could give one dot to different counters.
-    for ((name, until_ms), shares) in groups(state, &baselines) {
+    for ((name, until_ms), mut shares) in groups(state, &baselines) {
+        if let Some(old) = old.as_ref().filter(|_| !planted(Bug::YoungDoubtsCombined)) {
+            shares.retain(|(dot, payload)| tally_of(payload).is_some() || old.covers(*dot));
+        }
         // A remove between grant and drop leaves a baseline for this tally, and so kills the new one.
         let Some(first) = shares.iter().find_map(|(_, payload)| tally_of(payload)) else { continue };
         if shares.len() == 1 && !baselines.0.contains_key(&first.start) {

@@ -15,7 +15,16 @@ use crate::data::causality::{Actor, Epoch};
 fn author(node: usize, epoch: u64, request: u128) -> Author {
     let actor = Actor { incarnation: Incarnation(node as u64 + 1), epoch: Epoch { boot: 1, number: epoch } };
     let (request, doubting) = (RequestId(request), Doubting::default());
-    Author { actor, request, update_hash: 1, is_retry: false, wall_ms: 0, expires_ms: None, doubting }
+    Author {
+        actor,
+        request,
+        update_hash: 1,
+        is_retry: false,
+        wall_ms: 0,
+        expires_ms: None,
+        doubting,
+        clock: Default::default(),
+    }
 }
 
 fn one(name: impl Into<Bytes>, edit: Edit) -> Update {
@@ -232,7 +241,7 @@ fn doubts_are_limited_and_join_the_tally_when_they_are_old() {
         assert_eq!(applied.has_lacked_room, request >= DOUBTS_MAX);
         state = applied.state;
     }
-    let doubting = Doubting { now: Time(9), old_before: Time(1) };
+    let doubting = Doubting { now: Time(9), old_before: Time(1), is_moving: false };
     let [own, other] = [0, 1].map(|node| write(&state, &add, Author { doubting, ..author(node, 0, 999) }));
     assert_eq!([&own, &other].map(|state| (count_at(state, 0), state.dots().count())), [(267, 1), (267, 258)]);
 }

@@ -1,13 +1,14 @@
 //! What a client asks of a map. It travels as the value of a put, so forwards and retries need nothing new.
 //!
 //! `1 (u8) | grows (u8) | count (u32) | changes`. A change is `name | 0, value`, `name | 1, amount (i64)` or
-//! `name | 2`, and `clear` has the count `u32::MAX`.
+//! `name | 2`. An import is `name | 3, overwrites (u8), value` or `name | 4, overwrites (u8), count (i64)`.
+//! `clear` has the count `u32::MAX`.
 
 use std::collections::BTreeSet;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::Refusal;
+use super::{Content, Refusal};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::config::Limits;
 use crate::base::planted::{Bug, planted};
@@ -47,6 +48,13 @@ pub enum Edit {
     Add(i64),
     /// Removes its field and its counter.
     Remove,
+    /// Gives it a field or a count from an export. Equal imports of a count that miss each other count once.
+    Import {
+        /// What it gets.
+        content: Content,
+        /// Whether that replaces what it has of the same kind. Otherwise that stays.
+        overwrites: bool,
+    },
 }
 
 impl Update {
@@ -70,6 +78,15 @@ impl Update {
                     out.put_i64(*amount);
                 }
                 Edit::Remove => out.put_u8(2),
+                Edit::Import { content: Content::Value(value), overwrites } => {
+                    out.put_slice(&[3, u8::from(*overwrites)]);
+                    out.put_u32(value.len() as u32);
+                    out.put_slice(value);
+                }
+                Edit::Import { content: Content::Count(count), overwrites } => {
+                    out.put_slice(&[4, u8::from(*overwrites)]);
+                    out.put_i64(*count);
+                }
             }
         }
         out.freeze()
@@ -112,9 +129,11 @@ impl Update {
                 return Err(Refusal::NameTooLong { bytes: name.len() as u64 });
             }
             match edit {
-                Edit::Put(value) => bytes += (name.len() + value.len()) as u64,
+                Edit::Put(value) | Edit::Import { content: Content::Value(value), .. } => {
+                    bytes += (name.len() + value.len()) as u64
+                }
                 Edit::Add(amount) if amount.unsigned_abs() > COUNT_MAX => return Err(Refusal::Amount { index }),
-                Edit::Add(_) => bytes += name.len() as u64,
+                Edit::Add(_) | Edit::Import { .. } => bytes += name.len() as u64,
                 Edit::Remove => {}
             }
         }
@@ -130,6 +149,11 @@ impl Update {
         self.changes().iter().filter(|change| matches!(change.edit, Edit::Add(_))).map(|change| &change.name).collect()
     }
 
+    /// Whether any of its changes is an import.
+    pub(crate) fn imports(&self) -> bool {
+        self.changes().iter().any(|change| matches!(change.edit, Edit::Import { .. }))
+    }
+
     pub(super) fn grows(&self) -> bool {
         self.changes().iter().any(|change| change.edit != Edit::Remove)
     }
@@ -142,6 +166,8 @@ impl Change {
             0 => Edit::Put(r.bytes()?),
             1 => Edit::Add(r.u64()?.cast_signed()),
             2 => Edit::Remove,
+            3 => Edit::Import { overwrites: r.flag()?, content: Content::Value(r.bytes()?) },
+            4 => Edit::Import { overwrites: r.flag()?, content: Content::Count(r.u64()?.cast_signed()) },
             _ => return Err(Malformed("unknown change")),
         };
         Ok(Change { name, edit })

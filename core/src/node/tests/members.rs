@@ -219,7 +219,14 @@ fn copies_taken_apart(is_held: bool) -> (Net, Vec<Restored>) {
     let restored = |copy| {
         let (member, status) = (net.start(Some(copy)), net.nodes.last().unwrap().status());
         let hold = status.hold.map_or(0, |hold| hold.id);
-        Restored { member, from: status.restoring, hold, layout_version: status.layout_version }
+        Restored {
+            member,
+            from: status.restoring,
+            hold,
+            layout_version: status.layout_version,
+            mark: status.mark,
+            restore_floor: status.restore_floor,
+        }
     };
     let nodes = copies.into_iter().map(restored).collect();
     (net, nodes)

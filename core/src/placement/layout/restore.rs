@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use super::{Joiner, Layout, Leader, Member, Order, Slot, check};
-use crate::base::id::Incarnation;
+use crate::base::id::{Incarnation, Mark};
+use crate::base::planted::{Bug, planted};
 
 /// By how much a restore raises the version, so that it stands out from those of the original.
 const LEAP: u64 = 1_000;
@@ -22,6 +23,10 @@ pub struct Restored {
     pub hold: u64,
     /// The version of the layout on the copy.
     pub layout_version: u64,
+    /// The last round of reaping on the copy.
+    pub mark: Mark,
+    /// The last one in which it may have forgotten writers of a map.
+    pub restore_floor: Mark,
 }
 
 impl Layout {
@@ -33,6 +38,9 @@ impl Layout {
         self.check_copies(nodes)?;
         if !accepts_loss {
             check_whole(nodes, &missing)?;
+        }
+        if self.leader.is_none() && !planted(Bug::OutdatedCopyRestored) {
+            check_ages(nodes)?;
         }
         let new = |old| heir(old).map_or(old, |node| node.member.incarnation);
         let joiner = |joiner: Joiner| Joiner { node: new(joiner.node), ..joiner };
@@ -104,4 +112,20 @@ fn check_whole(nodes: &[Restored], missing: &[&Member]) -> Result<(), String> {
         (true, false) => format!("the copies of {} were not made under one hold with all others", unheld.join(", ")),
     };
     Err(format!("{what}, so acknowledged writes may be missing. Use a whole backup, or repeat this with --accept-loss"))
+}
+
+/// Refuses a copy whose tallies would count beside those into which another copy has combined them.
+fn check_ages(nodes: &[Restored]) -> Result<(), String> {
+    let copies = || nodes.iter().filter(|node| node.from.is_some());
+    let is_behind =
+        |old: &Restored, new: &Restored| old.mark < new.restore_floor && (old.hold == 0 || old.hold != new.hold);
+    let outdated = copies().filter(|old| copies().any(|new| is_behind(old, new)));
+    let names = outdated.map(|node| node.member.name.as_str()).collect::<Vec<_>>().join(", ");
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "the copies of {names} have missed rounds of reaping, so counters could count twice. Use copies of one age, or \
+         start {names} on an empty directory without --restore, and repeat this with --accept-loss"
+    ))
 }

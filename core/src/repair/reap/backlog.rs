@@ -96,6 +96,11 @@ impl Backlog {
         }
     }
 
+    /// Whether the record at `place` has something to drop, and this node is its first reader.
+    pub(super) fn is_first_to_offer(&self, place: &[u8]) -> bool {
+        self.dead.has(position(place)) && self.first.contains(&self.partition_of(position(place)))
+    }
+
     /// Whether a key at this position waits or will expire.
     pub(super) fn has(&self, position: u64) -> bool {
         self.dead.has(position) || self.expiring.has(position)
@@ -210,7 +215,7 @@ impl Backlog {
         self.settings.reap_after_ms.saturating_mul(if is_first { 1 } else { 2 })
     }
 
-    fn again_ms(&self) -> u64 {
+    pub(super) fn again_ms(&self) -> u64 {
         let interval_ms = self.settings.reap_interval_ms;
         (self.settings.reap_after_ms / AGAIN_SHARE).clamp(interval_ms * 5, interval_ms * 600)
     }

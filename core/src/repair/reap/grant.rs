@@ -10,8 +10,9 @@ use strum::VariantArray;
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
+use crate::data::map::checkpoint;
 use crate::node::Node;
-use crate::shared::message::{Candidate, Mark, Message, Reap};
+use crate::shared::message::{Candidate, Mark, Message, PauseReport, Reap};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
@@ -88,7 +89,8 @@ impl Node {
             }
             let holds_other = differs || busy.has(key, partition) || self.has_hint(store, key)?;
             let awaits_state = self.reaping.grants.is_paused(key, self.shared.now());
-            let is_granted = !holds_other && !awaits_state && self.is_over(candidate) && self.is_still(key);
+            let is_due = self.is_over(candidate) && self.is_still(key);
+            let is_granted = !holds_other && !awaits_state && is_due && self.is_reaped_alike(store, key)?;
             if is_granted {
                 self.reaping.grants.note(key, mark);
             }
@@ -98,6 +100,37 @@ impl Node {
             granted.push(is_granted);
         }
         Ok(granted)
+    }
+
+    /// Whether all readers would make the same of `key`. One that has gone back to release 0.3.0 ignores checkpoints.
+    fn is_reaped_alike(&self, store: &dyn Store, key: &Key) -> Result<bool, StoreError> {
+        if !self.combines(key) || self.shared.is_upgraded() {
+            return Ok(true);
+        }
+        Ok(checkpoint::read(&self.load(store, key)?.unwrap_or_default().record.state).is_none())
+    }
+
+    /// Pauses a busy map for `from`, unless this node would not grant it.
+    pub(super) fn pause(
+        &mut self,
+        store: &dyn Store,
+        from: Incarnation,
+        op: u64,
+        key: &Key,
+    ) -> Result<PauseReport, StoreError> {
+        let may_grant = self.may_reap()
+            && self.is_still(key)
+            && !self.reaping.grants.is_paused(key, self.shared.now())
+            && !self.has_hint(store, key)?;
+        if !may_grant || !self.reaping.pauses.begin(&self.shared, from, op, key) {
+            self.reaping.pauses.end(from, op);
+            return Ok(PauseReport::Refused);
+        }
+        if self.busy().has(key, self.shared.partition_of(key)) {
+            return Ok(PauseReport::Draining);
+        }
+        let entry = store.entry(store.id_of(&key.storage_key()));
+        Ok(PauseReport::Idle(entry.map_or(0, |entry| entry.description.item_hash)))
     }
 
     /// Ends this node's tallies in a map that it grants. If it continued one that was combined, that would count twice.
@@ -156,8 +189,10 @@ impl Node {
             hints: _, antientropy: _, moves: _, held: _,
             // This holds states only of keys that are damaged, and so are not granted.
             healing: _,
+            // The requests of a paused map have not begun.
+            reaping: _,
             // These hold no state of a key.
-            shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, reaping: _, hold: _,
+            shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, quotas: _, hold: _,
             forwarded_here: _, answered: _, is_stopping: _, pace: _, hedge: _, room: _, local_acks: _,
         } = self;
         let mut busy = Busy::default();

@@ -26,6 +26,7 @@ use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
 use crate::shared::outbox::Hold;
 
 const MARK: &[u8] = b"reap_mark";
+const FLOOR: &[u8] = b"restore_floor";
 /// How long a node that was refused waits for the question.
 const PATIENCE_MS: u64 = 50;
 /// How long it waits before it asks again for an answer that it has refused.
@@ -105,13 +106,21 @@ fn entry_of(key: &Key) -> u16 {
     (key.position() >> 112) as u16
 }
 
+fn read_mark(store: &dyn Store, place: &[u8]) -> Result<Option<Mark>, StoreError> {
+    let read = |mut r: Reader| Ok::<_, Malformed>(Mark { version: r.u64()?, op: r.u64()? });
+    let mark = store.get(Space::Meta, place)?.map(Reader::new).map(read).transpose();
+    mark.map_err(|_| StoreError("damaged mark of reaping".to_owned()))
+}
+
+fn write_mark(store: &mut dyn Store, place: &'static [u8], mark: Mark) {
+    store.put(Space::Meta, Bytes::from_static(place), [mark.version, mark.op].map(u64::to_be_bytes).concat().into());
+}
+
 impl Node {
     pub(crate) fn load_mark(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        let read = |mut r: Reader| Ok::<_, Malformed>(Mark { version: r.u64()?, op: r.u64()? });
-        let saved = store.get(Space::Meta, MARK)?.filter(|_| !planted(Bug::MarkForgotten));
-        let mark = saved.map(Reader::new).map(read).transpose();
-        self.shared.outbox.mark =
-            mark.map_err(|_| StoreError("damaged mark of reaping".to_owned()))?.unwrap_or_default();
+        self.shared.outbox.mark = read_mark(store, MARK)?.filter(|_| !planted(Bug::MarkForgotten)).unwrap_or_default();
+        // Earlier releases kept no floor, so any of their rounds may have forgotten writers.
+        self.reaping.restore_floor = read_mark(store, FLOOR)?.unwrap_or(self.shared.outbox.mark);
         self.reaping.grants.since = self.shared.outbox.mark;
         Ok(())
     }
@@ -119,7 +128,8 @@ impl Node {
     /// A restored cluster begins without a mark, because no message of the old one can reach it.
     pub(crate) fn forget_mark(&mut self, store: &mut dyn Store) {
         store.delete(Space::Meta, Bytes::from_static(MARK));
-        self.shared.outbox.mark = Mark::default();
+        store.delete(Space::Meta, Bytes::from_static(FLOOR));
+        (self.shared.outbox.mark, self.reaping.restore_floor) = Default::default();
         self.reaping.grants = Grants::default();
     }
 
@@ -129,10 +139,26 @@ impl Node {
     }
 
     pub(super) fn take_mark(&mut self, store: &mut dyn Store, mark: Mark) {
-        store.put(Space::Meta, Bytes::from_static(MARK), [mark.version, mark.op].map(u64::to_be_bytes).concat().into());
+        // A new member does not know what the rounds before it have forgotten.
+        if self.shared.outbox.mark == Mark::default() && mark.version > 1 {
+            self.reaping.restore_floor = Mark { op: 0, ..mark };
+        }
+        if self.shared.outbox.mark == self.reaping.grants.since {
+            write_mark(store, FLOOR, self.reaping.restore_floor);
+        }
+        write_mark(store, MARK, mark);
         (self.shared.outbox.mark, self.shared.outbox.mark_commit) = (mark, CommitNo(store.last_commit().0 + 1));
         self.reaping.granted.clear();
         self.reaping.refusals.awaited.take_if(|(awaited, _)| *awaited <= mark);
+    }
+
+    /// This node forgets writers of the map `key`. A copy of a disk from before that round may have their tallies.
+    pub(super) fn raise_restore_floor(&mut self, store: &mut dyn Store, key: &Key) {
+        let granted = self.reaping.grants.oldest_stamp(key);
+        if granted > self.reaping.restore_floor {
+            self.reaping.restore_floor = granted;
+            write_mark(store, FLOOR, granted);
+        }
     }
 
     /// Whether a message must not be used because it could bring back what was reaped. Tells its sender if so.

@@ -135,7 +135,7 @@ impl Node {
         // The sender has reached no primary, so this node stands in although it might reach one.
         if self.shared.is_sloppy() && self.shared.fallbacks(partition).contains(&self.shared.me()) {
             let role = Role::Fallback;
-            return self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true });
+            return self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline));
         }
         self.respond(origin, Hold::Now, Err(Failure::NotResponsible));
         Ok(())

@@ -210,7 +210,8 @@ impl Node {
     pub(crate) fn fetch_for_put(&mut self, store: &mut dyn Store, start: PutStart) -> Result<(), StoreError> {
         let quorum = Quorum::new(start.put.r, self.shared.is_sloppy());
         let (key, deadline) = (start.put.key.clone(), start.deadline);
-        let request = start.put.is_retry.then_some(start.put.request);
+        // A first attempt may arrive after its own retry.
+        let request = (start.put.is_retry || !planted(Bug::FirstAttemptAsksNobody)).then_some(start.put.request);
         self.fetch(store, Reader::Put(Box::new(start)), key, request, quorum, deadline)
     }
 
@@ -312,6 +313,7 @@ impl Node {
                 if matches!(op.phase, Phase::Asking | Phase::Answered) {
                     op.fold.merge(&state);
                 }
+                op.evidence.puts.extend(op.request.iter().flat_map(|request| applied::shown_in(&state, *request)));
                 hash
             }
         };

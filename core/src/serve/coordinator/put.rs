@@ -9,7 +9,7 @@
 //!   `OverwriteAll`, updates, retries and puts whose last write wins first read R replicas. So does
 //!   a put whose context names many writers that are unknown here, or any if the record has very many.
 //! - A delete without a context would delete nothing. It reads too, and is refused if the key has a value.
-//! - A retry asks these replicas for its request id. If one has applied it, the coordinator writes
+//! - Each such read asks for the request id. If a replica has applied it, the coordinator writes
 //!   nothing new. It replicates the merged state instead, and answers `was_applied`. If the id
 //!   belongs to a put of another value, the client gets an error.
 //! - The whole state goes to every other primary. The next live fallback keeps a hint for a primary
@@ -28,7 +28,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut, Earlier, Evidence};
-use crate::data::causality::{Actor, Context, Kind, State, next_time};
+use crate::data::causality::{Actor, Context, Kind, State};
 use crate::data::map;
 use crate::data::record::Record;
 use crate::node::Node;
@@ -36,6 +36,7 @@ use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::Local;
 use crate::serve::room::Verdict;
+use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Hold;
 pub(crate) use copies::PutOp;
@@ -53,9 +54,27 @@ pub(crate) struct PutStart {
     pub(crate) deadline: Time,
     /// Whether enough owners showed what they hold, if they were asked.
     pub(crate) is_read_strict: bool,
+    /// The wall clock when it began here. With a later time, an attempt whose read was held up would beat the writes
+    /// that have followed its retry.
+    began_ms: u64,
+    /// From when on its read is too old to vouch for what has arrived since; `None` if it was repeated already.
+    stale_at: Option<Time>,
 }
 
 impl PutStart {
+    pub(super) fn new(shared: &Shared, origin: Origin, put: Put, context: Context, role: Role, deadline: Time) -> Self {
+        let (began_ms, stale_at) = (shared.wall_ms(), Some(shared.now().plus(shared.settings.replica_timeout_ms)));
+        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, stale_at }
+    }
+
+    /// Whether it must read once more. During a slow read, its retry may have succeeded elsewhere, and it would now
+    /// replace a later write that only `local` has.
+    fn needs_second_read(&self, now: Time, local: &State, seen: &State) -> bool {
+        let replaces_local = self.put.is_timed || self.put.intent == Intent::Update;
+        let is_stale = self.is_read_strict && self.stale_at.is_some_and(|at| at <= now);
+        replaces_local && is_stale && local.dots().any(|(dot, _)| !seen.knows(dot))
+    }
+
     /// Whether this is a delete that covers only its context, and has none.
     fn is_blind_delete(&self) -> bool {
         self.put.value.is_none() && self.put.intent == Intent::WithContext && self.context.0.is_empty()
@@ -104,7 +123,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         match self.route(self.shared.partition_of(&put.key)) {
             Route::Here(role) => {
-                self.coordinate(store, PutStart { origin, put, context, role, deadline, is_read_strict: true })?
+                self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline))?
             }
             Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) && !planted(Bug::ForwardsTwice) => {
                 self.respond(origin, Hold::Now, Err(Failure::NotResponsible))
@@ -158,6 +177,9 @@ impl Node {
                 Err(failure) => failure.in_doubt(),
             },
             Earlier::AnotherPut => Failure::RequestIdReused,
+            Earlier::Nothing if start.needs_second_read(self.shared.now(), &local.record.state, seen) => {
+                return self.fetch_for_put(store, PutStart { stale_at: None, ..start });
+            }
             // It must not delete the value, because a client that found the key missing sends no context either.
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
                 Failure::InvalidArgument(BLIND_DELETE.to_owned())
@@ -174,7 +196,7 @@ impl Node {
     /// What this node knows of earlier attempts of `put`. It looks for covered ones only if there
     /// may be any, so that most puts cost no read. `state`: what it holds of the key.
     fn known_attempts(&self, store: &dyn Store, put: &Put, state: &State) -> Result<Vec<AppliedPut>, StoreError> {
-        if put.is_retry || self.minting.recent.contains(put.request) {
+        if put.is_retry || self.covered.may_have(&put.key, put.request) {
             return self.applied_here(store, &put.key, state, put.request);
         }
         Ok(applied::shown_in(state, put.request).collect())
@@ -238,7 +260,9 @@ impl Node {
             self.respond(start.origin, Hold::Now, Err(failure));
             return Ok(());
         }
-        let verdict = self.room.check_write(&self.shared, (&start.put, &start.context), &local.record.state, seen);
+        let (write, held) = ((&start.put, &start.context), &local.record.state);
+        let allowed = self.quotas.check(&self.shared, write, held, seen);
+        let verdict = allowed.and_then(|()| self.room.check_write(&self.shared, write, held, seen));
         if verdict != Ok(Verdict::Write) {
             self.respond(start.origin, Hold::Batch, verdict.map(|_| start.reply_without_write(self.shared.me())));
             return Ok(());
@@ -249,7 +273,7 @@ impl Node {
         match start.put.intent {
             Intent::Update => return self.put_update(store, start, seen, local),
             Intent::WithContext => {}
-            Intent::AddSibling => start.context = Context::default(),
+            Intent::AddSibling | Intent::Import => start.context = Context::default(),
             Intent::CreateOnly if live.max(live_seen) > 0 => {
                 let failure = Failure::AlreadyExists { siblings: live.max(live_seen) };
                 self.respond(start.origin, Hold::Batch, Err(failure));
@@ -264,18 +288,15 @@ impl Node {
         }
         // Values that nobody sees any more must not fill the cap.
         start.context.join(&local.record.state.expired(wall_ms));
-        // The cap counts tombstones and repeated writes too, because they are stored and sent as
-        // well. A put that covers at least one of them does not let the state grow.
-        let siblings_max = self.shared.settings.cluster.limits.siblings_max;
-        let siblings = local.record.state.dots().count() as u32;
-        if siblings >= siblings_max && !local.record.state.dots().any(|(dot, _)| start.context.covers(dot)) {
-            self.respond(start.origin, Hold::Batch, Err(Failure::TooManySiblings { siblings, siblings_max }));
+        if let Err(failure) = check_siblings(&self.shared, &start, &local.record.state) {
+            self.respond(start.origin, Hold::Batch, Err(failure));
             return Ok(());
         }
         let mut payload = self.payload_of(&start.put);
         if start.put.is_timed {
             let replaced = found.into_iter().flat_map(State::dots).filter(|(dot, _)| start.context.covers(*dot));
-            payload.kind = Kind::Timed(next_time(replaced.map(|(_, payload)| payload), wall_ms));
+            payload.kind =
+                Kind::Timed(self.shared.hybrid_clock(start.began_ms).after(replaced.map(|(_, payload)| payload)));
         }
         if start.role == Role::Primary {
             let local = self.merge_data(store, &key, local, seen)?;
@@ -311,7 +332,8 @@ impl Node {
             local = self.merge_data(store, &key, local, seen)?;
         }
         let actor = self.minting.actor_for(&key, &local.record, is_fallback);
-        let author = maps::author(&self.shared, &start.put, actor, self.reaping.doubting(&self.shared, &key));
+        let doubting = self.reaping.doubting(&self.shared, &key);
+        let author = maps::author(&self.shared, &start.put, actor, doubting, start.began_ms);
         let limits = &self.shared.settings.cluster.limits;
         let applied = maps::update_of(&start.put).and_then(|update| {
             map::apply(&local.record.state, &update, author, limits).map_err(|refusal| maps::failure(refusal, limits))
@@ -341,6 +363,15 @@ impl Node {
         };
         self.replicate(store, start, &record.state, encoded, None)
     }
+}
+
+/// The cap counts tombstones and repeated writes too, because they are stored and sent as well. A put that covers
+/// at least one of them does not let the state grow.
+fn check_siblings(shared: &Shared, start: &PutStart, state: &State) -> Result<(), Failure> {
+    let (limits, siblings) = (shared.settings.cluster.limits, state.dots().count() as u32);
+    let siblings_max = if start.put.intent == Intent::Import { limits.for_imports() } else { limits }.siblings_max;
+    let fits = siblings < siblings_max || state.dots().any(|(dot, _)| start.context.covers(dot));
+    if fits { Ok(()) } else { Err(Failure::TooManySiblings { siblings, siblings_max }) }
 }
 
 fn unsent(put: &Put) -> Failure {

@@ -8,6 +8,7 @@
 
 use super::version::Expected;
 use crate::base::id::Key;
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::data::applied::AppliedPut;
 use crate::data::causality::State;
@@ -34,6 +35,21 @@ impl Node {
             covered.iter().for_each(|put| self.covered.keep(store, key, put));
         }
         Ok(merged)
+    }
+
+    /// Whether a put that is not marked as a retry may have been applied all the same. If another boot or leader did
+    /// that, only a majority knows. A put that expects the present value was not, because values never return.
+    pub(super) fn may_follow_its_retry(&self, put: &Put, expected: Expected, state: &State) -> bool {
+        let is_shown = winner(state).is_some_and(|(_, payload)| payload.request == put.request);
+        if is_shown || self.minting.recent.contains(put.request) || self.covered.may_have(&put.key, put.request) {
+            return true;
+        }
+        let term = self.shared.leader().map_or(0, |leader| leader.term);
+        let are_notes_left = self.lead.term_since.until(self.shared.now()) < self.shared.settings.retry_memory_ms;
+        !matches!((put.intent, expected), (Intent::WithContext, Expected::Value(Some(_))))
+            && are_notes_left
+            && state.writers().any(|(writer, _)| !self.minting.is_of(writer, term))
+            && !planted(Bug::LeaderTrustsItsNotes)
     }
 
     /// Whether no attempt of a refused put was applied, or ever will be. That is certain if the put expects a

@@ -2,7 +2,7 @@
 //! Follows ABD (JACM 1995) for reads.
 //!
 //! - A put of a key that this leader wrote last begins with the decision, because nobody can know more.
-//!   An update always reads, because it must not count twice.
+//!   It reads all the same if its retry may have come before it (`lineage`). An update always reads.
 //! - Reads, refusals and recognised retries show a winner. A majority must hold it before they are
 //!   answered. That also holds before a put replaces it, because the put notes it as done.
 //!
@@ -117,10 +117,9 @@ impl Node {
         if let What::Put(put, expected) = &task.what
             && (self.lead.own.contains(&task.key) || planted(Bug::LeaderTrustsItsDisk))
             && !put.is_retry
-            // A first attempt may come after its retry. If another boot or leader took that, only a majority knows.
             && put.intent != Intent::Update
             && (*expected == Expected::Anything || self.tombstone_for(&local.record.state).is_none())
-            && !self.minting.recent.contains(put.request)
+            && !self.may_follow_its_retry(put, *expected, &local.record.state)
             && refusal(put, *expected, &local.record.state).is_none()
         {
             return self.write_new(store, task, local);
@@ -332,7 +331,9 @@ impl Node {
     fn write_new(&mut self, store: &mut dyn Store, task: Task, local: Local) -> Result<(), StoreError> {
         let What::Put(put, _) = &task.what else { return Ok(()) };
         let nothing = State::default();
-        let verdict = self.room.check_write(&self.shared, (put, &nothing.context()), &local.record.state, &nothing);
+        let (write, held) = ((&**put, &nothing.context()), &local.record.state);
+        let allowed = self.quotas.check(&self.shared, write, held, &nothing);
+        let verdict = allowed.and_then(|()| self.room.check_write(&self.shared, write, held, &nothing));
         if verdict == Ok(Verdict::Skip) {
             return self.finish_task(
                 store,
@@ -473,6 +474,7 @@ impl Node {
         self.lead.waiting_count = 0;
         self.lead.busy.clear();
         self.lead.own.clear();
+        self.lead.term_since = self.shared.now();
         left
     }
 }

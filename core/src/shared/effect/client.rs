@@ -23,6 +23,12 @@ impl Request {
         matches!(self, Request::Put(put) if put.is_retry)
     }
 
+    /// The key that it reads or writes.
+    pub fn key(&self) -> &Key {
+        let (Request::Get(Get { key, .. }) | Request::Put(Put { key, .. })) = self;
+        key
+    }
+
     /// Fills in what the request leaves to its bucket. Only the node that the client asked does so, and a forward
     /// carries the result. So one request never mixes the settings of two nodes.
     pub(crate) fn follow_bucket(&mut self, buckets: &Buckets) {
@@ -32,7 +38,8 @@ impl Request {
         if let Request::Put(put) = self {
             put.w = bucket.write_quorum.filter(|_| put.w == 0).unwrap_or(put.w);
             // A put that asks for a sibling gets one. So an import can restore siblings, and replaces nothing.
-            let may_replace = put.value.is_some() && !matches!(put.intent, Intent::AddSibling | Intent::Update);
+            let may_replace =
+                put.value.is_some() && !matches!(put.intent, Intent::AddSibling | Intent::Import | Intent::Update);
             put.is_timed = bucket.conflicts == Conflicts::LastWriteWins && may_replace;
         }
     }
@@ -95,6 +102,8 @@ pub enum Intent {
     OverwriteAll,
     /// Changes a map, after it has read R replicas. The value of the put is an encoded [`Update`].
     Update,
+    /// Adds a sibling, also beyond their limit, as a merge may have done before the export.
+    Import,
 }
 
 /// A write.
@@ -116,6 +125,8 @@ pub struct Put {
     pub is_retry: bool,
     /// Whether the last write wins. Core sets this by the bucket.
     pub is_timed: bool,
+    /// The name of the user who sends it, if that user has a quota. Otherwise it is empty.
+    pub user: Bytes,
     /// Replicas to read, for the intents that read.
     pub r: u32,
     /// Replicas that must have the write on disk before the client gets its answer.

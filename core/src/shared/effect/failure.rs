@@ -19,6 +19,9 @@ pub enum Failure {
         "overloaded: {in_flight} requests are in flight on this node, too many to take another; try again later or another node"
     )]
     Overloaded { in_flight: u32 },
+    /// The driver keeps its room for other clients. The text says which room, and when to try again.
+    #[error("overloaded: {0}")]
+    OverShare(String),
     #[error("{0}")]
     InvalidArgument(String),
     #[error("{what} has {bytes} bytes; this cluster takes at most {bytes_max}")]
@@ -49,6 +52,9 @@ pub enum Failure {
         limit_of(*bytes_max)
     )]
     IndexFull { node: String, bytes_max: u64 },
+    /// The text says which limit of which bucket or user.
+    #[error("quota exceeded: {0}; delete keys, or have the limit raised")]
+    QuotaExceeded(String),
     #[error("an earlier write with this request id wrote something else; a new write needs a new id")]
     RequestIdReused,
     #[error("the key has changed since its context was read; read it again")]

@@ -1,15 +1,6 @@
 //! What nodes say to each other to remove what was deleted or has expired.
 
-use crate::base::id::Key;
-
-/// The name of one round of reaping. Later rounds have higher marks, and none is made twice.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Mark {
-    /// The version of the layout whose members are asked.
-    pub version: u64,
-    /// An operation number of its first member.
-    pub op: u64,
-}
+use crate::base::id::{Key, Mark};
 
 /// A key whose dead writers could be dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +11,17 @@ pub struct Candidate {
     pub hash: u64,
     /// Values count as dead if they expire by this time, in milliseconds since 1970; 0 if none does.
     pub expires_ms: u64,
+}
+
+/// What a member says about a map that it was asked to pause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PauseReport {
+    /// It serves the map again, or would not grant it.
+    Refused,
+    /// Earlier requests are still under way.
+    Draining,
+    /// None is. It has the item hash of its record, or 0 without one.
+    Idle(u64),
 }
 
 /// A message about reaping.
@@ -36,6 +38,18 @@ pub enum Reap {
     Free {
         mark: Mark,
         granted: Vec<bool>,
+    },
+    /// Lets new requests for a busy map wait. It is repeated to get new reports, which does not prolong the pause.
+    Pause {
+        op: u64,
+        key: Key,
+    },
+    Paused {
+        op: u64,
+        report: PauseReport,
+    },
+    Resume {
+        op: u64,
     },
     /// All members have granted these keys.
     Drop(Vec<Candidate>),

@@ -16,6 +16,7 @@ fn header() -> Header {
         plan: json!({ "seed": 3, "workload": { "bucket": "lab", "mix": { "get": 1, "put": 1 } } }),
         targets: vec!["127.0.0.1:7400".to_owned()],
         read_mode: "eventual".to_owned(),
+        last_write_wins: false,
         timeout_ms: 5_000,
     }
 }

@@ -1,7 +1,7 @@
 //! Reads our own histories (`history.jsonl` of a run) as siblings with contexts.
 //! A session is a process. A write covers what the answer showed whose context it carries: the
 //! values of a read, or an own write. Reads without an answer, refused writes and writes that were
-//! never sent are left out.
+//! never sent are left out. Where the last write wins, a put is like one that overwrites all.
 //!
 //! Some values are foreign, which means that their keys can be judged only in part:
 //! - Values of other runs. In a bucket of the run's own, where nobody else writes, they are phantoms
@@ -65,7 +65,7 @@ pub fn read_run(path: &Path, mut look: impl FnMut(u64, &Record)) -> Result<RunHi
     let reader = Reader::open(path)?;
     let header = reader.header();
     let writers = Writers { is_alone: header.is_alone(), is_for_loads: header.is_for_loads() };
-    let mut run = Run { writers, ..Run::default() };
+    let mut run = Run { writers, last_write_wins: header.last_write_wins, ..Run::default() };
     let add = |line, record: &Record| {
         look(line, record);
         run.add(line, record);
@@ -108,6 +108,7 @@ struct Run {
     refused: HashMap<Value, u64>,
     left_out: u64,
     writers: Writers,
+    last_write_wins: bool,
 }
 
 /// Who writes to the bucket of the run.
@@ -221,6 +222,7 @@ impl Run {
             self.keys.get_mut(place).into_iter().for_each(|key| key.repeated.push((id, record.attempts)));
         }
         let covers = match &record.ctx_in {
+            _ if self.last_write_wins && record.competes_by_time() => Covers::Everything,
             Some(ContextIn { intent: Intent::OverwriteAll, .. }) => Covers::Everything,
             Some(ContextIn { intent: Intent::WithContext, seq: Some(seq), ctx }) => {
                 self.pending.push(Pending { key: place, place: operations, answer: answer(*seq, ctx), line });

@@ -15,7 +15,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use driftkv_proto::security::token_hash;
 use subtle::ConstantTimeEq;
 use tonic::Status;
 use tonic::body::Body;
@@ -66,12 +65,9 @@ impl Gate {
         door.admit(headers, Instant::now())
     }
 
-    /// The hashes of the tokens that the file has now.
-    pub fn hashes(&self) -> Vec<String> {
-        let Some(door) = &self.0 else { return Vec::new() };
-        let mut known = door.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.renew(&door.file, Instant::now());
-        known.tokens.iter().flatten().map(|token| token_hash(token)).collect()
+    /// The lines that the file has now, or why it has none. `None`: there is no file.
+    pub fn lines(&self) -> Option<Result<Vec<Vec<u8>>, String>> {
+        self.0.as_ref().map(|door| read(&door.file))
     }
 }
 
@@ -123,7 +119,8 @@ fn read(file: &Path) -> Result<Vec<Vec<u8>>, String> {
     // Editors on Windows put a mark before the first token. A token need not be text.
     let text = driftkv_typed::text::decode(text.clone()).map_or(text, String::into_bytes);
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
-    let tokens: Vec<Vec<u8>> = lines.map(<[u8]>::to_vec).collect();
+    let tokens: Vec<Vec<u8>> =
+        lines.filter(|line| *line != b"#" && !line.starts_with(b"# ")).map(<[u8]>::to_vec).collect();
     if tokens.is_empty() { Err("it has no token".to_owned()) } else { Ok(tokens) }
 }
 

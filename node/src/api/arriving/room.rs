@@ -1,4 +1,4 @@
-//! The half-sent requests of one port. If they need too much memory, those that lag most are dropped.
+//! The half-sent requests of one port. If they need too much memory, the user who has most loses those that lag most.
 //!
 //! A request keeps up if it grows by a tenth of its size in each second. Otherwise it lags more and
 //! more. So a request that stalls, or that trickles to look alive, goes before one that is being sent.
@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::time::Instant;
+
+use crate::fairness::UserName;
 
 /// What a waiting call costs besides its bytes: its headers, its task and the buffer of gRPC.
 const CALL_BYTES: usize = 16 << 10;
@@ -28,9 +30,15 @@ pub struct Ticket {
 #[derive(Clone)]
 pub struct Room(Arc<Mutex<Parts>>);
 
-struct Parts {
+#[derive(Default)]
+struct OfUser {
     /// Each part, with the task that reads its call.
     waiting: BTreeMap<Ticket, (BytesMut, Waker)>,
+    bytes: usize,
+}
+
+struct Parts {
+    users: BTreeMap<UserName, OfUser>,
     bytes: usize,
     bytes_max: usize,
     tickets: u64,
@@ -39,38 +47,61 @@ struct Parts {
 impl Room {
     /// A room for `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Room {
-        Room(Arc::new(Mutex::new(Parts { waiting: BTreeMap::new(), bytes: 0, bytes_max, tickets: 0 })))
+        Room(Arc::new(Mutex::new(Parts { users: BTreeMap::new(), bytes: 0, bytes_max, tickets: 0 })))
     }
 
     /// Keeps `part`, which has `grown` by so many bytes since it `waited` here. If it is dropped, `reader` is woken.
-    pub fn enter(&self, part: BytesMut, waited: Option<Ticket>, grown: usize, reader: &Waker) -> Ticket {
+    pub fn enter(
+        &self,
+        user: &UserName,
+        part: BytesMut,
+        waited: Option<Ticket>,
+        grown: usize,
+        reader: &Waker,
+    ) -> Ticket {
         let (now, earned) = (Instant::now(), PACE.mul_f64(grown as f64 / cost(&part) as f64));
         let kept_up_until = waited.map_or(now, |waited| now.min(waited.kept_up_until + earned));
         let mut parts = self.lock();
         parts.tickets += 1;
         let ticket = Ticket { kept_up_until, number: parts.tickets };
         parts.bytes += cost(&part);
-        parts.waiting.insert(ticket, (part, reader.clone()));
+        let own = parts.users.entry(Arc::clone(user)).or_default();
+        own.bytes += cost(&part);
+        own.waiting.insert(ticket, (part, reader.clone()));
         while parts.bytes > parts.bytes_max
-            && parts.waiting.len() > 1
-            && let Some((_, (part, reader))) = parts.waiting.pop_first()
+            && let Some((user, slowest)) = parts.next_to_drop()
         {
-            parts.bytes -= cost(&part);
-            reader.wake();
+            parts.remove(&user, slowest).into_iter().for_each(|(_, reader)| reader.wake());
         }
         ticket
     }
 
     /// Returns the part, or `None` if it was dropped.
-    pub fn leave(&self, ticket: Ticket) -> Option<BytesMut> {
-        let mut parts = self.lock();
-        let (part, _) = parts.waiting.remove(&ticket)?;
-        parts.bytes -= cost(&part);
-        Some(part)
+    pub fn leave(&self, user: &str, ticket: Ticket) -> Option<BytesMut> {
+        self.lock().remove(user, ticket).map(|(part, _)| part)
     }
 
     fn lock(&self) -> MutexGuard<'_, Parts> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Parts {
+    fn next_to_drop(&self) -> Option<(UserName, Ticket)> {
+        let (user, parts) = self.users.iter().max_by_key(|(_, parts)| parts.bytes)?;
+        let slowest = parts.waiting.keys().next().filter(|_| self.users.len() > 1 || parts.waiting.len() > 1)?;
+        Some((Arc::clone(user), *slowest))
+    }
+
+    fn remove(&mut self, user: &str, ticket: Ticket) -> Option<(BytesMut, Waker)> {
+        let own = self.users.get_mut(user)?;
+        let (part, reader) = own.waiting.remove(&ticket)?;
+        own.bytes -= cost(&part);
+        self.bytes -= cost(&part);
+        if own.waiting.is_empty() {
+            self.users.remove(user);
+        }
+        Some((part, reader))
     }
 }
 

@@ -1,8 +1,9 @@
 //! Turns each admitted request into a call of `Kv`, and its reply into a response.
 
 use axum::body::Body;
-use axum::http::StatusCode;
+use axum::http::header::VARY;
 use axum::http::request::Parts;
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use driftkv_json::{self as json, words};
@@ -10,16 +11,22 @@ use driftkv_proto::v1::{self, kv_server::Kv};
 use tonic::Code;
 use tonic::metadata::MetadataMap;
 
-use super::headers::{self, Write};
+use super::conditions::{self, Tags};
+use super::headers::{self, Condition, Write};
 use super::target::Target;
-use super::{Call, Operation, Problem, Shared, reply};
+use super::{Call, Header, Operation, Problem, Shared, reply};
 use crate::api::kv::{KvApi, too_large};
-use crate::api::replies::Unsent;
+use crate::api::status::overloaded;
 use crate::connections::ConnectInfo;
+use crate::security::Pass;
 
 /// `make fix` generates it from `operations` and the types of `driftkv_json`, so the node needs no generator.
 const OPENAPI: &str = include_str!("../../../../docs/reference/openapi.json");
 const EXAMPLE: &str = r#"{"changes": [{"name": "apples", "add": 2}]}"#;
+const NO_CONTINUE: &str =
+    "Expect: this node cannot send 100 Continue over HTTP/2; send the request without this header";
+/// How often a write reads its key for a condition, while other writes come in between.
+const READS_MAX: usize = 32;
 
 /// A request whose path, query and caller are in order.
 struct Asked<'a> {
@@ -29,16 +36,20 @@ struct Asked<'a> {
     head: Parts,
     target: Target,
     wants_json: bool,
-    unsent: Unsent,
+    reader: reply::Reader,
 }
 
 pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: Body) -> Result<Response, Problem> {
     let target = Target::read(operation, &head.uri)?;
-    headers::check(operation, &head.headers)?;
+    headers::check(operation, &head.headers, shared.has_leader())?;
     let asked = async || {
         let (kv, wants_json) = (shared.kv.service().await?.into_api(), headers::wants_json(&head.headers));
-        let unsent = head.extensions.get::<ConnectInfo>().map(|info| info.unsent.clone()).unwrap_or_default();
-        Ok::<_, Problem>(Asked { shared, kv, call: operation.call, head, target, wants_json, unsent })
+        let reader = reply::Reader {
+            client: head.extensions.get::<ConnectInfo>().map(|connection| connection.client.clone()),
+            user: head.extensions.get().map(Pass::user).unwrap_or_default(),
+            encodings: shared.encodings.clone(),
+        };
+        Ok::<_, Problem>(Asked { shared, kv, call: operation.call, head, target, wants_json, reader })
     };
     match operation.call {
         Call::Get => asked().await?.get().await,
@@ -52,6 +63,9 @@ pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: B
 
 impl Asked<'_> {
     async fn get(self) -> Result<Response, Problem> {
+        let wanted = Tags::read(Header::IfMatch, &self.head.headers)?;
+        // The whole value is never a wrong answer, so a malformed list matches nothing.
+        let unwanted = Tags::read(Header::IfNoneMatch, &self.head.headers).unwrap_or_default();
         let request = call(self.head, reading(&self.target));
         let mut read = self.kv.get(request).await?;
         let context = words::of_read_context(&read.get_ref().context);
@@ -60,37 +74,121 @@ impl Asked<'_> {
             1 => StatusCode::OK,
             _ => StatusCode::MULTIPLE_CHOICES,
         };
-        let response = match read.get_ref().siblings.as_slice() {
+        let tag = Some(context.as_str()).filter(|_| self.shared.has_leader());
+        // Conditions count only if the answer would be a success (RFC 9110, 13.2.1).
+        let mut response = match read.get_ref().siblings.as_slice() {
+            [_] if wanted.as_ref().is_some_and(|tags| !tags.matches(tag)) => {
+                return Err(conditions::failed(Header::IfMatch));
+            }
+            [_] if unwanted.as_ref().is_some_and(|tags| tags.matches(tag)) => reply::not_modified(),
             [] if !self.wants_json => Problem::new(status, "NOT_FOUND", "the key has no value").into_response(),
             [only] if !self.wants_json => reply::value(only.value.clone(), read.extensions_mut().remove()),
             _ => {
                 let key = key(&self.target);
-                reply::json(status, read, &self.unsent, |read| json::Read::new(key, read)).await?
+                reply::json(status, read, &self.reader, |read| json::Read::new(key, read)).await?
             }
         };
+        response.headers_mut().insert(VARY, HeaderValue::from_static("Accept"));
         Ok(reply::with_context(response, context, self.shared.has_leader() && status == StatusCode::OK))
     }
 
     async fn write(self, body: Body) -> Result<Response, Problem> {
-        let Write { intent, context, is_match, request_id, is_retry } = self.writing()?;
-        let (target, value) = (&self.target, upload(self.shared, self.call, body).await?);
-        let (bucket, key, options) = (target.bucket.clone(), target.key.clone(), Some(target.options));
-        let (intent, ttl_ms) = (intent.into(), target.ttl_ms);
-        let written = if self.call == Call::Put {
-            let put = v1::PutRequest { bucket, key, value, context, intent, request_id, is_retry, options, ttl_ms };
-            self.kv.put(call(self.head, put)).await
-        } else {
-            let delete = v1::DeleteRequest { bucket, key, context, intent, request_id, is_retry, options };
-            self.kv.delete(call(self.head, delete)).await
+        let (write, target) = (self.writing()?, &self.target);
+        let value = self.upload(body).await?;
+        let written = match &write.condition {
+            Condition::Plain(intent, context) => self.send(&write, value, *intent, context.clone()).await?,
+            Condition::OneOf(tags) => self.write_over_any(&write, value, tags).await?,
+            Condition::AsRead(header, tags) => self.write_as_read(&write, value, *header, tags).await?,
         };
-        let refused = |status| if is_match { Problem::from(status).of_match() } else { Problem::from(status) };
-        let written = written.map_err(refused)?.into_inner();
         let response = match self.wants_json {
             true => reply::written(&json::Written::new(self::key(target), &written)),
             false => StatusCode::NO_CONTENT.into_response(),
         };
         let is_tag = self.shared.has_leader() && self.call == Call::Put;
         Ok(reply::with_context(response, words::of_context(&written.context), is_tag))
+    }
+
+    /// Tries one tag after the other. A value never returns, so at most one of them can succeed.
+    async fn write_over_any(&self, write: &Write, value: Bytes, tags: &[String]) -> Result<v1::PutReply, Problem> {
+        let why = "If-Match: this is no strong ETag of the key; read the key again and use the ETag of that answer";
+        let mut refusal = Problem::new(StatusCode::PRECONDITION_FAILED, "BAD_CONTEXT", why);
+        for context in tags.iter().filter_map(|tag| conditions::context_of(tag)) {
+            match self.send(write, value.clone(), v1::Intent::WithContext, context).await {
+                Err(problem) if problem.is_mismatch() => refusal = problem.of_match(refusal.maybe_applied),
+                outcome => return outcome,
+            }
+        }
+        Err(refusal)
+    }
+
+    /// Replaces what a linearizable read finds, if `header` holds for that.
+    async fn write_as_read(
+        &self,
+        write: &Write,
+        value: Bytes,
+        header: Header,
+        tags: &Tags,
+    ) -> Result<v1::PutReply, Problem> {
+        let refused = |status| Problem::from(status).of_match(write.is_retry);
+        for _ in 0..READS_MAX {
+            let get = v1::GetRequest { mode: v1::ReadMode::Linearizable.into(), ..reading(&self.target) };
+            let read = self.kv.get(call(self.head.clone(), get)).await.map_err(refused)?.into_inner();
+            let matches = !read.siblings.is_empty() && tags.matches(Some(&words::of_read_context(&read.context)));
+            if matches != (header == Header::IfMatch) {
+                return Err(conditions::failed(header).of_match(write.is_retry));
+            }
+            match self.send(write, value.clone(), v1::Intent::WithContext, read.context).await {
+                Err(problem) if problem.is_mismatch() && (write.is_retry || !problem.maybe_applied) => {}
+                outcome => return outcome,
+            }
+        }
+        Err(refused(overloaded(format!("other writes have changed the key {READS_MAX} times in between; try again"))))
+    }
+
+    async fn send(
+        &self,
+        write: &Write,
+        value: Bytes,
+        intent: v1::Intent,
+        context: Bytes,
+    ) -> Result<v1::PutReply, Problem> {
+        let (target, request_id, is_retry) = (&self.target, write.request_id.clone(), write.is_retry);
+        let (bucket, key, options) = (target.bucket.clone(), target.key.clone(), Some(target.options));
+        let (intent, ttl_ms, head) = (intent.into(), target.ttl_ms, self.head.clone());
+        let written = if self.call == Call::Put {
+            let put = v1::PutRequest {
+                bucket,
+                key,
+                value,
+                context,
+                intent,
+                request_id,
+                is_retry,
+                options,
+                ttl_ms,
+                is_import: false,
+            };
+            self.kv.put(call(head, put)).await
+        } else {
+            let delete = v1::DeleteRequest { bucket, key, context, intent, request_id, is_retry, options };
+            self.kv.delete(call(head, delete)).await
+        };
+        Ok(written?.into_inner())
+    }
+
+    /// The whole body of a write.
+    async fn upload(&self, body: Body) -> Result<Bytes, Problem> {
+        let bytes = self.shared.uploads.collect(&self.head, tonic::body::Body::new(body)).await;
+        let bytes = bytes.map_err(|status| match status.code() {
+            Code::OutOfRange => Problem::from(too_large(self.shared.cluster.limits)),
+            Code::ResourceExhausted => Problem::from(status),
+            Code::FailedPrecondition => Problem::new(StatusCode::EXPECTATION_FAILED, "INVALID_ARGUMENT", NO_CONTINUE),
+            _ => Problem::invalid("the body broke off or is malformed"),
+        })?;
+        if matches!(self.call, Call::Delete | Call::Clear) && !bytes.is_empty() {
+            return Err(Problem::invalid("a DELETE takes no body; a PATCH removes single names from a map"));
+        }
+        Ok(bytes)
     }
 
     async fn list(self) -> Result<Response, Problem> {
@@ -106,17 +204,17 @@ impl Asked<'_> {
             ..Default::default()
         };
         let page = self.kv.list(call(self.head, list)).await?;
-        reply::json(StatusCode::OK, page, &self.unsent, json::Page::new).await
+        reply::json(StatusCode::OK, page, &self.reader, json::Page::new).await
     }
 
     async fn get_map(self) -> Result<Response, Problem> {
         let (read, key) = (self.kv.get_map(call(self.head, reading(&self.target))).await?, key(&self.target));
-        reply::json(StatusCode::OK, read, &self.unsent, |read| json::MapRead::new(key, read)).await
+        reply::json(StatusCode::OK, read, &self.reader, |read| json::MapRead::new(key, read)).await
     }
 
     async fn update(self, body: Body) -> Result<Response, Problem> {
         let Write { request_id, is_retry, .. } = self.writing()?;
-        let (clear, text) = (self.call == Call::Clear, upload(self.shared, self.call, body).await?);
+        let (clear, text) = (self.call == Call::Clear, self.upload(body).await?);
         let wrong = |why| Problem::invalid(format!("the body must be JSON such as {EXAMPLE}: {why:.300}"));
         let changes = if clear { Vec::new() } else { json::Update::parse(&text).map_err(wrong)? };
         drop(text);
@@ -134,19 +232,6 @@ impl Asked<'_> {
     fn writing(&self) -> Result<Write, Problem> {
         Write::read(self.call, &self.target, &self.head.headers, self.shared.has_leader())
     }
-}
-
-/// The whole body of a write.
-async fn upload(shared: &Shared, call: Call, body: Body) -> Result<Bytes, Problem> {
-    let bytes = shared.uploads.collect(tonic::body::Body::new(body)).await.map_err(|status| match status.code() {
-        Code::OutOfRange => Problem::from(too_large(shared.cluster.limits)),
-        Code::ResourceExhausted => Problem::from(status),
-        _ => Problem::invalid("the body broke off or is malformed"),
-    })?;
-    if matches!(call, Call::Delete | Call::Clear) && !bytes.is_empty() {
-        return Err(Problem::invalid("a DELETE takes no body; a PATCH removes single names from a map"));
-    }
-    Ok(bytes)
 }
 
 /// The call with the pass, the connection and the trace of the request.

@@ -1,12 +1,20 @@
 //! Tells the calls of gRPC from plain requests, which share the connections of HTTP/2.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
+use hyper::body::{Body as _, Frame, SizeHint};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 
 use super::Door;
+use super::http1::LINGER;
+use crate::api::replies;
+use crate::connections::ConnectInfo;
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
@@ -39,9 +47,50 @@ where
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
-        let Some(door) = self.door.as_mut().filter(|_| !is_grpc(&request)) else { return self.grpc.call(request) };
-        let response = door.router.call(request);
-        Box::pin(async move { Ok(response.await?.map(Body::new)) })
+        let Some((door, connection)) = self.door.as_mut().zip(request.extensions().get::<ConnectInfo>()) else {
+            return self.grpc.call(request);
+        };
+        let client = connection.client.clone();
+        if is_grpc(&request) {
+            let response = self.grpc.call(request);
+            return Box::pin(async move { Ok(replies::meter(response.await?, client)) });
+        }
+        let response = door.router.call(request.map(Lingering));
+        Box::pin(async move { Ok(replies::meter(response.await?.map(Body::new), client)) })
+    }
+}
+
+/// A body whose rest is read and dropped for a moment after a refusal. Otherwise its stream would be reset at once,
+/// and curl would often report that instead of the refusal.
+struct Lingering(Body);
+
+impl hyper::body::Body for Lingering {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        Pin::new(&mut self.0).poll_frame(cx)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.0.size_hint()
+    }
+}
+
+impl Drop for Lingering {
+    fn drop(&mut self) {
+        if !self.0.is_end_stream()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let mut body = std::mem::take(&mut self.0);
+            let drain =
+                async move { while let Some(Ok(_)) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {} };
+            runtime.spawn(async { tokio::time::timeout(LINGER, drain).await });
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads the headers that say what a write replaces, whether it is a repetition, and which form of answer is wanted.
 //! Invariant: a condition that cannot be kept is refused. Without it, the write would replace whatever is there.
 
-use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_RANGE, IF_MATCH};
+use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_RANGE, IF_MATCH, TRANSFER_ENCODING};
 use axum::http::{HeaderMap, Method, StatusCode};
 use bytes::Bytes;
 use driftkv_json::words;
@@ -9,6 +9,7 @@ use driftkv_proto::REQUEST_ID_BYTES;
 use driftkv_proto::v1::Intent;
 use ring::digest;
 
+use super::conditions::Tags;
 use super::target::Target;
 use super::{Call, Operation, Problem};
 
@@ -31,13 +32,21 @@ pub enum Header {
 /// What the headers say about a write.
 #[derive(Debug)]
 pub struct Write {
-    pub intent: Intent,
-    pub context: Bytes,
-    /// Whether the context came as `If-Match`.
-    pub is_match: bool,
+    pub condition: Condition,
     /// Empty: the node makes one.
     pub request_id: Bytes,
     pub is_retry: bool,
+}
+
+/// What a write replaces, and when.
+#[derive(Debug)]
+pub enum Condition {
+    /// One put with this intent and context says it.
+    Plain(Intent, Bytes),
+    /// The value must have one of these entity tags.
+    OneOf(Vec<String>),
+    /// The header must hold for what a read finds.
+    AsRead(Header, Tags),
 }
 
 impl Header {
@@ -62,15 +71,26 @@ impl Header {
         }
     }
 
-    fn wrong(self, why: &str) -> Problem {
+    pub(super) fn wrong(self, why: &str) -> Problem {
         Problem::invalid(format!("{}: {why}", self.name()))
     }
 }
 
 /// Refuses the headers that `operation` would have to ignore. A read may ignore all but `If-Match`.
-pub fn check(operation: &Operation, headers: &HeaderMap) -> Result<(), Problem> {
+pub fn check(operation: &Operation, headers: &HeaderMap, has_leader: bool) -> Result<(), Problem> {
+    // hyper takes the last coding off, and would leave the others in the value.
+    let mut codings = members(headers, TRANSFER_ENCODING.as_str());
+    if codings.next().is_some_and(|first| !first.eq_ignore_ascii_case("chunked")) || codings.next().is_some() {
+        let why = "Transfer-Encoding: only chunked is known here, so send the body without other codings";
+        return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, "INVALID_ARGUMENT", why));
+    }
     if operation.method == Method::GET {
-        return if headers.contains_key(IF_MATCH) { Err(Header::IfMatch.wrong("only writes take it")) } else { Ok(()) };
+        let is_kept = !headers.contains_key(IF_MATCH) || (has_leader && operation.call == Call::Get);
+        return if is_kept {
+            Ok(())
+        } else {
+            Err(Header::IfMatch.wrong("only values in a cluster with a leader have ETags"))
+        };
     }
     for name in headers.keys().map(|name| name.as_str()) {
         let is_it = |header: &Header| header.name().eq_ignore_ascii_case(name);
@@ -93,14 +113,20 @@ pub fn check(operation: &Operation, headers: &HeaderMap) -> Result<(), Problem> 
 impl Write {
     /// Reads `headers`, which have passed [`check`].
     pub fn read(call: Call, target: &Target, headers: &HeaderMap, has_leader: bool) -> Result<Write, Problem> {
-        let (context, tag) = (Header::Context.get(headers)?, Header::IfMatch.get(headers)?);
-        let (intent, context) = match (context, tag, Header::IfNoneMatch.get(headers)?) {
-            (None, None, None) => (Intent::OverwriteAll, Bytes::new()),
-            (Some(context), None, None) => (Intent::WithContext, read_context(context, has_leader)?),
-            (None, Some(_), None) if !has_leader => return Err(Problem::invalid(NEEDS_LEADER)),
-            (None, Some(tag), None) => (Intent::WithContext, read_tag(tag)?),
-            (None, None, Some("*")) => (Intent::CreateOnly, Bytes::new()),
-            (None, None, Some(_)) => return Err(Header::IfNoneMatch.wrong("a write takes only *, which creates")),
+        if headers.contains_key(IF_MATCH) && !has_leader {
+            return Err(Problem::invalid(NEEDS_LEADER));
+        }
+        let (wanted, unwanted) = (Tags::read(Header::IfMatch, headers)?, Tags::read(Header::IfNoneMatch, headers)?);
+        let condition = match (Header::Context.get(headers)?, wanted, unwanted) {
+            (None, None, None) => Condition::Plain(Intent::OverwriteAll, Bytes::new()),
+            (Some(context), None, None) => Condition::Plain(Intent::WithContext, read_context(context, has_leader)?),
+            (None, Some(Tags::Listed(tags)), None) => Condition::OneOf(tags),
+            (None, Some(Tags::Any), None) => Condition::AsRead(Header::IfMatch, Tags::Any),
+            (None, None, Some(Tags::Any)) => Condition::Plain(Intent::CreateOnly, Bytes::new()),
+            (None, None, Some(tags)) if has_leader => Condition::AsRead(Header::IfNoneMatch, tags),
+            (None, None, Some(_)) => {
+                return Err(Header::IfNoneMatch.wrong("without a leader, a write takes only *, which creates"));
+            }
             _ => return Err(Problem::invalid("send only one of Driftkv-Context, If-Match and If-None-Match")),
         };
         let key = Header::IdempotencyKey.get(headers)?;
@@ -113,7 +139,7 @@ impl Write {
             Some(_) => return Err(Header::Retry.wrong("allowed is true or false")),
         };
         let request_id = key.map(|key| request_id(call, target, key)).transpose()?.unwrap_or_default();
-        Ok(Write { intent, context, is_match: tag.is_some(), request_id, is_retry })
+        Ok(Write { condition, request_id, is_retry })
     }
 }
 
@@ -123,15 +149,6 @@ fn read_context(text: &str, has_leader: bool) -> Result<Bytes, Problem> {
         words::to_context(text).ok().filter(|context| !context.is_empty() || (!has_leader && text == "empty"));
     let why = "Driftkv-Context: it is not from this cluster; read the key again and use the context of that answer";
     context.ok_or_else(|| Problem::new(StatusCode::BAD_REQUEST, "BAD_CONTEXT", why))
-}
-
-fn read_tag(text: &str) -> Result<Bytes, Problem> {
-    let Some(tag) = unquoted(text).filter(|tag| !tag.contains('"')) else {
-        return Err(Header::IfMatch.wrong("it takes exactly one ETag, with its quotes"));
-    };
-    let why = "If-Match: this is no ETag of the key; read the key again and use the ETag of that answer";
-    let context = words::to_context(tag).ok().filter(|context| !context.is_empty());
-    context.ok_or_else(|| Problem::new(StatusCode::PRECONDITION_FAILED, "BAD_CONTEXT", why))
 }
 
 /// The same word names different writes for different keys. Attempts may reach different releases, so this
@@ -153,15 +170,26 @@ fn unquoted(text: &str) -> Option<&str> {
     text.strip_prefix('"')?.strip_suffix('"')
 }
 
-/// Whether `Accept` names JSON, and does not prefer bare bytes (RFC 9110, 12.5.1).
+/// The members of the list in all lines of a header. A line that is not ASCII is one unknown member.
+fn members<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let lines = headers.get_all(name).into_iter().map(|line| line.to_str().unwrap_or("?"));
+    lines.flat_map(|line| line.split(',')).map(str::trim).filter(|member| !member.is_empty())
+}
+
+/// Whether `Accept` prefers JSON to bare bytes (RFC 9110, 12.5.1). With equal weights it does if it names JSON.
 pub fn wants_json(headers: &HeaderMap) -> bool {
-    let weight = |wanted: &str| {
-        let ranges = headers.get_all(ACCEPT).into_iter().filter_map(|value| value.to_str().ok());
-        ranges.flat_map(|ranges| ranges.split(',')).find_map(|range| {
+    let named = |wanted: &str| {
+        members(headers, ACCEPT.as_str()).find_map(|range| {
             let mut parts = range.split(';').map(str::trim);
             parts.next().filter(|kind| kind.eq_ignore_ascii_case(wanted))?;
-            Some(parts.find_map(|part| part.strip_prefix("q=")?.parse::<f32>().ok()).unwrap_or(1.0))
+            Some(
+                parts
+                    .find_map(|part| part.strip_prefix(['q', 'Q'])?.strip_prefix('=')?.parse::<f32>().ok())
+                    .unwrap_or(1.0),
+            )
         })
     };
-    weight("application/json").is_some_and(|json| json > 0.0 && Some(json) >= weight("application/octet-stream"))
+    let weight = |kind| [kind, "application/*", "*/*"].into_iter().find_map(named).unwrap_or(0.0);
+    let (json, bytes) = (weight("application/json"), weight("application/octet-stream"));
+    json > bytes || (json >= bytes && json > 0.0 && named("application/json").is_some())
 }

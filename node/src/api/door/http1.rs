@@ -11,16 +11,18 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::transport::server::Connected;
 
 use super::{Door, Problem};
+use crate::api::replies;
 use crate::connections::Connection;
 
 /// How long a connection may take for the head of its next request. HTTP/1 has no pings, so this also ends dead ones.
 const HEAD_MAX: Duration = Duration::from_secs(30);
 /// How long the rest of a refused request is read and dropped.
-const LINGER: Duration = Duration::from_secs(2);
+pub(super) const LINGER: Duration = Duration::from_secs(2);
 
 impl Door {
     /// Serves `connection` until it ends. Once `closed`, it ends after its current request.
@@ -28,11 +30,14 @@ impl Door {
         let info = connection.connect_info();
         let service = service_fn(|mut request: http::Request<Incoming>| {
             request.extensions_mut().insert(info.clone());
-            self.router.clone().call(request)
+            let (response, client) = (self.router.clone().call(request), info.client.clone());
+            async move { response.await.map(|response| replies::meter(response.map(Body::new), client)) }
         });
         {
             let mut builder = http1::Builder::new();
             builder.timer(TokioTimer::new()).header_read_timeout(HEAD_MAX).max_buf_size(self.head_bytes_max);
+            // A client may close its sending side after its request, and still waits for the answer.
+            builder.half_close(true);
             let mut serving = pin!(builder.serve_connection(TokioIo::new(&mut connection), service));
             // An error on a connection is for the client to notice.
             let is_closing = tokio::select! {

@@ -15,7 +15,7 @@ const DELETES: &[Parameter] = &[R, W, Timeout, Base64];
 
 /// All routes, with those of one path together. Each `GET` also answers `HEAD`.
 pub static OPERATIONS: [Operation; 8] = [
-    operation(Call::Get, Method::GET, KEY, READS, &[]),
+    operation(Call::Get, Method::GET, KEY, READS, &[IfMatch, IfNoneMatch]),
     operation(Call::Put, Method::PUT, KEY, WRITES, &[Context, IfMatch, IfNoneMatch, IdempotencyKey, Retry]),
     operation(Call::Delete, Method::DELETE, KEY, DELETES, &[Context, IfMatch, IdempotencyKey, Retry]),
     operation(Call::List, Method::GET, KEYS, &[Prefix, Limit, PageToken, Values, R, Base64], &[]),

@@ -31,7 +31,7 @@ pub struct Problem {
     status: StatusCode,
     code: &'static str,
     detail: String,
-    maybe_applied: bool,
+    pub(super) maybe_applied: bool,
     is_retriable: bool,
     /// How many replicas were needed, and how many took part.
     quorum: Option<(u32, u32)>,
@@ -48,10 +48,15 @@ impl Problem {
         Problem::new(StatusCode::BAD_REQUEST, "INVALID_ARGUMENT", detail)
     }
 
-    /// The same refusal for a write with `If-Match`.
-    pub fn of_match(self) -> Problem {
-        let is_mismatch = matches!(self.code, "CONFLICT" | "BAD_CONTEXT");
-        Problem { status: if is_mismatch { StatusCode::PRECONDITION_FAILED } else { self.status }, ..self }
+    /// Whether the context of a write is not that of the key.
+    pub fn is_mismatch(&self) -> bool {
+        matches!(self.code, "CONFLICT" | "BAD_CONTEXT")
+    }
+
+    /// The same refusal for a write with a condition. `maybe_applied`: whether an earlier attempt may have met it.
+    pub fn of_match(self, maybe_applied: bool) -> Problem {
+        let status = if self.is_mismatch() { StatusCode::PRECONDITION_FAILED } else { self.status };
+        Problem { status, maybe_applied: self.maybe_applied || maybe_applied, ..self }
     }
 
     /// The body of the response.

@@ -1,33 +1,29 @@
 //! Makes responses.
-//! Invariants: no browser guesses the type of a body, and no cache keeps one. What was read counts among the unread
-//! replies of its connection until its last byte has left.
+//! Invariants: no browser guesses the type of a body or gives it to a foreign page, and no cache keeps one.
+
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 
 use super::Problem;
-use crate::api::kv::unread;
-use crate::api::replies::{Held, Unsent};
+use crate::api::status::overloaded;
+use crate::fairness::{Client, Held, Turns, UserName};
 
 pub const JSON: &str = "application/json";
 const CONTEXT: HeaderName = HeaderName::from_static("driftkv-context");
 /// Larger replies become JSON on another thread, because the engine may share this one.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
-/// A body with its share of the connection's unread replies.
-struct Counted {
-    bytes: Bytes,
-    _held: Option<Held>,
-}
-
-impl AsRef<[u8]> for Counted {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
+/// Who waits for a reply.
+pub struct Reader {
+    pub client: Option<Client>,
+    pub user: UserName,
+    pub encodings: Turns,
 }
 
 pub fn with_body(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
@@ -37,12 +33,25 @@ pub fn with_body(status: StatusCode, kind: &'static str, body: Bytes) -> Respons
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
     response
 }
 
-/// A value as it was stored. The bytes keep `held`, because HTTP/2 queues them and drops their body at once.
-pub fn value(bytes: Bytes, held: Option<Held>) -> Response {
-    with_body(StatusCode::OK, "application/octet-stream", Bytes::from_owner(Counted { bytes, _held: held }))
+/// A value as it was stored, with the room that was reserved for it.
+pub fn value(bytes: Bytes, held: Option<Arc<Held>>) -> Response {
+    with_room(with_body(StatusCode::OK, "application/octet-stream", bytes), held)
+}
+
+/// The answer to a read whose client has the value already.
+pub fn not_modified() -> Response {
+    (StatusCode::NOT_MODIFIED, [(CACHE_CONTROL, "no-store")]).into_response()
+}
+
+fn with_room(mut response: Response, held: Option<Arc<Held>>) -> Response {
+    if let Some(held) = held {
+        response.extensions_mut().insert(held);
+    }
+    response
 }
 
 /// The answer to a write. It is never refused, because the write is applied.
@@ -50,11 +59,11 @@ pub fn written(document: &impl Serialize) -> Response {
     with_body(StatusCode::OK, JSON, text(document))
 }
 
-/// The JSON of what was `read`. It takes the place of the reply among those that are `unsent`.
+/// The JSON of what was `read`. It takes the place of the reply among the unread ones.
 pub async fn json<T, D>(
     status: StatusCode,
     read: tonic::Response<T>,
-    unsent: &Unsent,
+    reader: &Reader,
     document: impl FnOnce(&T) -> D + Send + 'static,
 ) -> Result<Response, Problem>
 where
@@ -62,9 +71,10 @@ where
     D: Serialize,
 {
     let is_small = read.get_ref().encoded_len() <= INLINE_BYTES_MAX;
+    let turn = if is_small { None } else { Some(reader.encodings.take(&reader.user).await.map_err(overloaded)?) };
     let write = move || {
         let bytes = text(&document(read.get_ref()));
-        drop(read);
+        drop((read, turn));
         bytes
     };
     let bytes = match is_small {
@@ -73,8 +83,8 @@ where
             .await
             .map_err(|error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL", error.to_string()))?,
     };
-    let held = unsent.take(bytes.len()).ok_or_else(unread)?;
-    Ok(with_body(status, JSON, Bytes::from_owner(Counted { bytes, _held: Some(held) })))
+    let held = reader.client.as_ref().map(|client| client.reserve_unary(bytes.len()).map(Arc::new));
+    Ok(with_room(with_body(status, JSON, bytes), held.transpose().map_err(overloaded)?))
 }
 
 /// Adds the header `Driftkv-Context` unless `context` is empty. If `is_tag`, it is the `ETag` too.

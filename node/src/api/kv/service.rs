@@ -16,6 +16,7 @@ use super::KvApi;
 use super::changes::Counted;
 use super::oversize::Explained;
 use super::session::{Replies, Requests, Session};
+use crate::connections::ConnectInfo;
 
 const SESSION_PATH: &str = "/driftkv.v1.Kv/Session";
 const UPDATE_PATH: &str = "/driftkv.v1.Kv/Update";
@@ -42,8 +43,9 @@ impl KvService {
 
     fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
         let pass = super::pass(request.extensions_mut());
+        let client = request.extensions().get::<ConnectInfo>().map(|connection| connection.client.clone());
         let requests = Requests::new(request.into_body(), self.api.request_bytes_max());
-        let session = Session::new(requests, &self.api, pass);
+        let session = Session::new(requests, &self.api, pass, client);
         let mut response = http::Response::new(Body::new(Replies::new(session)));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response

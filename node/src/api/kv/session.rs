@@ -29,7 +29,8 @@ use tokio_stream::Stream;
 use tonic::Status;
 
 use super::{KvApi, oversize, refused};
-use crate::driver::{Handle, Outcome, ReplyTo};
+use crate::driver::{Answer, Handle, Outcome, ReplyTo};
+use crate::fairness::{Client, Unread};
 use crate::security::Pass;
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
@@ -63,18 +64,21 @@ pub struct Session {
     waiting: Waiting,
     /// The outcomes from the engine. The channel has room for every request in flight, so the
     /// engine never waits for a session.
-    outcomes: mpsc::Receiver<(u64, Outcome)>,
-    to: mpsc::Sender<(u64, Outcome)>,
+    outcomes: mpsc::Receiver<Answer>,
+    to: mpsc::Sender<Answer>,
     /// Completes when the engine ends. `None` means that it has ended.
     engine: Option<Awaited>,
     pass: Pass,
     /// Completes when the rights change, so that a session which rests learns of that too.
     rights: Option<Awaited>,
+    client: Option<Client>,
+    /// Counts what the client sends while no requests are read.
+    unread: Option<Unread>,
 }
 
 impl Session {
     /// A session that hands its requests to the engine behind `api`.
-    pub fn new(requests: Requests, api: &KvApi, pass: Pass) -> Session {
+    pub fn new(requests: Requests, api: &KvApi, pass: Pass, client: Option<Client>) -> Session {
         let KvApi { handle, cluster, buckets, .. } = api.clone();
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
         let mut serving = handle.serving();
@@ -92,7 +96,16 @@ impl Session {
             engine,
             pass,
             rights,
+            client,
+            unread: None,
         }
+    }
+
+    /// Tells the connection what was read, and whether more will be. After a reply, that depends on the client.
+    fn account(&mut self, has_replied: bool) {
+        let Some((client, requests)) = self.client.as_ref().zip(self.requests.as_mut()) else { return };
+        client.consumed(std::mem::take(&mut requests.consumed_bytes));
+        self.unread = (has_replied || !self.waiting.has_room()).then(|| client.leave_unread());
     }
 
     fn poll_rights(&mut self, cx: &mut Context<'_>) {
@@ -159,7 +172,8 @@ impl Session {
             }
         };
         let slot = self.waiting.enter(Caller { id, put, quorum, reply_bytes_max });
-        let to = ReplyTo::Session { id: slot, to: self.to.clone() };
+        let to =
+            ReplyTo::Session { id: slot, to: self.to.clone(), client: self.client.clone(), is_read: put.is_none() };
         let refused = self.handle.ask(request, traceparent::parse(&traceparent), to).err()?;
         self.waiting.leave(slot);
         Some(failed(id, &refused))
@@ -190,7 +204,7 @@ impl Session {
         }
         // Order: deliver the engine's last answers first. Otherwise a finished request would be
         // reported as lost.
-        while let Ok((slot, outcome)) = self.outcomes.try_recv() {
+        while let Ok((slot, outcome, _)) = self.outcomes.try_recv() {
             if let Some(reply) = self.answer(slot, outcome) {
                 return Poll::Ready(reply);
             }
@@ -209,7 +223,7 @@ impl Stream for Session {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let session = self.get_mut();
-        while let Poll::Ready(Some((slot, outcome))) = session.outcomes.poll_recv(cx) {
+        while let Poll::Ready(Some((slot, outcome, _))) = session.outcomes.poll_recv(cx) {
             if let Some(reply) = session.answer(slot, outcome) {
                 return Poll::Ready(Some(Ok(reply)));
             }

@@ -17,6 +17,7 @@ fn a_flag_and_the_file_declare_the_same_buckets() {
         name: "sessions".to_owned(),
         conflicts: Conflicts::LastWriteWins,
         default_ttl_ms: Some(3_600_000),
+        quota: Default::default(),
         read_quorum: Some(1),
         write_quorum: Some(3),
     };

@@ -140,6 +140,7 @@ fn put(token: u64, bytes: usize) -> Input {
         request: RequestId::default(),
         is_retry: false,
         is_timed: false,
+        user: Bytes::new(),
         r: 1,
         w: 1,
         timeout_ms: 1_000,

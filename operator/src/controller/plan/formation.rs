@@ -126,6 +126,7 @@ fn restore(inputs: &Inputs<'_>) -> Step {
         restored_from: node.restored_from,
         hold: node.hold.map_or(0, |hold| hold.id),
         layout_version: node.layout_version,
+        age: node.age,
     });
     let accept_loss = inputs.cluster.spec.restore_accepts_loss;
     let request = Request::Restore(RestoreRequest { members: members.collect(), accept_loss });

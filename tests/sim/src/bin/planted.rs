@@ -163,7 +163,22 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 22] = [
+const SCRIPTED: [(Bug, Invariant, &str); 37] = [
+    (Bug::FirstAttemptAsksNobody, Invariant::RetriesAreRecognised, "a_first_attempt_follows_a_cut_and_restarts"),
+    (Bug::InvertedIdOverlooked, Invariant::RetriesAreRecognised, "a_first_attempt_follows_a_cut_and_restarts"),
+    (Bug::LeaderTrustsItsNotes, Invariant::Linearizable, "a_first_attempt_reaches_the_next_leader"),
+    (Bug::TimeTakenAfterRead, Invariant::LastWriteWins, "a_first_attempt_is_held_up_in_its_read"),
+    (Bug::TimeForEachField, Invariant::LastWriteWins, "two_updates_put_the_same_fields"),
+    (Bug::TimeRunsAhead, Invariant::LastWriteWins, "one_side_of_a_cut_puts_very_often"),
+    (Bug::OldDoubtsKeepRoom, Invariant::CountedOnce, "a_retry_follows_many_old_doubts"),
+    (Bug::ImportNamedByRequest, Invariant::CountedOnce, "two_imports_miss_each_other"),
+    (Bug::ImportKeepsLimits, Invariant::EveryRequestEnds, "a_merged_map_is_imported"),
+    (Bug::OutdatedCopyRestored, Invariant::CountedOnce, "copies_of_different_ages_are_restored"),
+    (Bug::FullFollowerRefusesAll, Invariant::EveryRequestEnds, "full_disks_get_a_new_leader"),
+    (Bug::BusyMapNeverTidied, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
+    (Bug::YoungDoubtsCombined, Invariant::CountedOnce, "a_busy_map_has_a_young_doubt"),
+    (Bug::BusyMapRemoved, Invariant::RetriesAreRecognised, "a_busy_map_is_empty_for_a_moment"),
+    (Bug::PauseNeverExpires, Invariant::EveryRequestEnds, "a_cut_interrupts_a_pause"),
     (Bug::HealsFromOneOwner, Invariant::DamageHeals, "a_damaged_remove_meets_a_stale_owner"),
     (Bug::MergeKeepsEpoch, Invariant::ChangesStay, "a_writer_counts_on_after_a_merge"),
     (Bug::PartPassesDamage, Invariant::DamageHeals, "a_move_meets_a_damaged_record"),

@@ -82,7 +82,7 @@ fn show_requests(counts: Counts) -> String {
     } = counts;
     if values != ValueCounts::default() {
         return format!(
-            "{values}\n{layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned"
+            "{values}\n{layouts} changes of the layout; {left} members left, {lost} lost, {rolled_back} of them by a rollback; {removed} records reaped, {thinned} thinned; {restored} backups restored"
         );
     }
     format!(

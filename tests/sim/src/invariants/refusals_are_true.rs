@@ -24,7 +24,10 @@ pub struct Refusals {
 impl Refusals {
     /// Records a request that a client sends.
     pub fn asked(&mut self, token: u64, request: &Request) {
-        if let Request::Put(put) = request {
+        // The refusal of a first attempt that comes after its retry speaks only for itself, and nobody waits for it.
+        if let Request::Put(put) = request
+            && (put.is_retry || !self.last.contains_key(&put.request))
+        {
             self.requests.insert(token, put.request);
             self.last.insert(put.request, token);
             self.refused.remove(&put.request);

@@ -1,8 +1,8 @@
 //! A put that was applied is recognised when it is sent again, also after restarts and after its
 //! value was covered.
-//! - An owner whose disk has ever shown the put says so when it is asked.
+//! - An owner whose disk has ever shown the put says so when a retry asks.
 //! - If the read of a retry shares an owner with the success that came before, the retry writes
-//!   nothing new.
+//!   nothing new. Neither does a first attempt that comes late and reads.
 //! - A put that has the request id of another put does not succeed, and a retry is never taken for
 //!   one.
 //!
@@ -48,7 +48,7 @@ impl Retries {
         for input in inputs {
             if let Input::Peer { from, envelope, .. } = input
                 && let Message::Fetch(fetch) = &envelope.message
-                && let Some(request) = fetch.request
+                && let Some(request) = fetch.request.filter(|_| !fetch.is_first_attempt)
             {
                 let held = facts.has_held(node, &fetch.key, request).then(|| (fetch.key.clone(), request));
                 // The network may double the question. Only what was true at the first one counts.

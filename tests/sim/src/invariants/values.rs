@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_core::causality::{Context, Part, State};
-use driftkv_core::effect::{Achieved, Event, Failure, Put, Reply, Request};
+use driftkv_core::effect::{Achieved, Event, Failure, Intent, Put, Reply, Request};
 use driftkv_core::id::Key;
 use driftkv_core::map;
 use driftkv_core::message::{Message, Purpose};
@@ -43,9 +43,14 @@ struct Asked {
     /// The clock of its node, and the number of replicas that it reads.
     clock: Time,
     r: u32,
+    /// Whether it reads in order to replace what it finds.
+    replaces: bool,
     /// The writes that had been acknowledged before, each with its number of primaries.
     before: Vec<(usize, u32)>,
 }
+
+/// For each key at one moment, how many attempts it had, and the primaries of each acknowledged write.
+pub type Progress = BTreeMap<Key, (usize, Vec<Option<u32>>)>;
 
 /// Everything that is known of the keys of a run.
 #[derive(Debug)]
@@ -72,7 +77,37 @@ impl Values {
         let story = self.stories.entry(key.clone()).or_insert_with(|| Story::new(key.is_map()));
         let before = story.writes.iter().enumerate().filter_map(|(at, write)| Some((at, write.primaries?))).collect();
         let write = put.map(|put| story.sent(put, terms, facts));
-        self.asked.insert(token, Asked { key: key.clone(), write, clock: facts.clocks[node], r: terms.r, before });
+        let replaces = put.is_some_and(|put| terms.is_timed || put.intent != Intent::WithContext);
+        let clock = facts.clocks[node];
+        self.asked.insert(token, Asked { key: key.clone(), write, clock, r: terms.r, replaces, before });
+    }
+
+    /// How far the keys have come.
+    pub fn progress(&self) -> Progress {
+        let of = |story: &Story| (story.attempts.len(), story.writes.iter().map(|write| write.primaries).collect());
+        self.stories.iter().map(|(key, story)| (key.clone(), of(story))).collect()
+    }
+
+    /// The cluster is restored from a backup whose hold began at `progress`. What came later is like a failed write.
+    pub fn restores(&mut self, progress: &Progress) {
+        for (key, story) in &mut self.stories {
+            let (attempts, primaries) = progress.get(key).cloned().unwrap_or_default();
+            story.attempts[attempts..].iter_mut().for_each(|attempt| attempt.is_after_hold = true);
+            story
+                .writes
+                .iter_mut()
+                .enumerate()
+                .for_each(|(at, it)| it.primaries = primaries.get(at).copied().flatten());
+        }
+    }
+
+    /// A new node has this record from a backup.
+    pub fn copied(&mut self, node: usize, write: &Write) {
+        if let Some((key, state)) = state_of(write.space, &write.key, write.new.as_ref())
+            && let Some(story) = self.stories.get_mut(&key)
+        {
+            story.held[node] |= story.seen_by(&state.context());
+        }
     }
 
     /// A node reports an event.
@@ -143,7 +178,10 @@ impl Values {
                 self.counts.acknowledged += usize::from(story.writes[write].primaries.is_none());
                 let owed = owed(&asked, if reply.achieved().is_strict { asked.r } else { 0 }, facts);
                 let broken = story.acknowledged(write, reply.achieved(), &owed);
-                broken.or_else(|| check_update(story, write, reply, &owed, facts).filter(|_| is_heard(node, facts)))
+                let is_owed = asked.replaces && owed.contains(&write);
+                let repeated = check_recognised(story, write, reply, facts).filter(|_| is_owed);
+                let wrong = repeated.or_else(|| check_update(story, write, reply, facts));
+                broken.or(wrong.filter(|_| is_heard(node, facts)))
             }
             (None, Ok(_)) if !is_heard(node, facts) => None,
             (None, Ok(reply)) => {
@@ -202,13 +240,20 @@ fn check_read(
     }
 }
 
-/// The counts in the answer to an update are those of a read that has merged it. A retry finds an attempt that was
-/// acknowledged, if their quorums overlap and it comes in time.
-fn check_update(story: &Story, write: usize, reply: &Reply, owed: &[usize], facts: &Facts) -> Option<Broken> {
-    let (Reply::Map { entries, was_applied, .. }, written) = (reply, &story.writes[write]) else { return None };
-    if owed.contains(&write) && !was_applied && !written.is_late && written.attempts & story.buried == 0 {
-        return Some((Invariant::RetriesAreRecognised, format!("write {} is carried out again", written.number())));
-    }
+/// Any attempt whose read overlaps an acknowledged one finds that. No run lasts as long as notes do, so only the
+/// removal of the whole record and damage let a node forget.
+fn check_recognised(story: &Story, write: usize, reply: &Reply, facts: &Facts) -> Option<Broken> {
+    let (Reply::Map { was_applied, .. } | Reply::Put { was_applied, .. }) = reply else { return None };
+    let written = &story.writes[write];
+    let ids = [written.request, written.request.inverted()];
+    let is_forgotten = written.attempts & story.buried != 0 || facts.unnoted.iter().any(|(_, id)| ids.contains(id));
+    (!was_applied && !is_forgotten)
+        .then(|| (Invariant::RetriesAreRecognised, format!("write {} is carried out again", written.number())))
+}
+
+/// The counts in the answer to an update are those of a read that has merged it.
+fn check_update(story: &Story, write: usize, reply: &Reply, facts: &Facts) -> Option<Broken> {
+    let (Reply::Map { entries, .. }, written) = (reply, &story.writes[write]) else { return None };
     let view = View { least: story.common_to(write), owed: &[write], ..View::of(Attempts::MAX, Time(0), facts) };
     let mut names = (0..NAMES.len()).filter(|name| written.digit(*name).is_some());
     names.find_map(|name| story.check_count(name, &Shown::of_map(entries), view))

@@ -33,7 +33,7 @@ pub fn back_up_and_restore(cast: &mut Cast<'_>, world: &mut World) {
         Err(why) => return world.judge.breach(Invariant::MovesEnd, format!("a whole backup is refused: {why}")),
     };
     world.judge.restores(version, promises);
-    world.restore(at, nodes);
+    world.restore(at, nodes, false);
     cast.calm_until(world, |world| world.judge.facts.version_on_disk(at) >= version);
     cast.go_on(world, ACT_MS, |_, _| {});
 }

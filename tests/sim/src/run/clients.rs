@@ -114,7 +114,9 @@ impl Clients {
             return false;
         }
         let put = self.done[world.rng.random_range(0..self.done.len())].clone();
-        let put = Put { is_retry: true, ..put };
+        // A put that reads must also be recognised if it is a first attempt that comes late.
+        let reads = matches!(put.intent, Intent::OverwriteAll | Intent::CreateOnly);
+        let put = Put { is_retry: !reads || self.next.is_multiple_of(2), ..put };
         let facts = &world.judge.facts;
         if facts.sent.get(&put.request).is_some_and(|sent| facts.must_recognise(&put, sent)) {
             let value = if chance(world, 30) { Some(self.value(world)) } else { put.value.clone() };
@@ -218,6 +220,7 @@ impl Clients {
             request,
             is_retry: false,
             is_timed: false,
+            user: Bytes::new(),
             r,
             w,
             timeout_ms: 0,

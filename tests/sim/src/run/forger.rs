@@ -47,6 +47,7 @@ impl Forger {
             request: RequestId(u128::from(token) << 64),
             is_retry: false,
             is_timed: false,
+            user: Bytes::new(),
             r: 0,
             w: 0,
             timeout_ms: 0,

@@ -269,6 +269,7 @@ mod tests {
                 request: RequestId(request),
                 is_retry: false,
                 is_timed: false,
+                user: Bytes::new(),
                 r: 0,
                 w: 0,
                 timeout_ms: 0,

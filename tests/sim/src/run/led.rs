@@ -199,6 +199,7 @@ impl Led {
             request,
             is_retry: false,
             is_timed: false,
+            user: Bytes::new(),
             r: 0,
             w: 0,
             timeout_ms: 0,

@@ -1,5 +1,5 @@
 //! One run with maps and with last write wins. Clients (`clients`), faults and changes of the members act for a short
-//! time. Then everything heals, and reaping has to leave each key tidy.
+//! time. Then everything heals, and reaping has to leave each key tidy. Some clusters are then backed up and restored.
 //! Without a leader, the oracle in `invariants/values` judges. With one, the history must be linearizable (`led`).
 //! Rules that random runs seldom need have scripts of their own (`scenes`).
 
@@ -13,8 +13,10 @@ use super::damage::Damage;
 use super::faults::Faults;
 use super::keeper::Keeper;
 use super::operators::Operators;
+use super::sequel::Cast;
 use super::shape::Shape;
-use super::{Counts, Outcome, Watch, converge, gone};
+use super::slips::Slips;
+use super::{Counts, Outcome, Watch, backup, converge, gone};
 use crate::invariants::Judge;
 use crate::trace::Trace;
 use crate::world::buckets::BUCKET;
@@ -42,11 +44,15 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
     let (mut keeper, mut operators) = (Keeper::new(shape), Operators::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
-    while world.now < Time(BUSY_MS) && world.judge.breaches.is_empty() && world.advance() {
+    let mut slips = Slips::new(shape);
+    // A key takes a limited number of writes, and some must be left for the time of the backup.
+    let until = Time(if shape.sequel.is_empty() { BUSY_MS } else { BUSY_MS / 3 });
+    while world.now < until && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         keeper.act(&mut world);
         operators.act(&mut world);
+        slips.act(&mut world);
         damage.act(&mut world);
         faults.disturb(&mut world);
     }
@@ -56,6 +62,16 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         keeper.mend(world);
         damage.mend(world);
     });
+    if !shape.sequel.is_empty() && world.judge.breaches.is_empty() {
+        clients.slow_down();
+        let mut cast = Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper };
+        backup::back_up_and_restore(&mut cast, &mut world);
+        faults.recover(&mut world);
+        come_to_rest(&mut world, shape, |world| {
+            clients.hear(world, false);
+            keeper.mend(world);
+        });
+    }
     let led = clients.history.judge(&mut world);
     let mut outcome = end(world);
     outcome.counts.values.led = led;
@@ -113,6 +129,7 @@ fn end(world: World) -> Outcome {
         gone: gone(&world),
         reaped: world.judge.reaps.counts,
         values: world.judge.values.as_ref().map(|values| values.counts).unwrap_or_default(),
+        restored: world.judge.was_restored().into(),
         damage: world.judge.damage.counts,
         ..Counts::default()
     };

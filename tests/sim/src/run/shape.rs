@@ -3,6 +3,7 @@
 //! Some runs have small limits, so that refusals and full hint budgets occur too.
 
 use driftkv_core::config::{ClusterConfig, Limits, Mode};
+use driftkv_core::quota::Quota;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
@@ -144,12 +145,18 @@ impl Shape {
             cluster_ttl_ms: pick([0, 0, 0, 900]),
             // A write with W=1 may be lost with one disk.
             write_quorum_min: if shape.has_own_quorums { 1 } else { 2 },
+            quota: Quota { keys_max: None, bytes_max: (seed % 13 == 5).then_some(900) },
             is_scripted: false,
         };
         let (sync_ms, tree_interval_ms) = (pick([4, 4, 12, 40]), pick([40, 80, 80, 160]));
         let (unknown_writers_max, maps) = (4_096, Some(maps));
         shape.tuning =
             Tuning { sync_ms, tree_interval_ms, unknown_writers_max, old_nodes: 0, reaps, bandwidth: None, maps };
+        if seed % 13 == 4 {
+            (shape.config.limits.names_max, shape.config.limits.siblings_max) = (2, 3);
+        }
+        shape.starts_copies = seed % 9 == 2;
+        shape.sequel = if seed % 11 == 2 && !shape.is_led { &[Act::Restore] } else { &[] };
         shape
     }
 

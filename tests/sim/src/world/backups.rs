@@ -5,7 +5,7 @@ use driftkv_core::effect::{AdminRequest, Input};
 use driftkv_core::layout::{Layout, Restored};
 use driftkv_core::store::Space;
 
-use super::disk::{Disk, Write};
+use super::disk::{Disk, MARK, Write, read_mark};
 use super::machine::Machine;
 use super::{BOOTSTRAP, Due, TICK_MS, World, incarnation, member};
 
@@ -35,7 +35,7 @@ impl World {
         self.machines[node].disk.durable(Space::Meta, b"hold").is_some()
     }
 
-    /// Copies the disk of a node that is held. The node may be running.
+    /// Copies the disk of a node. The node may be running.
     pub fn take_snapshot(&mut self, of: usize) -> Snapshot {
         let (mut disk, boot) = (self.machines[of].disk.clone(), self.machines[of].boot);
         disk.crash(0);
@@ -58,16 +58,26 @@ impl World {
             })
         });
         self.judge.copied(node, &contents.collect::<Vec<_>>());
+        let marks = [MARK, b"restore_floor"].map(|place| read_mark(disk.durable(Space::Meta, place)?));
+        let [mark, restore_floor] = marks.map(Option::unwrap_or_default);
+        let hold = disk.durable(Space::Meta, b"hold").map_or(0, |_| HOLD);
         let clock = self.machines[of].clock;
         self.machines.push(Machine { disk, boot, clock, restored_from: Some(of), ..Machine::default() });
         self.start(node);
         self.after(TICK_MS, Due::Tick { node });
-        Restored { member: member(node), from: Some(incarnation(of)), hold: HOLD, layout_version: layout.version }
+        Restored {
+            member: member(node),
+            from: Some(incarnation(of)),
+            hold,
+            layout_version: layout.version,
+            mark,
+            restore_floor,
+        }
     }
 
     /// Asks `node` to make a cluster of these nodes.
-    pub fn restore(&mut self, node: usize, nodes: Vec<Restored>) {
-        let request = AdminRequest::Restore { nodes, accepts_loss: false };
+    pub fn restore(&mut self, node: usize, nodes: Vec<Restored>, accepts_loss: bool) {
+        let request = AdminRequest::Restore { nodes, accepts_loss };
         self.input(node, Input::Admin { token: BOOTSTRAP + 1, request });
     }
 }

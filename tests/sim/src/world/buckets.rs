@@ -2,9 +2,10 @@
 //! rollout never ended.
 
 use driftkv_core::buckets::{Bucket, Buckets, Conflicts};
-use driftkv_core::chain::LEVEL;
+use driftkv_core::chain::MAP_LEVEL;
 use driftkv_core::config::Mode;
 use driftkv_core::effect::{Intent, Request};
+use driftkv_core::quota::Quota;
 use rand::RngExt;
 
 use super::World;
@@ -25,6 +26,8 @@ pub struct MapTuning {
     pub cluster_ttl_ms: u64,
     /// The smallest write quorum that a node gives the bucket.
     pub write_quorum_min: u32,
+    /// How much the bucket may hold.
+    pub quota: Quota,
     /// Whether a script decides everything. The last write then wins everywhere, and all messages are equally fast.
     pub is_scripted: bool,
 }
@@ -43,7 +46,7 @@ pub struct Terms {
 impl World {
     /// The settings with which a node starts next.
     pub(super) fn choose_bucket(&mut self, tuning: MapTuning) -> Bucket {
-        let mut bucket = Bucket { name: BUCKET.to_owned(), ..Bucket::default() };
+        let mut bucket = Bucket { name: BUCKET.to_owned(), quota: tuning.quota, ..Bucket::default() };
         bucket.default_ttl_ms =
             [None, Some(0), Some(tuning.ttl_ms)][self.rng.random_range(0..3)].filter(|_| !tuning.is_scripted);
         if self.config.mode != Mode::Leaderless {
@@ -71,7 +74,7 @@ impl World {
             Request::Put(put) => (put.r, put.ttl_ms, Some(put.intent)),
         };
         let of_cluster = self.tuning.maps.map_or(0, |tuning| tuning.cluster_ttl_ms);
-        let knows_times = self.machines.iter().all(|machine| machine.level.is_none_or(|level| level >= LEVEL));
+        let knows_times = self.machines.iter().all(|machine| machine.level.is_none_or(|level| level >= MAP_LEVEL));
         Terms {
             r: if r > 0 { r } else { bucket.read_quorum.unwrap_or(self.config.read_quorum) },
             ttl_ms: ttl_ms.or(bucket.default_ttl_ms).unwrap_or(of_cluster),

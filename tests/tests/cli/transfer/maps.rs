@@ -21,7 +21,8 @@ fn record(key: &str, entries: impl IntoIterator<Item = Value>) -> String {
 #[test]
 fn maps_are_listed_exported_imported_and_deleted_with_their_bucket() {
     for mode in ["Leaderless", "Leader"] {
-        let up = single(&format!("  mode: {mode}\n  defaultTtl: 1h\n  limits: {{namesMax: 1100}}\n"));
+        let up =
+            single(&format!("  mode: {mode}\n  defaultTtl: 1h\n  limits: {{namesMax: 140, valueBytesMax: 3000}}\n"));
         repeated(&up);
         listed_and_deleted(&up);
         expiries(&up);
@@ -104,11 +105,12 @@ fn expiries(up: &Up) {
 
 fn large(up: &Up) {
     let counters = |count: u32| (0..count).map(|number| json!({"name": format!("{number:04}"), "count": number}));
-    let fits = record("large", counters(1_100));
+    // An import may give a map eight times as many names and bytes as an update may.
+    let fits = record("large", counters(1_120));
     import(up, &fits, &[]).ended(0).shows(&["1 written"]);
     import(up, &fits, &[]).ended(0).shows(&["1 there before"]);
     assert_eq!(sorted(run(up, "export --prefix large")), fits);
-    let refused = import(up, record("larger", counters(1_101)), &[]).ended(2);
+    let refused = import(up, record("larger", counters(1_121)), &[]).ended(2);
     refused.told(&["stdin:1: key \"larger\"", "only 1000 of its fields and counters arrived"]);
 }
 
@@ -154,4 +156,14 @@ fn imports_that_are_interrupted_or_run_at_the_same_time_through_other_nodes_coun
         export if export.code == 0 => Some(sorted(export)).filter(|all| *all != file).map_or(Ok(()), Err),
         export => Err(export.stderr),
     });
+}
+
+#[test]
+fn counts_and_siblings_beyond_their_limits_are_imported_as_a_merge_has_left_them() {
+    let up = single("  limits: {siblingsMax: 2}\n");
+    let siblings = json!({"key": "k", "siblings": [{"value": "a"}, {"value": "b"}, {"value": "c"}]});
+    let file = format!("{siblings}\n{}", record("m", [json!({"name": "", "count": i64::MAX})]));
+    import(&up, &file, &[]).ended(0).shows(&["2 written"]);
+    import(&up, run(&up, "export").ended(0).text(), &["--overwrite"]).ended(0).shows(&["2 there before"]);
+    run(&up, "counter get -b b m").ended(0).shows(&[&i64::MAX.to_string()]);
 }

@@ -145,3 +145,56 @@ async fn the_external_certificate_is_shown_on_the_client_port_for_names_that_the
     }
     keyring.confirmed_by(node).await;
 }
+
+#[tokio::test]
+async fn an_unreadable_file_delays_no_revocation_and_an_external_one_prevents_no_start() {
+    let mut keyring = Keyring::new(spec(Required));
+    let mut cluster = Cluster::start(keyring.close(one_node())).await;
+    let (shop, folder) = (keyring.connector("shop"), keyring.folder("n0"));
+    fs::write(folder.join(EXTERNAL_CERTIFICATE), [0x30, 0x82, 0, 0xff, 0]).unwrap();
+    keyring.spec.users.clear();
+    keyring.step(&cluster).await;
+    fs::remove_file(folder.join(KEY)).unwrap();
+    let names_both = |problem: &str| problem.contains(KEY) && problem.contains(EXTERNAL_CERTIFICATE);
+    reported(&cluster.nodes[0], "both files", |status| names_both(&status.problem)).await;
+    assert_eq!(get(&cluster, shop).await.unwrap_err().code, ErrorCode::Unauthenticated);
+    keyring.hand_to("n0");
+    cluster.nodes[0].stop();
+    cluster.nodes[0].start();
+    reported(&cluster.nodes[0], "the node runs", |status| status.problem.contains(EXTERNAL_CERTIFICATE)).await;
+}
+
+#[tokio::test]
+async fn an_external_certificate_that_is_untimely_or_hidden_is_reported() {
+    let mut spec = spec(Required);
+    spec.names.push("own.example.com".to_owned());
+    let keyring = Keyring::new(spec);
+    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let mut ends = Vec::new();
+    for (name, years, words) in [
+        ("*.example.com", [2000, 3000], "is not shown for own.example.com"),
+        ("kv.example.com", [2000, 2001], "external.crt has expired"),
+        ("kv.example.com", [2999, 3001], "external.crt is not valid yet"),
+    ] {
+        let (mut wanted, key) =
+            (rcgen::CertificateParams::new([name.to_owned()]).unwrap(), rcgen::KeyPair::generate().unwrap());
+        [wanted.not_before, wanted.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));
+        let (chain, key) = (wanted.self_signed(&key).unwrap().pem().trim().repeat(2), key.serialize_pem());
+        assert_eq!(tls::identity(&chain, &key).unwrap().cert.len(), 2, "a chain without line breaks is whole");
+        write(&keyring.folder("n0"), &Files::from([(EXTERNAL_CERTIFICATE, chain), (EXTERNAL_KEY, key)]));
+        ends.push(reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await.external_ends_ms);
+    }
+    assert_eq!(ends, [32_503_680_000_000; 3], "the valid one stays");
+}
+
+#[tokio::test]
+async fn a_ca_from_the_future_is_reported_with_advice_that_helps() {
+    let mut keyring = Keyring::made_at(spec(Required), now() + 3 * DAY);
+    keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
+    let cluster = Cluster::start(keyring.close(one_node())).await;
+    reported(&cluster.nodes[0], "the advice", |status| status.problem.contains("raise spec.security.caGeneration"))
+        .await;
+    keyring.spec.ca_generation += 1;
+    keyring.settle(&cluster).await;
+    reported(&cluster.nodes[0], "no problem", |status| status.problem.is_empty()).await;
+}

@@ -38,6 +38,9 @@ async fn json_is_byte_for_byte_what_the_command_prints(shape: Shape) {
     }
     for (accept, is_json) in [
         ("*/*", false),
+        ("application/json, */*", true),
+        ("application/json;q=0.1, */*", false),
+        ("application/octet-stream;Q=0, application/*", true),
         ("text/plain, Application/JSON;q=0.5", true),
         ("application/json;q=0", false),
         ("application/json;q=0.5, application/octet-stream", false),

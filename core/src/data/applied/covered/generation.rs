@@ -2,10 +2,12 @@
 //!
 //! Memory has a *clue* of eight bytes for each note: some bits of its key's position, some of its request id, and the
 //! number of its group. A clue that fits may be another note's, so the group is always read.
+//! A search in vain would pass all clues of a busy key, so Bloom filters of the request ids come first.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use fastbloom::BloomFilter;
 use twox_hash::XxHash3_64;
 
 use super::group::{self, Content, NOTES_MAX, Note};
@@ -23,6 +25,12 @@ const NOTES_MIN: usize = 8;
 /// How many groups are read at once at a start.
 const SCAN_GROUPS: usize = 256;
 
+/// How many ids the first filter takes. Each further one takes eight times as many, up to the second number.
+const FILTER_IDS: (usize, usize) = (256, 1 << 20);
+/// With these, a full filter errs once in 400 times.
+const FILTER_BITS_PER_ID: usize = 16;
+const FILTER_HASHES: u32 = 4;
+
 /// The number of a group, and a place in it.
 type Spot = (u32, u32);
 /// Where an export goes on: a bucket, a group, and a place in that group.
@@ -33,6 +41,9 @@ pub(super) struct Generation {
     pub(super) number: u32,
     /// The clues of each bucket, in the order in which their notes were added.
     buckets: BTreeMap<u32, Vec<u64>>,
+    /// The filters, and how many more ids the last one takes.
+    filters: Vec<BloomFilter>,
+    filter_room: usize,
     /// The newest group with its number, and whether the store lacks some of it.
     open: Vec<Note>,
     open_number: u32,
@@ -43,10 +54,13 @@ fn bucket_of(position: u64) -> u32 {
     (position >> (64 - BUCKET_BITS)) as u32
 }
 
+fn hash_of(request: RequestId) -> u64 {
+    XxHash3_64::oneshot(&request.0.to_be_bytes())
+}
+
 /// A clue without the number of a group. A list has no request id.
 fn clue_of(position: u64, request: Option<RequestId>) -> u64 {
-    let request =
-        request.map_or(0, |request| (XxHash3_64::oneshot(&request.0.to_be_bytes()) >> (64 - REQUEST_BITS)).max(1));
+    let request = request.map_or(0, |request| (hash_of(request) >> (64 - REQUEST_BITS)).max(1));
     (position << BUCKET_BITS & POSITION_MASK) | request << NUMBER_BITS
 }
 
@@ -90,12 +104,31 @@ impl Generation {
             Content::Newest(_) => None,
             Content::Nothing => return,
         };
+        request.into_iter().for_each(|request| self.add_to_filter(request));
         let clues = self.buckets.entry(bucket_of(note.position)).or_default();
         if clues.len() == clues.capacity() {
             // All buckets fill at the same pace, so they would also double at the same time.
             clues.reserve_exact(clues.len() / 4 + 4);
         }
         clues.push(clue_of(note.position, request) | u64::from(self.open_number));
+    }
+
+    fn add_to_filter(&mut self, request: RequestId) {
+        if self.filter_room == 0 {
+            let last_ids = self.filters.last().map_or(0, |last| last.num_bits() / FILTER_BITS_PER_ID);
+            self.filter_room = (last_ids * 8).clamp(FILTER_IDS.0, FILTER_IDS.1);
+            let bits = self.filter_room * FILTER_BITS_PER_ID;
+            self.filters.push(BloomFilter::with_num_bits(bits).seed(&0).hashes(FILTER_HASHES));
+        }
+        if let Some(last) = self.filters.last_mut() {
+            last.insert_hash(hash_of(request));
+            self.filter_room -= 1;
+        }
+    }
+
+    pub(super) fn may_have(&self, request: RequestId) -> bool {
+        let hash = hash_of(request);
+        self.filters.iter().any(|filter| filter.contains_hash(hash))
     }
 
     pub(super) fn save(&mut self, store: &mut dyn Store) {

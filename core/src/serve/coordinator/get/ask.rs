@@ -117,6 +117,7 @@ impl Node {
             key: op.key.clone(),
             known_hash: op.known_hash,
             request: op.request,
+            is_first_attempt: matches!(&op.reader, Reader::Put(start) if !start.put.is_retry),
             remaining_ms: self.shared.remaining(op.deadline),
             as_fallback: stands_for.is_some(),
         })

@@ -71,6 +71,7 @@ impl Node {
                     op: id,
                     key,
                     known_hash: *known_hash,
+                    is_first_attempt: false,
                     request,
                     remaining_ms,
                     as_fallback: false,

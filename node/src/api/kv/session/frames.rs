@@ -31,12 +31,14 @@ pub struct Requests {
     /// What has arrived and was not handed on yet. It begins with a message.
     unread: BytesMut,
     message_bytes_max: usize,
+    /// The bytes of the messages that were handed on since somebody last set this to 0.
+    pub(super) consumed_bytes: usize,
 }
 
 impl Requests {
     /// Reads `body`. A message above `message_bytes_max` is refused as `OutOfRange`, as gRPC does it.
     pub fn new(body: Body, message_bytes_max: usize) -> Requests {
-        Requests { body, unread: BytesMut::new(), message_bytes_max }
+        Requests { body, unread: BytesMut::new(), message_bytes_max, consumed_bytes: 0 }
     }
 
     /// The next request, if all of it has arrived.
@@ -51,6 +53,7 @@ impl Requests {
         if self.unread.len() < PREFIX_BYTES + length {
             return Ok(None);
         }
+        self.consumed_bytes += PREFIX_BYTES + length;
         self.unread.advance(PREFIX_BYTES);
         let message = self.unread.split_to(length).freeze();
         if self.unread.is_empty() {
@@ -112,6 +115,7 @@ impl hyper::body::Body for Replies {
                 (replies.session, replies.end) = (None, Some(end));
             }
         }
+        replies.session.iter_mut().for_each(|session| session.account(!batch.is_empty()));
         if !batch.is_empty() {
             return Poll::Ready(Some(Ok(Frame::data(batch.freeze()))));
         }

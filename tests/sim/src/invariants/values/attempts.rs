@@ -34,7 +34,8 @@ impl Story {
         self.payloads.extend(new.iter().map(|(dot, payload)| (*dot, (*payload).clone())));
         let saw = self.seen_by(&state.context());
         if !is_node(last.actor.incarnation) {
-            // Reaping has combined tallies, which is no attempt of any write.
+            counts.checkpoints += usize::from(payload.value.is_none());
+            // Reaping has combined tallies or written a checkpoint, which is no attempt of any write.
             self.merged.insert(Dot { counter: 0, ..last }, saw);
             return None;
         }
@@ -89,6 +90,7 @@ impl Story {
             is_retry: payload.request != self.writes[write].request,
             is_timed,
             has_joined: false,
+            is_after_hold: false,
         }
     }
 

@@ -21,6 +21,8 @@ pub struct ValueCounts {
     pub baselines_in_use: usize,
     /// Records whose tallies were combined.
     pub combined: usize,
+    /// Busy maps that were paused and got a checkpoint.
+    pub checkpoints: usize,
     /// Increments that were written several times, and count once in the end.
     pub repeated_once: usize,
     /// Those that count more often, with one of the excuses that the promise names.
@@ -41,6 +43,7 @@ impl ValueCounts {
         self.joined += other.joined;
         self.baselines_in_use += other.baselines_in_use;
         self.combined += other.combined;
+        self.checkpoints += other.checkpoints;
         self.repeated_once += other.repeated_once;
         self.repeated_excused += other.repeated_excused;
         self.led += other.led;
@@ -54,6 +57,7 @@ impl std::fmt::Display for ValueCounts {
         writeln!(f, "{acknowledged} writes acknowledged; {reads} reads, {contested} of them chose a last write")?;
         writeln!(f, "{recognised} retries recognised; {doubts} doubts, {settled} settlings, {joined} joined a tally")?;
         writeln!(f, "{baselines_in_use} states used a baseline; {combined} records had their tallies combined")?;
+        writeln!(f, "{} busy maps got a checkpoint", self.checkpoints)?;
         writeln!(f, "of increments that wrote twice, {repeated_once} ended once and {repeated_excused} had an excuse")?;
         write!(f, "{led} operations under a leader were linearizable")
     }

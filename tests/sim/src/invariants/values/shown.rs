@@ -144,7 +144,8 @@ impl Story {
     /// disk, or repair stalled until a doubt joined its tally. No run has so many doubts or notes that any are lost.
     fn is_excused(&self, write: &Written, facts: &Facts) -> bool {
         let excuses = self.which(write.attempts, |attempt| {
-            attempt.has_joined || (!attempt.is_retry && facts.is_lost(index(attempt.dot.actor.incarnation)))
+            let has_lost_disk = attempt.is_after_hold || facts.is_lost(index(attempt.dot.actor.incarnation));
+            attempt.has_joined || (!attempt.is_retry && has_lost_disk)
         });
         write.is_late || excuses != 0
     }

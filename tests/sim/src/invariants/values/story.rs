@@ -61,6 +61,7 @@ pub fn acts_of(put: &Put) -> Vec<(usize, Act)> {
         Edit::Put(value) => Act::Put(value),
         Edit::Add(amount) => Act::Add(i64::trailing_zeros(amount) / 2),
         Edit::Remove => Act::Remove,
+        Edit::Import { .. } => unreachable!("the scripts with imports judge them without this oracle"),
     };
     changes.into_iter().filter_map(|change| Some((place_of(&change.name)?, act(change.edit)))).collect()
 }
@@ -129,6 +130,8 @@ pub(super) struct Attempt {
     pub is_timed: bool,
     /// Whether it was a retry, and its writer has later moved its amount into a tally.
     pub has_joined: bool,
+    /// Whether it came after the hold of a backup that was restored. The copy of its node may then lack it.
+    pub is_after_hold: bool,
 }
 
 /// All that has happened to one key.

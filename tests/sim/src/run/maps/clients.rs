@@ -3,6 +3,7 @@
 //!
 //! A write of unknown outcome is often retried through any node. Random faults seldom hit the few milliseconds in
 //! which only its coordinator has it, so some writes are ambushed: their node is cut off or crashes just then.
+//! Other first attempts are held up on their way, and arrive after their retry and later writes.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ use rand::RngExt;
 
 use super::led::History;
 use crate::invariants::values::{ADDS_MAX, NAMES, SENDS_MAX, WRITES_MAX, amount};
+use crate::run::sequel::Audience;
 use crate::run::shape::Shape;
 use crate::world::World;
 use crate::world::network::Cut;
@@ -50,6 +52,7 @@ impl Writer {
             request: RequestId(u128::from(self.writes) << 64 | 0x5eed),
             is_retry: false,
             is_timed: false,
+            user: Bytes::new(),
             r: 0,
             w: 0,
             timeout_ms: 0,
@@ -82,6 +85,7 @@ struct Mix {
     removes: u32,
     mortal: u32,
     ambushed: u32,
+    delayed: u32,
     names: usize,
     pause_ms: u64,
 }
@@ -106,6 +110,8 @@ pub struct Clients {
     clients: Vec<Client>,
     writer: Writer,
     next: u64,
+    /// The first attempts that are on their way, each with the time of its arrival.
+    delayed: Vec<(Time, Put)>,
     ambush: Option<(Time, usize)>,
     /// The node that was ambushed last, until the network heals.
     victim: Option<usize>,
@@ -122,6 +128,7 @@ impl Clients {
             removes: pick([0, 10, 20, 35]),
             mortal: pick([0, 0, 20, 60]),
             ambushed: pick([0, 15, 30, 60]),
+            delayed: pick([0, 0, 10, 30]),
             names: pick([1, 1, 2, 3]) as usize,
             pause_ms: pick([40, 100, 100, 250]).into(),
         };
@@ -133,6 +140,7 @@ impl Clients {
             clients: (0..shape.clients).map(|_| Client { doing: None, until: Time(BEGIN_MS) }).collect(),
             writer: Writer::default(),
             next: 0,
+            delayed: Vec::new(),
             ambush: None,
             victim: None,
             heal_at: None,
@@ -155,6 +163,10 @@ impl Clients {
     /// Lets each free client send a new request. A client that has waited too long gives up or retries.
     pub fn act(&mut self, world: &mut World) {
         self.spring_ambush(world);
+        for (_, put) in self.delayed.extract_if(.., |(at, _)| *at <= world.now).collect::<Vec<_>>() {
+            let node = world.any_node();
+            self.ask(world, node, Request::Put(put));
+        }
         for c in 0..self.clients.len() {
             if world.now < self.clients[c].until {
                 continue;
@@ -162,16 +174,36 @@ impl Clients {
             if self.clients[c].doing.is_some() {
                 self.go_on(world, c, true);
             } else if let Some(request) = self.choose(world) {
-                self.send(world, c, request, 1);
+                self.begin(world, c, request);
             } else {
                 self.go_on(world, c, false);
             }
         }
     }
 
-    /// Ends the request of a client, or sends it again. A leader that reaps forgets the writes of an empty map.
+    /// Spreads the remaining writes over a longer time.
+    pub fn slow_down(&mut self) {
+        self.mix.pause_ms = 600;
+    }
+
+    /// A leader that reaps forgets the writes of an empty map.
+    fn may_retry(&self) -> bool {
+        !(self.shape.is_led && self.shape.tuning.reaps)
+    }
+
+    fn begin(&mut self, world: &mut World, c: usize, request: Request) {
+        match request {
+            Request::Put(put) if self.may_retry() && chance(world, self.mix.delayed) => {
+                self.delayed.push((world.now.plus(world.rng.random_range(1..700)), put.clone()));
+                self.send(world, c, Request::Put(Put { is_retry: true, ..put }), 2);
+            }
+            request => self.send(world, c, request, 1),
+        }
+    }
+
+    /// Ends the request of a client, or sends it again.
     fn go_on(&mut self, world: &mut World, c: usize, may_retry: bool) {
-        let may_retry = may_retry && !(self.shape.is_led && self.shape.tuning.reaps);
+        let may_retry = may_retry && self.may_retry();
         self.clients[c].until = world.now.plus(world.rng.random_range(1..self.mix.pause_ms));
         if let Some((_, Request::Put(put), sends)) = self.clients[c].doing.take()
             && may_retry
@@ -183,18 +215,21 @@ impl Clients {
     }
 
     fn send(&mut self, world: &mut World, c: usize, request: Request, sends: u32) {
-        self.next += 1;
         // A node that is cut off covers its own increments with later ones, so that only its notes know of them.
         let node = self.victim.filter(|_| sends == 1 && chance(world, 40)).unwrap_or_else(|| world.any_node());
         let patience_ms = world.rng.random_range(if self.shape.is_impatient { 10..150 } else { 100..500 });
         if matches!(request, Request::Put(_)) && self.heal_at.is_none() && chance(world, self.mix.ambushed) {
             self.ambush.get_or_insert((world.now.plus(world.rng.random_range(0..25)), node));
         }
+        self.ask(world, node, request.clone());
+        self.clients[c] = Client { doing: Some((self.next, request, sends)), until: world.now.plus(patience_ms) };
+    }
+
+    fn ask(&mut self, world: &mut World, node: usize, request: Request) {
+        self.next += 1;
         if self.shape.is_led {
             self.history.asked(self.next, &request, world.terms(node, &request), world.now);
         }
-        self.clients[c] =
-            Client { doing: Some((self.next, request.clone(), sends)), until: world.now.plus(patience_ms) };
         world.ask(node, self.next, request);
     }
 
@@ -256,6 +291,22 @@ impl Clients {
         };
         let wishes: Vec<(usize, Wish)> = (0..count).map(|n| ((first + n) % self.mix.names, wish())).collect();
         self.writer.update(key, &wishes)
+    }
+}
+
+impl Audience for Clients {
+    fn go_on(&mut self, world: &mut World) {
+        self.hear(world, true);
+        self.act(world);
+    }
+
+    fn listen(&mut self, world: &mut World) {
+        self.hear(world, false);
+    }
+
+    /// Without a leader, these clients keep no history. The node that they were about to ambush is destroyed.
+    fn rewind(&mut self, _: &mut World, _: Time) {
+        (self.ambush, self.victim) = (None, None);
     }
 }
 

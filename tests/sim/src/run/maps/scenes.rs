@@ -16,10 +16,25 @@ use crate::run::{Outcome, Watch};
 use crate::world::network::Cut;
 use crate::world::{incarnation, member};
 
+mod busy;
 mod damage;
+mod limits;
+mod order;
+use busy::{
+    a_busy_map_goes_through_rollouts, a_busy_map_has_a_young_doubt, a_busy_map_is_empty_for_a_moment,
+    a_cut_interrupts_a_pause,
+};
 use damage::{
     a_damaged_remove_meets_a_stale_owner, a_move_meets_a_damaged_record, a_stand_in_is_asked_for_a_damaged_owner,
     a_writer_counts_on_after_a_merge,
+};
+use limits::{
+    a_merged_map_is_imported, a_retry_follows_many_old_doubts, copies_of_different_ages_are_restored,
+    full_disks_get_a_new_leader, two_imports_miss_each_other,
+};
+use order::{
+    a_first_attempt_follows_a_cut_and_restarts, a_first_attempt_is_held_up_in_its_read,
+    a_first_attempt_reaches_the_next_leader, one_side_of_a_cut_puts_very_often, two_updates_put_the_same_fields,
 };
 
 type Scene = (&'static str, Set, fn(&mut Stage));
@@ -51,6 +66,20 @@ scenes! {
     a_damaged_remove_meets_a_stale_owner: Three,
     a_writer_counts_on_after_a_merge: Three,
     a_move_meets_a_damaged_record: Three,
+    a_first_attempt_follows_a_cut_and_restarts: Hintless,
+    a_first_attempt_reaches_the_next_leader: Led,
+    a_first_attempt_is_held_up_in_its_read: Three,
+    two_updates_put_the_same_fields: Three,
+    one_side_of_a_cut_puts_very_often: Three,
+    a_retry_follows_many_old_doubts: Three,
+    two_imports_miss_each_other: Three,
+    a_merged_map_is_imported: Limited,
+    copies_of_different_ages_are_restored: Three,
+    full_disks_get_a_new_leader: Led,
+    a_busy_map_goes_through_rollouts: Usual,
+    a_busy_map_has_a_young_doubt: Four,
+    a_busy_map_is_empty_for_a_moment: Three,
+    a_cut_interrupts_a_pause: Three,
 }
 
 /// The names of all scenes.

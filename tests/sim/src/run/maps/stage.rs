@@ -2,9 +2,10 @@
 //! watches as in a random run, and the run ends in the same way.
 
 use driftkv_core::causality::State;
-use driftkv_core::config::ClusterConfig;
+use driftkv_core::config::{ClusterConfig, Mode};
 use driftkv_core::effect::{Failure, Get, Put, ReadMode, Reply, Request};
 use driftkv_core::id::Key;
+use driftkv_core::map::{self, Change, Content, Edit, Update};
 
 use super::clients::{Wish, Writer};
 use super::{begin, come_to_rest, end};
@@ -30,6 +31,12 @@ pub enum Set {
     Hintless,
     /// Three owners and a fallback.
     Four,
+    /// Three nodes whose maps have at most two names.
+    Limited,
+    /// Three nodes that reap only what is worth it, as real ones do.
+    Usual,
+    /// Three nodes with a leader.
+    Led,
 }
 
 /// A cluster with one map and one plain key.
@@ -47,12 +54,16 @@ impl Stage {
     pub fn new(set: Set, watch: Watch) -> Stage {
         let replicas = if set == Set::Four { 4 } else { 3 };
         let mut config = ClusterConfig { replicas, partitions: PARTITIONS, sloppy: true, ..ClusterConfig::default() };
-        if set == Set::Hintless {
-            config.limits.hint_bytes_max = 1;
+        match set {
+            Set::Hintless => config.limits.hint_bytes_max = 1,
+            Set::Limited => config.limits.names_max = 2,
+            Set::Led => (config.mode, config.sloppy) = (Mode::Leader, false),
+            Set::Three | Set::Four | Set::Usual => {}
         }
         let maps = MapTuning {
             reap_after_ms: REAP_AFTER_MS,
-            dead_writers_max: 1,
+            dead_writers_max: if set == Set::Usual { 32 } else { 1 },
+            quota: Default::default(),
             ttl_ms: 0,
             cluster_ttl_ms: TTL_MS,
             write_quorum_min: 1,
@@ -60,7 +71,7 @@ impl Stage {
         };
         let usual = Shape::with_maps(0);
         let tuning = Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: Some(maps), ..usual.tuning };
-        let shape = Shape { config, tuning, keys: 1, ..usual };
+        let shape = Shape { config, tuning, keys: 1, is_led: set == Set::Led, ..usual };
         let (world, map, plain) = (begin(0, shape, watch), Key::map(BUCKET, "k0"), Key::new(BUCKET, "k0"));
         let mut stage = Stage { world, map, plain, shape, writer: Writer::default(), token: 0 };
         stage.wait(300);
@@ -84,6 +95,25 @@ impl Stage {
         Put { r: 1, w: 1, ttl_ms: Some(0), ..self.writer.put(&self.plain) }
     }
 
+    /// An update of any names, with the usual quorums. The oracle cannot follow it, so the script must judge the map.
+    pub fn edit(&mut self, edits: impl IntoIterator<Item = (usize, Edit)>) -> Put {
+        self.world.judge.values = None;
+        let changes = edits.into_iter().map(|(name, edit)| Change { name: format!("name{name:03}").into(), edit });
+        Put { value: Some(Update::Changes(changes.collect()).encode()), r: 0, w: 0, ..self.update(&[]) }
+    }
+
+    /// Sends a write, which must succeed.
+    pub fn write(&mut self, node: usize, put: &Put) {
+        let outcome = self.send(node, put);
+        let what = format!("a write succeeds, and it ends with {outcome:?}");
+        self.expect(Invariant::EveryRequestEnds, matches!(outcome, Some(Ok(_))), &what);
+    }
+
+    /// What an owner shows of the map, in the order of the names.
+    pub fn contents(&self, node: usize) -> Vec<Content> {
+        map::entries(&self.state(node), 0).into_iter().map(|entry| entry.content).collect()
+    }
+
     /// Sends a write, and does not wait.
     pub fn post(&mut self, node: usize, put: &Put) {
         self.token += 1;
@@ -104,8 +134,7 @@ impl Stage {
     /// Has `node` change the first name, which must succeed. Returns the update.
     pub fn change(&mut self, node: usize, wish: Wish) -> Put {
         let put = self.update(&[(0, wish)]);
-        let outcome = self.send(node, &put);
-        self.expect(Invariant::EveryRequestEnds, matches!(outcome, Some(Ok(_))), "an update succeeds");
+        self.write(node, &put);
         put
     }
 
@@ -117,7 +146,8 @@ impl Stage {
     /// Reads `r` replicas.
     pub fn read_some(&mut self, node: usize, key: &Key, r: u32) -> Option<Result<Reply, Failure>> {
         self.token += 1;
-        let get = Get { key: key.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms: 0 };
+        let mode = if self.shape.is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
+        let get = Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0 };
         self.world.ask(node, self.token, Request::Get(get));
         self.answer()
     }
@@ -161,7 +191,7 @@ impl Stage {
 
     /// Whether an owner has a tally that reaping has combined.
     pub fn has_combined(&self, node: usize) -> bool {
-        self.state(node).dots().any(|(dot, _)| !is_node(dot.actor.incarnation))
+        self.state(node).dots().any(|(dot, payload)| !is_node(dot.actor.incarnation) && payload.value.is_some())
     }
 
     /// Reports a violation unless what the script expects is true.

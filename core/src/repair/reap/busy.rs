@@ -1,0 +1,72 @@
+//! Finds the maps that need a round, but are never idle for long enough. Their partition's first reader watches them.
+//! All times here are ages of the backlog, which do not jump with the clock.
+//!
+//! Invariants: memory is limited. A map is not due before its watch has lasted for `reap_after_ms`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::Key;
+use crate::base::time::Time;
+use crate::data::causality::{Context, State};
+
+/// A watch ends when its map is found tidy, so that further maps get their turn.
+const WATCHED_MAX: usize = 16_384;
+/// How often the wait after a failure doubles.
+const DOUBLINGS_MAX: u32 = 10;
+
+/// The maps that are watched.
+#[derive(Debug, Default)]
+pub(super) struct BusyMaps {
+    watches: BTreeMap<Key, Watch>,
+    due: BTreeSet<(Time, Key)>,
+}
+
+#[derive(Debug)]
+struct Watch {
+    /// What the map knew when the watch began.
+    old: Context,
+    written_at: Time,
+    failures: u32,
+}
+
+impl BusyMaps {
+    /// Notes that a map has changed. Returns whether it is watched.
+    pub(super) fn touch(&mut self, key: &Key, age: Time) -> bool {
+        self.watches.get_mut(key).map(|watch| watch.written_at = age).is_some()
+    }
+
+    /// Begins a watch. It lasts a little longer than the wait of an idle map, which needs no pause.
+    pub(super) fn watch(&mut self, key: &Key, state: &State, age: Time, reap_after_ms: u64) {
+        if self.watches.len() < WATCHED_MAX {
+            // The key of a request would keep the buffer of its whole message alive.
+            let key = Key::new(key.bucket().to_vec(), key.key().to_vec());
+            self.due.insert((age.plus(reap_after_ms).plus(reap_after_ms / 8), key.clone()));
+            self.watches.insert(key, Watch { old: state.context(), written_at: age, failures: 0 });
+        }
+    }
+
+    pub(super) fn due(&self, age: Time) -> impl Iterator<Item = &Key> {
+        self.due.iter().take_while(move |(at, _)| *at <= age).map(|(_, key)| key)
+    }
+
+    /// Takes out the first of those. Returns what it knew when its watch began, unless it has become idle.
+    pub(super) fn take_due(&mut self, age: Time, reap_after_ms: u64) -> Option<Context> {
+        let watch = self.watches.get(&self.due.pop_first()?.1)?;
+        (watch.written_at.until(age) < reap_after_ms).then(|| watch.old.clone())
+    }
+
+    /// Ends the watch of a map that was taken out.
+    pub(super) fn forget(&mut self, key: &Key) {
+        self.watches.remove(key);
+    }
+
+    /// Lets such a map be due again. A round that fails ends tallies and so makes the map larger. Where rounds
+    /// always fail, they must therefore become rare.
+    pub(super) fn put_back(&mut self, key: Key, age: Time, again_ms: u64, has_failed: bool) {
+        if let Some(watch) = self.watches.get_mut(&key) {
+            let wait_ms = if has_failed { again_ms << watch.failures } else { again_ms };
+            watch.failures = if has_failed { DOUBLINGS_MAX.min(watch.failures + 1) } else { 0 };
+            self.due.insert((age.plus(wait_ms), key));
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Lets the requests for a busy map wait at the node that their client asked, while the map is tidied.
+//!
+//! No promise rests on a pause. To the protocols it looks like a slow link from the client.
+//! Invariants: a request waits once, and for no more than [`PAUSE_MS`] or a third of its time. A pause refuses nothing.
+
+use std::collections::BTreeMap;
+
+use crate::base::id::{Incarnation, Key};
+use crate::base::planted::{Bug, planted};
+use crate::base::time::Time;
+use crate::shared::Shared;
+use crate::shared::effect::Request;
+
+/// The longest pause.
+pub(super) const PAUSE_MS: u64 = 800;
+/// A pause ends before its requests have this size, which the driver limits too.
+const WAITING_BYTES_MAX: usize = 16 << 20;
+
+/// A request, with its token and its time of arrival.
+pub(crate) type Waiting = (u64, Time, Request);
+
+/// The maps whose requests wait here.
+#[derive(Debug, Default)]
+pub(crate) struct Pauses {
+    running: BTreeMap<Key, Pause>,
+    /// The newest pause that each member has asked for. A late message must not begin it again.
+    newest: BTreeMap<Incarnation, u64>,
+}
+
+#[derive(Debug)]
+struct Pause {
+    from: Incarnation,
+    op: u64,
+    until: Time,
+    waiting: Vec<Waiting>,
+    bytes: usize,
+}
+
+impl Pauses {
+    /// Begins the pause if it is new. Returns whether it runs.
+    pub(super) fn begin(&mut self, shared: &Shared, from: Incarnation, op: u64, key: &Key) -> bool {
+        if self.newest.insert(from, op) != Some(op) {
+            let until = shared.now().plus(if planted(Bug::PauseNeverExpires) { 10 * PAUSE_MS } else { PAUSE_MS });
+            self.running.entry(key.clone()).or_insert(Pause { from, op, until, waiting: Vec::new(), bytes: 0 });
+            self.newest.retain(|member, _| shared.is_member(*member));
+        }
+        self.running.get(key).is_some_and(|pause| (pause.from, pause.op) == (from, op) && pause.until > shared.now())
+    }
+
+    pub(super) fn end(&mut self, from: Incarnation, op: u64) {
+        self.newest.insert(from, op);
+        let named = self.running.values_mut().filter(|pause| (pause.from, pause.op) == (from, op));
+        named.for_each(|pause| pause.until = Time(0));
+    }
+
+    pub(super) fn has(&self, key: &Key) -> bool {
+        self.running.contains_key(key)
+    }
+
+    /// Keeps the request if its map is paused, and otherwise returns it.
+    pub(crate) fn keep(&mut self, shared: &Shared, (token, at, request): Waiting) -> Option<Waiting> {
+        let is_crowded = self.waiting_count() >= shared.settings.in_flight_max as usize / 4;
+        let Some(pause) = self.running.get_mut(request.key()) else { return Some((token, at, request)) };
+        let patience_ms = at.until(shared.deadline(at, request.timeout_ms())) / 3;
+        if let Request::Put(put) = &request {
+            pause.bytes += put.bytes_added().unwrap_or(0);
+        }
+        let is_full = is_crowded || pause.bytes > WAITING_BYTES_MAX;
+        pause.until = if is_full { Time(0) } else { pause.until.min(at.plus(patience_ms)) };
+        pause.waiting.push((token, at, request));
+        None
+    }
+
+    /// Takes out the requests whose pause is over.
+    pub(crate) fn take_resumed(&mut self, now: Time) -> Vec<Waiting> {
+        self.running.extract_if(.., |_, pause| pause.until <= now).flat_map(|(_, pause)| pause.waiting).collect()
+    }
+
+    pub(crate) fn waiting_count(&self) -> usize {
+        self.running.values().map(|pause| pause.waiting.len()).sum()
+    }
+
+    /// When the next pause ends.
+    pub(crate) fn wake(&self) -> Option<Time> {
+        self.running.values().map(|pause| pause.until).min()
+    }
+}

@@ -1,0 +1,234 @@
+//! Keeps buckets and users within their quotas. See `docs/design.md`, Quotas.
+//!
+//! A node counts the records of the partitions that it reads, and takes them for a sample of the ring. Writes keep the
+//! counts current. A walk through the index makes them anew when the quotas or the layout change, and now and then.
+//! Invariants: only the coordinator of a client's put refuses, and only what adds a key or bytes. Without a quota,
+//! nothing is counted.
+
+use std::collections::BTreeMap;
+
+use super::room::replaces;
+use crate::base::buckets::Buckets;
+use crate::base::id::{Key, PartitionId};
+use crate::base::quota::{Quota, QuotaUsage, UserQuota};
+use crate::base::store::{Entry, Found, Store, StoreError};
+use crate::base::time::Time;
+use crate::data::causality::{Context, State};
+use crate::data::index::visit;
+use crate::shared::Shared;
+use crate::shared::effect::{Failure, Put};
+
+/// The time between two steps of a walk, and how many entries a step passes.
+const STEP_MS: u64 = 10;
+const STEP_ENTRIES: usize = 8 << 10;
+/// The index knows a bucket only by its label. A step reads so many names, and a walk remembers so many.
+const STEP_LABELS: usize = 32;
+const LABELS_MAX: usize = 65_536;
+
+/// The quotas, and how much of them this node holds.
+#[derive(Debug)]
+pub(crate) struct Quotas {
+    accounts: Vec<Account>,
+    /// How many partitions the counts are of.
+    partitions: u64,
+    walk: Option<Walk>,
+    /// The version of the layout under which the last walk began, and when the next step or walk is due.
+    version: u64,
+    due_at: Time,
+}
+
+#[derive(Debug)]
+struct Account {
+    name: String,
+    /// The buckets of a user; `None` if `name` is that of a bucket.
+    patterns: Option<Vec<String>>,
+    quota: Quota,
+    used: Size,
+    /// What lies before the cursor of the walk.
+    walked: Size,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    keys: u64,
+    bytes: u64,
+}
+
+#[derive(Debug, Default)]
+struct Walk {
+    cursor: u64,
+    has_prefetched: bool,
+    /// The accounts for which each label counts.
+    labels: BTreeMap<u32, Vec<usize>>,
+}
+
+impl Quotas {
+    pub(crate) fn new(buckets: &Buckets) -> Quotas {
+        let limited = buckets.iter().filter(|bucket| bucket.quota != Quota::default());
+        let accounts = limited.map(|bucket| Account::new(&bucket.name, None, bucket.quota)).collect();
+        Quotas { accounts, partitions: 0, walk: None, version: 0, due_at: Time(0) }
+    }
+
+    /// Replaces the quotas of users. Their old counts hold until a walk has made new ones.
+    pub(crate) fn set_users(&mut self, users: &[UserQuota]) {
+        let old: Vec<Account> = self.accounts.extract_if(.., |account| account.patterns.is_some()).collect();
+        for UserQuota { name, patterns, quota } in users {
+            let used = old.iter().find(|old| old.name == *name).map(|old| old.used).unwrap_or_default();
+            self.accounts.push(Account { used, ..Account::new(name, Some(patterns.clone()), *quota) });
+        }
+        (self.walk, self.due_at) = (None, Time(0));
+    }
+
+    /// Refuses a client's put that would exceed a quota. The arguments are those of `Room::check_write`.
+    pub(crate) fn check(
+        &self,
+        shared: &Shared,
+        write: (&Put, &Context),
+        local: &State,
+        seen: &State,
+    ) -> Result<(), Failure> {
+        let (put, _) = write;
+        let Some(bytes) = put.bytes_added().filter(|_| !self.accounts.is_empty()) else { return Ok(()) };
+        let bucket = put.key.bucket_name();
+        let is_new = local.dots().chain(seen.dots()).all(|(_, payload)| payload.value.is_none());
+        let growth = bytes.saturating_sub(local.value_bytes(|dot| replaces(shared, write, seen, dot))) as u64;
+        let binds = |account: &&Account| account.patterns.is_none() || account.name.as_bytes() == put.user;
+        for account in self.accounts.iter().filter(binds).filter(|account| account.covers(&bucket)) {
+            let used = self.extrapolate(shared, account.used);
+            let limit = match account.quota {
+                Quota { keys_max: Some(max), .. } if is_new && used.keys >= max => format!("{max} keys (maxKeys)"),
+                Quota { bytes_max: Some(max), .. } if (is_new || growth > 0) && used.bytes + growth.max(1) > max => {
+                    format!("{max} bytes (maxBytes)")
+                }
+                _ => continue,
+            };
+            let kind = if account.patterns.is_some() { "user" } else { "bucket" };
+            return Err(Failure::QuotaExceeded(format!("the {kind} {} may have {limit}", account.name)));
+        }
+        Ok(())
+    }
+
+    /// Counts the record of `key` as it is now. `sign` is -1 before it is written, and 1 afterwards.
+    pub(crate) fn count(&mut self, store: &dyn Store, shared: &Shared, key: &Key, sign: i64) {
+        if self.accounts.is_empty() {
+            return;
+        }
+        let bucket = key.bucket_name();
+        let mut accounts = self.accounts.iter_mut().filter(|account| account.covers(&bucket)).peekable();
+        let entry = accounts.peek().and_then(|_| store.entry(store.id_of(&key.storage_key())));
+        let Some(entry) = entry.filter(|entry| counts(shared, entry)) else { return };
+        for account in accounts {
+            account.used.add(&entry, sign);
+            if self.walk.as_ref().is_some_and(|walk| entry.id.position < walk.cursor) {
+                account.walked.add(&entry, sign);
+            }
+        }
+    }
+
+    pub(crate) fn usage(&self, shared: &Shared) -> Vec<QuotaUsage> {
+        let usage = |Account { name, patterns, quota, used, .. }: &Account| {
+            let Size { keys, bytes } = self.extrapolate(shared, *used);
+            QuotaUsage { name: name.clone(), is_user: patterns.is_some(), quota: *quota, keys, bytes }
+        };
+        self.accounts.iter().map(usage).collect()
+    }
+
+    pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
+        (!self.accounts.is_empty() && shared.not_ready().is_none()).then_some(self.due_at)
+    }
+
+    /// Begins a walk or takes a step, if it is time.
+    pub(crate) fn tick(&mut self, store: &dyn Store, shared: &Shared) -> Result<(), StoreError> {
+        let is_outdated = self.walk.is_none() && self.version != shared.outbox.layout_version;
+        if self.accounts.is_empty() || (shared.now() < self.due_at && !is_outdated) {
+            return Ok(());
+        }
+        let mut walk = self.walk.take().unwrap_or_else(|| {
+            self.accounts.iter_mut().for_each(|account| account.walked = Size::default());
+            self.version = shared.outbox.layout_version;
+            Walk::default()
+        });
+        if let Some(cursor) = walk.step(store, shared, &mut self.accounts)? {
+            (self.walk, self.due_at) = (Some(Walk { cursor, ..walk }), shared.now().plus(STEP_MS));
+            return Ok(());
+        }
+        self.accounts.iter_mut().for_each(|account| account.used = account.walked);
+        let partitions = (0..shared.settings.cluster.partitions).map(PartitionId);
+        self.partitions = partitions.filter(|partition| shared.is_primary(*partition, shared.me())).count() as u64;
+        self.due_at = shared.now().plus(shared.settings.verify_interval_ms);
+        Ok(())
+    }
+
+    fn extrapolate(&self, shared: &Shared, Size { keys, bytes }: Size) -> Size {
+        let all = u64::from(shared.settings.cluster.partitions);
+        let whole = |part: u64| part.saturating_mul(all).checked_div(self.partitions).unwrap_or(part);
+        Size { keys: whole(keys), bytes: whole(bytes) }
+    }
+}
+
+impl Walk {
+    /// Counts the next entries. Returns where the walk goes on, unless it has ended.
+    fn step(
+        &mut self,
+        store: &dyn Store,
+        shared: &Shared,
+        accounts: &mut [Account],
+    ) -> Result<Option<u64>, StoreError> {
+        if self.labels.len() >= LABELS_MAX {
+            self.labels.clear();
+        }
+        let (mut entries, mut unnamed, mut passed) = (Vec::new(), BTreeMap::new(), 0);
+        let next = visit(store, self.cursor..=u64::MAX, |entry| {
+            if counts(shared, &entry) && !entry.is_damaged {
+                entries.push(entry);
+                unnamed.extend((!self.labels.contains_key(&entry.id.label)).then_some((entry.id.label, entry.id)));
+            }
+            passed += 1;
+            passed < STEP_ENTRIES && unnamed.len() < STEP_LABELS
+        });
+        // After one request the records are in the system's cache, even if this batch does not have them.
+        self.has_prefetched = !self.has_prefetched && !store.prefetch(&Vec::from_iter(unnamed.values().copied()));
+        if self.has_prefetched {
+            return Ok(Some(self.cursor));
+        }
+        for (label, id) in unnamed {
+            let Found::Whole(head) = store.head(id)? else { continue };
+            let Some(bucket) = Key::from_storage_key(&head.key).map(|key| key.bucket_name()) else { continue };
+            let covering = accounts.iter().enumerate().filter(|(_, account)| account.covers(&bucket));
+            self.labels.insert(label, covering.map(|(index, _)| index).collect());
+        }
+        for entry in entries {
+            for index in self.labels.get(&entry.id.label).into_iter().flatten() {
+                accounts.get_mut(*index).into_iter().for_each(|account| account.walked.add(&entry, 1));
+            }
+        }
+        Ok(next)
+    }
+}
+
+impl Account {
+    fn new(name: &str, patterns: Option<Vec<String>>, quota: Quota) -> Account {
+        Account { name: name.to_owned(), patterns, quota, used: Size::default(), walked: Size::default() }
+    }
+
+    fn covers(&self, bucket: &[u8]) -> bool {
+        let Some(patterns) = &self.patterns else { return bucket == self.name.as_bytes() };
+        patterns.iter().any(|pattern| match pattern.strip_suffix('*') {
+            Some(beginning) => bucket.starts_with(beginning.as_bytes()),
+            None => bucket == pattern.as_bytes(),
+        })
+    }
+}
+
+impl Size {
+    fn add(&mut self, entry: &Entry, sign: i64) {
+        self.keys = self.keys.saturating_add_signed(sign);
+        self.bytes = self.bytes.saturating_add_signed(sign * i64::from(entry.bytes));
+    }
+}
+
+/// Tombstones do not count, and neither do partitions that come or go.
+fn counts(shared: &Shared, entry: &Entry) -> bool {
+    let partition = PartitionId::at((entry.id.position >> 32) as u32, shared.settings.cluster.partitions);
+    entry.description.has_value && shared.is_primary(partition, shared.me())
+}

@@ -1,0 +1,96 @@
+//! Scripts for the order of writes: first attempts that come late, and the times by which the last write wins.
+//! Source: docs/guarantees.md, Writes, and docs/values.md.
+
+use driftkv_core::effect::{Intent, Put, Reply};
+use driftkv_core::map::Edit;
+
+use super::{Invariant, Stage, Wish, cut_off, is_state};
+
+/// The late node has missed the retry, and the others have restarted since.
+pub fn a_first_attempt_follows_a_cut_and_restarts(stage: &mut Stage) {
+    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    let late = [stage.put(), delete, stage.update(&[(0, Wish::Put)]), stage.update(&[(0, Wish::Remove)])].map(strict);
+    let later = [stage.put(), stage.update(&[(0, Wish::Put)])].map(strict);
+    cut_off(stage, 0);
+    late.iter().for_each(|put| drop(stage.retry(1, put)));
+    later.iter().for_each(|put| stage.write(1, put));
+    for node in [1, 2] {
+        stage.world.crash(node);
+        stage.world.start(node);
+    }
+    stage.heal();
+    late.iter().for_each(|put| stage.write(0, put));
+    expect_value(stage, Invariant::RetriesAreRecognised, &later[0]);
+}
+
+/// The new leader has missed the retry, and has written the key itself since.
+pub fn a_first_attempt_reaches_the_next_leader(stage: &mut Stage) {
+    let [late, later @ ..] = [(); 5].map(|()| Put { intent: Intent::OverwriteAll, ..stage.put() });
+    stage.world.lead(0);
+    stage.wait(500);
+    cut_off(stage, 2);
+    stage.retry(0, &late);
+    later[..3].iter().for_each(|put| stage.write(0, put));
+    stage.heal();
+    stage.world.lead(2);
+    stage.wait(500);
+    stage.write(2, &later[3]);
+    stage.write(2, &late);
+    expect_value(stage, Invariant::Linearizable, &later[3]);
+}
+
+/// The coordinator stands still between its question and the answers, which know nothing of the retry.
+pub fn a_first_attempt_is_held_up_in_its_read(stage: &mut Stage) {
+    let [late, later] = [(); 2].map(|()| strict(stage.put()));
+    stage.world.lose(0, is_state);
+    stage.post(0, &late);
+    while stage.world.is_idle() && stage.world.advance() {}
+    stage.world.pause(0);
+    stage.wait(20);
+    stage.retry(1, &late);
+    stage.write(1, &later);
+    stage.world.resume(0);
+    stage.wait(20);
+    stage.heal();
+    expect_value(stage, Invariant::LastWriteWins, &later);
+}
+
+/// One of their fields has a time from a clock that is ahead. The earlier update has the greater dot.
+pub fn two_updates_put_the_same_fields(stage: &mut Stage) {
+    stage.world.jump_clock(2, 900);
+    let old = stage.edit([(0, Edit::Put("old".into()))]);
+    stage.write(2, &old);
+    cut_off(stage, 0);
+    for (node, city) in [(1, "Paris"), (0, "Rome")] {
+        let update = stage.edit([0, 1].map(|name| (name, Edit::Put(city.into()))));
+        stage.write(node, &Put { r: 1, w: 1, ..update });
+    }
+    stage.heal();
+    let is_whole = matches!(&stage.contents(0)[..], [city, zip] if city == zip);
+    stage.expect(Invariant::LastWriteWins, is_whole, "one update wins both fields");
+}
+
+pub fn one_side_of_a_cut_puts_very_often(stage: &mut Stage) {
+    stage.world.judge.values = None;
+    cut_off(stage, 0);
+    for _ in 0..300 {
+        let put = stage.put();
+        stage.post(0, &put);
+    }
+    stage.wait(50);
+    let newest = stage.put();
+    stage.write(1, &newest);
+    stage.heal();
+    expect_value(stage, Invariant::LastWriteWins, &newest);
+}
+
+fn strict(put: Put) -> Put {
+    Put { r: 2, w: 2, ..put }
+}
+
+fn expect_value(stage: &mut Stage, invariant: Invariant, newest: &Put) {
+    let read = stage.read(1, &newest.key);
+    let shows =
+        matches!(read, Some(Ok(Reply::Get { siblings, .. })) if siblings.iter().map(|p| &p.value).eq([&newest.value]));
+    stage.expect(invariant, shows, "the newest write shows");
+}
