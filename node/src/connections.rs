@@ -131,6 +131,9 @@ impl Door {
         // Without this, small answers wait until earlier ones are acknowledged. If it fails, the
         // first read shows it.
         let _ = stream.set_nodelay(true);
+        if self.greeter.port == PortKind::Client {
+            limit_unsent(&stream);
+        }
         if self.greeter.security.as_ref().is_some_and(Security::is_required) {
             self.silent.keep_few().await;
         }
@@ -214,6 +217,16 @@ impl Silent {
         false
     }
 }
+
+/// Linux wakes a writer only when a third of its buffer is free, and that has megabytes. A slow reader would then look
+/// stalled.
+#[cfg(target_os = "linux")]
+fn limit_unsent(stream: &TcpStream) {
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(128 << 10);
+}
+
+#[cfg(not(target_os = "linux"))]
+fn limit_unsent(_: &TcpStream) {}
 
 /// Tells a client why it is not served, with an HTTP/2 frame (RFC 9113, 6.8) or a response of HTTP/1. Then waits a
 /// moment so that the client can read it.

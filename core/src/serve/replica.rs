@@ -434,7 +434,8 @@ impl Node {
         Ok(Ok(Local { hash: state.hash(), record: Record { own_epoch: None, state }, is_present: false }))
     }
 
-    pub(crate) fn is_owner(&self, key: &Key) -> bool {
+    /// Whether this node is among the readers of `key`.
+    pub fn is_owner(&self, key: &Key) -> bool {
         self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.shared.me()))
     }
 

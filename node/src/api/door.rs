@@ -46,6 +46,7 @@ pub use target::Parameter;
 /// How large the head of a request may be besides its bucket and key. A context takes most of that.
 const HEAD_BYTES_MORE: usize = 32 << 10;
 /// How many large replies become JSON at a time. The text may be six times as large as the values.
+/// Those that wait count as unread replies, which limits them.
 const ENCODINGS_MAX: usize = 2;
 /// What the audit log calls a request that fits no route.
 const NO_CALL: &str = "HTTP";
@@ -77,7 +78,7 @@ impl Door {
         uploads: Uploads,
         security: Option<Security>,
     ) -> Door {
-        let (clients, encodings) = (handle.clients().clone(), Turns::new(ENCODINGS_MAX, "large replies"));
+        let (clients, encodings) = (handle.clients().clone(), Turns::new(ENCODINGS_MAX, usize::MAX, "large replies"));
         let shared =
             Shared { kv, uploads, encodings, security, hosts: Hosts::new(config, handle), cluster: config.cluster };
         let mut router = Router::new();

@@ -46,6 +46,8 @@ const PAGE_TIME: Duration = Duration::from_secs(1);
 
 /// How many pages are made at a time. Each of them takes turns with the requests of all other clients.
 const PAGES_MAX: usize = 8;
+/// How many more of each user may wait.
+const PAGES_WAITING_MAX: usize = 256;
 
 /// Serves `Kv`.
 #[derive(Clone, Debug)]
@@ -65,7 +67,7 @@ impl KvApi {
     /// session goes on.
     /// gRPC itself refuses larger requests, which ends the call or the session (`oversize`).
     pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
-        let pages = Turns::new(PAGES_MAX, "listings");
+        let pages = Turns::new(PAGES_MAX, PAGES_WAITING_MAX, "listings");
         KvApi { handle, cluster, buckets: Buckets::default(), name: Arc::default(), pages }
     }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use driftkv_core::effect::{Failure, Reply, Request};
 use driftkv_core::map::Content;
+use driftkv_core::node::Node;
 use driftkv_core::store::Store;
 
 use crate::fairness::{Lease, Shares, Tenant, named};
@@ -53,12 +54,13 @@ impl Admission {
 }
 
 impl Budget {
-    /// Adds the record that `request` will read. If this node lacks it, it is taken to be like the user's last replies.
+    /// Adds the record that `request` will read. If only others own it, it is taken to be like the user's last replies.
     /// Errors: its user has more than its share.
-    pub(super) fn add_record(&mut self, request: &Request, store: &dyn Store) -> Result<(), Failure> {
+    pub(super) fn add_record(&mut self, request: &Request, node: &Node, store: &dyn Store) -> Result<(), Failure> {
         let Some((_, lease)) = &mut self.leases else { return Ok(()) };
         let entry = store.entry(store.id_of(&request.key().storage_key()));
-        if lease.grow(entry.map(|entry| entry.bytes as usize)) {
+        let is_known = matches!(request, Request::Put(_)) || node.is_owner(request.key());
+        if lease.grow(is_known.then(|| entry.map_or(0, |entry| entry.bytes as usize))) {
             return Ok(());
         }
         let failure = over_share(lease.user(), "bytes");

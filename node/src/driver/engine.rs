@@ -338,7 +338,7 @@ impl Engine {
             Job::Client { at, request, caller, to, mut budget } => {
                 self.metrics.stage(Stage::Queue, now.saturating_duration_since(at));
                 let operation = Operation::from_request(&request);
-                if let Err(failure) = budget.add_record(&request, &self.store) {
+                if let Err(failure) = budget.add_record(&request, &self.node, &self.store) {
                     self.metrics.refused(operation, &failure);
                     to.send(Err(failure));
                     return None;

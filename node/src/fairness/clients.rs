@@ -19,7 +19,7 @@ use crate::security::Visitor;
 /// How many bytes a client may send over HTTP/2 before the node has read them.
 pub const WINDOW_BYTES: u32 = 8 << 20;
 /// Reads are refused while the port has so many bytes of unread replies. What cannot be refused may take as much
-/// again, and so may the unread requests of sessions.
+/// again, and so may the unread requests.
 pub(super) const BUDGET_BYTES: usize = 256 << 20;
 /// The same for the unary calls of one connection.
 pub(super) const CONNECTION_BYTES_MAX: usize = 32 << 20;
@@ -77,7 +77,7 @@ struct Connection {
     is_closed: AtomicBool,
     /// The bytes of replies that it has not read.
     replies: AtomicUsize,
-    /// How many of its sessions read nothing now, and about how many bytes it has sent them since.
+    /// How many of its calls read nothing now, and about how many bytes it has sent them since.
     blocked: AtomicUsize,
     requests: AtomicUsize,
     /// When it last took a part of a reply, or got one after it had taken all.
@@ -310,7 +310,7 @@ impl Client {
         Held { client: self.clone(), bytes }
     }
 
-    /// One of its sessions reads no requests for now.
+    /// One of its calls reads nothing for now.
     pub fn leave_unread(&self) -> Unread {
         self.0.blocked.fetch_add(1, Relaxed);
         Unread(self.clone())
@@ -333,7 +333,7 @@ impl Client {
         }
     }
 
-    /// A session has read so many bytes.
+    /// A call has read so many bytes.
     pub fn consumed(&self, bytes: usize) {
         let less = |held: usize| (held > 0).then(|| held.saturating_sub(bytes));
         if let Ok(before) = self.0.requests.fetch_update(Relaxed, Relaxed, less) {

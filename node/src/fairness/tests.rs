@@ -7,7 +7,6 @@ use tokio::sync::mpsc;
 use tokio::time::advance;
 
 use super::clients::{BUDGET_BYTES, CONNECTION_BYTES_MAX};
-use super::turns::WAITING_MAX;
 use super::*;
 use crate::security::Visitor;
 
@@ -114,8 +113,8 @@ async fn a_user_keeps_its_share_and_one_with_a_slow_queue_gets_no_more() {
 
 #[tokio::test(start_paused = true)]
 async fn a_newcomer_waits_for_one_turn_of_a_user_with_a_long_queue() {
-    let turns = Turns::new(1, "listings");
-    for _ in 0..=WAITING_MAX {
+    let turns = Turns::new(1, 256, "listings");
+    for _ in 0..=256 {
         let turns = turns.clone();
         tokio::spawn(async move {
             let _place = turns.take(&"greedy".into()).await;

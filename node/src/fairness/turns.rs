@@ -9,8 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{UserName, lock, named};
 
-/// How many of one user may wait, and for how long.
-pub(super) const WAITING_MAX: usize = 256;
+/// How long anybody waits.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The places and their queues. Clones share them.
@@ -18,21 +17,22 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 pub struct Turns {
     /// What waits here, in the plural.
     what: &'static str,
+    waiting_max: usize,
     places: Arc<Semaphore>,
     queues: Arc<Mutex<HashMap<UserName, Weak<Semaphore>>>>,
 }
 
 impl Turns {
-    /// So many of `what` run at a time.
-    pub fn new(places: usize, what: &'static str) -> Turns {
-        Turns { what, places: Arc::new(Semaphore::new(places)), queues: Arc::default() }
+    /// So many of `what` run at a time, and `waiting_max` of each user may wait.
+    pub fn new(places: usize, waiting_max: usize, what: &'static str) -> Turns {
+        Turns { what, waiting_max, places: Arc::new(Semaphore::new(places)), queues: Arc::default() }
     }
 
     /// Waits for a place. Errors: a sentence that says why there is none.
     pub async fn take(&self, user: &UserName) -> Result<OwnedSemaphorePermit, String> {
         let (queue, what) = (self.queue_of(user), self.what);
-        if Arc::strong_count(&queue) > WAITING_MAX {
-            return Err(format!("{} has {WAITING_MAX} {what} waiting; try again in a second", named(user)));
+        if Arc::strong_count(&queue) > self.waiting_max {
+            return Err(format!("{} has {} {what} waiting; try again in a second", named(user), self.waiting_max));
         }
         let turn = async {
             let _first = queue.acquire().await.ok()?;

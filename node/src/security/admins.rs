@@ -21,6 +21,9 @@ pub(super) fn tokens(mut lines: Vec<Vec<u8>>, known: &[Vec<u8>]) -> Result<Vec<V
         if line.len() < TOKEN_BYTES_MIN || !is_varied || !line.iter().all(u8::is_ascii_graphic) {
             return Err(format!("each token needs {TOKEN_BYTES_MIN} or more random characters, without spaces"));
         }
+        if matches!(line[..], [b'$', b'{', .., b'}'] | [b'{', .., b'}'] | [b'<', .., b'>']) {
+            return Err("it has a template or an error page in place of a token".to_owned());
+        }
     }
     if lines.is_empty() { Err("it has no token".to_owned()) } else { Ok(lines) }
 }
@@ -33,7 +36,16 @@ mod tests {
         let read = |text: &str| super::tokens(text.lines().map(Vec::from).collect(), &[token.into()]);
         assert_eq!(read(&format!("#-the-admin-tokens\n{token}")), Ok(vec![token.into()]));
         let certificate = "-----BEGIN CERTIFICATE-----\nMIIBkTCB+wIJAKHHIG0aBcDe";
-        for damaged in ["", "x", "# admin tokens", "0123456789abcdefghijklmnop", "====================", certificate] {
+        for damaged in [
+            "",
+            "x",
+            "${DRIFTKV_ADMIN_TOKEN}",
+            "{\"error\":\"forbidden\"}",
+            "# admin tokens",
+            "0123456789abcdefghijklmnop",
+            "====================",
+            certificate,
+        ] {
             assert!(read(damaged).is_err(), "{damaged}");
         }
     }

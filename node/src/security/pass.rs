@@ -29,6 +29,8 @@ const NEEDS_TOKEN: &str = "this cluster needs a token; send the file `token` of 
                            `authorization: Bearer TOKEN`";
 const NEEDS_ADMIN: &str = "this admin port needs a token; send the file `token` of the Secret CLUSTER-admin or of the \
                            folder admin as `authorization: Bearer TOKEN`";
+const NO_ADMIN: &str = "this node does not accept that token, or any other admin token; its --admin-token-file needs \
+                        tokens of 16 or more characters, and its log says what is wrong";
 const UNKNOWN: &str = "this node does not accept that token; it is revoked, of another cluster, or too new";
 
 /// The other end of one connection.
@@ -265,6 +267,9 @@ impl Checked {
         match (self.port, &self.hash, &self.holder) {
             // The handshake has checked a peer's certificate.
             (PortKind::Peer, ..) => None,
+            (PortKind::Admin, Some(_), None) if !self.states.borrow().rules.has_admin => {
+                Some((Reason::UnknownToken, NO_ADMIN))
+            }
             (_, Some(_), None) => Some((Reason::UnknownToken, UNKNOWN)),
             (PortKind::Admin, None, _) => Some((Reason::NoToken, NEEDS_ADMIN)),
             (PortKind::Admin, ..) if !is_admin => Some((Reason::NoRight, "only the administrator may use this port")),

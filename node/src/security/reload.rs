@@ -21,7 +21,7 @@ use rustls::sign::CertifiedKey;
 use tokio::sync::watch;
 
 use super::rules::{self, Rules};
-use super::trust::{Trust, untimely};
+use super::trust::{Trust, flaw, untimely};
 use super::{Era, Report, Security, Shared, State, admins, lock};
 use crate::api::admin::Gate;
 use crate::config::Config;
@@ -263,7 +263,7 @@ fn external(files: &Files) -> Result<Option<Arc<CertifiedKey>>, String> {
     }
     let [chain, key] = EXTERNAL.map(|name| files.get(name).unwrap_or_default());
     let identity = tls::identity(chain, key).map_err(|why| format!("{EXTERNAL_CERTIFICATE} {why}"))?;
-    untimely(identity.cert.first()).map_or(Ok(Some(identity)), |why| Err(format!("{EXTERNAL_CERTIFICATE} {why}")))
+    flaw(&identity).map_or(Ok(Some(identity)), |why| Err(format!("{EXTERNAL_CERTIFICATE} {why}")))
 }
 
 /// Makes the data directory say whether it is closed.

@@ -17,6 +17,7 @@ const PAGE_KEY_BYTES_MIN: usize = 32;
 pub(super) struct Rules {
     pub(super) mode: Mode,
     pub(super) user_count: usize,
+    pub(super) has_admin: bool,
     pub(super) page_key: hmac::Key,
     holders: HashMap<String, Holder>,
 }
@@ -75,6 +76,7 @@ impl Rules {
         Rules {
             mode: access.mode,
             user_count: access.users.len(),
+            has_admin: !admins.is_empty(),
             page_key: hmac::Key::new(hmac::HMAC_SHA256, access.page_key.as_bytes()),
             holders,
         }

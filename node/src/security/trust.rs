@@ -22,6 +22,9 @@ use yasna::tags::TAG_UTCTIME;
 use super::PortKind;
 use crate::config::unix_ms;
 
+/// Every client needs a certificate and its issuer. Later links may be old cross-signatures, which clients skip.
+const NEEDED_LINKS: usize = 2;
+
 pub(super) struct Trust {
     /// When the node's own certificate is valid, since 1970.
     pub(super) validity_ms: Range<u64>,
@@ -68,7 +71,8 @@ impl Trust {
 
     /// The end of the external certificate, or 0 without one.
     pub(super) fn external_ends_ms(&self) -> u64 {
-        self.external.as_ref().and_then(|external| validity_ms(external.cert.first()?)).map_or(0, |valid| valid.end)
+        let needed = self.external.iter().flat_map(|external| external.cert.iter().take(NEEDED_LINKS));
+        needed.filter_map(validity_ms).map(|valid| valid.end).min().unwrap_or(0)
     }
 
     /// Why some callers cannot use these certificates now.
@@ -83,7 +87,7 @@ impl Trust {
         let problems = [
             untimely(self.own.cert.first()).map(|why| format!("the certificate in use {why}")),
             untimely(self.ca.as_ref()).map(|why| format!("{CA} {why}; {new_ca}")),
-            untimely(external).map(|why| format!("the {EXTERNAL_CERTIFICATE} in use {why}")),
+            self.external.as_deref().and_then(flaw).map(|why| format!("the {EXTERNAL_CERTIFICATE} in use {why}")),
             self.own.cert.first().zip(external).and_then(|(own, external)| shared_name(own, external)).map(hidden),
         ];
         problems.into_iter().flatten()
@@ -191,6 +195,13 @@ pub(super) fn untimely(certificate: Option<&CertificateDer<'_>>) -> Option<&'sta
         now_ms if now_ms > validity_ms.end => Some("has expired by this node's clock"),
         _ => None,
     }
+}
+
+/// Why clients cannot use an external chain now, if so.
+pub(super) fn flaw(chain: &CertifiedKey) -> Option<&'static str> {
+    let is_damaged = chain.cert.iter().any(|link| webpki::anchor_from_trusted_cert(link).is_err());
+    let untimely = chain.cert.iter().take(NEEDED_LINKS).find_map(|link| untimely(Some(link)));
+    is_damaged.then_some("has a damaged certificate").or(untimely)
 }
 
 /// A name from outside the cluster that both certificates have. Either may have it as a wildcard.

@@ -15,6 +15,7 @@ use super::Door;
 use super::http1::LINGER;
 use crate::api::replies;
 use crate::connections::ConnectInfo;
+use crate::fairness::{Client, Unread};
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
@@ -52,11 +53,45 @@ where
         };
         let client = connection.client.clone();
         if is_grpc(&request) {
-            let response = self.grpc.call(request);
+            // A session counts for itself, because it may stop reading after it has read all.
+            let is_session = request.uri().path().ends_with("/Session");
+            let response = self.grpc.call(request.map(|body| if is_session { body } else { counted(body, &client) }));
             return Box::pin(async move { Ok(replies::meter(response.await?, client)) });
         }
-        let response = door.router.call(request.map(Lingering));
+        let response = door.router.call(request.map(|body| Lingering(counted(body, &client))));
         Box::pin(async move { Ok(replies::meter(response.await?.map(Body::new), client)) })
+    }
+}
+
+/// While nobody waits for more of this body, what arrives counts among the unread requests of its connection.
+struct Counted {
+    body: Body,
+    client: Client,
+    unread: Option<Unread>,
+}
+
+fn counted(body: Body, client: &Client) -> Body {
+    Body::new(Counted { body, client: client.clone(), unread: Some(client.leave_unread()) })
+}
+
+impl hyper::body::Body for Counted {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let polled = Pin::new(&mut self.body).poll_frame(cx);
+        let data = if let Poll::Ready(Some(Ok(frame))) = &polled { frame.data_ref() } else { None };
+        self.client.consumed(data.map_or(0, Bytes::len));
+        self.unread = data.map(|_| self.client.leave_unread());
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }
 

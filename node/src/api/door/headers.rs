@@ -103,7 +103,7 @@ pub fn check(operation: &Operation, headers: &HeaderMap, has_leader: bool) -> Re
     if headers.contains_key(CONTENT_RANGE) {
         return Err(Problem::invalid("Content-Range: a value can only be written whole"));
     }
-    if headers.get_all(CONTENT_ENCODING).iter().any(|coding| coding != "identity") {
+    if headers.get_all(CONTENT_ENCODING).iter().any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity")) {
         let why = "Content-Encoding: a body is taken as it is, so send it without this header";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "INVALID_ARGUMENT", why));
     }
