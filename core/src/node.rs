@@ -146,6 +146,7 @@ impl Node {
         if node.shared.restoring().is_some() {
             // The note stays on the disk until the restore is done, because that may be given up.
             node.shared.halted = None;
+            node.check_restore_floor(store)?;
         }
         node.shared.boot_commit = store.commit()?;
         if let Some(why) = node.shared.halted.clone() {
@@ -179,6 +180,7 @@ impl Node {
         self.heal(store)?;
         self.covered.save(store);
         let commit = store.commit()?;
+        self.reaping.pauses.time_syncs(&self.shared, commit);
         for op in std::mem::take(&mut self.shared.opened) {
             self.set_gate(op, commit);
             self.local_acks.push_back((commit, op));

@@ -29,7 +29,7 @@ use write::Outcome;
 /// How many expired keys an import names. A dry run names all.
 const EXPIRED_NAMED_MAX: u64 = 10;
 const NOTHING: &str = "Nothing was written.";
-const REPEAT: &str = "Other keys may be written too. It is safe to repeat the import.";
+const REPEAT: &str = "Other keys may be written too. It is safe to repeat the import with the same file.";
 
 #[derive(Default)]
 struct Tally {

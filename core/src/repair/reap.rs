@@ -299,6 +299,9 @@ impl Node {
             }
             Step::End { is_reaped } => {
                 self.reaping.pauses.end(me, tidying.op);
+                if !is_reaped {
+                    self.shared.outbox.observe(Event::TidyingFailed);
+                }
                 // A member that has gone away says nothing about the next attempt.
                 let has_failed = !is_reaped && self.may_reap() && tidying.was_costly(now);
                 self.reaping.busy.put_back(key, self.reaping.backlog.age, self.reaping.backlog.again_ms(), has_failed);

@@ -25,6 +25,9 @@ const STEP_ENTRIES: usize = 8 << 10;
 const STEP_LABELS: usize = 32;
 const LABELS_MAX: usize = 65_536;
 
+/// About what a record takes besides its key and values.
+const RECORD_OVERHEAD_BYTES: usize = 150;
+
 /// The quotas, and how much of them this node holds.
 #[derive(Debug)]
 pub(crate) struct Quotas {
@@ -89,15 +92,23 @@ impl Quotas {
     ) -> Result<(), Failure> {
         let (put, _) = write;
         let Some(bytes) = put.bytes_added().filter(|_| !self.accounts.is_empty()) else { return Ok(()) };
+        // A fallback cannot tell a new key from an overwrite.
+        if !shared.is_primary(shared.partition_of(&put.key), shared.me()) {
+            return Ok(());
+        }
         let bucket = put.key.bucket_name();
         let is_new = local.dots().chain(seen.dots()).all(|(_, payload)| payload.value.is_none());
-        let growth = bytes.saturating_sub(local.value_bytes(|dot| replaces(shared, write, seen, dot))) as u64;
+        let replaced = |state: &State| state.value_bytes(|dot| replaces(shared, write, seen, dot));
+        let overhead = if is_new { bucket.len() + put.key.key().len() + RECORD_OVERHEAD_BYTES } else { 0 };
+        let growth = (bytes + overhead).saturating_sub(replaced(local).max(replaced(seen))) as u64;
         let binds = |account: &&Account| account.patterns.is_none() || account.name.as_bytes() == put.user;
         for account in self.accounts.iter().filter(binds).filter(|account| account.covers(&bucket)) {
             let used = self.extrapolate(shared, account.used);
             let limit = match account.quota {
-                Quota { keys_max: Some(max), .. } if is_new && used.keys >= max => format!("{max} keys (maxKeys)"),
-                Quota { bytes_max: Some(max), .. } if (is_new || growth > 0) && used.bytes + growth.max(1) > max => {
+                Quota { keys_max: Some(max), .. } if is_new && used.keys >= max => {
+                    format!("{max} {} (maxKeys)", if max == 1 { "key" } else { "keys" })
+                }
+                Quota { bytes_max: Some(max), .. } if growth > 0 && used.bytes + growth > max => {
                     format!("{max} bytes (maxBytes)")
                 }
                 _ => continue,

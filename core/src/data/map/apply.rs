@@ -328,7 +328,7 @@ fn check_counts(before: &State, after: &State, wall_ms: u64, update: &Update) ->
             continue;
         }
         let had = counts(before, wall_ms, update).into_iter().find(|had| had.name == entry.name).map(|had| had.content);
-        if !matches!(had, Some(Content::Count(had)) if had.unsigned_abs() >= count.unsigned_abs()) {
+        if !matches!(had, Some(Content::Count(had)) if (had.min(0)..=had.max(0)).contains(&count)) {
             return Err(Refusal::Count { count });
         }
     }

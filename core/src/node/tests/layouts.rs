@@ -141,10 +141,8 @@ fn a_member_that_missed_a_change_still_serves_and_soon_learns_of_it() {
     assert_eq!(versions(&net), [2, 2, 2]);
 }
 
-#[test]
-fn a_request_that_is_ahead_waits_for_its_row_and_one_that_is_behind_is_refused() {
-    let mut net = three();
-    let fetch = Fetch {
+fn fetch() -> Fetch {
+    Fetch {
         op: 5,
         key: key(),
         known_hash: 0,
@@ -152,7 +150,13 @@ fn a_request_that_is_ahead_waits_for_its_row_and_one_that_is_behind_is_refused()
         is_first_attempt: false,
         remaining_ms: 0,
         as_fallback: false,
-    };
+    }
+}
+
+#[test]
+fn a_request_that_is_ahead_waits_for_its_row_and_one_that_is_behind_is_refused() {
+    let mut net = three();
+    let fetch = fetch();
     let next = net.nodes[0].layout().unwrap().next([0, 1, 3].map(super::member).into()).unwrap();
     let mut answers = |row, message| {
         net.sent.clear();
@@ -186,15 +190,7 @@ fn requests_name_the_row_of_their_partition() {
     let first = crate::placement::layout::Layout::first(super::ClusterId(9), 16, 3, members[..4].to_vec()).unwrap();
     let grown = first.next(members).unwrap();
     let (rows, partition) = (crate::shared::rows::Rows::new(&grown), key().partition(16));
-    let fetch = Fetch {
-        op: 5,
-        key: key(),
-        known_hash: 0,
-        request: None,
-        is_first_attempt: false,
-        remaining_ms: 0,
-        as_fallback: false,
-    };
+    let fetch = fetch();
     assert_eq!(rows.of(&Message::Fetch(fetch)), grown.since(partition));
     let versions = (0..16).map(PartitionId).map(|partition| {
         assert_eq!(rows.of(&Message::TreeSame { partition, round: 1 }), grown.since(partition));

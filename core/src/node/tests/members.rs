@@ -273,3 +273,14 @@ fn a_node_that_is_lost_in_any_step_of_a_move_can_be_removed() {
         assert_eq!([0, 1, 3].map(|node| net.keys()[node]), [100; 3]);
     }
 }
+
+#[test]
+fn a_copy_of_the_last_release_without_maps_fits_copies_of_any_age() {
+    use crate::base::store::{Space, Store};
+    let mut net = filled(3);
+    let mut copy = net.stores[0].clone();
+    copy.put(Space::Meta, "reap_mark".into(), [1, 7].map(u64::to_be_bytes).concat().into());
+    net.start(Some((0, copy)));
+    let status = net.nodes[3].status();
+    assert_eq!((status.mark.op, status.restore_floor), (7, Default::default()));
+}

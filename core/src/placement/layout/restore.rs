@@ -29,6 +29,24 @@ pub struct Restored {
     pub restore_floor: Mark,
 }
 
+impl Restored {
+    fn fits(&self, other: &Restored) -> bool {
+        let is_one_hold = self.hold != 0 && self.hold == other.hold;
+        is_one_hold || (self.mark >= other.restore_floor && other.mark >= self.restore_floor)
+    }
+
+    /// This copy, and those that fit it and each other.
+    fn of_same_age<'a>(&self, copies: &[&'a Restored]) -> Vec<&'a Restored> {
+        let mut group = Vec::new();
+        for copy in copies.iter().copied().filter(|copy| copy.fits(self)) {
+            if group.iter().all(|other: &&Restored| copy.fits(other)) {
+                group.push(copy);
+            }
+        }
+        group
+    }
+}
+
 impl Layout {
     /// The layout in which these nodes take the places of the members. A member without a copy is lost.
     /// Errors: a sentence for the operator.
@@ -40,7 +58,7 @@ impl Layout {
             check_whole(nodes, &missing)?;
         }
         if self.leader.is_none() && !planted(Bug::OutdatedCopyRestored) {
-            check_ages(nodes)?;
+            self.check_ages(nodes)?;
         }
         let new = |old| heir(old).map_or(old, |node| node.member.incarnation);
         let joiner = |joiner: Joiner| Joiner { node: new(joiner.node), ..joiner };
@@ -75,6 +93,36 @@ impl Layout {
             next.leader = Some(Leader { incarnation, term: next.version, ..leader });
         }
         Ok(next)
+    }
+
+    /// Refuses a copy whose tallies would count beside those into which another copy has combined them.
+    fn check_ages(&self, nodes: &[Restored]) -> Result<(), String> {
+        let mut copies: Vec<&Restored> = nodes.iter().filter(|node| node.from.is_some()).collect();
+        if copies.iter().all(|a| copies.iter().all(|b| a.fits(b))) {
+            return Ok(());
+        }
+        copies.sort_by_key(|copy| std::cmp::Reverse(copy.mark));
+        let groups = || copies.iter().map(|copy| copy.of_same_age(&copies));
+        let names = |group: &[&Restored]| Vec::from_iter(group.iter().map(|it| it.member.name.as_str())).join(", ");
+        let why = "some copies have missed rounds of reaping, so counters could count twice. Use copies of one age";
+        let all = self.partitions_on(&copies);
+        Err(match groups().find(|group| self.partitions_on(group) == all) {
+            Some(kept) => {
+                let others = names(&Vec::from_iter(copies.iter().copied().filter(|copy| !kept.contains(copy))));
+                format!(
+                    "{why}, or start {others} on an empty directory without --restore, and repeat this with --accept-loss"
+                )
+            }
+            None => format!(
+                "{why}. No age has all partitions here, so keep every copy; see Copies of different ages in docs/backup.md"
+            ),
+        })
+    }
+
+    /// How many partitions are on at least one of these copies.
+    fn partitions_on(&self, copies: &[&Restored]) -> usize {
+        let disks: BTreeSet<Incarnation> = copies.iter().filter_map(|copy| copy.from).collect();
+        self.rows().filter(|(_, row)| row.iter().filter_map(|slot| slot.reader()).any(|it| disks.contains(&it))).count()
     }
 
     fn check_copies(&self, nodes: &[Restored]) -> Result<(), String> {
@@ -112,20 +160,4 @@ fn check_whole(nodes: &[Restored], missing: &[&Member]) -> Result<(), String> {
         (true, false) => format!("the copies of {} were not made under one hold with all others", unheld.join(", ")),
     };
     Err(format!("{what}, so acknowledged writes may be missing. Use a whole backup, or repeat this with --accept-loss"))
-}
-
-/// Refuses a copy whose tallies would count beside those into which another copy has combined them.
-fn check_ages(nodes: &[Restored]) -> Result<(), String> {
-    let copies = || nodes.iter().filter(|node| node.from.is_some());
-    let is_behind =
-        |old: &Restored, new: &Restored| old.mark < new.restore_floor && (old.hold == 0 || old.hold != new.hold);
-    let outdated = copies().filter(|old| copies().any(|new| is_behind(old, new)));
-    let names = outdated.map(|node| node.member.name.as_str()).collect::<Vec<_>>().join(", ");
-    if names.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "the copies of {names} have missed rounds of reaping, so counters could count twice. Use copies of one age, or \
-         start {names} on an empty directory without --restore, and repeat this with --accept-loss"
-    ))
 }

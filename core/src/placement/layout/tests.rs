@@ -7,7 +7,7 @@ use proptest::prelude::{Just, ProptestConfig, Strategy, any};
 use proptest::{collection, prop_assert, prop_assert_eq, proptest};
 
 use super::{Layout, LayoutError, Member};
-use crate::base::id::{ClusterId, Incarnation, PartitionId};
+use crate::base::id::{ClusterId, Incarnation, Mark, PartitionId};
 
 /// Member number `index`. Its incarnation is a hash, so members are not sorted by number.
 fn member(index: u64, zone: &str, capacity: u32) -> Member {
@@ -280,4 +280,18 @@ fn unsorted_members_and_double_owners_are_malformed() {
     let mut layout = first(4, 2, members(3));
     layout.members.swap(0, 1);
     assert!(Layout::decode(layout.encode()).is_err());
+}
+
+#[test]
+fn a_refused_restore_never_advises_to_give_up_the_last_copy_of_a_partition() {
+    let advice = |factor, rounds: [u64; 4]| {
+        let copies = members(4).into_iter().zip(rounds).map(|(member, op)| {
+            let (from, mark) = (Some(member.incarnation), Mark { version: 1, op });
+            super::Restored { member, from, hold: 0, layout_version: 1, mark, restore_floor: mark }
+        });
+        first(16, factor, members(4)).restored(&Vec::from_iter(copies), true).unwrap_err()
+    };
+    assert!(advice(3, [1, 1, 1, 2]).contains("start demo-3 on"));
+    assert!(advice(3, [1, 1, 2, 2]).contains("start demo-0, demo-1 on"));
+    assert!(advice(1, [1, 1, 1, 2]).contains("keep every copy"));
 }

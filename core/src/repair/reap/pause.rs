@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{Incarnation, Key};
+use crate::base::id::{CommitNo, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::shared::Shared;
@@ -13,6 +13,8 @@ use crate::shared::effect::Request;
 
 /// The longest pause.
 pub(super) const PAUSE_MS: u64 = 800;
+/// A request keeps the time of so many syncs for its own work.
+const SYNCS_RESERVED: u64 = 6;
 /// A pause ends before its requests have this size, which the driver limits too.
 const WAITING_BYTES_MAX: usize = 16 << 20;
 
@@ -25,6 +27,9 @@ pub(crate) struct Pauses {
     running: BTreeMap<Key, Pause>,
     /// The newest pause that each member has asked for. A late message must not begin it again.
     newest: BTreeMap<Incarnation, u64>,
+    /// The commit whose sync is being timed, and about how long the slowest recent one took.
+    timed: Option<(CommitNo, Time)>,
+    sync_ms: u64,
 }
 
 #[derive(Debug)]
@@ -61,7 +66,8 @@ impl Pauses {
     pub(crate) fn keep(&mut self, shared: &Shared, (token, at, request): Waiting) -> Option<Waiting> {
         let is_crowded = self.waiting_count() >= shared.settings.in_flight_max as usize / 4;
         let Some(pause) = self.running.get_mut(request.key()) else { return Some((token, at, request)) };
-        let patience_ms = at.until(shared.deadline(at, request.timeout_ms())) / 3;
+        let timeout_ms = at.until(shared.deadline(at, request.timeout_ms()));
+        let patience_ms = (timeout_ms / 3).min(timeout_ms.saturating_sub(SYNCS_RESERVED * self.sync_ms));
         if let Request::Put(put) = &request {
             pause.bytes += put.bytes_added().unwrap_or(0);
         }
@@ -69,6 +75,16 @@ impl Pauses {
         pause.until = if is_full { Time(0) } else { pause.until.min(at.plus(patience_ms)) };
         pause.waiting.push((token, at, request));
         None
+    }
+
+    /// A batch has ended with `commit`.
+    pub(crate) fn time_syncs(&mut self, shared: &Shared, commit: CommitNo) {
+        if let Some((_, since)) = self.timed.take_if(|(timed, _)| *timed <= shared.outbox.synced) {
+            self.sync_ms = since.until(shared.now()).max(self.sync_ms * 3 / 4);
+        }
+        if commit > shared.outbox.synced {
+            self.timed.get_or_insert((commit, shared.now()));
+        }
     }
 
     /// Takes out the requests whose pause is over.

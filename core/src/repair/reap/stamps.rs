@@ -18,8 +18,9 @@ use crate::base::codec::{Malformed, Reader};
 use crate::base::flow::STRETCH_MAX;
 use crate::base::id::{CommitNo, Incarnation, Key};
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Space, Store, StoreError};
+use crate::base::store::{Found, Space, Store, StoreError};
 use crate::base::time::Time;
+use crate::data::index::walk;
 use crate::node::Node;
 use crate::shared::effect::Event;
 use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
@@ -122,6 +123,22 @@ impl Node {
         // Earlier releases kept no floor, so any of their rounds may have forgotten writers.
         self.reaping.restore_floor = read_mark(store, FLOOR)?.unwrap_or(self.shared.outbox.mark);
         self.reaping.grants.since = self.shared.outbox.mark;
+        Ok(())
+    }
+
+    /// The floor may be a guess. A copy without maps needs none, because it has no counter that could count twice.
+    pub(crate) fn check_restore_floor(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        if self.reaping.restore_floor == Mark::default() {
+            return Ok(());
+        }
+        for entry in walk(store, 0..=u64::MAX) {
+            if let Found::Whole(head) = store.head(entry.id)?
+                && Key::from_storage_key(&head.key).is_some_and(|key| key.is_map())
+            {
+                return Ok(());
+            }
+        }
+        self.reaping.restore_floor = Mark::default();
         Ok(())
     }
 

@@ -36,6 +36,8 @@ pub enum Event {
     DoubtsSettled(u32),
     /// Reaping has combined the tallies of a map.
     TalliesCombined,
+    /// The pause of a busy map has ended before its round.
+    TidyingFailed,
     /// A message of this peer was refused because it is older than a round of reaping.
     OldMark(Incarnation),
     /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
@@ -80,6 +82,7 @@ impl Event {
             Event::DoubtsFull => "doubts_full",
             Event::DoubtsSettled(_) => "maps_settled",
             Event::TalliesCombined => "tallies_combined",
+            Event::TidyingFailed => "tidyings_failed",
             Event::RecordHealed => "records_healed",
             Event::RecordMerged(_) => "records_merged",
             Event::RecordGivenUp(_) => "records_given_up",

@@ -165,5 +165,6 @@ fn counts_and_siblings_beyond_their_limits_are_imported_as_a_merge_has_left_them
     let file = format!("{siblings}\n{}", record("m", [json!({"name": "", "count": i64::MAX})]));
     import(&up, &file, &[]).ended(0).shows(&["2 written"]);
     import(&up, run(&up, "export").ended(0).text(), &["--overwrite"]).ended(0).shows(&["2 there before"]);
+    run(&up, "counter add -b b m 5").told(&["a count would be"]);
     run(&up, "counter get -b b m").ended(0).shows(&[&i64::MAX.to_string()]);
 }

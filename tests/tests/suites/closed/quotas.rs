@@ -22,6 +22,8 @@ async fn put(client: &Client, bucket: &str, key: usize, bytes: usize) -> Result<
 async fn a_full_bucket_takes_overwrites_and_deletes_and_stays_full_after_a_restart(shape: Shape) {
     let mut cluster = Cluster::start(shape.with("--bucket", "small,max-keys=3,max-bytes=10Ki")).await;
     let client = cluster.client(0);
+    let long_key = client.put("small", "k".repeat(900), vec![0; 10_000], everywhere()).await;
+    assert!(long_key.unwrap_err().is_over_quota());
     for key in 0..3 {
         put(&client, "small", key, 3_000).await.unwrap();
     }
