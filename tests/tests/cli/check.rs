@@ -111,7 +111,7 @@ fn values_that_lose_where_the_last_write_wins_are_neither_stale_nor_lost() {
     up.driftkv(&["status"]).shows(&["the bucket newest is near its quota: 4 of 5 keys"]);
     let check = || {
         let offline = crate::harness::run(&["lab", "check", "run"], up.directory.path(), b"");
-        [offline.code, up.driftkv(&["lab", "check", "run", "--settle", "0s"]).code]
+        [offline.code, up.driftkv(&["lab", "check", "run", "--data", ".driftkv", "--settle", "0s"]).code]
     };
     assert_eq!(check(), [0, 0]);
     let path = up.directory.path().join("run/history.jsonl");

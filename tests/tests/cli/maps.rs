@@ -190,7 +190,7 @@ fn the_buckets_of_the_example_have_their_own_settings() {
 
     let status = run(&up, "status -o json").ended(0).json();
     let declared = "orders,default-ttl=never,write-quorum=3;rates,default-ttl=1m;\
-                    sessions,conflicts=last-write-wins,default-ttl=1h";
+                    sessions,conflicts=last-write-wins,default-ttl=1h,max-bytes=1073741824";
     let settings = &status["nodes"][0]["settings"];
     assert_eq!((&settings["--bucket"], &settings["--names-max"]), (&json!(declared), &json!("200")));
     cut_off(&up);

@@ -9,7 +9,7 @@ use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::security::tls::{self, Tls};
 use driftkv_tests::cluster::keyring::Keyring;
 use driftkv_tests::cluster::{Cluster, NodeProcess, SOON, Shape, eventually, within};
-use driftkv_tests::http::Http;
+use driftkv_tests::http::{Answer, Http};
 use driftkv_tests::page::Page;
 use hyper::Version;
 use tokio::task::JoinSet;
@@ -39,12 +39,12 @@ impl Caller {
         Some(Http::over(self.tls.connect(&self.address.to_string()).await.ok()?, version).await)
     }
 
-    /// Makes a request on a new connection, and returns that with the status.
-    async fn send(&self, line: &str, body: Bytes) -> (u16, Http) {
+    /// Makes a request on a new connection, and returns that with the answer.
+    async fn send(&self, line: &str, body: Bytes) -> (Answer, Http) {
         let mut http = self.connect(Version::HTTP_2).await.expect("a connection");
         let answer = http.send(line, &[("authorization", &self.token)], body).await;
         assert!(answer.status != 503 || answer.header("retry-after").is_some(), "{answer:?}");
-        (answer.status, http)
+        (answer, http)
     }
 
     /// Repeats a request for ever, and never reads the body of an answer.
@@ -66,7 +66,7 @@ impl Caller {
     /// Opens connections until one is refused.
     async fn take_all_connections(&self) -> Vec<Http> {
         let mut open = Vec::new();
-        while let (404, http) = self.send("GET /nothing", Bytes::new()).await {
+        while let (Answer { status: 404, .. }, http) = self.send("GET /nothing", Bytes::new()).await {
             open.push(http);
         }
         open
@@ -91,7 +91,7 @@ async fn a_modest_user_is_served_and_memory_stays_bounded() {
     let (large, mut floods) = (Bytes::from(vec![7; 1 << 20]), JoinSet::new());
     let callers = |name| Vec::from_iter(cluster.nodes.iter().map(|node| Caller::new(&keyring, name, node)));
     let (greedy, modest, mut connections) = (callers("greedy"), callers("modest"), Vec::new());
-    assert_eq!(greedy[0].send("PUT /v1/buckets/heap/keys/large?w=3", large.clone()).await.0, 204);
+    assert_eq!(greedy[0].send("PUT /v1/buckets/heap/keys/large?w=3", large.clone()).await.0.status, 204);
     for caller in &greedy {
         connections.extend(caller.take_all_connections().await.into_iter().map(|http| (caller.clone(), http)));
     }
@@ -110,7 +110,8 @@ async fn a_modest_user_is_served_and_memory_stays_bounded() {
             for (method, path, status) in [("PUT", "/k", 204), ("GET", "/k", 200), ("GET", "", 200)] {
                 let (line, bytes) =
                     (format!("{method} /v1/buckets/notes/keys{path}"), if method == "PUT" { 100 << 10 } else { 0 });
-                assert_eq!(caller.send(&line, large.slice(..bytes)).await.0, status, "{line} in round {rounds}");
+                let (answer, _) = caller.send(&line, large.slice(..bytes)).await;
+                assert_eq!(answer.status, status, "{line} in round {rounds}: {answer:?}");
             }
             let page = Page::fetch(&cluster, node).await;
             is_full &= page.sum("driftkv_client_connections_dropped_total", &["reason=\"memory\""]) > 0.0;

@@ -154,6 +154,7 @@ async fn an_unreadable_file_delays_no_revocation_and_an_external_one_prevents_no
     fs::write(folder.join(EXTERNAL_CERTIFICATE), [0x30, 0x82, 0, 0xff, 0]).unwrap();
     keyring.spec.users.clear();
     keyring.step(&cluster).await;
+    keyring.hand_to("n0");
     fs::remove_file(folder.join(KEY)).unwrap();
     let names_both = |problem: &str| problem.contains(KEY) && problem.contains(EXTERNAL_CERTIFICATE);
     reported(&cluster.nodes[0], "both files", |status| names_both(&status.problem)).await;

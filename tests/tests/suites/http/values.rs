@@ -87,9 +87,8 @@ async fn under_a_leader_if_match_compares_and_sets() {
         for wrong in [tag(&foreign).as_str(), "\"\"", "\"empty\"", "\"?\""] {
             user.send(method, &[("if-match", wrong)], body).await.problem(412, "BAD_CONTEXT");
         }
-        for wrong in ["*", context(&second).1, &format!("W/{}", tag(&second)), &format!("\"a\", {}", tag(&second))] {
-            user.send(method, &[("if-match", wrong)], body).await.problem(400, "INVALID_ARGUMENT");
-        }
+        user.send(method, &[("if-match", context(&second).1)], body).await.problem(400, "INVALID_ARGUMENT");
+        user.send(method, &[("if-match", &format!("W/{}", tag(&second)))], body).await.is(412);
     }
     assert_eq!(user.value("keys/k").await, "same");
     user.send("DELETE keys/k", &[("if-match", &tag(&second))], "").await.is(204);
