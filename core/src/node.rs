@@ -340,7 +340,9 @@ impl Node {
 
     fn step(&mut self, store: &mut dyn Store, input: Input) -> Result<(), StoreError> {
         match input {
-            Input::Client { token, at, request } => self.on_client(store, token, at, request),
+            Input::Client { token, has_priority, at, request } => {
+                self.on_client(store, token, has_priority, at, request)
+            }
             Input::Peer { from, at, envelope } => self.on_peer(store, from, at, envelope),
             Input::LinkUp { peer, process, synced, level } => self.on_link_up(store, peer, process, synced, level),
             Input::LinkDown { peer } => self.on_link_down(store, peer),
@@ -353,6 +355,7 @@ impl Node {
         &mut self,
         store: &mut dyn Store,
         token: u64,
+        has_priority: bool,
         at: Time,
         mut request: Request,
     ) -> Result<(), StoreError> {
@@ -369,7 +372,7 @@ impl Node {
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
         } else if let Some(failure) = self.expired(at, &request) {
             self.shared.outbox.reply(Hold::Now, token, Err(failure));
-        } else if self.is_hopeless(at, &request) {
+        } else if self.is_hopeless(at, &request) && !has_priority {
             let in_flight = self.in_flight() as u32;
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
         } else if let Some(admitted) = self.reaping.pauses.keep(&self.shared, (token, at, request)) {

@@ -203,12 +203,12 @@ impl Net {
 
     fn put(&mut self, node: usize, token: u64, put: Put) {
         let (at, request) = (self.now, Request::Put(put));
-        self.input(node, Input::Client { token, at, request });
+        self.input(node, Input::Client { token, has_priority: false, at, request });
     }
 
     fn get(&mut self, node: usize, token: u64, is_monotonic: bool) -> (Vec<Option<Bytes>>, Bytes) {
         let get = Get { key: key(), mode: ReadMode::monotonic_if(is_monotonic), max_age_ms: 0, r: 0, timeout_ms: 0 };
-        self.input(node, Input::Client { token, at: self.now, request: Request::Get(get) });
+        self.input(node, Input::Client { token, has_priority: false, at: self.now, request: Request::Get(get) });
         match self.replies.get(&token).unwrap_or_else(|| panic!("no reply to {token}")) {
             Ok(Reply::Get { siblings, context, .. }) => {
                 (siblings.iter().map(|p| p.value.clone()).collect(), context.clone())
@@ -414,8 +414,9 @@ fn two_attempts_that_read_at_once_on_one_coordinator_mint_once() {
     let (owners, _) = net.owners();
     let put = Put { intent: Intent::OverwriteAll, ..put_of("v", 1) };
     let at = net.now;
-    let first = Input::Client { token: 1, at, request: Request::Put(put.clone()) };
-    let again = Input::Client { token: 2, at, request: Request::Put(Put { is_retry: true, ..put }) };
+    let first = Input::Client { token: 1, has_priority: false, at, request: Request::Put(put.clone()) };
+    let again =
+        Input::Client { token: 2, has_priority: false, at, request: Request::Put(Put { is_retry: true, ..put }) };
     net.input_all(owners[0], [first, again]);
     assert!(matches!(net.replies[&1], Ok(Reply::Put { was_applied: false, .. })), "{:?}", net.replies[&1]);
     assert!(matches!(net.replies[&2], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&2]);

@@ -26,7 +26,8 @@ pub use failure::Failure;
 #[allow(missing_docs)]
 pub enum Input {
     /// A client request, which arrived at `at`. The reply carries the same `token`.
-    Client { token: u64, at: Time, request: Request },
+    /// One with priority is not refused for the length of the queue, because other users have caused that.
+    Client { token: u64, has_priority: bool, at: Time, request: Request },
     /// A message from a peer, which arrived at `at`.
     Peer { from: Incarnation, at: Time, envelope: Envelope },
     /// A stream to this peer is open. Its handshake named the process at the peer's address, its last

@@ -67,6 +67,10 @@ impl Budget {
         Err(if request.is_retry() { failure.of_retry() } else { failure })
     }
 
+    pub(super) fn has_priority(&self) -> bool {
+        self.leases.as_ref().is_some_and(|(place, _)| place.has_priority())
+    }
+
     pub(super) fn answered(&self, reply: &Reply) {
         self.leases.iter().for_each(|(_, lease)| lease.needed(reply_bytes(reply)));
     }

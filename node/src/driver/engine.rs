@@ -346,8 +346,9 @@ impl Engine {
                 if let Some(spans) = &mut self.spans {
                     spans.client(token, operation, caller, at, now);
                 }
+                let has_priority = budget.has_priority();
                 self.clients.insert(token, Client { to, at, operation, budget });
-                Some(Input::Client { token, at: self.clock.time(at), request })
+                Some(Input::Client { token, has_priority, at: self.clock.time(at), request })
             }
             Job::Admin { request, to } => {
                 self.operators.insert(token, to);

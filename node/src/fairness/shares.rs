@@ -87,6 +87,14 @@ impl Lease {
         &self.tenant.user
     }
 
+    /// Whether there are several users, and this one holds nothing else or at most half as much as the average one.
+    pub fn has_priority(&self) -> bool {
+        let ledger = lock(&self.shares.0);
+        let taken = ledger.accounts.get(&self.tenant.user).map_or(0, |account| account.taken);
+        let holders = || ledger.accounts.values().filter(|account| account.taken > 0).count();
+        self.tenant.user_count > 1 && (taken == self.amount || 2 * taken * holders() <= ledger.taken)
+    }
+
     /// Takes more by the same rules, and returns whether that was allowed. `None` is as much as the user lately needed.
     pub fn grow(&mut self, amount: Option<usize>) -> bool {
         let mut ledger = lock(&self.shares.0);

@@ -103,6 +103,7 @@ async fn a_user_keeps_its_share_and_one_with_a_slow_queue_gets_no_more() {
     let shares = Shares::new(400, 100);
     let (mut greedy, modest) = (take_all(&shares, "greedy"), take_all(&shares, "modest"));
     assert_eq!((greedy.len(), modest.len()), (300, 25));
+    assert!(modest[0].has_priority() && !greedy[0].has_priority());
     assert!(!greedy[1].grow(Some(1)));
     greedy.truncate(10);
     advance(SECOND).await;

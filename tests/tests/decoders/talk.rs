@@ -129,7 +129,7 @@ impl Talk {
             }),
         };
         let request = if number % 5 < 2 { for_a_map(request, number) } else { request };
-        self.input(node, Input::Client { token: number, at: self.now, request });
+        self.input(node, Input::Client { token: number, has_priority: false, at: self.now, request });
     }
 
     /// Sends requests through all nodes, while they are connected and while they are cut apart. It

@@ -21,7 +21,7 @@ fn a_request_that_expired_in_the_queue_is_not_run() {
     let get = Get { key: super::key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 0, timeout_ms: 0 };
     net.sent.clear();
     for (token, request) in [(1, Request::Put(put)), (2, Request::Get(get))] {
-        net.input(owners[0], Input::Client { token, at: Time(1), request });
+        net.input(owners[0], Input::Client { token, has_priority: false, at: Time(1), request });
         let expected = Failure::DeadlineExceeded { needed: 2, primaries: 0, fallbacks: 0, maybe_applied: false };
         assert_eq!(net.replies[&token], Err(expected));
     }

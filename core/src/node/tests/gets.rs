@@ -26,7 +26,7 @@ impl Net {
     fn send(&mut self, node: usize, request: Request) -> Vec<usize> {
         self.sent.clear();
         self.replies.clear();
-        self.input(node, Input::Client { token: 2, at: self.now, request });
+        self.input(node, Input::Client { token: 2, has_priority: false, at: self.now, request });
         self.asked()
     }
 

@@ -12,7 +12,7 @@ fn three() -> Net {
 
 fn ask(net: &mut Net, node: usize, token: u64, is_monotonic: bool) {
     let get = Get { key: key(), mode: ReadMode::monotonic_if(is_monotonic), max_age_ms: 0, r: 0, timeout_ms: 0 };
-    net.input(node, Input::Client { token, at: net.now, request: Request::Get(get) });
+    net.input(node, Input::Client { token, has_priority: false, at: net.now, request: Request::Get(get) });
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn missed_by_one(r: u32, timeout_ms: u32) -> (Net, Vec<usize>) {
     net.cut(owners[0]);
     net.cut.insert(owners[1]);
     let get = Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r, timeout_ms };
-    net.input(owners[2], Input::Client { token: 2, at: net.now, request: Request::Get(get) });
+    net.input(owners[2], Input::Client { token: 2, has_priority: false, at: net.now, request: Request::Get(get) });
     (net, owners)
 }
 

@@ -88,7 +88,7 @@ fn the_requests_of_a_node_that_has_missed_a_mark_succeed_soon() {
     let (owners, others) = net.owners();
     net.nodes[owners[0]].forget_mark(&mut net.stores[owners[0]]);
     let request = Request::Get(Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 });
-    net.input(others[0], Input::Client { token: 20, at: net.now, request });
+    net.input(others[0], Input::Client { token: 20, has_priority: false, at: net.now, request });
     assert!(!net.replies.contains_key(&20), "the stamp of an answer is refused");
     net.pass(80);
     assert!(matches!(&net.replies[&20], Ok(Reply::Get { siblings, .. }) if siblings.len() == 5));

@@ -166,7 +166,7 @@ fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_room() {
         net.nodes[node].look_at_log(MARGIN);
         for (token, key) in (100..).zip(keys) {
             let get = Get { key, mode: ReadMode::Monotonic, max_age_ms: 0, r: 0, timeout_ms: 0 };
-            net.input(node, Input::Client { token, at: net.now, request: Request::Get(get) });
+            net.input(node, Input::Client { token, has_priority: false, at: net.now, request: Request::Get(get) });
         }
         net.pass(100);
         assert!(net.replies[&100].is_ok() && is_refused(&net, 101), "{mode:?}: {:?}", net.replies);

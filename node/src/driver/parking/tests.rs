@@ -145,7 +145,7 @@ fn put(token: u64, bytes: usize) -> Input {
         w: 1,
         timeout_ms: 1_000,
     };
-    Input::Client { token, at: Time(1), request: Request::Put(put) }
+    Input::Client { token, has_priority: false, at: Time(1), request: Request::Put(put) }
 }
 
 #[test]

@@ -24,7 +24,7 @@ impl World {
         let at = self.machines[node].clock.read(self.now);
         self.judge.facts.clocks[node] = at;
         self.judge.asked(node, token, &request, self.terms(node, &request));
-        self.input(node, Input::Client { token, at, request });
+        self.input(node, Input::Client { token, has_priority: false, at, request });
     }
 
     /// Asks `node` to change the layout that it has. Nothing happens if the node is down, or too old.
