@@ -281,6 +281,8 @@ pub enum Bug {
     PartPassesDamage,
     /// The read of a first attempt does not ask whether its retry was applied.
     FirstAttemptAsksNobody,
+    /// A put replaces what has arrived during its read, without reading again.
+    NewsReplacedUnread,
     /// A replica does not look for the inverted id, under which the retry of an update has written.
     InvertedIdOverlooked,
     /// A leader does not ask what earlier leaders have applied.

@@ -262,6 +262,9 @@ impl Node {
             stood_for = missing.first().or(self.shared.named(partition).first()).copied();
             self.show_local(store, &mut op, stood_for)?;
         }
+        if let Reader::Put(start) = &mut op.reader {
+            start.reads.begin(self.shared.now(), &op.fold);
+        }
         primaries.retain(|p| *p != me);
         if missing.is_empty() && self.may_ask_few(&op) {
             let count = op.reserve.fill(id, primaries, op.quorum.lacking() as usize);

@@ -11,7 +11,7 @@
 //! - A delete without a context would delete nothing. It reads too, and is refused if the key has a value.
 //! - Each such read asks for the request id. If a replica has applied it, the coordinator writes
 //!   nothing new. It replicates the merged state instead, and answers `was_applied`. If the id
-//!   belongs to a put of another value, the client gets an error.
+//!   belongs to a put of another value, the client gets an error. The read may be repeated (`reads`).
 //! - The whole state goes to every other primary. The next live fallback keeps a hint for a primary
 //!   that is unreachable or late. If there is no such fallback, the coordinator keeps a surplus
 //!   hint, which never counts. In strict mode no hint counts.
@@ -21,6 +21,7 @@
 //!   cover none of them.
 
 mod copies;
+mod reads;
 
 use super::{Role, Route};
 use crate::base::id::Incarnation;
@@ -40,6 +41,7 @@ use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Hold;
 pub(crate) use copies::PutOp;
+use reads::Reads;
 
 const BLIND_DELETE: &str = "context: it is empty, so this delete would leave the value that the key has; \
     send the context of a get, or INTENT_OVERWRITE_ALL to delete whatever is there";
@@ -57,22 +59,13 @@ pub(crate) struct PutStart {
     /// The wall clock when it began here. With a later time, an attempt whose read was held up would beat the writes
     /// that have followed its retry.
     began_ms: u64,
-    /// From when on its read is too old to vouch for what has arrived since; `None` if it was repeated already.
-    stale_at: Option<Time>,
+    pub(crate) reads: Reads,
 }
 
 impl PutStart {
     pub(super) fn new(shared: &Shared, origin: Origin, put: Put, context: Context, role: Role, deadline: Time) -> Self {
-        let (began_ms, stale_at) = (shared.wall_ms(), Some(shared.now().plus(shared.settings.replica_timeout_ms)));
-        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, stale_at }
-    }
-
-    /// Whether it must read once more. During a slow read, its retry may have succeeded elsewhere, and it would now
-    /// replace a later write that only `local` has.
-    fn needs_second_read(&self, now: Time, local: &State, seen: &State) -> bool {
-        let replaces_local = self.put.is_timed || self.put.intent == Intent::Update;
-        let is_stale = self.is_read_strict && self.stale_at.is_some_and(|at| at <= now);
-        replaces_local && is_stale && local.dots().any(|(dot, _)| !seen.knows(dot))
+        let (began_ms, reads) = (shared.wall_ms(), Reads::default());
+        PutStart { origin, put, context, role, deadline, is_read_strict: true, began_ms, reads }
     }
 
     /// Whether this is a delete that covers only its context, and has none.
@@ -161,7 +154,7 @@ impl Node {
     pub(crate) fn put_read(
         &mut self,
         store: &mut dyn Store,
-        start: PutStart,
+        mut start: PutStart,
         seen: &State,
         mut evidence: Evidence,
     ) -> Result<(), StoreError> {
@@ -171,15 +164,19 @@ impl Node {
             evidence.puts.extend(self.known_attempts(store, &start.put, &local.record.state)?);
             evidence.puts.extend(applied::shown_in(seen, start.put.request));
         }
-        let failure = match evidence.judge(start.put.value.as_ref()) {
+        let (earlier, found) = (evidence.judge(start.put.value.as_ref()), [&local.record.state, seen]);
+        if matches!(earlier, Earlier::Nothing)
+            && start.is_read_strict
+            && start.reads.repeat(&self.shared, &start.put, found)
+        {
+            return self.fetch_for_put(store, start);
+        }
+        let failure = match earlier {
             Earlier::ThisPut => match self.room.check_merge(&start.put.key, seen, &local.record.state) {
                 Ok(()) => return self.put_again(store, start, local, seen, evidence.puts),
                 Err(failure) => failure.in_doubt(),
             },
             Earlier::AnotherPut => Failure::RequestIdReused,
-            Earlier::Nothing if start.needs_second_read(self.shared.now(), &local.record.state, seen) => {
-                return self.fetch_for_put(store, PutStart { stale_at: None, ..start });
-            }
             // It must not delete the value, because a client that found the key missing sends no context either.
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
                 Failure::InvalidArgument(BLIND_DELETE.to_owned())

@@ -163,7 +163,12 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 37] = [
+const SCRIPTED: [(Bug, Invariant, &str); 38] = [
+    (
+        Bug::NewsReplacedUnread,
+        Invariant::RetriesAreRecognised,
+        "a_later_write_arrives_during_the_read_of_a_first_attempt",
+    ),
     (Bug::FirstAttemptAsksNobody, Invariant::RetriesAreRecognised, "a_first_attempt_follows_a_cut_and_restarts"),
     (Bug::InvertedIdOverlooked, Invariant::RetriesAreRecognised, "a_first_attempt_follows_a_cut_and_restarts"),
     (Bug::LeaderTrustsItsNotes, Invariant::Linearizable, "a_first_attempt_reaches_the_next_leader"),

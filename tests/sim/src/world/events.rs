@@ -187,7 +187,11 @@ impl World {
     /// The delay of each copy of a message. In a script, nothing is left to chance.
     fn delays(&mut self, to: usize, message: &Message) -> Vec<u64> {
         if self.tuning.maps.is_some_and(|maps| maps.is_scripted) {
-            return if self.network.loses(to, message) { Vec::new() } else { vec![1] };
+            return if self.network.loses(to, message) {
+                Vec::new()
+            } else {
+                vec![1 + self.network.lag_ms(to, message)]
+            };
         }
         let mut delays = self.network.delays(&mut self.rng, to, message);
         if self.tuning.reaps {

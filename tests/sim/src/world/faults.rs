@@ -153,6 +153,11 @@ impl World {
         self.network.losses.push((node, is_lost));
     }
 
+    /// Delays the messages to `node` that pass a test by `ms` milliseconds, until the network heals. Only scripts do this.
+    pub fn lag(&mut self, node: usize, ms: u64, is_late: fn(&Message) -> bool) {
+        self.network.lags.push(((node, is_late), ms));
+    }
+
     /// Sets how many percent of the messages are lost, and how many arrive twice.
     pub fn set_links(&mut self, loss: u32, doubling: u32) {
         (self.network.loss, self.network.doubling) = (loss, doubling);

@@ -36,11 +36,14 @@ pub struct Network {
     /// The nodes that new layouts reach late.
     pub slow_adopters: BTreeSet<usize>,
     /// Tests for the messages that never reach a node.
-    pub losses: Vec<Loss>,
+    pub losses: Vec<Selection>,
+    /// Tests for the messages of a script that reach a node late, and by how many milliseconds.
+    pub lags: Vec<(Selection, u64)>,
     cuts: BTreeMap<(usize, usize), Cut>,
 }
 
-type Loss = (usize, fn(&Message) -> bool);
+/// A node, and a test for the messages to it.
+type Selection = (usize, fn(&Message) -> bool);
 
 impl Network {
     /// Cuts one direction of a link.
@@ -66,6 +69,11 @@ impl Network {
     /// Whether a test says that this message is lost.
     pub fn loses(&self, to: usize, message: &Message) -> bool {
         self.losses.iter().any(|(node, is_lost)| *node == to && is_lost(message))
+    }
+
+    /// By how many milliseconds the tests say that this message is late.
+    pub fn lag_ms(&self, to: usize, message: &Message) -> u64 {
+        self.lags.iter().filter(|((node, is_late), _)| *node == to && is_late(message)).map(|(_, ms)| ms).sum()
     }
 
     /// The delay of each copy of a message to `to`, in milliseconds. Empty if the message is lost.

@@ -3,6 +3,7 @@
 
 use driftkv_core::effect::{Intent, Put, Reply};
 use driftkv_core::map::Edit;
+use driftkv_core::message::Message;
 
 use super::{Invariant, Stage, Wish, cut_off, is_state};
 
@@ -53,6 +54,25 @@ pub fn a_first_attempt_is_held_up_in_its_read(stage: &mut Stage) {
     stage.wait(20);
     stage.heal();
     expect_value(stage, Invariant::LastWriteWins, &later);
+}
+
+/// The answers to its read left before the retry. Its coordinator misses the retry, but gets the later write.
+pub fn a_later_write_arrives_during_the_read_of_a_first_attempt(stage: &mut Stage) {
+    let values = [(); 2].map(|()| stage.put());
+    let fields = [Wish::Remove, Wish::Put].map(|wish| stage.update(&[(0, wish)]));
+    for [late, later] in [values.clone(), fields].map(|puts| puts.map(strict)) {
+        stage.world.lag(0, 90, |message| matches!(message, Message::FetchReply(_)));
+        stage.world.lose(0, is_state);
+        stage.post(0, &late);
+        stage.wait(10);
+        stage.retry(1, &late);
+        stage.world.heal();
+        stage.write(1, &later);
+        stage.wait(100);
+        stage.heal();
+    }
+    expect_value(stage, Invariant::RetriesAreRecognised, &values[1]);
+    stage.expect(Invariant::RetriesAreRecognised, stage.contents(1).len() == 1, "the newer field stays");
 }
 
 /// One of their fields has a time from a clock that is ahead. The earlier update has the greater dot.
