@@ -303,6 +303,8 @@ pub enum Bug {
     OutdatedCopyRestored,
     /// A full follower refuses a value that is no larger than the one that it replaces.
     FullFollowerRefusesAll,
+    /// A full follower refuses the value of a failed put also when a read or a delete waits for it.
+    FullFollowerRefusesWriteBack,
     /// Only a map that pauses by itself is tidied.
     BusyMapNeverTidied,
     /// The round for a busy map combines young doubts too.

@@ -256,7 +256,7 @@ impl Node {
         }
         // States that come by repair or anti-entropy are not remembered. Their old writes would
         // crowd out those that clients may still retry.
-        let is_recent = matches!(replicate.purpose, Purpose::Put | Purpose::Handoff);
+        let is_recent = matches!(replicate.purpose, Purpose::Put | Purpose::Handoff) || self.is_write_back(replicate);
         let (me, owner) = (self.shared.me(), replicate.hint_for.unwrap_or(self.shared.me()));
         let Some(ring) = &self.shared.ring else { return Ok(Err(Refusal::NotReady)) };
         let partition = ring.partition_of(&replicate.key);
@@ -439,10 +439,16 @@ impl Node {
         self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.shared.me()))
     }
 
+    /// Whether a leader needs a majority to hold this state before it can show or delete it.
+    fn is_write_back(&self, replicate: &Replicate) -> bool {
+        replicate.purpose == Purpose::Repair && self.shared.leader().is_some()
+    }
+
     /// Whether the disk takes a state that another node sends. An almost full disk takes no value
-    /// that is new to it.
+    /// that is new to it, unless a read or a delete waits for that.
     fn has_room_for(&self, store: &dyn Store, replicate: &Replicate, incoming: &State) -> Result<bool, StoreError> {
-        if self.room.takes_any_copy(replicate.state.len()) {
+        let is_needed = self.is_write_back(replicate) && !planted(Bug::FullFollowerRefusesWriteBack);
+        if self.room.takes_any_copy(replicate.state.len()) || (is_needed && !self.room.log.is_limited()) {
             return Ok(true);
         }
         let known = self.read_local(store, &replicate.key)?.unwrap_or_default();

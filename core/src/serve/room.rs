@@ -25,6 +25,7 @@ use std::collections::BTreeMap;
 use crate::base::id::{Incarnation, Key};
 use crate::base::time::Time;
 use crate::data::causality::{Context, Dot, State};
+use crate::data::map::whole;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put, Reply};
 pub use index::IndexRoom;
@@ -183,7 +184,9 @@ impl Room {
     pub(crate) fn takes_replacement(&self, key: &Key, incoming: &State, known: &State) -> bool {
         let mut merged = known.clone();
         merged.merge(incoming);
-        let is_no_larger = merged.value_bytes(|_| true) <= known.value_bytes(|_| true);
+        let bytes =
+            |state: &State| if key.is_map() { whole::content_bytes(state) } else { state.value_bytes(|_| true) };
+        let is_no_larger = bytes(&merged) <= bytes(known);
         !known.is_empty() && is_no_larger && self.check_merge(key, incoming, known).is_ok()
     }
 

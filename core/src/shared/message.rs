@@ -97,7 +97,7 @@ impl Envelope {
 pub enum Purpose {
     /// A client waits for it.
     Put,
-    /// A read found the receiver behind.
+    /// A read found the receiver behind. Under a leader, that includes the read of a delete or remove.
     Repair,
     /// A hint goes back to its owner.
     Handoff,

@@ -24,6 +24,13 @@ pub(crate) fn inner(state: &State) -> State {
     winner(state).map(|(_, payload)| unwrap(payload)).unwrap_or_default()
 }
 
+/// The size of that map without its receipt, which even the remove of an absent name may add.
+pub(crate) fn content_bytes(state: &State) -> usize {
+    let mut map = inner(state);
+    map.retain(|_, payload| part_of(payload) != Some(Part::Receipt));
+    map.size()
+}
+
 /// What replaces the winner of `state` for this update.
 pub(crate) fn updated(state: &State, update: &Update, author: Author, limits: &Limits) -> Result<Payload, Refusal> {
     let applied = super::apply(&inner(state), update, Author { is_retry: false, ..author }, limits)?;

@@ -40,6 +40,11 @@ impl What {
         matches!(self, What::Put(put, _) if put.is_retry)
     }
 
+    /// Whether it does more than read, delete or remove.
+    pub(super) fn adds_bytes(&self) -> bool {
+        matches!(self, What::Put(put, _) if put.bytes_added().is_some())
+    }
+
     /// The id of the put.
     pub(super) fn request(&self) -> Option<RequestId> {
         match self {

@@ -163,7 +163,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 38] = [
+const SCRIPTED: [(Bug, Invariant, &str); 39] = [
     (
         Bug::NewsReplacedUnread,
         Invariant::RetriesAreRecognised,
@@ -180,6 +180,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 38] = [
     (Bug::ImportKeepsLimits, Invariant::EveryRequestEnds, "a_merged_map_is_imported"),
     (Bug::OutdatedCopyRestored, Invariant::CountedOnce, "copies_of_different_ages_are_restored"),
     (Bug::FullFollowerRefusesAll, Invariant::EveryRequestEnds, "full_disks_get_a_new_leader"),
+    (Bug::FullFollowerRefusesWriteBack, Invariant::EveryRequestEnds, "only_the_leader_has_room_for_a_put"),
     (Bug::BusyMapNeverTidied, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
     (Bug::YoungDoubtsCombined, Invariant::CountedOnce, "a_busy_map_has_a_young_doubt"),
     (Bug::BusyMapRemoved, Invariant::RetriesAreRecognised, "a_busy_map_is_empty_for_a_moment"),

@@ -1,13 +1,14 @@
 //! A node shows nothing before it is synced. Everything that it shows is on its own synced disk, or
 //! came in the answer to a fetch. The sender of that answer had it synced, by this same rule.
 //! Source: docs/design.md, Durability. One message is exempt: a coordinator may send the
-//! `Replicate` of a new put before its own sync.
+//! `Replicate` of a new put before its own sync. A leader also mints a new event when it writes a value back.
 //! The rule is checked for pushed states, answers to fetches, acknowledgements, listed keys and
 //! contexts. It is not checked for the hashes of whole trees.
 
 use std::collections::BTreeMap;
 
 use driftkv_core::causality::{Context, Dot, State};
+use driftkv_core::config::Mode;
 use driftkv_core::decode_forwarded_outcome;
 use driftkv_core::effect::{Failure, Put, Reply};
 use driftkv_core::id::Key;
@@ -47,7 +48,10 @@ impl Shown {
                 let context = State::decode(r.state.clone()).ok()?.context();
                 let shown = tops(&context).find(|dot| !may_show(facts, from, &r.key, *dot));
                 self.kept.insert((from, r.op), (r.key.clone(), context));
-                shown.filter(|_| r.purpose != Purpose::Put).and_then(|dot| early(&r.key, dot, "pushes"))
+                let is_write_back = r.purpose == Purpose::Repair && facts.config.mode == Mode::Leader;
+                shown
+                    .filter(|_| r.purpose != Purpose::Put && !is_write_back)
+                    .and_then(|dot| early(&r.key, dot, "pushes"))
             }
             Message::Fetch(fetch) => {
                 self.asked.insert((from, fetch.op), fetch.key.clone());

@@ -77,8 +77,10 @@ impl Node {
                     as_fallback: false,
                 })
             }
-            Phase::Writing { encoded, applied, .. } => {
-                let (state, applied, purpose) = (encoded.clone(), applied.clone(), Purpose::Put);
+            Phase::Writing { encoded, applied, is_new, .. } => {
+                // A full follower takes a repair. Otherwise a value that only the leader has would block its key.
+                let purpose = if *is_new || op.task.what.adds_bytes() { Purpose::Put } else { Purpose::Repair };
+                let (state, applied) = (encoded.clone(), applied.clone());
                 Message::Replicate(Replicate { op: id, key, state, hint_for: None, remaining_ms, purpose, applied })
             }
         })

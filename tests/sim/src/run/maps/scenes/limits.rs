@@ -80,3 +80,24 @@ pub fn full_disks_get_a_new_leader(stage: &mut Stage) {
     [delete, stage.update(&[(0, Wish::Remove)])].iter().for_each(|put| stage.write(1, put));
     (0..3).for_each(|node| stage.world.leave_space(node, u64::MAX));
 }
+
+/// The puts fail, but the leader keeps their values. The first remove names nothing that the map has.
+pub fn only_the_leader_has_room_for_a_put(stage: &mut Stage) {
+    let first = stage.update(&[(0, Wish::Put)]);
+    stage.world.lead(0);
+    stage.wait(500);
+    stage.write(0, &first);
+    (1..3).for_each(|node| stage.world.leave_space(node, 0));
+    let absent = stage.update(&[(1, Wish::Remove)]);
+    stage.write(0, &absent);
+    for put in [stage.put(), stage.update(&[(1, Wish::Put)])] {
+        let has_failed = matches!(stage.send(0, &put), Some(Err(_)));
+        stage.expect(Invariant::EveryRequestEnds, has_failed, "a value finds no majority");
+        stage.wait(1_100);
+    }
+    let is_read = matches!(stage.read(0, &stage.plain.clone()), Some(Ok(_)));
+    stage.expect(Invariant::EveryRequestEnds, is_read, "the key can be read");
+    let delete = Put { value: None, intent: Intent::OverwriteAll, ..stage.put() };
+    [delete, stage.update(&[(0, Wish::Remove)])].iter().for_each(|put| stage.write(0, put));
+    (1..3).for_each(|node| stage.world.leave_space(node, u64::MAX));
+}
