@@ -307,6 +307,8 @@ pub enum Bug {
     FullFollowerRefusesWriteBack,
     /// Only a map that pauses by itself is tidied.
     BusyMapNeverTidied,
+    /// A counter that only retries have touched gets no tally, so reaping never combines its doubts.
+    DoubtsGetNoTally,
     /// The round for a busy map combines young doubts too.
     YoungDoubtsCombined,
     /// The round for a busy map removes its record if nothing lives.

@@ -22,6 +22,8 @@ use crate::data::causality::{Actor, Dot, HybridClock, Item, Part, Payload, State
 
 /// The most young doubts that one writer has in a map. The oldest stay, because real doubles arise when a fault begins.
 pub(super) const DOUBTS_MAX: usize = 256;
+/// A counter with so many doubts and no tally gets an empty tally with its next doubt.
+const LONE_DOUBTS_MAX: usize = 3;
 /// The `update_hash` of an imported count. No update has it.
 const IMPORTED: u64 = 0;
 
@@ -217,6 +219,7 @@ impl Writing {
         let joined = self.take_old_doubts(items, expires_ms);
         let doubts = amount.is_some() && self.author.is_retry && !planted(Bug::RetryJoinsTally);
         let is_doubt = doubts && self.doubts < DOUBTS_MAX;
+        let joined = joined.or((is_doubt && needs_tally(items, expires_ms)).then_some(0));
         if let Some(more) = joined.into_iter().chain(amount.filter(|_| !is_doubt)).reduce(i64::wrapping_add) {
             items.retain(|item| Some(item) != own.as_ref());
             items.push(self.mint_tally(name, own.and_then(|(_, payload)| tally_of(&payload)), more, expires_ms));
@@ -288,6 +291,13 @@ impl Writing {
         self.counter += 1;
         Dot { actor: self.author.actor, counter: self.counter }
     }
+}
+
+/// Whether a counter has several doubts and no tally. Reaping combines doubts only with a tally, and those of a writer
+/// that has restarted never become one.
+fn needs_tally(items: &Named, expires_ms: Option<u64>) -> bool {
+    let shares = || items.iter().map(|(_, payload)| payload).filter(|p| is_share(p) && p.expires_ms == expires_ms);
+    shares().count() >= LONE_DOUBTS_MAX && shares().all(|p| tally_of(p).is_none()) && !planted(Bug::DoubtsGetNoTally)
 }
 
 fn is_share(payload: &Payload) -> bool {

@@ -163,7 +163,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 39] = [
+const SCRIPTED: [(Bug, Invariant, &str); 40] = [
     (
         Bug::NewsReplacedUnread,
         Invariant::RetriesAreRecognised,
@@ -182,6 +182,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 39] = [
     (Bug::FullFollowerRefusesAll, Invariant::EveryRequestEnds, "full_disks_get_a_new_leader"),
     (Bug::FullFollowerRefusesWriteBack, Invariant::EveryRequestEnds, "only_the_leader_has_room_for_a_put"),
     (Bug::BusyMapNeverTidied, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
+    (Bug::DoubtsGetNoTally, Invariant::RecordsStaySmall, "only_retries_count_between_rollouts"),
     (Bug::YoungDoubtsCombined, Invariant::CountedOnce, "a_busy_map_has_a_young_doubt"),
     (Bug::BusyMapRemoved, Invariant::RetriesAreRecognised, "a_busy_map_is_empty_for_a_moment"),
     (Bug::PauseNeverExpires, Invariant::EveryRequestEnds, "a_cut_interrupts_a_pause"),

@@ -37,6 +37,21 @@ pub fn a_busy_map_goes_through_rollouts(stage: &mut Stage) {
     stage.expect(Invariant::CountedOnce, is_exact, "the counts are exact");
 }
 
+/// Some clients mark every request as a retry. No writer lives long enough to move its doubt into a tally.
+pub fn only_retries_count_between_rollouts(stage: &mut Stage) {
+    for node in (0..3).cycle().take(12) {
+        stage.world.stop(node);
+        stage.world.start(node);
+        stage.wait(100);
+        let update = stage.edit([(0, Edit::Add(1))]);
+        stage.retry(node, &update);
+    }
+    stage.wait(3 * REAP_AFTER_MS);
+    let is_small = (0..3).all(|node| stage.state(node).dots().count() == 1);
+    stage.expect(Invariant::RecordsStaySmall, is_small, "the counter is one tally");
+    stage.expect(Invariant::CountedOnce, stage.contents(1) == [Content::Count(12)], "the count is exact");
+}
+
 /// The first attempt comes in time, but after the round, and at a fallback that can ask nobody.
 pub fn a_busy_map_has_a_young_doubt(stage: &mut Stage) {
     let ([first, second, third], fallback) = stage.roles();
