@@ -18,6 +18,7 @@ use driftkv_admin::AdminEndpoint;
 use driftkv_operator::keys::KEYS_FILE;
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_manifest};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
+use driftkv_proto::security::admins;
 use driftkv_proto::security::folder::{ACCESS, CA};
 
 use crate::args::SecureArgs;
@@ -109,9 +110,21 @@ async fn first(
     check_mode(SecurityMode::Disabled, spec.mode)?;
     let mut state = State::first(name, spec, &nodes)?;
     if let Some(file) = &args.admin_token_file {
-        state.admin_token = connector::admin_token(file)?;
+        state.admin_token = kept_admin_token(file)?;
     }
     Ok((state, nodes))
+}
+
+/// The admin token of the open cluster. One that closed nodes refuse would lock the administrator out.
+fn kept_admin_token(file: &Path) -> Result<String, Failure> {
+    let token = connector::admin_token(file)?;
+    admins::tokens(vec![token.clone().into_bytes()], &[]).map_err(|why| {
+        Failure::usage(format!("closed nodes would refuse --admin-token-file {}: {why}", file.display())).hint(
+            "Write a new token into that file and into those of the nodes, which need no restart for it.\n\
+             `openssl rand -hex 32` makes one. Nothing was changed.",
+        )
+    })?;
+    Ok(token)
 }
 
 /// Refuses to change the CA or the tokens of a directory whose keys no node knows. The nodes may be those of another

@@ -1,13 +1,11 @@
 //! What closes a node to strangers: the folder of `--security-dir`, as it is in use now.
 //!
 //! - `trust`: the certificates. `rules`: the mode and the tokens. `reload`: how both follow their files.
-//! - `admins`: which admin tokens count.
 //! - `pass`: who calls, and what they may do. `audit`: what is logged and counted.
 //!
 //! Invariant: core knows nothing of rights. The node that receives a request checks it.
 //! Not here: handshakes (`connections/greeting`), and which call needs a pass (`api/guard`).
 
-mod admins;
 mod audit;
 mod pass;
 mod reload;

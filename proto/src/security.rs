@@ -4,6 +4,7 @@
 //! Not here: making keys (`operator/src/keys.rs`) and checking callers (`node/src/security.rs`).
 
 mod access;
+pub mod admins;
 pub mod folder;
 pub mod tls;
 

@@ -16,13 +16,13 @@ use std::time::Duration;
 use driftkv_proto::security::folder::{
     ACCESS, CA, CERTIFICATE, EXTERNAL_CERTIFICATE, EXTERNAL_KEY, Files, KEY, OF_NODES,
 };
-use driftkv_proto::security::{Access, tls};
+use driftkv_proto::security::{Access, admins, tls};
 use rustls::sign::CertifiedKey;
 use tokio::sync::watch;
 
 use super::rules::{self, Rules};
 use super::trust::{Trust, flaw, untimely};
-use super::{Era, Report, Security, Shared, State, admins, lock};
+use super::{Era, Report, Security, Shared, State, lock};
 use crate::api::admin::Gate;
 use crate::config::Config;
 

@@ -110,6 +110,10 @@ impl Known {
 }
 
 fn read(file: &Path) -> Result<Vec<Vec<u8>>, String> {
+    // Opening a named pipe would wait for ever.
+    if !file.metadata().map_err(|error| error.to_string())?.is_file() {
+        return Err("it is no regular file".to_owned());
+    }
     let mut text = Vec::new();
     let mut limited = std::fs::File::open(file).map_err(|error| error.to_string())?.take(FILE_BYTES_MAX + 1);
     limited.read_to_end(&mut text).map_err(|error| error.to_string())?;

@@ -185,7 +185,8 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
 fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     let mut machines = Machines::new();
     let (all, old_admin) = (machines.all(), "--admin-token-file old");
-    fs::write(machines.here().join("old"), "token-of-the-open-cluster\n").unwrap();
+    fs::write(machines.here().join("old"), "token-of-the-open-cluster\nshort\n").unwrap();
+    fs::write(machines.here().join("weak"), "short\n").unwrap();
     (0..3).for_each(|index| machines.start(index, old_admin));
     machines.driftkv(&format!("bootstrap {all} {old_admin}")).ended(0);
     let anonymous = format!("put k v --intent overwrite-all {all}");
@@ -193,6 +194,11 @@ fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     machines.secure(SHOP, &all).ended(2).told(&["would cut off its clients", "`mode: Optional`"]);
     assert!(!machines.here().join("keys").exists());
     let optional = format!("mode: Optional, {SHOP}");
+    machines
+        .secure(&optional, &format!("{all} --admin-token-file weak"))
+        .ended(2)
+        .told(&["would refuse", "16 or more"]);
+    assert!(!machines.here().join("keys").exists());
     // Without --endpoint the command cannot know that the nodes serve, but its advice leads back.
     machines.secure(SHOP, "").ended(0).shows(&["If the nodes serve without TLS already", "set `mode: Optional`"]);
     machines.secure(SHOP, &all).ended(0).shows(&["it speaks no TLS", "set `mode: Optional`"]);

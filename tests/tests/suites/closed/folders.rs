@@ -6,10 +6,10 @@ use std::sync::Arc;
 use driftkv_client::v1::ErrorCode;
 use driftkv_client::{Connector, Credentials, GetOptions};
 use driftkv_operator::spec::SecurityMode::Required;
-use driftkv_proto::security::folder::{ACCESS, CA, CERTIFICATE, EXTERNAL_CERTIFICATE, EXTERNAL_KEY, Files, KEY};
+use driftkv_proto::security::folder::{ACCESS, CA, CERTIFICATE, EXTERNAL_CERTIFICATE, EXTERNAL_KEY, Files, KEY, TOKEN};
 use driftkv_proto::security::tls;
 use driftkv_tests::cluster::keyring::{Keyring, now, write};
-use driftkv_tests::cluster::{Cluster, SOON, eventually};
+use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually};
 use driftkv_tests::page::{self, Page};
 use rustls::ClientConfig;
 use tokio::net::TcpStream;
@@ -163,6 +163,25 @@ async fn an_unreadable_file_delays_no_revocation_and_an_external_one_prevents_no
     cluster.nodes[0].stop();
     cluster.nodes[0].start();
     reported(&cluster.nodes[0], "the node runs", |status| status.problem.contains(EXTERNAL_CERTIFICATE)).await;
+}
+
+#[tokio::test]
+async fn a_damaged_file_of_admin_tokens_grants_nothing_and_the_last_good_token_stays() {
+    let keyring = Keyring::new(spec(Required));
+    let (accepted, stranger) = (keyring.folder("accepted"), keyring.folder("stranger"));
+    fs::write(&accepted, &keyring.admin_token).unwrap();
+    let flags = one_node().with("--admin-token-file", accepted.to_str().unwrap()).flags;
+    let cluster = Cluster::start(Shape { flags, ..keyring.close(one_node()) }).await;
+    for (damaged, words) in [(&keyring.admin_token[..20], "cut short"), ("$DRIFTKV_ADMIN_TOKEN", "a template")] {
+        fs::write(&accepted, damaged).unwrap();
+        reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await;
+        write(&stranger, &Files::from([(CA, keyring.keys.ca_pem()), (TOKEN, damaged.to_owned())]));
+        assert_eq!(get(&cluster, keyring.connector("stranger")).await.unwrap_err().code, ErrorCode::Unauthenticated);
+    }
+    fs::remove_file(&accepted).unwrap();
+    assert!(std::process::Command::new("mkfifo").arg(&accepted).status().unwrap().success());
+    reported(&cluster.nodes[0], "the pipe", |status| status.problem.contains("no regular file")).await;
+    assert_eq!(Page::fetch(&cluster, 0).await.sum("driftkv_security_problem", &[]), 1.0);
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Reads the admin tokens of a closed node, where they give every right.
+//! Decides which admin tokens count on a closed node, where they give every right.
 //!
 //! Invariant: a file with one line that is no token gives none. It may be a certificate or another public text, whose
 //! other lines look like tokens.
@@ -10,8 +10,9 @@ const TOKEN_BYTES_MIN: usize = 16;
 const ALPHABET_MIN: usize = 5;
 
 /// The tokens among `lines`, which have no white space at their ends. `known`: those in use.
+///
 /// Errors: what is wrong with the file. It never quotes a line.
-pub(super) fn tokens(mut lines: Vec<Vec<u8>>, known: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, String> {
+pub fn tokens(mut lines: Vec<Vec<u8>>, known: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, String> {
     lines.retain(|line| !line.starts_with(b"#"));
     for line in &lines {
         if !known.contains(line) && known.iter().any(|token| token.starts_with(line) || token.ends_with(line)) {
@@ -21,11 +22,22 @@ pub(super) fn tokens(mut lines: Vec<Vec<u8>>, known: &[Vec<u8>]) -> Result<Vec<V
         if line.len() < TOKEN_BYTES_MIN || !is_varied || !line.iter().all(u8::is_ascii_graphic) {
             return Err(format!("each token needs {TOKEN_BYTES_MIN} or more random characters, without spaces"));
         }
-        if matches!(line[..], [b'$', b'{', .., b'}'] | [b'{', .., b'}'] | [b'<', .., b'>']) {
+        if is_placeholder(line) {
             return Err("it has a template or an error page in place of a token".to_owned());
         }
     }
     if lines.is_empty() { Err("it has no token".to_owned()) } else { Ok(lines) }
+}
+
+/// Whether `line` is a variable that nobody has expanded, JSON or HTML.
+fn is_placeholder(line: &[u8]) -> bool {
+    match line {
+        [b'$', b'{', .., b'}'] | [b'$', b'(', .., b')'] | [b'%', .., b'%'] | [b'{', .., b'}'] | [b'<', .., b'>'] => {
+            true
+        }
+        [b'$', name @ ..] => name.iter().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_')),
+        _ => false,
+    }
 }
 
 #[cfg(test)]
@@ -40,6 +52,9 @@ mod tests {
             "",
             "x",
             "${DRIFTKV_ADMIN_TOKEN}",
+            "$DRIFTKV_ADMIN_TOKEN",
+            "$(DRIFTKV_ADMIN_TOKEN)",
+            "%DRIFTKV_ADMIN_TOKEN%",
             "{\"error\":\"forbidden\"}",
             "# admin tokens",
             "0123456789abcdefghijklmnop",
