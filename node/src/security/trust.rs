@@ -52,6 +52,10 @@ impl Trust {
         if let Err(error) = members.verify_in_its_time(&own.cert) {
             return Err(format!("{CERTIFICATE} is not one that {CA} has given to nodes ({error})"));
         }
+        // A wildcard may well be meant only for the other names, so this is no problem of the folder.
+        if let Some(warning) = external.as_ref().and_then(|external| shared_name(&own, external)).map(hidden) {
+            tracing::warn!(warning, "callers get the nodes' own certificate");
+        }
         let config = |verifier, external, protocols: &[&[u8]]| {
             server_config(verifier, Shown { own: Arc::clone(&own), external }, protocols)
                 .map_err(|error| error.to_string())
@@ -77,18 +81,12 @@ impl Trust {
 
     /// Why some callers cannot use these certificates now.
     pub(super) fn problems(&self) -> impl Iterator<Item = String> {
-        let external = self.external.as_ref().and_then(|external| external.cert.first());
         let new_ca = "if that clock is right, raise spec.security.caGeneration";
-        let hidden = |name| {
-            format!(
-                "{EXTERNAL_CERTIFICATE} is not shown for {name}, because {CERTIFICATE} has that name too; take it out of spec.security.names and --address"
-            )
-        };
         let problems = [
             untimely(self.own.cert.first()).map(|why| format!("the certificate in use {why}")),
             untimely(self.ca.as_ref()).map(|why| format!("{CA} {why}; {new_ca}")),
             self.external.as_deref().and_then(flaw).map(|why| format!("the {EXTERNAL_CERTIFICATE} in use {why}")),
-            self.own.cert.first().zip(external).and_then(|(own, external)| shared_name(own, external)).map(hidden),
+            self.external.as_ref().and_then(|external| shared_name(external, &self.own)).map(hidden),
         ];
         problems.into_iter().flatten()
     }
@@ -204,14 +202,18 @@ pub(super) fn flaw(chain: &CertifiedKey) -> Option<&'static str> {
     is_damaged.then_some("has a damaged certificate").or(untimely)
 }
 
-/// A name from outside the cluster that both certificates have. Either may have it as a wildcard.
-fn shared_name(own: &CertificateDer<'_>, external: &CertificateDer<'_>) -> Option<String> {
+/// A name from outside the cluster that `listing` names and `covering` is valid for.
+fn shared_name(listing: &CertifiedKey, covering: &CertifiedKey) -> Option<String> {
+    let (listing, covering) = (webpki::EndEntityCert::try_from(listing.cert.first()?).ok()?, covering.cert.first()?);
     let is_outside = |name: &&str| name.contains('.') && !name.split('.').any(|label| label == "svc");
-    [(own, external), (external, own)].into_iter().find_map(|(one, other)| {
-        let one = webpki::EndEntityCert::try_from(one).ok()?;
-        let mut names = one.valid_dns_names().filter(is_outside);
-        names.find(|name| check_name(other, &name.replace('*', "any")).is_ok()).map(str::to_owned)
-    })
+    let mut names = listing.valid_dns_names().filter(is_outside);
+    names.find(|name| check_name(covering, &name.replace('*', "any")).is_ok()).map(str::to_owned)
+}
+
+fn hidden(name: String) -> String {
+    format!(
+        "{EXTERNAL_CERTIFICATE} is not shown for {name}, because {CERTIFICATE} has that name too; take it out of spec.security.names and --address"
+    )
 }
 
 fn check_name(certificate: &CertificateDer<'_>, name: &str) -> Result<(), Error> {

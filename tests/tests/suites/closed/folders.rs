@@ -8,6 +8,7 @@ use driftkv_client::{Connector, Credentials, GetOptions};
 use driftkv_operator::spec::SecurityMode::Required;
 use driftkv_proto::security::folder::{ACCESS, CA, CERTIFICATE, EXTERNAL_CERTIFICATE, EXTERNAL_KEY, Files, KEY, TOKEN};
 use driftkv_proto::security::tls;
+use driftkv_proto::v1::SecurityStatus;
 use driftkv_tests::cluster::keyring::{Keyring, now, write};
 use driftkv_tests::cluster::{Cluster, SOON, Shape, eventually};
 use driftkv_tests::page::{self, Page};
@@ -192,7 +193,8 @@ async fn an_external_certificate_that_is_untimely_or_hidden_is_reported() {
     let cluster = Cluster::start(keyring.close(one_node())).await;
     let mut ends = Vec::new();
     for (name, years, words) in [
-        ("*.example.com", [2000, 3000], "is not shown for own.example.com"),
+        ("*.example.com", [2000, 2500], ""),
+        ("own.example.com", [2000, 3000], "is not shown for own.example.com"),
         ("kv.example.com", [2000, 2001], "external.crt has expired"),
         ("kv.example.com", [2999, 3001], "external.crt is not valid yet"),
     ] {
@@ -202,9 +204,15 @@ async fn an_external_certificate_that_is_untimely_or_hidden_is_reported() {
         let (chain, key) = (wanted.self_signed(&key).unwrap().pem().trim().repeat(2), key.serialize_pem());
         assert_eq!(tls::identity(&chain, &key).unwrap().cert.len(), 2, "a chain without line breaks is whole");
         write(&keyring.folder("n0"), &Files::from([(EXTERNAL_CERTIFICATE, chain), (EXTERNAL_KEY, key)]));
-        ends.push(reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await.external_ends_ms);
+        let is_seen = |status: &SecurityStatus| status.external_ends_ms > 0 && status.problem.contains(words);
+        let status = reported(&cluster.nodes[0], words, is_seen).await;
+        assert_eq!(status.problem.is_empty(), words.is_empty(), "{}", status.problem);
+        assert!(cluster.nodes[0].log().contains("is not shown for own.example.com"));
+        ends.push(status.external_ends_ms);
     }
-    assert_eq!(ends, [32_503_680_000_000; 3], "the valid one stays");
+    assert_eq!(ends[1..], [32_503_680_000_000; 3], "the valid one stays");
+    let end = Page::fetch(&cluster, 0).await.sum("driftkv_external_certificate_end_timestamp_seconds", &[]);
+    assert_eq!(end, 32_503_680_000.0);
 }
 
 #[tokio::test]
