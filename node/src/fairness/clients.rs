@@ -2,12 +2,13 @@
 //!
 //! A connection belongs to the user of its first accepted call. When room is short, the user who has most loses
 //! connections, or is refused if it is the one who asks.
-//! Invariant: a request takes no lock here unless it is the first of its connection, or a budget is used up.
+//! Invariant: a request takes no lock here unless it is the first of its connection, its reply is large, or a budget is
+//! used up.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use driftkv_proto::v1;
 use tokio::sync::mpsc;
@@ -27,6 +28,8 @@ pub(super) const CONNECTION_BYTES_MAX: usize = 32 << 20;
 const FEW_BYTES: usize = 64 << 10;
 /// A reader without progress is dropped after the first time, or after the second if its memory is needed.
 const STALLED_MS: (u64, u64) = (60_000, 1_000);
+/// A connection is also dropped for its memory if one large reply has not moved for so long, although others have.
+const ABANDONED_MS: u64 = 10_000;
 /// How long a connection stays whose tokens are all revoked. Its client may be about to show a new one.
 const REVOKED_MS: u64 = 10_000;
 
@@ -82,6 +85,8 @@ struct Connection {
     requests: AtomicUsize,
     /// When it last took a part of a reply, or got one after it had taken all.
     progress_ms: AtomicU64,
+    /// When it last took a part of each of its large replies.
+    large_replies: Mutex<Vec<Weak<AtomicU64>>>,
     valid_ms: AtomicU64,
 }
 
@@ -90,6 +95,8 @@ struct Connection {
 pub struct Held {
     client: Client,
     bytes: usize,
+    /// When a part last left, if the reply is large.
+    progress_ms: Option<Arc<AtomicU64>>,
 }
 
 /// While this lives, what arrives on the connection counts as unread.
@@ -122,7 +129,7 @@ impl Clients {
         open.next += 1;
         let (port, number, progress_ms, valid_ms) =
             (self.clone(), open.next, self.now_ms().into(), self.now_ms().into());
-        let (user, is_closed, replies, blocked, requests) = Default::default();
+        let (user, is_closed, replies, blocked, requests, large_replies) = Default::default();
         let client = Client(Arc::new(Connection {
             port,
             number,
@@ -134,6 +141,7 @@ impl Clients {
             blocked,
             requests,
             progress_ms,
+            large_replies,
             valid_ms,
         }));
         open.clients.insert(number, client.clone());
@@ -280,7 +288,7 @@ impl Client {
             let now_ms = port.now_ms();
             let may_close = |other: &Client, sums: &Sums<'_>| {
                 let [ours, theirs] = [self, other].map(|client| sums.get(client.user()).copied().unwrap_or(0));
-                theirs > 2 * ours || (theirs >= ours && other.is_stalled(now_ms, STALLED_MS.1))
+                theirs > 2 * ours || (theirs >= ours && other.wastes_memory(now_ms))
             };
             if self.0.is_closed.load(Relaxed) || !port.shed(Client::replies, BUDGET_BYTES, may_close) {
                 let mebibytes = BUDGET_BYTES >> 20;
@@ -297,7 +305,7 @@ impl Client {
             let now_ms = self.0.port.now_ms();
             let may_close = |other: &Client, sums: &Sums<'_>| {
                 let rest = sums.values().sum::<usize>().saturating_sub(other.replies());
-                other.is_stalled(now_ms, STALLED_MS.1) || (rest >= BUDGET_BYTES && other.replies() > FEW_BYTES)
+                other.wastes_memory(now_ms) || (rest >= BUDGET_BYTES && other.replies() > FEW_BYTES)
             };
             self.0.port.shed(Client::replies, 2 * BUDGET_BYTES, may_close);
         }
@@ -307,7 +315,14 @@ impl Client {
             self.note_progress();
         }
         self.0.replies.fetch_add(bytes, Relaxed);
-        Held { client: self.clone(), bytes }
+        Held { client: self.clone(), bytes, progress_ms: (bytes > FEW_BYTES).then(|| self.watch_reply()) }
+    }
+
+    fn watch_reply(&self) -> Arc<AtomicU64> {
+        let (progress_ms, mut watched) = (Arc::new(AtomicU64::new(self.0.port.now_ms())), lock(&self.0.large_replies));
+        watched.retain(|reply| reply.strong_count() > 0);
+        watched.push(Arc::downgrade(&progress_ms));
+        progress_ms
     }
 
     /// One of its calls reads nothing for now.
@@ -349,6 +364,14 @@ impl Client {
         self.replies() > 0 && now_ms.saturating_sub(self.0.progress_ms.load(Relaxed)) >= for_ms
     }
 
+    /// Whether it has stalled, or has abandoned a reply. Over HTTP/2, a client can do that and go on with other requests.
+    fn wastes_memory(&self, now_ms: u64) -> bool {
+        let is_abandoned =
+            |progress_ms: Arc<AtomicU64>| now_ms.saturating_sub(progress_ms.load(Relaxed)) >= ABANDONED_MS;
+        self.is_stalled(now_ms, STALLED_MS.1)
+            || lock(&self.0.large_replies).iter().filter_map(Weak::upgrade).any(is_abandoned)
+    }
+
     fn user(&self) -> &str {
         self.0.user.get().map_or("", |user| user)
     }
@@ -372,6 +395,9 @@ impl Held {
     /// A part of the reply has left.
     pub fn note_progress(&self) {
         self.client.note_progress();
+        if let Some(progress_ms) = &self.progress_ms {
+            progress_ms.store(self.client.0.port.now_ms(), Relaxed);
+        }
     }
 }
 

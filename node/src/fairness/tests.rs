@@ -87,6 +87,20 @@ async fn unread_replies_cost_the_user_who_has_most() {
     assert_eq!((count_cut(&greedy), cut.len()), (1, 0));
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_abandoned_reply_costs_its_connection_although_other_replies_are_read() {
+    let port = Clients::default();
+    let [slow, careless, asking] = [(); 3].map(|()| connect(&port, "").unwrap());
+    let (moving, _abandoned) = (slow.0.hold(BUDGET_BYTES * 3 / 4), careless.0.hold(BUDGET_BYTES / 4));
+    for has_room in [false, true] {
+        advance(6 * SECOND).await;
+        moving.note_progress();
+        careless.0.hold(1).note_progress();
+        assert_eq!(asking.0.reserve(1 << 20).is_ok(), has_room);
+    }
+    assert_eq!([&slow, &careless].map(|(_, cut)| cut.len()), [0, 1]);
+}
+
 #[tokio::test]
 async fn requests_that_blocked_sessions_leave_unread_have_a_budget() {
     let (port, window) = (Clients::default(), WINDOW_BYTES as usize);
