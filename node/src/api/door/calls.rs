@@ -1,9 +1,9 @@
 //! Turns each admitted request into a call of `Kv`, and its reply into a response.
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_LENGTH, VARY};
+use axum::http::header::VARY;
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, StatusCode, Version};
+use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use driftkv_json::{self as json, words};
@@ -178,11 +178,6 @@ impl Asked<'_> {
 
     /// The whole body of a write.
     async fn upload(&self, body: Body) -> Result<Bytes, Problem> {
-        if (self.call, self.head.version) == (Call::Put, Version::HTTP_10)
-            && !self.head.headers.contains_key(CONTENT_LENGTH)
-        {
-            return Err(Problem::invalid("Content-Length: over HTTP/1.0 a PUT needs it, or its body would be lost"));
-        }
         let bytes = self.shared.uploads.collect(&self.head, tonic::body::Body::new(body)).await;
         let bytes = bytes.map_err(|status| match status.code() {
             Code::OutOfRange => Problem::from(too_large(self.shared.cluster.limits)),

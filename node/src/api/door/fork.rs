@@ -59,8 +59,16 @@ where
             return Box::pin(async move { Ok(replies::meter(response.await?, client)) });
         }
         let response = door.router.call(request.map(|body| Lingering(counted(body, &client))));
-        Box::pin(async move { Ok(replies::meter(response.await?.map(Body::new), client)) })
+        Box::pin(async move { Ok(replies::meter(without_false_length(response.await?.map(Body::new)), client)) })
     }
+}
+
+/// The router gives every empty answer the length 0, which RFC 9110, 8.6 forbids for these. Only HTTP/1.1 mends that itself.
+fn without_false_length(mut response: Response) -> Response {
+    if matches!(response.status(), http::StatusCode::NO_CONTENT | http::StatusCode::NOT_MODIFIED) {
+        response.headers_mut().remove(http::header::CONTENT_LENGTH);
+    }
+    response
 }
 
 /// While nobody waits for more of this body, what arrives counts among the unread requests of its connection.

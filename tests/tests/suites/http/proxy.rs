@@ -47,6 +47,8 @@ async fn nginx_as_the_manual_sets_it_up_leaves_keys_values_and_hosts_alone() {
     http.send(&format!("PUT {key}"), &app, vec![7; 1 << 20]).await.is(204);
     assert_eq!(http.send(&format!("GET {key}"), &app, "").await.is(200).body.len(), 1 << 20);
     http.send("GET /v1/buckets/orders/keys/victim", &app, "").await.is(404);
+    let missing = http.send("GET /v1/buckets/carts/keys/..%2F..%2F..%2F..%2Findex.html", &app, "").await;
+    missing.problem(404, "NOT_FOUND");
     let listed = http.send("GET /v1/buckets/carts/keys", &app, "").await.json();
     assert_eq!(listed["keys"][0]["key"], "x/../../../orders/keys/victim");
     http.send(&format!("GET {key}"), &[("host", "foreign.example")], "").await.problem(403, "FOREIGN_HOST");

@@ -73,6 +73,7 @@ async fn only_a_whole_body_in_a_known_coding_is_stored() {
     let mut user = User::of(one_node()).await;
     for (rest, status) in [
         ("Transfer-Encoding: Chunked\r\n\r\n4\r\ngood\r\n0\r\n\r\n", "204"),
+        ("Content-Encoding: Identity\r\nContent-Length: 4\r\n\r\ngood", "204"),
         ("Content-Length: 9\r\n\r\nhalf", "400"),
         ("Transfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n", "400"),
         ("Transfer-Encoding: gzip, chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", "501"),
@@ -140,6 +141,8 @@ async fn conditions_take_stars_lists_and_weak_tags() {
         let read = user.read("keys/k", &[(header, &tags)]).await;
         let written = user.send("PUT keys/k", &[(header, &tags)], "2").await;
         assert_eq!([read.status, written.status], statuses, "{header}: {tags}");
+        assert!(read.status != 304 || read.header("content-length").is_none());
+        assert!(written.status != 204 || written.header("content-length").is_none());
         assert!(read.status == 412 || [read.header("vary"), read.header("etag")] == [Some("Accept"), Some(&now)]);
     }
     user.send("DELETE keys/k", &[("if-match", "*")], "").await.is(204);
