@@ -47,6 +47,17 @@ impl Caller {
         (answer, http)
     }
 
+    /// Writes, reads and lists, which must succeed. Returns the number of requests.
+    async fn work(&self) -> usize {
+        let requests = [("PUT", "/k", 100 << 10, 204), ("GET", "/k", 0, 200), ("GET", "", 0, 200)];
+        for (method, path, bytes, status) in requests {
+            let line = format!("{method} /v1/buckets/notes/keys{path}");
+            let (answer, _) = self.send(&line, vec![7; bytes].into()).await;
+            assert_eq!(answer.status, status, "{line}: {answer:?}");
+        }
+        requests.len()
+    }
+
     /// Repeats a request for ever, and never reads the body of an answer.
     async fn flood(self, mut http: Http, line: String, body: Bytes) {
         let mut unread = Vec::new();
@@ -95,33 +106,34 @@ async fn a_modest_user_is_served_and_memory_stays_bounded() {
     for caller in &greedy {
         connections.extend(caller.take_all_connections().await.into_iter().map(|http| (caller.clone(), http)));
     }
-    for (index, (caller, http)) in connections.into_iter().enumerate() {
-        let (line, body) = match index % 6 {
-            0 => (format!("PUT /v1/buckets/heap/keys/{index}"), large.clone()),
-            1 => ("GET /v1/buckets/heap/keys".to_owned(), Bytes::new()),
-            _ => ("GET /v1/buckets/heap/keys/large".to_owned(), Bytes::new()),
-        };
-        floods.spawn(caller.flood(http, line, body));
+    let mut others = Vec::from_iter(connections.into_iter().enumerate());
+    for (_, (caller, http)) in others.extract_if(.., |(index, _)| *index % 6 > 1) {
+        floods.spawn(caller.flood(http, "GET /v1/buckets/heap/keys/large".to_owned(), Bytes::new()));
     }
-    let mut rounds = 0;
+    // Uploads would slow the reads down, so they begin when the unread replies have used up their budget.
+    let mut served = 0;
     within(4 * SOON, "unread replies have cost connections at all nodes", async || {
         let mut is_full = true;
         for (node, caller) in modest.iter().enumerate() {
-            for (method, path, status) in [("PUT", "/k", 204), ("GET", "/k", 200), ("GET", "", 200)] {
-                let (line, bytes) =
-                    (format!("{method} /v1/buckets/notes/keys{path}"), if method == "PUT" { 100 << 10 } else { 0 });
-                let (answer, _) = caller.send(&line, large.slice(..bytes)).await;
-                assert_eq!(answer.status, status, "{line} in round {rounds}: {answer:?}");
-            }
+            served += caller.work().await;
             let page = Page::fetch(&cluster, node).await;
             is_full &= page.sum("driftkv_client_connections_dropped_total", &["reason=\"memory\""]) > 0.0;
         }
-        rounds += 1;
         is_full.then_some(())
     })
     .await;
+    for (index, (caller, http)) in others {
+        let (line, body) = match index % 6 {
+            0 => (format!("PUT /v1/buckets/heap/keys/{index}"), large.clone()),
+            _ => ("GET /v1/buckets/heap/keys".to_owned(), Bytes::new()),
+        };
+        floods.spawn(caller.flood(http, line, body));
+    }
+    for caller in modest.iter().cycle().take(6) {
+        served += caller.work().await;
+    }
     let peaks = Vec::from_iter(cluster.nodes.iter().map(peak_mib));
-    println!("{} requests of the modest user succeeded, and the nodes had at most {peaks:?} MiB", rounds * 9);
+    println!("{served} requests of the modest user succeeded, and the nodes had at most {peaks:?} MiB");
     assert!(peaks.iter().all(|peak| *peak < MEMORY_MIB_MAX));
 }
 
