@@ -5,6 +5,7 @@
 | python, go, rust | a whole program; a `text` block right after it is exactly what it prints |
 | console | lines with `$ command`, each followed by its output, in which … stands for anything |
 | sh | commands that install a client, which test_install.py follows |
+| nginx | the configuration of a proxy, which the suite `http` runs |
 
 Any other block is an error, so that no example goes unchecked.
 """
@@ -54,7 +55,7 @@ def parse(page: str, text: str) -> list[Block]:
         line = token.map[0] + 1 if token.map else 0
         if token.info == "text" and is_after_program:
             blocks[-1] = replace(blocks[-1], output=token.content)
-        elif token.info in [*LANGUAGES, "console", "sh"]:
+        elif token.info in [*LANGUAGES, "console", "sh", "nginx"]:
             blocks.append(Block(page, line, token.info, token.content))
         elif token.type in ["fence", "code_block"]:
             raise ValueError(f"docs/{page}.md:{line}: nothing checks a block {token.info!r} here")
