@@ -84,9 +84,7 @@ class Attempts:
             return cluster.has_new_token(metadata)
         if kind is errors.Unsupported:
             return self._moves < len(self._route)
-        if kind is errors.DiskFull:
-            return not failure.message.startswith("quota exceeded")
-        return issubclass(kind, errors.Unavailable)
+        return issubclass(kind, errors.Unavailable) and not failure.is_over_quota
 
     def error(self) -> errors.Error:
         told = self._told or Failure(errors.NoAnswer, "the time was over before the request left")

@@ -53,6 +53,7 @@ class Failure:
     got: int = 0
     is_silent: bool = False
     is_unconnected: bool = False
+    is_over_quota: bool = False
 
     def error(self, maybe_applied: bool) -> errors.Error:
         """The exception for a call that ends with this, given the doubt of all its attempts."""
@@ -72,7 +73,10 @@ def from_node(error: kv.Error, unknown: type[errors.Error] = errors.Error) -> Fa
         message += f": needed {error.needed}, got {error.got}"
     if error.message:
         message += f" ({error.message})" if error.needed else f": {error.message}"
-    return Failure(kind, message, error.maybe_applied, error.needed, error.got)
+    is_over_quota = kind is errors.DiskFull and error.message.startswith("quota exceeded")
+    return Failure(
+        kind, message, error.maybe_applied, error.needed, error.got, is_over_quota=is_over_quota
+    )
 
 
 def from_status(
