@@ -17,7 +17,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SEEDS: u64 = 5_000;
 
 /// The bugs, each with the invariant that catches it.
-const PLANTED: [(Bug, Invariant); 47] = [
+const PLANTED: [(Bug, Invariant); 46] = [
     (Bug::EffectBeforeSync, Invariant::NothingUnsyncedShows),
     (Bug::CoversUnseen, Invariant::AcknowledgedWritesStay),
     (Bug::LoneValue, Invariant::UnseenSiblingsStay),
@@ -60,7 +60,6 @@ const PLANTED: [(Bug, Invariant); 47] = [
     (Bug::ContextNotCompared, Invariant::Linearizable),
     (Bug::LeaderRunsRetriesAgain, Invariant::Linearizable),
     (Bug::PutOutlivesItsTerm, Invariant::Linearizable),
-    (Bug::FollowerNeverLags, Invariant::AgesAreTrue),
     (Bug::LostMajorityIgnored, Invariant::AgesAreTrue),
     (Bug::RetryRefusedForCertain, Invariant::RefusalsAreTrue),
     (Bug::EarlierLeaderForgotten, Invariant::RefusalsAreTrue),
@@ -163,7 +162,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 40] = [
+const SCRIPTED: [(Bug, Invariant, &str); 41] = [
     (
         Bug::NewsReplacedUnread,
         Invariant::RetriesAreRecognised,
@@ -173,6 +172,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 40] = [
     (Bug::InvertedIdOverlooked, Invariant::RetriesAreRecognised, "a_first_attempt_follows_a_cut_and_restarts"),
     (Bug::LeaderTrustsItsNotes, Invariant::Linearizable, "a_first_attempt_reaches_the_next_leader"),
     (Bug::TimeTakenAfterRead, Invariant::LastWriteWins, "a_first_attempt_is_held_up_in_its_read"),
+    (Bug::FollowerNeverLags, Invariant::AgesAreTrue, "a_follower_misses_a_write_but_hears_its_leader"),
     (Bug::TimeForEachField, Invariant::LastWriteWins, "two_updates_put_the_same_fields"),
     (Bug::TimeRunsAhead, Invariant::LastWriteWins, "one_side_of_a_cut_puts_very_often"),
     (Bug::OldDoubtsKeepRoom, Invariant::CountedOnce, "a_retry_follows_many_old_doubts"),
@@ -213,36 +213,36 @@ const SCRIPTED: [(Bug, Invariant, &str); 40] = [
 /// Seeds that catch the bugs which take long to find. A change of the protocols may spoil one. The search then
 /// goes on from seed 0, and prints the seed to put here.
 const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
-    (Bug::AcceptedLayoutIgnored, Invariant::OneLayoutAVersion, 81),
+    (Bug::AcceptedLayoutIgnored, Invariant::OneLayoutAVersion, 119),
     (Bug::AnswersCountedTwice, Invariant::PromisesAreKept, 367),
-    (Bug::AnswersCountedTwice, Invariant::VotesAreOnDisk, 579),
+    (Bug::AnswersCountedTwice, Invariant::VotesAreOnDisk, 171),
     (Bug::BeatenValueOutlivesReap, Invariant::Linearizable, 1567),
-    (Bug::CopyHeard, Invariant::NoFalseFence, 240),
+    (Bug::CopyHeard, Invariant::NoFalseFence, 381),
     (Bug::EpochSurvivesCrash, Invariant::AcknowledgedWritesStay, 194),
     (Bug::EpochSurvivesCrash, Invariant::OneDotOneValue, 25),
     (Bug::EpochsBeginAtOne, Invariant::AcknowledgedWritesStay, 256),
     (Bug::ExpiredDroppedAlone, Invariant::NothingIsRevived, 49),
-    (Bug::FollowerNeverLags, Invariant::AgesAreTrue, 27),
     (Bug::ForwardsTwice, Invariant::ForwardedOnce, 456),
-    (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 44),
+    (Bug::GrantsWithOperations, Invariant::NothingIsRevived, 1),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome, 34),
     (Bug::HealingForgetsOwnWrites, Invariant::CopiesAreKept, 665),
     (Bug::HoldIgnored, Invariant::CopiesAreKept, 278),
     (Bug::LateHandoffsDropped, Invariant::HintsGoHome, 220),
     (Bug::LatePartsDropped, Invariant::MovesEnd, 84),
-    (Bug::LeaderSkipsRewrite, Invariant::Linearizable, 417),
-    (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 37),
+    (Bug::LeaderSkipsRewrite, Invariant::Linearizable, 601),
+    (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 137),
     (Bug::LeaderTrustsItsDisk, Invariant::Linearizable, 51),
-    (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 50),
-    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 113),
+    (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 16),
+    (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 51),
+    (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, 192),
     (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules, 28),
-    (Bug::MonotonicSkipsRepair, Invariant::MonotonicReads, 69),
+    (Bug::MonotonicSkipsRepair, Invariant::MonotonicReads, 55),
     (Bug::MovesKeepTheirNodes, Invariant::MovesEnd, 1408),
-    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 1695),
-    (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised, 307),
-    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 43),
+    (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 204),
+    (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised, 2),
+    (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 12),
     (Bug::StrangersPileUp, Invariant::RecordsStaySmall, 26),
-    (Bug::TallyOutlivesEpoch, Invariant::ChangesStay, 99),
+    (Bug::TallyOutlivesEpoch, Invariant::ChangesStay, 150),
 ];
 
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {

@@ -34,8 +34,9 @@ use limits::{
 };
 use order::{
     a_first_attempt_follows_a_cut_and_restarts, a_first_attempt_is_held_up_in_its_read,
-    a_first_attempt_reaches_the_next_leader, a_later_write_arrives_during_the_read_of_a_first_attempt,
-    one_side_of_a_cut_puts_very_often, two_updates_put_the_same_fields,
+    a_first_attempt_reaches_the_next_leader, a_follower_misses_a_write_but_hears_its_leader,
+    a_later_write_arrives_during_the_read_of_a_first_attempt, one_side_of_a_cut_puts_very_often,
+    two_updates_put_the_same_fields,
 };
 
 type Scene = (&'static str, Set, fn(&mut Stage));
@@ -69,6 +70,7 @@ scenes! {
     a_move_meets_a_damaged_record: Three,
     a_first_attempt_follows_a_cut_and_restarts: Hintless,
     a_first_attempt_reaches_the_next_leader: Led,
+    a_follower_misses_a_write_but_hears_its_leader: Led,
     a_first_attempt_is_held_up_in_its_read: Three,
     a_later_write_arrives_during_the_read_of_a_first_attempt: Hintless,
     two_updates_put_the_same_fields: Three,

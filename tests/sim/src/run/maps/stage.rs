@@ -145,9 +145,13 @@ impl Stage {
 
     /// Reads `r` replicas.
     pub fn read_some(&mut self, node: usize, key: &Key, r: u32) -> Option<Result<Reply, Failure>> {
-        self.token += 1;
         let mode = if self.shape.is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
-        let get = Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0 };
+        self.get(node, Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0 })
+    }
+
+    /// Sends any read, and waits for its answer.
+    pub fn get(&mut self, node: usize, get: Get) -> Option<Result<Reply, Failure>> {
+        self.token += 1;
         self.world.ask(node, self.token, Request::Get(get));
         self.answer()
     }

@@ -1,7 +1,7 @@
 //! Scripts for the order of writes: first attempts that come late, and the times by which the last write wins.
 //! Source: docs/guarantees.md, Writes, and docs/values.md.
 
-use driftkv_core::effect::{Intent, Put, Reply};
+use driftkv_core::effect::{Failure, Get, Intent, Put, ReadMode, Reply};
 use driftkv_core::map::Edit;
 use driftkv_core::message::Message;
 
@@ -38,6 +38,21 @@ pub fn a_first_attempt_reaches_the_next_leader(stage: &mut Stage) {
     stage.write(2, &later[3]);
     stage.write(2, &late);
     expect_value(stage, Invariant::Linearizable, &later[3]);
+}
+
+/// The leader's answers reach it all the time, so only what they say tells it that it is behind.
+pub fn a_follower_misses_a_write_but_hears_its_leader(stage: &mut Stage) {
+    let put = stage.put();
+    let get = Get { key: put.key.clone(), mode: ReadMode::Eventual, max_age_ms: 400, r: 0, timeout_ms: 0 };
+    stage.world.lead(0);
+    stage.wait(1_500);
+    let is_fresh = matches!(stage.get(2, get.clone()), Some(Ok(_)));
+    stage.expect(Invariant::EveryRequestEnds, is_fresh, "a follower that lacks nothing answers");
+    stage.world.lose(2, is_state);
+    stage.write(0, &put);
+    stage.wait(800);
+    let is_refused = matches!(stage.get(2, get), Some(Err(Failure::TooOld { .. })));
+    stage.expect(Invariant::AgesAreTrue, is_refused, "the follower admits its age");
 }
 
 /// The coordinator stands still between its question and the answers, which know nothing of the retry.
