@@ -236,6 +236,22 @@
     - {op: put, key: k, value: a, timeout_ms: 12000}
     - {op: get, key: k, mode: monotonic, ok: a}
 
+- name: the_first_call_of_a_client_leaves_a_given_node_that_is_cut_off
+  modes: [leaderless]
+  connect: {given: 1}
+  steps:
+    - {do: cut}
+    - {do: connect}
+    - {op: counter_add, key: k, amount: 1, timeout_ms: 12000, ok: 1, sent: {nodes: 2}}
+
+- name: the_first_call_of_a_client_leaves_time_for_nodes_that_it_does_not_know_yet
+  modes: [leaderless]
+  connect: {given: 1}
+  steps:
+    - {do: spoil, writes: [hold]}
+    - {do: connect}
+    - {op: put, key: k, value: a, timeout_ms: 8000, sent: {retries: 1}}
+
 - name: a_cluster_that_is_down_is_no_error_until_a_call
   modes: [leaderless]
   cluster: {nodes: 1}

@@ -50,10 +50,12 @@ func retry[Reply any](
 	a := attempt{traceparent: traceparent(ctx, call.settings)}
 	var reported *Error
 	for left := time.Until(call.deadline); left > 0 && c.interruption(ctx) == nil; left = time.Until(call.deadline) {
+		// Order: a node that is found between the two questions must not be missed by both.
+		isDiscovering := c.router.isDiscovering()
 		var hasOthers bool
 		a.node, hasOthers = route.next()
 		wait := left
-		if hasOthers {
+		if hasOthers || isDiscovering {
 			wait = min(left, max(left/2, attemptShort))
 		}
 		a.token, a.timeoutMs = c.credentials.token(), nodeTimeoutMs(wait)

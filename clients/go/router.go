@@ -37,6 +37,8 @@ type router struct {
 	credentials *credentials
 	// ring is nil until a node has sent one.
 	ring atomic.Pointer[ring]
+	// expectsRing is false without routing, and with nodes that have no ring to give.
+	expectsRing atomic.Bool
 	// stale asks for a new ring. It carries a node that is known to have one, or nil.
 	stale      chan *node
 	goroutines sync.WaitGroup
@@ -47,7 +49,9 @@ type member struct {
 	identity
 	// usable is nil unless the address is known to lead to this node.
 	usable atomic.Pointer[node]
-	forget context.CancelFunc
+	// awaitsProbe is true until the first probe of the address has ended.
+	awaitsProbe atomic.Bool
+	forget      context.CancelFunc
 }
 
 type identity struct{ clusterID, name, address string }
@@ -67,6 +71,7 @@ func newRouter(addresses []string, zone string, from *credentials) (*router, err
 
 // start begins to follow the ring, until life ends.
 func (r *router) start(life context.Context) {
+	r.expectsRing.Store(true)
 	r.goroutines.Go(func() { r.follow(life) })
 }
 
@@ -96,6 +101,14 @@ func (r *router) candidates(nodes []*node, t target) []*node {
 		nodes = appendNew(nodes, n)
 	}
 	return nodes
+}
+
+// isDiscovering reports whether the ring is still expected, or the first probe of one of its nodes.
+func (r *router) isDiscovering() bool {
+	if ring := r.ring.Load(); ring != nil {
+		return slices.ContainsFunc(ring.members, func(m *member) bool { return m.awaitsProbe.Load() })
+	}
+	return r.expectsRing.Load()
 }
 
 // answered notes that n has sent this reply.
@@ -133,6 +146,7 @@ func (r *router) follow(life context.Context) {
 		if err := r.fetch(life, hint); err == nil {
 			failures = 0
 		} else if failures++; err.transport == codes.Unimplemented {
+			r.expectsRing.Store(false)
 			again = time.After(askRarely)
 		} else {
 			again = time.After(jittered(askFirst, askMax, failures))
@@ -211,6 +225,7 @@ func (r *router) meet(life context.Context, id identity) *member {
 	membership, forget := context.WithCancel(life)
 	m := &member{identity: id, forget: forget}
 	if isAddress(id.address) {
+		m.awaitsProbe.Store(true)
 		r.goroutines.Go(func() { r.watch(life, membership, m) })
 	}
 	return m
@@ -219,7 +234,9 @@ func (r *router) meet(life context.Context, id identity) *member {
 // watch makes m usable whenever it has answered at its address, until its membership ends.
 func (r *router) watch(life, membership context.Context, m *member) {
 	failures, pauseMost := 0, askRarely
+	defer m.awaitsProbe.Store(false)
 	pause := func() bool {
+		m.awaitsProbe.Store(false)
 		failures++
 		return sleep(membership, jittered(askFirst, pauseMost, failures))
 	}
@@ -264,6 +281,7 @@ func (m *member) use(ctx context.Context, n *node) {
 	n.alarm.Store(&alarm)
 	n.answered()
 	m.usable.Store(n)
+	m.awaitsProbe.Store(false)
 	n.conn.WaitForStateChange(ctx, connectivity.Ready)
 	m.usable.Store(nil)
 }

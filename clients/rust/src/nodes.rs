@@ -41,6 +41,8 @@ struct Known {
     /// The highest version of the layout that a reply has named.
     version_heard: AtomicU64,
     outdated: Notify,
+    /// Whether the first ring is still expected.
+    awaits_ring: AtomicBool,
 }
 
 /// A ring, which is empty at first.
@@ -76,7 +78,9 @@ impl Nodes {
     ) -> Result<Self, KvError> {
         let given = addresses.into_iter().map(|address| Node::given(&connector, address)).collect::<Result<_, _>>()?;
         let (view, version_heard, outdated) = Default::default();
-        let (known, mut keeper) = (Arc::new(Known { connector, given, view, version_heard, outdated }), JoinSet::new());
+        let awaits_ring = AtomicBool::new(is_routing);
+        let known = Arc::new(Known { connector, given, view, version_heard, outdated, awaits_ring });
+        let mut keeper = JoinSet::new();
         if is_routing {
             keeper.spawn(keeper::keep(Arc::clone(&known)));
         }
@@ -92,11 +96,12 @@ impl Nodes {
             let why = "the timeout of the call was over before this request was sent";
             return Err(KvError::no_answer(crate::Code::DeadlineExceeded, why, false));
         }
-        let candidates = self.candidates(errand.destination);
         let mut attempts = match errand.is_write {
-            true => Attempts::of_write(errand.timeout, candidates.len(), false),
-            false => Attempts::of_read(errand.timeout, candidates.len()),
+            true => Attempts::of_write(errand.timeout, 1, false),
+            false => Attempts::of_read(errand.timeout, 1),
         };
+        let mut candidates = Vec::new();
+        self.add_candidates(errand.destination, &mut candidates, &mut attempts);
         while let Some(node) = candidates.get(attempts.index()) {
             let time = attempts.timeout();
             let attempt = Attempt { node: Arc::clone(node), timeout: time, is_retry: attempts.is_retry() };
@@ -112,26 +117,35 @@ impl Nodes {
                 node.has_failed();
                 self.known.outdated.notify_one();
             }
+            // The first requests of a client begin before it knows the ring.
+            self.add_candidates(errand.destination, &mut candidates, &mut attempts);
             attempts.after_failure(error).await?;
         }
         Err(KvError::invalid_argument("no address was given"))
     }
 
-    /// The nodes to ask, in order and each address once.
-    fn candidates(&self, destination: Option<Destination>) -> Vec<Arc<Node>> {
+    /// Appends the nodes to ask, in order and each address once.
+    fn add_candidates(
+        &self,
+        destination: Option<Destination>,
+        candidates: &mut Vec<Arc<Node>>,
+        attempts: &mut Attempts,
+    ) {
         let view = self.known.view.read().unwrap_or_else(PoisonError::into_inner);
+        // Order: this comes first, or a node that is found meanwhile would be neither expected nor added.
+        let is_discovering =
+            self.known.awaits_ring.load(Ordering::Relaxed) || view.own.iter().flatten().any(|node| !node.is_probed());
         let best = destination.map(|to| to.nodes(&view.ring, self.zone.as_deref())).unwrap_or_default();
         let owners = best.iter().filter_map(|index| view.own.get(*index)?.as_ref());
         let others = view.own.iter().enumerate().filter(|(index, _)| !best.contains(index));
         let reserves = others.filter_map(|(_, node)| node.as_ref().filter(|node| node.is_well())).take(RESERVES_MAX);
         let well = owners.chain(&self.known.given).filter(|node| node.is_well()).chain(reserves);
-        let mut candidates: Vec<Arc<Node>> = Vec::new();
         for node in well.chain(&self.known.given) {
             if candidates.iter().all(|earlier| earlier.address != node.address) {
                 candidates.push(Arc::clone(node));
             }
         }
-        candidates
+        attempts.grow(candidates.len(), is_discovering);
     }
 
     /// Notes what a reply says about the cluster.

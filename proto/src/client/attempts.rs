@@ -51,6 +51,12 @@ impl Attempts {
         Self { patience, ..self }
     }
 
+    /// Notes that the request may now go to `node_count` nodes, of which the new ones come last.
+    /// While `may_grow` is true, an attempt leaves time for another node even if none is known.
+    pub fn grow(&mut self, node_count: usize, may_grow: bool) {
+        self.route.grow(node_count, may_grow);
+    }
+
     /// The node to ask now.
     pub fn index(&self) -> usize {
         self.route.index()

@@ -17,13 +17,19 @@ const ATTEMPT_MIN: Duration = Duration::from_millis(250);
 pub(super) struct Route {
     index: usize,
     count: usize,
+    may_grow: bool,
     attempts: u32,
 }
 
 impl Route {
     /// A route that begins at node `first` of `count` nodes.
     pub(super) fn new(first: usize, count: usize) -> Self {
-        Self { index: first % count.max(1), count: count.max(1), attempts: 0 }
+        Self { index: first % count.max(1), count: count.max(1), may_grow: false, attempts: 0 }
+    }
+
+    /// Appends nodes until there are `count`. `may_grow` says whether more are expected.
+    pub(super) fn grow(&mut self, count: usize, may_grow: bool) {
+        (self.count, self.may_grow) = (count.max(self.count), may_grow);
     }
 
     /// The node to ask now.
@@ -51,10 +57,10 @@ impl Route {
         self.attempts as usize > self.count
     }
 
-    /// How long one attempt may take. If there are other nodes, that is half of the time that
+    /// How long one attempt may take. If there may be other nodes, that is half of the time that
     /// remains, so that a silent node does not use up all of it.
     pub(super) fn attempt_timeout(&self, remaining: Duration) -> Duration {
-        if self.count == 1 { remaining } else { (remaining / 2).max(ATTEMPT_MIN).min(remaining) }
+        if self.count == 1 && !self.may_grow { remaining } else { (remaining / 2).max(ATTEMPT_MIN).min(remaining) }
     }
 }
 

@@ -82,7 +82,8 @@ enum Act {
     /// Starts the nodes that were killed.
     Restart,
     /// Cuts the node that the client uses for this key off from its peers. The client still reaches it.
-    Cut { key: String },
+    /// Without a key, it is the node of the first given address.
+    Cut { key: Option<String> },
     /// Replaces the user's token and the CA, and restarts the nodes, so that no old connection is left.
     Rotate,
     /// Waits until all requests go where the ring says, for a client in this zone.
@@ -143,7 +144,8 @@ impl Scenario {
                 stage.cluster.nodes[node].kill();
             }
             Act::Restart => stage.restart().await,
-            Act::Cut { key } => stage.cut(checks::node_of(stage, driver, &key).await).await,
+            Act::Cut { key: None } => stage.cut(0).await,
+            Act::Cut { key: Some(key) } => stage.cut(checks::node_of(stage, driver, &key).await).await,
             Act::Rotate => stage.rotate().await,
             Act::Routed { zone } => checks::routed(stage, driver, zone.as_deref()).await,
             Act::Unrouted { probed } => checks::unrouted(stage, driver, probed).await,

@@ -14,7 +14,7 @@ from driftkv import _kv as kv
 from driftkv import _values as values
 from driftkv._arguments import Data, Key, Ttl, encode, refuse_single, ttl_ms
 from driftkv._cluster import Scope
-from driftkv._retry import ATTEMPT_LEAST, Attempts, attempt_timeout, node_timeout_ms, pause
+from driftkv._retry import ATTEMPT_LEAST, Attempts, node_timeout_ms, pause
 from driftkv._status import Failure, from_node
 from driftkv._steps import Answers, Pause, Sessions, Steps
 
@@ -28,8 +28,7 @@ class _Item:
     def __init__(self, scope: Scope, message: kv.SessionRequest) -> None:
         self.message = message
         self.request = message.get if message.HasField("get") else message.put
-        self.route = values.route(scope, self.request)
-        self.attempts = Attempts(scope.cluster, self.request, self.route)
+        self.attempts = Attempts(scope.cluster, self.request, values.route(scope, self.request))
         self.outcome: kv.SessionReply | errors.Error | None = None
 
 
@@ -113,7 +112,7 @@ def _send_wave(scope: Scope, items: list[_Item]) -> Steps[None]:
         item.message.id, item.message.traceparent = number, traceparent
     while (now := cluster.clock()) < deadline:
         yield from cluster.start_chores()
-        wait = attempt_timeout(deadline - now, items[0].route)
+        wait = items[0].attempts.timeout(deadline - now)
         timeout_ms = node_timeout_ms(wait)
         groups: dict[str, list[_Item]] = {}
         for item in items:

@@ -39,11 +39,6 @@ def pause(failures: int) -> float:
     return _RANDOM.uniform(longest / 2, longest)
 
 
-def attempt_timeout(left: float, route: tuple[str, ...]) -> float:
-    """Half of the time if there are other nodes, so that a silent one does not use up all."""
-    return left if len(route) == 1 else min(max(left / 2, _ATTEMPT_MIN), left)
-
-
 def node_timeout_ms(wait: float) -> int:
     """A little less than we wait, so that the node's account of what was missing is in time."""
     return max(int((wait - min(wait / 10, 0.05)) * 1000), 1)
@@ -56,6 +51,9 @@ class Attempts:
         self._cluster = cluster
         self._request = request
         self._route = route
+        self._was_discovering = False
+        if len(route) == 1:
+            self._add_new_nodes()
         self._moves = 0
         self._is_in_doubt = False
         self._told: Failure | None = None
@@ -65,6 +63,11 @@ class Attempts:
     def address(self) -> str:
         """The node to ask now."""
         return self._route[self._moves % len(self._route)]
+
+    def timeout(self, left: float) -> float:
+        """Half of the time if there may be other nodes, so that this one does not use up all."""
+        has_others = len(self._route) > 1 or self._was_discovering
+        return min(max(left / 2, _ATTEMPT_MIN), left) if has_others else left
 
     def after(self, failure: Failure, metadata: Metadata) -> bool:
         """Notes a failed attempt, prepares the next, and says whether that may help."""
@@ -78,6 +81,7 @@ class Attempts:
             self._told = failure
         if kind in _UNWELL:
             cluster.router.on_failure(self.address, cluster.clock())
+        self._add_new_nodes()
         if self.count > 1 or failure.is_silent or failure.is_unconnected or kind in _NOT_SERVING:
             self._moves += 1
         if kind is errors.Unauthenticated:
@@ -85,6 +89,13 @@ class Attempts:
         if kind is errors.Unsupported:
             return self._moves < len(self._route)
         return issubclass(kind, errors.Unavailable) and not failure.is_over_quota
+
+    def _add_new_nodes(self) -> None:
+        """The first requests of a client begin before it knows the ring."""
+        router = self._cluster.router
+        # Order: a node that is found between these lines must not be missed by both.
+        self._was_discovering = router.is_discovering
+        self._route = tuple(dict.fromkeys([*self._route, *router.route(b"", None, False)]))
 
     def error(self) -> errors.Error:
         told = self._told or Failure(errors.NoAnswer, "the time was over before the request left")
@@ -109,7 +120,7 @@ def send(
     while now < deadline:
         if now >= router.due_at:
             yield from cluster.start_chores()
-        wait = attempt_timeout(deadline - now, route)
+        wait = attempts.timeout(deadline - now)
         if not isinstance(request, kv.ListRequest):
             request.options.timeout_ms = node_timeout_ms(wait)
         ca, metadata = cluster.access(now)

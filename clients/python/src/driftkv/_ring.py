@@ -33,6 +33,7 @@ class Member:
     name: str
     address: str
     is_usable: bool = False
+    is_probed: bool = False
     probe_at: float = 0.0
     pause: float = _PAUSE_FIRST
 
@@ -73,6 +74,8 @@ class Router:
         self._version = 0
         self.due_at = 0.0 if is_routing else math.inf
         """The time from which `take_chores` has something."""
+        self.is_discovering = is_routing
+        """Whether the ring is still expected, or the first probe of one of its nodes."""
 
     @property
     def has_leader(self) -> bool:
@@ -166,11 +169,13 @@ class Router:
         """The nodes have no ring to give. A failure or a version will show that they changed."""
         with self._lock:
             self._is_wanted, self._fetch_at = False, now + _PAUSE_FIRST
+            self.is_discovering = False
             self._schedule()
 
     def on_probed(self, member: Member, reply: kv.RingReply | None, now: float) -> None:
         """Takes what has answered at a member's own address, if anything has."""
         with self._lock:
+            member.is_probed = True
             expected = (member.cluster_id, member.name)
             if reply is not None and (reply.cluster_id, reply.answered_by) == expected:
                 member.is_usable, member.pause = True, _PAUSE_FIRST
@@ -198,6 +203,9 @@ class Router:
 
     def _changed(self) -> None:
         self._routes = {}
+        if self._ring is not None:
+            members = self._ring.members
+            self.is_discovering = any(not m.is_probed and m.probe_at < math.inf for m in members)
         self._schedule()
 
     def _schedule(self) -> None:

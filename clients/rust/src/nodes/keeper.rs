@@ -30,6 +30,7 @@ pub(super) async fn keep(known: Arc<Known>) {
     let (mut probed, mut pause) = (Probed::new(), PAUSE_FIRST);
     loop {
         let is_done = fetch(&known, &mut probed).await;
+        known.awaits_ring.fetch_and(!is_done, Ordering::Relaxed);
         pause = if is_done { PAUSE_FIRST } else { (pause * 2).min(PAUSE_MAX) };
         sleep(jittered(pause)).await;
         if is_done {
@@ -97,6 +98,7 @@ async fn probe(node: Arc<Node>, (cluster_id, name, _): Identity) {
                 pause = PAUSE_FIRST;
             }
         }
+        node.end_probe();
         pause = (pause * 2).min(PAUSE_MAX);
         sleep(jittered(pause)).await;
     }

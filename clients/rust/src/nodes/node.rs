@@ -21,6 +21,7 @@ pub(crate) struct Node {
     session: Mutex<Option<Session>>,
     is_given: bool,
     is_well: AtomicBool,
+    is_probed: AtomicBool,
     /// Tells the keeper of each failure.
     failures: watch::Sender<()>,
 }
@@ -44,6 +45,7 @@ impl Node {
             session: Mutex::default(),
             is_given,
             is_well: AtomicBool::new(is_given),
+            is_probed: AtomicBool::new(false),
             failures: watch::Sender::default(),
         }))
     }
@@ -64,6 +66,15 @@ impl Node {
         self.is_well.load(Ordering::Relaxed)
     }
 
+    /// Whether the first probe of an own address has ended.
+    pub(super) fn is_probed(&self) -> bool {
+        self.is_probed.load(Ordering::Acquire)
+    }
+
+    pub(super) fn end_probe(&self) {
+        self.is_probed.store(true, Ordering::Release);
+    }
+
     pub(super) fn has_answered(&self) {
         if self.is_given {
             self.is_well.store(true, Ordering::Relaxed);
@@ -80,6 +91,7 @@ impl Node {
         // Order: a failure right after the store must be seen, or the node would never be asked again.
         let mut failures = self.failures.subscribe();
         self.is_well.store(true, Ordering::Relaxed);
+        self.end_probe();
         let _ = failures.changed().await;
     }
 }

@@ -175,10 +175,16 @@ impl Shop<'_> {
     }
 
     fn click(&self, target: &str, cart: usize, product: &'static str) {
+        let began = k8s_openapi::jiff::Timestamp::now();
         match self.ask("POST", target, &format!("carts/{cart}/add"), &format!("product={product}")) {
             Ok(_) => *self.clicks.lock().unwrap().entry((cart, product)).or_default() += 1,
-            Err(error) => self.failures.lock().unwrap().push(error),
+            Err(error) => self.failures.lock().unwrap().push(format!("at {began}: {error:.60}\n{}", self.log())),
         }
+    }
+
+    /// The page of an error does not name its cause, and a rollout takes the log away.
+    fn log(&self) -> String {
+        kubectl(&["logs", "-n", &self.site.namespace, "-l", "app=cart", "--tail=5", "--prefix", "--ignore-errors"])
     }
 
     /// How many updates of maps a node has answered with this kind of quorum.
