@@ -54,6 +54,7 @@ class Attempts:
         self._was_discovering = False
         if len(route) == 1:
             self._add_new_nodes()
+        self._index = 0
         self._moves = 0
         self._is_in_doubt = False
         self._told: Failure | None = None
@@ -62,7 +63,7 @@ class Attempts:
     @property
     def address(self) -> str:
         """The node to ask now."""
-        return self._route[self._moves % len(self._route)]
+        return self._route[self._index]
 
     def timeout(self, left: float) -> float:
         """Half of the time if there may be other nodes, so that this one does not use up all."""
@@ -83,6 +84,7 @@ class Attempts:
             cluster.router.on_failure(self.address, cluster.clock())
         self._add_new_nodes()
         if self.count > 1 or failure.is_silent or failure.is_unconnected or kind in _NOT_SERVING:
+            self._index = (self._index + 1) % len(self._route)
             self._moves += 1
         if kind is errors.Unauthenticated:
             return cluster.has_new_token(metadata)
