@@ -49,6 +49,8 @@ pub enum Bug {
     /// A node announces a commit to its peers before it is synced (Identity and the rollback
     /// fence).
     AnnouncesUnsynced,
+    /// A disk that was set back takes an answer to its lost boot for its own (Identity and the rollback fence).
+    LostBootVouchedFor,
     /// A node notes the boot of a process that it has not dialled (Copies).
     CopyFenced,
     /// A node takes the messages of a copy for those of its original (Copies).

@@ -118,8 +118,13 @@ impl Node {
         if !is_behind && seen.boot < boot {
             self.shared.peers.see(from, Seen { boot, nonce: last.nonce, commit: synced });
         }
-        let answer =
-            Message::FenceAnswer { asked_boot: boot, is_behind, seen_boot: seen.boot, seen_commit: seen.commit };
+        let answer = Message::FenceAnswer {
+            asked_boot: boot,
+            asked_nonce: Some(last.nonce),
+            is_behind,
+            seen_boot: seen.boot,
+            seen_commit: seen.commit,
+        };
         self.shared.outbox.send(Hold::Now, from, answer);
     }
 
@@ -127,7 +132,7 @@ impl Node {
         &mut self,
         store: &mut dyn Store,
         from: Incarnation,
-        asked_boot: u32,
+        (asked_boot, asked_nonce): (u32, Option<u64>),
         is_behind: bool,
         seen: (u32, CommitNo),
     ) {
@@ -135,6 +140,8 @@ impl Node {
         if asked_boot != boot || self.shared.peers.seen(from).is_none() {
             return;
         }
+        // A disk that was set back counts a lost boot again, and a late answer to that one says nothing of it.
+        let is_for_this_boot = asked_nonce.is_none_or(|nonce| nonce == self.process().nonce);
         if is_behind {
             let why = format!(
                 "this disk was rolled back: {from} has seen this incarnation at boot {}, commit {}, which the disk does not \
@@ -144,7 +151,7 @@ impl Node {
                 seen.0, seen.1.0, self.commit_at_boot.0
             );
             self.halt(store, why);
-        } else {
+        } else if is_for_this_boot || planted(Bug::LostBootVouchedFor) {
             self.fence.answered.insert(from);
             self.pass_fence_by_majority();
         }

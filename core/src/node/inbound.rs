@@ -60,8 +60,8 @@ impl Node {
         let sender = envelope.sender();
         match envelope.message {
             Message::FenceAsk { boots } => self.on_fence_ask(from, envelope.boot, envelope.synced, &boots),
-            Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit } => {
-                self.on_fence_answer(store, from, asked_boot, is_behind, (seen_boot, seen_commit));
+            Message::FenceAnswer { asked_boot, asked_nonce, is_behind, seen_boot, seen_commit } => {
+                self.on_fence_answer(store, from, (asked_boot, asked_nonce), is_behind, (seen_boot, seen_commit));
             }
             Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, sender, data),
             Message::LayoutAsk => self.give_layout(from),

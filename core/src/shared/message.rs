@@ -220,6 +220,8 @@ pub enum Message {
     },
     FenceAnswer {
         asked_boot: u32,
+        /// The nonce of that boot. Releases before 0.4.0 send none.
+        asked_nonce: Option<u64>,
         is_behind: bool,
         seen_boot: u32,
         seen_commit: CommitNo,

@@ -1641,6 +1641,9 @@ pub struct FenceAnswer {
     /// the marks do not contain that progress: the disk was rolled back
     #[prost(bool, tag = "4")]
     pub is_behind: bool,
+    /// the nonce of the boot that asked; absent before 0.4.0
+    #[prost(fixed64, optional, tag = "5")]
+    pub asked_nonce: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LayoutAsk {}

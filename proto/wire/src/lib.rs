@@ -74,12 +74,15 @@ fn message_to_wire(message: Message) -> Wire {
             let mark = |m: BootMark| v1::BootMark { boot: m.boot.into(), nonce: m.nonce, end: m.end.0 };
             Wire::FenceAsk(v1::FenceAsk { boots: boots.into_iter().map(mark).collect() })
         }
-        Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit } => Wire::FenceAnswer(v1::FenceAnswer {
-            is_behind,
-            asked_boot: asked_boot.into(),
-            seen_boot: seen_boot.into(),
-            seen_commit: seen_commit.0,
-        }),
+        Message::FenceAnswer { asked_boot, asked_nonce, is_behind, seen_boot, seen_commit } => {
+            Wire::FenceAnswer(v1::FenceAnswer {
+                is_behind,
+                asked_boot: asked_boot.into(),
+                asked_nonce,
+                seen_boot: seen_boot.into(),
+                seen_commit: seen_commit.0,
+            })
+        }
         Message::Swim(data) => Wire::Swim(data),
         Message::LayoutAsk => Wire::LayoutAsk(v1::LayoutAsk {}),
         Message::LayoutGive(layout) => Wire::LayoutGive(v1::LayoutGive { layout }),
@@ -173,6 +176,7 @@ fn message_from_wire(message: Wire) -> Result<Message, Malformed> {
         Wire::FenceAnswer(m) => Message::FenceAnswer {
             is_behind: m.is_behind,
             asked_boot: boot(m.asked_boot)?,
+            asked_nonce: m.asked_nonce,
             seen_boot: boot(m.seen_boot)?,
             seen_commit: CommitNo(m.seen_commit),
         },

@@ -80,9 +80,11 @@ fn small() -> impl Strategy<Value = Message> {
             let mark = |(boot, nonce, end)| BootMark { boot, nonce, end: CommitNo(end) };
             Message::FenceAsk { boots: boots.into_iter().map(mark).collect() }
         }),
-        (any::<u32>(), any::<bool>(), any::<u32>(), op()).prop_map(|(asked_boot, is_behind, seen_boot, seen)| {
-            Message::FenceAnswer { asked_boot, is_behind, seen_boot, seen_commit: CommitNo(seen) }
-        }),
+        (any::<(u32, Option<u64>)>(), any::<bool>(), any::<u32>(), op()).prop_map(
+            |((asked_boot, asked_nonce), is_behind, seen_boot, seen)| {
+                Message::FenceAnswer { asked_boot, asked_nonce, is_behind, seen_boot, seen_commit: CommitNo(seen) }
+            }
+        ),
         bytes().prop_map(Message::Swim),
         Just(Message::LayoutAsk),
         bytes().prop_map(Message::LayoutGive),

@@ -84,6 +84,16 @@ fn repairs_that_cross_each_drop_do_not_put_reaping_off_for_longer_and_longer() {
 }
 
 #[test]
+fn a_late_answer_to_a_lost_boot_lets_no_disk_pass_the_fence() {
+    assert_eq!(check(22_735, Mode::Maps).err(), None);
+}
+
+#[test]
+fn a_first_attempt_may_count_again_at_a_cut_node_long_after_its_retry_was_tidied() {
+    assert_eq!(check(46_829, Mode::Maps).err(), None);
+}
+
+#[test]
 fn a_stand_in_may_confirm_the_retry_of_a_put_whose_writer_was_reaped() {
     assert_eq!(check(1243, Mode::Reaping).err(), None);
 }

@@ -132,7 +132,8 @@ const COPYING: [(Bug, Invariant); 4] = [
 ];
 
 /// The same for the bugs of maps and of last write wins.
-const MAPS: [(Bug, Invariant); 12] = [
+const MAPS: [(Bug, Invariant); 13] = [
+    (Bug::LostBootVouchedFor, Invariant::MembersKeepTheRules),
     (Bug::PutDoesNotRead, Invariant::LastWriteWins),
     (Bug::ReadGoesBySetting, Invariant::LastWriteWins),
     (Bug::TimedHidesPlain, Invariant::ChangesStay),
@@ -233,6 +234,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::LeaderSkipsWriteBack, Invariant::Linearizable, 137),
     (Bug::LeaderTrustsItsDisk, Invariant::Linearizable, 51),
     (Bug::LeavesWithHints, Invariant::MembersKeepTheRules, 16),
+    (Bug::LostBootVouchedFor, Invariant::MembersKeepTheRules, 22_735),
     (Bug::LostNodeHandsOver, Invariant::MembersKeepTheRules, 51),
     (Bug::MergeKeepsEpoch, Invariant::OneDotOneValue, 192),
     (Bug::ModeFromFlag, Invariant::ReapingKeepsTheRules, 28),
