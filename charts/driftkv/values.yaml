@@ -40,6 +40,16 @@ chaos:
 # ValidatingAdmissionPolicy, which is left out with the CRD if crds.enabled is off.
 warnOfOpenClusters: true
 
+# The same for a change that drops a user or its newest token, as an older manifest does.
+warnOfRevocations: true
+
+# Let the roles view, edit and admin of Kubernetes cover KVClusters and KVBackups. This needs crds.enabled too.
+aggregateRoles: true
+
+# Let the operator copy the spec of a backup to its VolumeSnapshotContents, which can outlive their namespace.
+# It may then change every such content of this Kubernetes. This needs watch.scope=cluster.
+annotateSnapshotContents: true
+
 # Let the operator move a KVCluster to another StorageClass when a person asks for it (docs/scaling.md).
 # It may then delete claims, and change every PersistentVolume of this Kubernetes.
 replaceVolumes: false

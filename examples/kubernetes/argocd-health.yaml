@@ -19,7 +19,7 @@ data:
       return {status = "Progressing", message = "The operator has not seen this spec yet."}
     end
     local status = "Degraded"
-    if ready.reason == "Asleep" or ready.reason == "Paused" then
+    if ready.reason == "Paused" then
       status = "Suspended"
     elseif holds("Ready") then
       status = "Healthy"

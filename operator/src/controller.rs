@@ -35,6 +35,7 @@ pub mod apply;
 pub mod args;
 pub mod backup;
 pub mod chaos;
+pub mod clock;
 pub mod election;
 pub mod error;
 pub mod events;

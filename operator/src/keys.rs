@@ -20,7 +20,7 @@ use driftkv_proto::security::folder::{self, Files, hex};
 use driftkv_proto::security::{Access, Mode, TokenHash, User, token_hash};
 use serde::{Deserialize, Serialize};
 
-use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
+use crate::spec::{MaxBytes, SecurityMode, SecuritySpec, UserSpec};
 use certificates::{Authority, Certificate, NodeCertificate};
 
 /// The name of the file, or of the key in the Secret, that holds [`Keys::to_text`].
@@ -218,6 +218,15 @@ impl Keys {
     /// The `caGeneration` of the newest CA.
     pub fn ca_generation(&self) -> u32 {
         self.ca_generation
+    }
+
+    /// The users as a manifest would name them.
+    pub fn users(&self) -> Vec<UserSpec> {
+        let user = |Holder { name, read, write, tokens, max_keys, max_bytes, .. }| {
+            let max_bytes = max_bytes.and_then(|bytes| Some(MaxBytes::Number(bytes.try_into().ok()?)));
+            UserSpec { name, read, write, tokens: tokens.into_keys().collect(), max_keys, max_bytes }
+        };
+        self.users.iter().cloned().map(user).collect()
     }
 
     /// Whether the CA before the newest one is still trusted.

@@ -63,14 +63,18 @@ spec:
                 nullable: true
                 type: string
               clusterSpec:
-                description: >-
-                  The spec of the cluster, without its templates and its settings for backups and
-                  restores.
+                description: |-
+                  The spec of the cluster, without its templates and its settings for backups and restores.
+                  Members, image, storage and security are those that the volumes had.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               conditions:
                 default: []
-                description: The condition Ready is true if the backup can be restored.
+                description: |-
+                  What is true of the backup.
+                  - Ready: it can be restored.
+                  - Scheduled: a schedule has made it, and will delete it.
+                  - Stalled: it has failed. Other backups lack this condition.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

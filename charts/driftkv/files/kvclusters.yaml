@@ -79,7 +79,7 @@ spec:
                     type: integer
                   schedule:
                     description: |-
-                      When a backup is due, in the five fields of cron and in UTC, such as `30 2 * * *` or `@daily`.
+                      When a backup is due, in the five fields of cron, such as `30 2 * * *` or `@daily`.
                       The first backup is made at once.
                     maxLength: 200
                     minLength: 1
@@ -89,6 +89,12 @@ spec:
                         backups.schedule must have the five fields of cron, such as '30 2 * * *', or be
                         a word such as @daily
                       rule: self.matches('^(@[a-z]+|[^ ]+( +[^ ]+){4})$')
+                  timeZone:
+                    description: The time zone of the schedule, such as `Europe/Berlin`. The default is UTC.
+                    maxLength: 64
+                    minLength: 1
+                    nullable: true
+                    type: string
                 required:
                 - schedule
                 type: object
@@ -770,7 +776,7 @@ spec:
                   metadata:
                     description: >-
                       The `labels` and `annotations` of the pods and of all objects but claims and
-                      the Secret.
+                      Secrets.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   networkPolicy:
@@ -799,6 +805,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   serviceMonitor:
                     description: A part of the ServiceMonitor.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  userSecrets:
+                    description: The `labels` and `annotations` of users' Secrets, by the name of the user.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object

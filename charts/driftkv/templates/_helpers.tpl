@@ -87,7 +87,7 @@ helm.sh/chart: {{ include "driftkv.label" (printf "%s-%s" .Chart.Name .Chart.Ver
   verbs: [list, watch, create, delete]
 - apiGroups: [snapshot.storage.k8s.io]
   resources: [volumesnapshots]
-  verbs: [list, create, delete]
+  verbs: [list, create, patch, delete]
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]

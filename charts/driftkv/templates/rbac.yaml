@@ -38,6 +38,12 @@ metadata:
 rules:
 {{ include "driftkv.rules" . }}
 {{ include "driftkv.explanations" . }}
+{{- if .Values.annotateSnapshotContents }}
+# The contents of a backup get its spec, because they can outlive their namespace.
+- apiGroups: [snapshot.storage.k8s.io]
+  resources: [volumesnapshotcontents]
+  verbs: [get, patch]
+{{- end }}
 # Zones.
 - apiGroups: [""]
   resources: [nodes]

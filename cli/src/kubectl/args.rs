@@ -302,9 +302,15 @@ pub struct BackupArgs {
 pub struct RestoreArgs {
     /// The name of the backup
     pub backup: String,
-    /// The namespace that has the backup, if that is another one
+    /// The namespace that has or had the backup, if that is another one
     #[arg(long, value_name = "NAMESPACE")]
     pub from_namespace: Option<String>,
+    /// Which retained backup to take, if several had this name. The command lists them
+    #[arg(long)]
+    pub id: Option<String>,
+    /// Whose users the cluster gets, if its kept keys have others than the backup
+    #[arg(long, value_enum, value_name = "SOURCE")]
+    pub users_from: Option<UsersFrom>,
     /// Go on although snapshots are missing. Acknowledged writes may be lost
     #[arg(long)]
     pub accept_loss: bool,
@@ -314,6 +320,15 @@ pub struct RestoreArgs {
     pub print: bool,
     #[command(flatten)]
     pub waiting: Waiting,
+}
+
+/// Where the users of a restored cluster come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum UsersFrom {
+    /// The Secret CLUSTER-keys
+    Keys,
+    /// The spec that the backup has recorded
+    Backup,
 }
 
 /// How long a command waits for the operator.

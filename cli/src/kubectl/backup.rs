@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use driftkv_operator::crd::{BackupPhase, KVBackup, KVBackupSpec};
+use driftkv_operator::crd::{BackupPhase, KVBackup, KVBackupSpec, snapshot};
 use k8s_openapi::jiff::Timestamp;
 use kube::Api;
-use kube::api::PostParams;
+use kube::api::{DynamicObject, ListParams, PostParams};
 use tokio::time::{Instant, sleep};
 
 use super::args::{BackupArgs, Waiting, Which};
@@ -33,6 +33,11 @@ pub async fn run(which: &Which, args: &BackupArgs) -> Result<(), Failure> {
         }
         Some(_) => {}
         None => {
+            // Without the right to list snapshots, the status shows later that the operator has adopted them.
+            let earlier = snapshot::of_backup(&list_snapshots(&site).await.unwrap_or_default(), &name);
+            if earlier.values().any(|snapshot| snapshot.is_taken) {
+                return Err(name_used(&name));
+            }
             let backup = KVBackup::new(&name, KVBackupSpec { cluster });
             call_opt(&format!("create {what}"), api.create(&PostParams::default(), &backup)).await?.ok_or_else(
                 || {
@@ -47,11 +52,27 @@ pub async fn run(which: &Which, args: &BackupArgs) -> Result<(), Failure> {
         let backup = call(&format!("read {what}"), api.get(&name)).await?;
         let words = backup.status.as_ref().map(|status| status.message.clone()).unwrap_or_default();
         match backup.phase() {
+            BackupPhase::Completed if backup.has_adopted() => Err(name_used(&name)),
             BackupPhase::Failed => Err(Failure::failed(one_line(&words))),
             phase => Ok((words, phase == BackupPhase::Completed)),
         }
     })
     .await
+}
+
+fn name_used(name: &str) -> Failure {
+    Failure::failed(format!("no backup was made, because an earlier backup {name} still has its snapshots"))
+        .hint("Choose another name, or leave the name out.")
+}
+
+pub(super) fn snapshots_of(site: &Site) -> Api<DynamicObject> {
+    Api::namespaced_with(site.client.clone(), &site.namespace, &snapshot::resource("VolumeSnapshot"))
+}
+
+pub(super) async fn list_snapshots(site: &Site) -> Result<Vec<DynamicObject>, Failure> {
+    let what = format!("list the VolumeSnapshots of namespace {}", site.namespace);
+    let listed = call_opt(&what, snapshots_of(site).list(&ListParams::default())).await?;
+    Ok(listed.map(|list| list.items).unwrap_or_default())
 }
 
 /// Prints what `look` says whenever that changes, until it says that the wait is over. An API server that is away

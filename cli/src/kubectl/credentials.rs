@@ -41,6 +41,10 @@ pub async fn connector(site: &Site, cluster: &Cluster, port: Port, user: Option<
     }
     let required = cluster.security().filter(|security| security.mode == SecurityMode::Required);
     match (read_admin(site, &name).await, required) {
+        (Ok(content), Some(_)) if !content.contains_key(CA) => {
+            let words = format!("{} is closed, but the Secret {name} has no {CA}, so no node was asked", cluster.name);
+            Err(Failure::new(Exit::Unavailable, words).hint(format!("`{}` shows why.", program::command("status"))))
+        }
         (Ok(content), _) => of_secret(&name, &content),
         (Err(failure), _) if port == Port::Admin || !failure.message.contains(NOT_ALLOWED) => Err(failure),
         (Err(_), None) => Ok(Connector::default()),
@@ -150,6 +154,9 @@ mod tests {
         put(&fake, "demo-admin", &[("token", "a\n")]);
         let open = Connector::default().with_caller(Caller::with_token("a").unwrap());
         assert_eq!(ask(&fake, None, Port::Admin, None).await.unwrap(), open);
+        for port in [Port::Admin, Port::Client] {
+            assert!(ask(&fake, Some("Required"), port, None).await.unwrap_err().message.contains("has no ca.crt"));
+        }
         put(&fake, "demo-admin", &[("token", "a"), ("ca.crt", &ca), ("clear-text", "")]);
         assert_eq!(shown(None).await, Some(of("a").or_clear_text()));
         put(&fake, "demo-admin", &[("token", "a"), ("ca.crt", &ca)]);

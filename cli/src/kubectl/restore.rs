@@ -3,6 +3,8 @@
 //! exists, nothing changes but its consent to a loss.
 
 mod import;
+mod retained;
+mod security;
 
 use driftkv_operator::crd::snapshot::{self, Snapshots};
 use driftkv_operator::spec::{API_VERSION, KIND};
@@ -12,7 +14,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Map, Value, json};
 
 use super::args::{RestoreArgs, Which};
-use super::backup::follow;
+use super::backup::{follow, list_snapshots};
 use super::cluster::{self, Cluster};
 use super::site::{Site, call, call_opt, check_name};
 use crate::error::{Exit, Failure};
@@ -20,18 +22,8 @@ use crate::style::{note, one_line, print};
 
 /// Part of the operator's message while it waits for old claims to go.
 const STILL_DELETED: &str = "is still being deleted";
-
-fn snapshots_of(site: &Site) -> Api<DynamicObject> {
-    Api::namespaced_with(site.client.clone(), &site.namespace, &snapshot::resource("VolumeSnapshot"))
-}
-
-async fn list(site: &Site) -> Result<Vec<DynamicObject>, Failure> {
-    let what = format!("list the VolumeSnapshots of namespace {}", site.namespace);
-    Ok(call_opt(&what, snapshots_of(site).list(&ListParams::default()))
-        .await?
-        .map(|list| list.items)
-        .unwrap_or_default())
-}
+const APPLY_ORIGINAL: &str =
+    "Apply the manifest of the original, with `restoreFrom` and the name of the backup in its spec.";
 
 /// Runs the command.
 pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
@@ -39,9 +31,14 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
     let source = Site { namespace: args.from_namespace.clone().unwrap_or(site.namespace.clone()), ..site.clone() };
     check_name("a backup", backup)?;
     check_name("the namespace", &source.namespace)?;
-    let objects = list(&source).await?;
+    let (objects, needs_import) = find(&source, &site, args).await?;
     let copies = snapshot::of_backup(&objects, backup);
     let Some(first) = copies.values().next() else { return Err(unknown(&source, backup, &objects)) };
+    if needs_import && first.spec.is_none() && first.cluster.is_none() {
+        import::snapshots(&source, &site, &objects, args).await?;
+        let words = format!("namespace {} has the snapshots now, but they do not carry their spec", site.namespace);
+        return Err(Failure::failed(words).hint(APPLY_ORIGINAL));
+    }
     let name = which.cluster.as_ref().or(first.cluster.as_ref());
     let name =
         name.ok_or_else(|| Failure::usage("the snapshots name no cluster").hint("Name the new one: --cluster NAME."))?;
@@ -61,11 +58,16 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
         }
         Some(_) => {}
         None => {
-            let object = manifest(name, &site.namespace, spec(&source, &copies).await?, &copies, args)?;
+            let mut spec = spec(&source, &copies).await?;
             refuse_old_claims(&site, name).await?;
+            security::follow_kept_keys(&site, name, args.users_from, &mut spec).await?;
+            let object = manifest(name, &site.namespace, spec, &copies, args)?;
             let dry_run = PostParams { dry_run: true, ..PostParams::default() };
             call(&format!("create {what}"), api.create(&dry_run, &object)).await?;
-            if source.namespace != site.namespace {
+            note(&format!(
+                "{name} gets neither spec.backups nor spec.templates. It makes no backups until you give it a schedule."
+            ));
+            if needs_import {
                 import::snapshots(&source, &site, &objects, args).await?;
             }
             if args.print {
@@ -79,6 +81,25 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
         }
     }
     follow(&args.waiting, async || progress(&Cluster::find(&site, Some(name)).await?)).await
+}
+
+/// Snapshots that include those of the backup, and whether they must be imported into `site`.
+async fn find(source: &Site, site: &Site, args: &RestoreArgs) -> Result<(Vec<DynamicObject>, bool), Failure> {
+    let (objects, is_elsewhere) = (list_snapshots(source).await?, source.namespace != site.namespace);
+    let copies = snapshot::of_backup(&objects, &args.backup);
+    // An earlier command may have been interrupted while it imported retained contents.
+    let is_half_imported =
+        !is_elsewhere && copies.values().all(|copy| copy.claim.is_none()) && !snapshot::is_whole(&copies);
+    let retained = retained::snapshots(source).await?;
+    if copies.is_empty() || is_half_imported || args.id.is_some() {
+        let retained = retained::choose(retained, &args.backup, args.id.as_deref())?;
+        if !retained.is_empty() {
+            return Ok((retained, true));
+        }
+    } else if let Some(warning) = retained::warning(retained, &args.backup) {
+        note(&warning);
+    }
+    Ok((objects, is_elsewhere))
 }
 
 /// The operator would go on with the claims of an earlier restore, which have been written to since.
@@ -101,7 +122,7 @@ fn unknown(source: &Site, backup: &str, objects: &[DynamicObject]) -> Failure {
     others.dedup();
     let others = if others.is_empty() { String::new() } else { format!("There are: {}. ", others.join(", ")) };
     Failure::new(Exit::NotFound, format!("namespace {} has no snapshots of a backup {backup}", source.namespace))
-        .hint(format!("{others}--from-namespace names another namespace."))
+        .hint(format!("{others}--from-namespace names another namespace. If that is gone, you need the right to list VolumeSnapshotContents."))
 }
 
 /// The spec of the original. Snapshots of 0.2.0 do not carry it, but their cluster may still exist.
@@ -115,7 +136,7 @@ async fn spec(source: &Site, copies: &Snapshots) -> Result<Map<String, Value>, F
     };
     original.and_then(|original| Some(snapshot::inherited(original.data.get("spec")?))).ok_or_else(|| {
         Failure::failed("the snapshots do not carry the spec of their cluster, and that cluster is not here")
-            .hint("Apply the manifest of the original, with `restoreFrom` and the name of the backup in its spec.")
+            .hint(APPLY_ORIGINAL)
     })
 }
 
@@ -160,6 +181,14 @@ fn progress(cluster: &Cluster) -> Result<(String, bool), Failure> {
         Some(ready) if ready.reason == "RestoreRefused" && !ready.message.contains(STILL_DELETED) => {
             Err(Failure::failed(one_line(&ready.message))
                 .hint("The KVCluster stays. docs/kvbackup.md says what is checked."))
+        }
+        Some(ready) if ready.reason == "SecurityOutdated" => {
+            Err(Failure::conflict(one_line(&ready.message)).hint("The KVCluster stays, and goes on after that."))
+        }
+        // A backup from the middle of a move comes back with volumes of both classes.
+        Some(ready) if ready.reason == "OtherVolumes" => {
+            let serves = cluster.conditions().iter().any(|it| it.type_ == "Available" && it.status == "True");
+            Ok((ready.message, serves))
         }
         Some(ready) => Ok((ready.message, ready.status == "True")),
         None => Ok((String::new(), false)),

@@ -1,8 +1,9 @@
 //! Carries on the backups of a cluster, which KVBackups and the annotation `driftkv.io/backup` ask for.
-//! Invariants: one backup at a time takes a hold. A backup that is over costs no call of its own.
+//! Invariants: one backup at a time takes a hold. Leftovers go before their hold ends.
 //! Not here: the steps of a backup (`plan/backup.rs`).
 
 pub mod alone;
+mod leftovers;
 mod objects;
 mod restore;
 mod schedule;
@@ -11,20 +12,22 @@ use driftkv_proto::ADMIN_PORT;
 use driftkv_proto::v1::HoldRequest;
 use futures_util::future::join_all;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::Client;
+use k8s_openapi::jiff::Timestamp;
+use kube::{Client, ResourceExt};
 
 use super::error::Error;
 use super::events::Happening;
 use super::metrics::BackupFigures;
 use super::nodes::{NodeAdmin, NodeError};
-use super::observe::at;
-use super::plan::backup::{Asked, BACKED_UP, BackupPlan, abandoned, next, refusal, title};
+use super::observe::{all_claims, at};
+use super::plan::authorship::Signer;
+use super::plan::backup::{Asked, BACKED_UP, BackupPlan, abandoned, next, obstacle, refusal, title};
 use super::plan::schedule::last_good;
-use super::plan::{Inputs, MOVING, Plan, condition};
+use super::plan::{Inputs, MOVING, Plan, condition, recorded};
 use super::reason::Reason;
 use super::snapshots;
-use crate::crd::BackupPhase;
-use crate::crd::snapshot::Snapshots;
+use crate::crd::snapshot::{self, Snapshots, Stage};
+use crate::crd::{BackupPhase, KVBackup};
 pub use restore::claim_copies;
 
 /// How long the storage driver may take to fix the content of all snapshots.
@@ -35,21 +38,22 @@ pub async fn pass(
     client: &Client,
     admin: &dyn NodeAdmin,
     inputs: &Inputs<'_>,
+    signer: &Signer,
     plan: &mut Plan,
     done: &mut Vec<Happening>,
 ) -> Result<BackupFigures, Error> {
-    let listed = objects::list(client, inputs.names).await?;
+    let mut listed = objects::list(client, inputs.names).await?;
+    for object in listed.iter_mut().flatten() {
+        objects::record_author(client, object, signer.has_signed(object), inputs.now).await?;
+    }
     let objects = listed.as_deref().unwrap_or_default();
     let annotated = Asked::by_annotation(inputs).filter(|_| !inputs.is_paused());
     let mut all: Vec<Asked> = annotated.into_iter().chain(objects.iter().map(Asked::by)).collect();
     all.sort_by_key(|backup| backup.held(inputs).is_empty());
-    let is_restless = plan.rezone.is_some()
-        || plan.renew.is_some()
-        || plan.members.as_ref().is_some_and(|step| step.request.is_some());
-    let mut obstacle = is_restless.then(|| "a change of the layout".to_owned());
+    let mut obstacle = obstacle(inputs, plan).map(str::to_owned);
     let is_idle = inputs.is_paused() || inputs.is_asleep();
-    if is_idle {
-        obstacle = Some("its cluster, which is paused or asleep".to_owned());
+    if !inputs.is_paused() {
+        done.extend(leftovers::of_cluster(client, inputs, &all, listed.is_some()).await?);
     }
     if listed.is_some() && !inputs.is_paused() {
         for (ordinal, id) in abandoned(inputs, &all) {
@@ -59,8 +63,8 @@ pub async fn pass(
         }
     }
     for backup in &all {
-        if release(admin, inputs, backup).await.is_err() || !backup.is_over() {
-            plan.requeue = if is_idle { plan.requeue } else { MOVING };
+        if (release(admin, inputs, backup).await.is_err() || backup.is_urgent(inputs.now)) && !is_idle {
+            plan.requeue = MOVING;
         }
         if backup.is_over() {
             continue;
@@ -71,7 +75,7 @@ pub async fn pass(
             }
             step => step?,
         };
-        if step.reason == Reason::BackupRunning {
+        if step.reason == Reason::BackupRunning && !(step.hold.is_empty() && backup.held(inputs).is_empty()) {
             obstacle.get_or_insert_with(|| format!("backup {}", backup.name));
         }
         let words = title(backup.name) + &step.words;
@@ -88,17 +92,20 @@ pub async fn pass(
     }
     let of_this_data =
         listed.map(|objects| objects::of_data(objects, inputs.cluster, plan.status.cluster_id.as_deref()));
-    let due = schedule::follow(client, inputs, of_this_data.as_deref(), plan, done).await?;
-    let objects = of_this_data.unwrap_or_default();
+    let due = schedule::follow(client, inputs, signer, of_this_data.as_deref(), plan, done).await?;
+    Ok(figures(&of_this_data.unwrap_or_default(), plan, due))
+}
+
+fn figures(objects: &[KVBackup], plan: &Plan, due: Option<Timestamp>) -> BackupFigures {
     let last = objects.iter().rfind(|backup| backup.is_over());
     let says_failed = |said: &Condition| {
         let reasons = [Reason::BackupFailed, Reason::BackupNameUsed, Reason::ScheduleRefused];
-        let is_outdone = said.type_ == BACKED_UP && last_good(&objects) > Some(said.last_transition_time.0);
+        let is_outdone = said.type_ == BACKED_UP && last_good(objects) > Some(said.last_transition_time.0);
         !is_outdone && reasons.iter().any(|reason| reason.to_string() == said.reason)
     };
     let has_failed = last.is_some_and(|last| last.phase() == BackupPhase::Failed);
     let has_failed = has_failed || plan.status.conditions.iter().any(says_failed);
-    Ok(BackupFigures { last_good: last_good(&objects), has_failed, due })
+    BackupFigures { last_good: last_good(objects), has_failed, due }
 }
 
 fn has_failed(reason: Reason) -> bool {
@@ -132,18 +139,46 @@ async fn advance(
     backup: &Asked<'_>,
     obstacle: Option<&str>,
 ) -> Result<(BackupPlan, Snapshots), Error> {
-    if let Some(refusal) = refusal(inputs, backup.name) {
+    if let Some(refusal) = refusal(backup.name) {
         return Ok((refusal, Snapshots::new()));
     }
-    let snapshots = snapshots::list(client, &inputs.names.namespace, backup.name).await?;
-    let mut step = next(inputs, backup, &snapshots, obstacle);
+    let objects = snapshots::all(client, &inputs.names.namespace).await?;
+    let snapshots = snapshot::of_backup(&objects, backup.name);
+    let mut deleted = objects.iter().filter(|object| object.metadata.deletion_timestamp.is_some());
+    let namesake =
+        deleted.find(|object| object.labels().get(snapshot::LABEL_BACKUP).is_some_and(|it| it == backup.name));
+    if let Some(name) = namesake.map(ResourceExt::name_any).filter(|_| !backup.held(inputs).is_empty()) {
+        return Ok((BackupPlan::failure(&format!("VolumeSnapshot {name} was deleted")), snapshots));
+    }
+    let deletion = namesake.map(|object| format!("the deletion of the earlier VolumeSnapshot {}", object.name_any()));
+    let mut step = backup.limit(next(inputs, backup, &snapshots, deletion.as_deref().or(obstacle)), inputs.now);
     if let Err(error) = hold(admin, inputs, &step.hold, HoldRequest { id: backup.hold, for_ms: HOLD_MS }).await {
         step.words = format!("waits, because a node does not take the hold: {error}");
     }
-    for ordinal in &step.take {
-        snapshots::take(client, inputs, backup, *ordinal).await?;
+    if !step.take.is_empty() {
+        take(client, inputs, backup, &step.take).await?;
+    }
+    if step.reason == Reason::BackupTaken && backup.needs_hold() {
+        snapshots::note_stage(client, &inputs.names.namespace, &snapshots, Stage::Taken).await?;
+    }
+    if step.reason == Reason::BackupDone {
+        snapshots::note_stage(client, &inputs.names.namespace, &snapshots, Stage::Completed).await?;
+        snapshots::describe_contents(client, &objects, &snapshots).await?;
     }
     Ok((step, snapshots))
+}
+
+async fn take(client: &Client, inputs: &Inputs<'_>, backup: &Asked<'_>, ordinals: &[u32]) -> Result<(), Error> {
+    let claims = match all_claims(client, &inputs.names.namespace).await {
+        Err(Error::Forbidden { .. }) => Vec::new(),
+        claims => claims?,
+    };
+    let class = inputs.cluster.spec.storage.snapshot_class_name.as_ref();
+    for ordinal in ordinals {
+        let metadata = recorded::metadata(inputs, &claims, backup.name, backup.hold, *ordinal);
+        snapshots::take(client, metadata, &inputs.names.claim(*ordinal), class).await?;
+    }
+    Ok(())
 }
 
 async fn hold(

@@ -11,7 +11,6 @@ use std::time::Duration;
 use driftkv_proto::ADMIN_PORT;
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, ListParams, Preconditions};
 
@@ -133,7 +132,7 @@ async fn with_scene(
         quorums: cluster.spec.quorums(),
         nodes,
         refusals,
-        now: Timestamp::now(),
+        now: context.clock.now(),
     }))
 }
 
@@ -181,7 +180,7 @@ async fn record(
     done: &mut Vec<Happening>,
 ) -> Result<(), Error> {
     let before = cluster.status.clone().unwrap_or_default();
-    let after = with_chaos(cluster.metadata.generation, &before, next, Timestamp::now());
+    let after = with_chaos(cluster.metadata.generation, &before, next, context.clock.now());
     if after == before {
         return Ok(());
     }

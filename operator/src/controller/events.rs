@@ -75,7 +75,8 @@ pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Happening> 
 /// The event for a new reason of `Secured`. A cluster that has always been open causes none.
 fn security(was: Option<Condition>, now: Condition) -> Option<Happening> {
     let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.to_string() == now.reason);
-    let is_warning = is_one_of(&[Reason::FolderProblem, Reason::KeysGone, Reason::SecurityDropped]);
+    let is_warning =
+        is_one_of(&[Reason::FolderProblem, Reason::KeysGone, Reason::SecurityDropped, Reason::SecurityOutdated]);
     let is_new = was.map_or(!is_one_of(&[Reason::Open]), |was| was.reason != now.reason);
     is_new.then_some(Happening { is_warning, reason: now.reason, note: now.message, object: None })
 }

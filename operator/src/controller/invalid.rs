@@ -49,7 +49,7 @@ pub(super) async fn tell(context: &Context, metadata: &ObjectMeta, why: &str) ->
     );
     let found = call_opt("read the status", raw(&context.client, &names).get(&name)).await?;
     let recorded = found.as_ref().and_then(|found| found.data.get("status"));
-    let status = status(recorded, metadata, &words, Timestamp::now());
+    let status = status(recorded, metadata, &words, context.clock.now());
     write_status(&context.client, &names, &uid, &status).await?;
     let about = ObjectReference {
         api_version: Some(KVCluster::api_version(&()).into_owned()),

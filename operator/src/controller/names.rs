@@ -38,6 +38,18 @@ pub const ANNOTATION_ROTATED: &str = "driftkv.io/rotated";
 pub const ANNOTATION_CLOSED_AT: &str = "driftkv.io/closed-at";
 /// The annotation on the Secret of the keys that names removed users until their Secrets are deleted.
 pub const ANNOTATION_FORMER_USERS: &str = "driftkv.io/former-users";
+/// The annotation on kept keys whose new KVCluster has not named its users yet.
+pub const ANNOTATION_KEPT: &str = "driftkv.io/kept";
+/// The annotation on kept keys that lets a new KVCluster drop the users and tokens that its spec lacks.
+pub const ANNOTATION_REVOKE: &str = "driftkv.io/revoke-unlisted";
+/// The annotation on a user's Secret with what its template has set, so that it can be removed again.
+pub const ANNOTATION_TEMPLATE: &str = "driftkv.io/template";
+/// The annotation on the claims of a restored cluster that tells its backup from others of the same name.
+pub const ANNOTATION_BACKUP_ID: &str = "driftkv.io/backup-id";
+/// The annotation on a restored claim that needs the StorageClass of its snapshot. It has the class of the spec.
+pub const ANNOTATION_WANTED_CLASS: &str = "driftkv.io/wanted-class";
+/// The annotation by which the operator knows a KVBackup as its own until the status says so.
+pub const ANNOTATION_SIGNATURE: &str = "driftkv.io/signature";
 /// The annotation that asks for a backup of this name, on a KVCluster, and the label of its snapshots.
 pub const BACKUP: &str = snapshot::LABEL_BACKUP;
 /// The label with the zone of a machine or pod, as Kubernetes defines it.

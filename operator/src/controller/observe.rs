@@ -18,12 +18,12 @@ use driftkv_proto::ADMIN_PORT;
 use driftkv_proto::v1::{Layout, StatusReply};
 use futures_util::future::{join_all, try_join_all};
 use k8s_openapi::api::core::v1::{Node, Pod};
-use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::TypeMeta;
 use kube::{Client, ResourceExt};
 use serde_json::Value;
 
+use super::clock::Clock;
 use super::error::{Error, call, call_opt};
 use super::homes::Machines;
 use super::keeping::{self, Keeping};
@@ -36,7 +36,7 @@ use super::review::Objection;
 use crate::crd::{KVCluster, ZoneSource};
 
 pub use pods::{PodView, RESTARTED_AT};
-pub use volumes::{Hitch, VolumeView};
+pub use volumes::{Hitch, VolumeView, all_claims, class_exists};
 
 /// An object that exists on the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -93,6 +93,8 @@ pub struct Observed {
     pub zones: BTreeMap<u32, Zone>,
     /// Why objects cannot be as the spec says.
     pub objections: Vec<Objection>,
+    /// Whether the Secret that pods mount is gone with the keys, so that no new pod could start.
+    pub is_node_secret_lost: bool,
     /// What replacing volumes needs to know. `None`: nobody has asked for that, or volumes were not read.
     pub keeping: Option<Keeping>,
     /// Whether the StorageClass of the spec exists. It is read only before a restore, and while a claim has another
@@ -149,6 +151,7 @@ pub async fn observe(
     cluster: &KVCluster,
     wanted: &[Wanted],
     known: Known,
+    clock: &Clock,
 ) -> Result<Observed, Error> {
     let names = &Names::new(cluster);
     let lists = try_join_all(Kind::ALL.map(|kind| list(client, names, kind))).await?;
@@ -163,16 +166,18 @@ pub async fn observe(
     for wanted in wanted.iter().filter(|wanted| wanted.kind != Kind::ConfigMap) {
         look_for(client, names, wanted, &mut observed).await?;
     }
-    observe_nodes(client, admin, names, &mut observed).await?;
+    observe_nodes(client, admin, names, clock, &mut observed).await?;
     observed.layout = newest_layout(admin, cluster, &observed).await;
     pods::explain_waits(client, names, &mut observed.pods).await;
     observed.absent = absent::absent(client, names, &observed).await?;
     let has_newcomers =
         observed.nodes.values().any(|node| node.layout_version == 0 || node.state() == NodeState::Restoring);
-    if !known.volumes || has_newcomers {
+    // A StatefulSet that is made again takes the id of a restored backup from the claims.
+    if !known.volumes || has_newcomers || observed.object(Kind::StatefulSet, &names.cluster).is_none() {
         let set = wanted.iter().find(|wanted| wanted.kind == Kind::StatefulSet);
         let template = set.and_then(|set| set.body.pointer("/spec/volumeClaimTemplates/0"));
-        observed.volumes = volumes::volumes(client, names, &observed.pods, &cluster.spec.storage, template).await?;
+        observed.volumes =
+            volumes::volumes(client, names, &observed.pods, &cluster.spec.storage, template, clock.now()).await?;
         observed.keeping = kept(client, cluster, names, &observed).await?;
         observed.has_class = volumes::has_class(client, cluster, &observed).await?;
     }
@@ -183,12 +188,12 @@ pub async fn observe(
 }
 
 /// Reads only the StatefulSet, its pods and their nodes, for a pass in which [`observe`] has failed or did not run.
-pub async fn glance(client: &Client, admin: &dyn NodeAdmin, names: &Names) -> Result<Observed, Error> {
+pub async fn glance(client: &Client, admin: &dyn NodeAdmin, names: &Names, clock: &Clock) -> Result<Observed, Error> {
     let (kind, name) = (Kind::StatefulSet, &names.cluster);
     let set = call_opt(&format!("get {kind} {name}"), api(client, names, kind).get(name)).await?;
     let mut observed = Observed::default();
     observed.objects.extend(set.and_then(|set| found(names, kind, set)));
-    observe_nodes(client, admin, names, &mut observed).await?;
+    observe_nodes(client, admin, names, clock, &mut observed).await?;
     Ok(observed)
 }
 
@@ -265,11 +270,12 @@ async fn observe_nodes(
     client: &Client,
     admin: &dyn NodeAdmin,
     names: &Names,
+    clock: &Clock,
     observed: &mut Observed,
 ) -> Result<(), Error> {
     let api: Api<Pod> = Api::namespaced(client.clone(), &names.namespace);
     let pods = call("list pods", api.list(&ListParams::default().labels(&names.pod_query()))).await?;
-    let now = Timestamp::now();
+    let now = clock.now();
     let set = observed.object(Kind::StatefulSet, &names.cluster).map(|set| set.uid.clone());
     observed.pods = pods.items.into_iter().filter_map(|pod| pods::view(names, set.as_deref(), pod, now)).collect();
     let reached = observed.pods.values().filter_map(|pod| Some((pod.ordinal, pod.name.clone(), pod.ip.clone()?)));

@@ -10,21 +10,26 @@
 //!
 //! Not here: doing it (`apply`).
 
+pub mod authorship;
 mod available;
 pub mod backup;
 pub mod chaos;
 mod degraded;
 mod drift;
+mod finalizers;
 mod formation;
 mod handover;
+pub mod leftovers;
 mod lost;
 mod members;
 mod moved;
 mod opening;
 mod quantity;
 mod reaping;
+pub mod recorded;
 mod renewal;
 pub mod restore;
+pub mod retention;
 mod rollout;
 pub mod schedule;
 mod shape;

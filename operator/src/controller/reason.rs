@@ -70,6 +70,8 @@ reasons! {
     BackupNameUsed,
     /// Backups are made as `spec.backups` says.
     BackupScheduled,
+    /// A person has asked for this backup or has kept it, so no schedule deletes it.
+    BackupKept,
     /// The schedule cannot be followed. The message says why.
     ScheduleRefused,
     /// Some nodes were away, and are coming back.
@@ -107,6 +109,8 @@ reasons! {
     /// Volumes are smaller than the spec says, or of another StorageClass. Or claims from an earlier
     /// spec are in the way.
     OtherVolumes,
+    /// A claim was deleted, but a finalizer keeps it, so its node gets no new volume.
+    ClaimTerminating,
     /// The cluster had data, but now all its nodes are empty. Nothing was changed.
     DataGone,
     /// A node did not take its first layout.
@@ -145,6 +149,10 @@ reasons! {
     KeysGone,
     /// The cluster is closed, but its spec has no `security`. It stays closed.
     SecurityDropped,
+    /// `spec.security` is older than the keys of the cluster.
+    SecurityOutdated,
+    /// Users or their newest tokens were revoked, because the spec no longer has them.
+    Revoked,
     /// An object was created.
     Created,
     /// An object was updated, because it differed from what the spec asks for.

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::controller::Action;
@@ -22,6 +21,7 @@ use tokio::sync::watch;
 use super::apply;
 use super::backup;
 use super::chaos;
+use super::clock::Clock;
 use super::election::Term;
 use super::error::{Error, call, call_opt, pause};
 use super::events::{Happening, publish, transitions};
@@ -33,6 +33,7 @@ use super::names::{MANAGER, Names};
 use super::newest::Newest;
 use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, glance, look_for, observe};
+use super::plan::authorship::Signer;
 use super::plan::{self, Inputs, with_error};
 use super::resources::{Defaults, Shape, Wanted, draft};
 use super::review::{Objection, review};
@@ -52,6 +53,8 @@ pub struct Context {
     pub recorder: Recorder,
     /// Fills in what a spec leaves open.
     pub defaults: Defaults,
+    /// The time that passes decide by.
+    pub clock: Clock,
     /// The operator's own metrics.
     pub metrics: Metrics,
     /// Where passes are traced.
@@ -84,6 +87,7 @@ impl Context {
             admin,
             recorder,
             defaults,
+            clock: Clock::default(),
             metrics,
             traces,
             term,
@@ -175,10 +179,10 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
     let before = cluster.status.clone().unwrap_or_default();
     let (mut status, mut outcome) = match observed {
         Ok(observed) => Box::pin(pass(context, cluster, observed, &secured, &ready, &mut done, phases)).await,
-        Err(error) => failed(cluster, &before, before.clone(), error),
+        Err(error) => failed(context, cluster, &before, before.clone(), error),
     };
-    if let Some(error) = secured.tell(cluster, &mut status, Timestamp::now()).filter(|_| outcome.is_ok()) {
-        (status, outcome) = failed(cluster, &before, status, error);
+    if let Some(error) = secured.tell(cluster, &mut status, context.clock.now()).filter(|_| outcome.is_ok()) {
+        (status, outcome) = failed(context, cluster, &before, status, error);
     }
     status.fit(&before);
     done.extend(transitions(&before.conditions, &status.conditions));
@@ -199,6 +203,7 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
 struct Ready {
     admin: Arc<dyn NodeAdmin>,
     speaker: Speaker,
+    signer: Signer,
     /// When the experiment under way needs the next pass.
     again: Option<Duration>,
 }
@@ -211,6 +216,7 @@ async fn prepare(context: &Context, cluster: &KVCluster, phases: &mut Phases) ->
         Err(error) => (None, Err(error)),
     };
     let tokens = secret.as_ref().map(token::tokens);
+    let signer = Signer::new(secret.as_ref().and_then(|secret| secret.metadata.uid.clone()));
     let security = Security::read(&context.client, cluster, secret).await;
     let trust = security.trust(cluster);
     // If the cluster has a CA that is not known now, its token must not travel in clear text instead.
@@ -218,7 +224,7 @@ async fn prepare(context: &Context, cluster: &KVCluster, phases: &mut Phases) ->
     let tokens = tokens.filter(|_| trust.is_some() || !has_ca).unwrap_or_default();
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let speaker = Speaker::new(tokens, context.terms.of(uid, &context.term)).trusting(trust);
-    (Ready { admin: context.admin.spoken_to_by(&speaker), speaker, again: None }, security, has_token)
+    (Ready { admin: context.admin.spoken_to_by(&speaker), speaker, signer, again: None }, security, has_token)
 }
 
 /// Takes the step of security, with as much as can be known of the nodes.
@@ -231,20 +237,22 @@ async fn secure(
     done: &mut Vec<Happening>,
 ) -> Outcome {
     let glanced = match observed.is_none() && security.needs_nodes(cluster) {
-        true => glance(&context.client, admin, &Names::new(cluster)).await.ok(),
+        true => glance(&context.client, admin, &Names::new(cluster), &context.clock).await.ok(),
         false => None,
     };
-    Box::pin(security.step(&context.client, cluster, admin, observed.or(glanced.as_ref()), done)).await
+    let observed = observed.or(glanced.as_ref());
+    Box::pin(security.step(&context.client, cluster, admin, observed, context.clock.now(), done)).await
 }
 
 fn failed(
+    context: &Context,
     cluster: &KVCluster,
     before: &KVClusterStatus,
     status: KVClusterStatus,
     error: Error,
 ) -> (KVClusterStatus, Result<Action, Error>) {
     let generation = cluster.metadata.generation;
-    (with_error(generation, &before.conditions, status, &error, Timestamp::now()), Err(error))
+    (with_error(generation, &before.conditions, status, &error, context.clock.now()), Err(error))
 }
 
 async fn pass(
@@ -257,14 +265,14 @@ async fn pass(
     phases: &mut Phases,
 ) -> (KVClusterStatus, Result<Action, Error>) {
     let (names, before) = (&Names::new(cluster), &cluster.status.clone().unwrap_or_default());
-    let failed = |status, error| failed(cluster, before, status, error);
+    let failed = |status, error| failed(context, cluster, before, status, error);
     let (client, admin) = (&context.client, ready.admin.as_ref());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let wanted = match want(context, cluster, &mut observed, secured).await {
         Ok(wanted) => wanted,
         Err(error) => return failed(before.clone(), error),
     };
-    let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now: Timestamp::now() };
+    let inputs = Inputs { cluster, names, wanted: &wanted, observed: &observed, now: context.clock.now() };
     let mut plan = plan::plan(&inputs);
     let objections = match review(client, &inputs, &plan).await {
         Ok(objections) => objections,
@@ -280,9 +288,10 @@ async fn pass(
         context.homes.remember(uid, &observed);
     }
     let acts = async {
-        backup::claim_copies(client, &inputs, &plan).await?;
+        backup::claim_copies(client, &inputs, &mut plan).await?;
         apply::apply(client, admin, names, &mut plan, done).await?;
-        context.metrics.tell_backups(names, backup::pass(client, admin, &inputs, &mut plan, done).await?);
+        let figures = Box::pin(backup::pass(client, admin, &inputs, &ready.signer, &mut plan, done)).await?;
+        context.metrics.tell_backups(names, figures);
         Ok(())
     };
     let mut outcome = phases.time("apply", acts).await;
@@ -305,7 +314,7 @@ async fn look(context: &Context, admin: &dyn NodeAdmin, cluster: &KVCluster) -> 
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let known = Known { machines: context.homes.of(uid), ..Known::of(cluster) };
     let (first, _) = draft(cluster, &context.defaults, Shape::of(&cluster.spec))?;
-    observe(&context.client, admin, cluster, &first, known).await
+    observe(&context.client, admin, cluster, &first, known, &context.clock).await
 }
 
 /// Returns the objects as they should be now, and adds to `observed` what concerns them.
@@ -318,7 +327,7 @@ async fn want(
     let names = &Names::new(cluster);
     let shape = plan::shape(cluster, names, observed);
     let shape = Shape { has_folder: secured.has_folder.unwrap_or(shape.has_folder), ..shape };
-    let shape = plan::rest(cluster, names, observed, shape, Timestamp::now());
+    let shape = plan::rest(cluster, names, observed, shape, context.clock.now());
     let (wanted, mut objections) = draft(cluster, &context.defaults, shape)?;
     // The first pods wait for their folder, because a Secret of its name may be somebody else's.
     let is_new = cluster.status.as_ref().is_none_or(|status| status.layout_version == 0)
@@ -326,7 +335,7 @@ async fn want(
     let error = secured.error.as_ref().filter(|_| is_new && shape.has_folder && secured.has_folder.is_none());
     let set = wanted.iter().find(|wanted| wanted.kind == Kind::StatefulSet);
     objections.extend(set.zip(error).map(|(set, error)| Objection::new(set, error.reason(), error.to_string())));
-    observed.objections = objections;
+    (observed.objections, observed.is_node_secret_lost) = (objections, secured.is_node_secret_lost);
     if let Some(config) = wanted.iter().find(|wanted| wanted.kind == Kind::ConfigMap) {
         look_for(&context.client, names, config, observed).await?;
     }

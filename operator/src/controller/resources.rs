@@ -73,6 +73,8 @@ pub struct Shape {
     /// Whether pods mount the folder with certificates and rights. They keep it for a while after the spec has
     /// opened the cluster.
     pub has_folder: bool,
+    /// What tells the backup of `spec.restoreFrom` from others of its name. Restores of earlier releases have none.
+    pub backup_id: Option<u64>,
 }
 
 impl Shape {
@@ -83,7 +85,7 @@ impl Shape {
 
     /// The shape of a new, open cluster.
     pub fn new(pods: u32) -> Shape {
-        Shape { pods, founders: pods, is_shedding: false, is_healing: false, has_folder: false }
+        Shape { pods, founders: pods, is_shedding: false, is_healing: false, has_folder: false, backup_id: None }
     }
 }
 

@@ -13,6 +13,7 @@
 mod course;
 pub(super) mod secrets;
 mod seen;
+mod template;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -38,10 +39,11 @@ use super::reason::Reason;
 use super::token::{self, Closing};
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
 use crate::keys::{KEYS_FILE, Keys};
-use crate::spec::SecurityMode;
+use crate::spec::{SecurityMode, UserSpec};
 use course::{Course, Stored};
 use secrets::{Secrets, Write};
 use seen::Seen;
+use template::SecretTemplate;
 use verdict::Verdict;
 
 /// The type of the condition that says whether the cluster is closed.
@@ -63,6 +65,8 @@ pub struct Security {
 pub struct Outcome {
     /// Whether pods should have the folder. `None`: they stay as they are.
     pub has_folder: Option<bool>,
+    /// Whether the Secret that pods mount is gone, and cannot be made again.
+    pub is_node_secret_lost: bool,
     /// The first thing that went wrong.
     pub error: Option<Error>,
     /// When the next step may be due.
@@ -112,13 +116,14 @@ impl Security {
         cluster: &KVCluster,
         nodes: &dyn NodeAdmin,
         observed: Option<&Observed>,
+        now: Timestamp,
         done: &mut Vec<Happening>,
     ) -> Outcome {
         let seen = observed.map(|observed| Seen::of(cluster, observed));
         let outcome = Outcome { ca_generation: course::remembered(cluster), ..Outcome::default() };
         let (names, secrets) = (Names::new(cluster), Secrets::of(client, cluster));
         let mut step = Step { cluster, names, secrets, nodes, seen, done, outcome };
-        if let Err(error) = Box::pin(step.take(self)).await {
+        if let Err(error) = Box::pin(step.take(self, now.as_second().unsigned_abs())).await {
             step.fail(error);
         }
         step.outcome
@@ -126,10 +131,12 @@ impl Security {
 }
 
 impl Step<'_> {
-    async fn take(&mut self, security: Security) -> Result<(), Error> {
+    async fn take(&mut self, security: Security, now: u64) -> Result<(), Error> {
         let stored = security.stored(self.cluster);
         let (found, admin) = (security.keys?, security.admin);
-        let now = Timestamp::now().as_second().unsigned_abs();
+        if let Some((found, keys)) = found.as_ref().zip(stored.keys()) {
+            course::refuse_older_spec(self.cluster, found, keys)?;
+        }
         match course::next(self.cluster, &stored, self.seen.as_ref(), now)? {
             Course::Open => {
                 self.report(None, verdict::open());
@@ -139,8 +146,13 @@ impl Step<'_> {
                 self.outcome.verdict = Some(verdict::waiting(self.cluster));
                 Ok(())
             }
-            Course::Gone { ca_generation, why } => {
-                self.outcome.ca_generation = Some(ca_generation);
+            Course::Gone { ca_generation, mut why } => {
+                let name = self.names.node_secret();
+                (self.outcome.ca_generation, self.outcome.is_node_secret_lost) = (Some(ca_generation), true);
+                match self.secrets.get(&name).await? {
+                    Some(_) => self.outcome.is_node_secret_lost = false,
+                    None => why += &format!(" Do not restart any pod until then, because Secret {name} is gone too."),
+                }
                 Err(Error::Declined { reason: Reason::KeysGone, why })
             }
             Course::Renew(keys) => self.renew(found, &keys, admin, now).await,
@@ -195,6 +207,11 @@ impl Step<'_> {
             self.commit(write, found).await?;
         }
         self.remember(Some(keys));
+        let dropped = UserSpec::dropped(&stored.keys().map(Keys::users).unwrap_or_default(), &keys.users());
+        if !dropped.is_empty() {
+            let words = format!("Revoked {}, which spec.security no longer has.", dropped.join(", "));
+            self.done.push(Happening::warning(Reason::Revoked, words));
+        }
         let is_node_right = self.attempt(node).await && is_node_right;
         let is_opening = keys.mode() == SecurityMode::Disabled;
         self.outcome.has_folder = (is_node_right && !is_opening).then_some(true);
@@ -207,7 +224,8 @@ impl Step<'_> {
             self.outcome.has_folder = Some(false);
         }
         self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
-        Ok(())
+        let mut templated = self.cluster.spec.templates.user_secrets.keys();
+        templated.try_for_each(|user| SecretTemplate::of(self.cluster, user).map(drop))
     }
 
     /// Deletes the Secrets of a cluster that is open again.
@@ -242,7 +260,7 @@ impl Step<'_> {
         let (mut writes, mut former) = (Vec::new(), BTreeSet::new());
         for (found, user) in found {
             let write = found.and_then(|found| match files.get(&user) {
-                Some(files) => self.secrets.change(&self.names.user_secret(&user), found.as_ref(), files),
+                Some(files) => self.secrets.change_user(&user, found.as_ref(), files),
                 None => Ok(self.secrets.removal(found)),
             });
             if !present.contains(&user) && !matches!(write, Ok(None)) {
@@ -338,9 +356,11 @@ impl Outcome {
         set(status, SECURED, verdict.value, verdict.reason, &verdict.words);
         let error = self.error?;
         let is_degraded = status.conditions.iter().any(|it| it.type_ == "Degraded" && it.status == "True");
+        // Without keys, nodes seem silent and pods cannot start. Those are only consequences.
+        let is_cause = matches!(error.reason(), Reason::KeysGone | Reason::SecurityOutdated);
         match error.reason() {
             Reason::ApiUnavailable => return Some(error),
-            reason if !is_degraded && reason != Reason::WaitingForDeletion => {
+            reason if is_cause || (!is_degraded && reason != Reason::WaitingForDeletion) => {
                 set(status, "Degraded", "True", reason, &error.to_string());
                 set(status, "Ready", "False", reason, &error.to_string());
                 status.phase = Phase::Degraded;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::spec::{Template, any_fields};
 
-/// The label of a KVBackup that a schedule has made. Only these are ever deleted.
+/// The label of a KVBackup that a schedule has made. Removing it keeps the backup, and adding it has no effect.
 pub const LABEL_SCHEDULED: &str = "driftkv.io/scheduled";
 
 /// Which cluster is backed up.
@@ -54,7 +54,10 @@ pub struct KVBackupStatus {
     /// What the backup waits for, or what came of it.
     #[serde(default)]
     pub message: String,
-    /// The condition Ready is true if the backup can be restored.
+    /// What is true of the backup.
+    /// - Ready: it can be restored.
+    /// - Scheduled: a schedule has made it, and will delete it.
+    /// - Stalled: it has failed. Other backups lack this condition.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -74,6 +77,7 @@ pub struct KVBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// The spec of the cluster, without its templates and its settings for backups and restores.
+    /// Members, image, storage and security are those that the volumes had.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_fields")]
     pub cluster_spec: Option<Template>,
@@ -97,9 +101,27 @@ pub enum BackupPhase {
 }
 
 impl KVBackup {
+    /// What the message of an adopted backup says before its time.
+    pub const ADOPTED: &str = "It is from";
+
     /// Its phase.
     pub fn phase(&self) -> BackupPhase {
         self.status.as_ref().map(|status| status.phase).unwrap_or_default()
+    }
+
+    /// Its condition of this type.
+    pub fn condition(&self, kind: &str) -> Option<&Condition> {
+        self.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)
+    }
+
+    /// Whether it has ever been completed. It may have lost snapshots since.
+    pub fn was_completed(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.cluster_spec.is_some())
+    }
+
+    /// Whether it has found the snapshots of an earlier backup of its name, and so has taken none.
+    pub fn has_adopted(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| status.message.contains(Self::ADOPTED))
     }
 
     /// Whether it is completed or has failed.

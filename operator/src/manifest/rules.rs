@@ -166,9 +166,10 @@ impl Problems {
     }
 
     fn backups(&mut self, backups: Option<&BackupsSpec>) {
-        let Some(BackupsSpec { schedule, keep }) = backups else { return };
+        let Some(BackupsSpec { schedule, time_zone, keep }) = backups else { return };
         let allowed = "a time in the five fields of cron, such as '30 2 * * *', or a word such as @daily";
         self.text("spec.backups.schedule", Some(schedule), 200, is_schedule, allowed);
+        self.text("spec.backups.timeZone", time_zone.as_deref(), 64, |_| true, "a name such as Europe/Berlin");
         self.check((1..=1_000).contains(keep), || format!("spec.backups.keep is {keep}; allowed is 1 to 1000"));
     }
 

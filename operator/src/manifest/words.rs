@@ -50,13 +50,13 @@ pub(super) fn is_bucket(text: &str) -> bool {
 }
 
 /// The key of a label or a taint.
-pub(super) fn is_key(text: &str) -> bool {
+pub(crate) fn is_key(text: &str) -> bool {
     let (domain, name) = text.split_once('/').map_or((None, text), |(domain, name)| (Some(domain), name));
     domain.is_none_or(is_domain) && name.len() <= 63 && is_word(name, is_high_or_low, "-_.") && text.len() <= 317
 }
 
 /// The value of a label or a taint.
-pub(super) fn is_value(text: &str) -> bool {
+pub(crate) fn is_value(text: &str) -> bool {
     text.is_empty() || (text.len() <= 63 && is_word(text, is_high_or_low, "-_."))
 }
 

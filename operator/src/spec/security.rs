@@ -116,6 +116,20 @@ impl Default for SecuritySpec {
     }
 }
 
+impl UserSpec {
+    /// Names what `next` lacks of `users`, as an older manifest would: whole users, and tokens without a successor.
+    pub fn dropped(users: &[UserSpec], next: &[UserSpec]) -> Vec<String> {
+        let dropped = |user: &UserSpec| {
+            let (name, newest) = (&user.name, user.tokens.iter().max()?);
+            match next.iter().find(|next| next.name == *name) {
+                Some(next) => (next.tokens.iter().max() < Some(newest)).then(|| format!("token {newest} of {name}")),
+                None => Some(format!("the user {name}")),
+            }
+        };
+        users.iter().filter_map(dropped).collect()
+    }
+}
+
 /// The rule that one spec is not open while the other has the mode `Required`.
 #[cfg(feature = "crd")]
 pub(super) fn no_leap(open: &str, closed: &str) -> kube::core::Rule {

@@ -18,7 +18,7 @@ pub type Template = Map<String, Value>;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[cfg_attr(feature = "crd", derive(KubeSchema))]
 pub struct Templates {
-    /// The `labels` and `annotations` of the pods and of all objects but claims and the Secret.
+    /// The `labels` and `annotations` of the pods and of all objects but claims and Secrets.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[cfg_attr(feature = "crd", schemars(schema_with = "any_fields"))]
     pub metadata: Template,
@@ -53,6 +53,10 @@ pub struct Templates {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[cfg_attr(feature = "crd", schemars(schema_with = "any_fields"))]
     pub pod_disruption_budget: Template,
+    /// The `labels` and `annotations` of users' Secrets, by the name of the user.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    #[cfg_attr(feature = "crd", schemars(schema_with = "any_fields"))]
+    pub user_secrets: Template,
 }
 
 impl Templates {

@@ -42,30 +42,36 @@ pub fn plugin(plane: &Plane, site: &Site, words: &str) -> (i32, String) {
     (output.status.code().unwrap(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-/// Creates a KVBackup.
+/// Creates a KVBackup. A scheduled one gets the status that the operator gives its own.
 pub async fn ask(site: &Site, name: &str, cluster: &str, is_scheduled: bool) {
     let mut backup = KVBackup::new(name, KVBackupSpec { cluster: cluster.to_owned() });
     backup.labels_mut().insert(LABEL_SCHEDULED.to_owned(), is_scheduled.to_string());
     of::<KVBackup>(site).create(&PostParams::default(), &backup).await.expect("a KVBackup");
+    if is_scheduled {
+        let scheduled = json!({"type": "Scheduled", "status": "True", "reason": "BackupScheduled", "message": "",
+            "lastTransitionTime": "2020-01-01T00:00:00Z"});
+        let patch = Patch::Merge(json!({"status": {"conditions": [scheduled]}}));
+        of::<KVBackup>(site).patch_status(name, &PatchParams::default(), &patch).await.expect("a status");
+    }
 }
 
-async fn status(site: &Site, name: &str) -> KVBackupStatus {
+pub async fn status(site: &Site, name: &str) -> KVBackupStatus {
     of::<KVBackup>(site).get(name).await.expect("the KVBackup").status.expect("a status, at least the default")
 }
 
-async fn look_alone(site: &Site, name: &str) -> KVBackupStatus {
+pub async fn look_alone(site: &Site, name: &str) -> KVBackupStatus {
     let backup = of::<KVBackup>(site).get(name).await.expect("the KVBackup");
     alone::look(Arc::new(backup), site.operator(None).context).await.expect("a look");
     status(site, name).await
 }
 
-async fn names(site: &Site) -> (Vec<String>, Vec<String>) {
+pub async fn names(site: &Site) -> (Vec<String>, Vec<String>) {
     let backups = of::<KVBackup>(site).list(&ListParams::default()).await.expect("the KVBackups");
     let copies = snapshots(site).list(&ListParams::default()).await.expect("the snapshots");
     (backups.iter().map(ResourceExt::name_any).collect(), copies.iter().map(ResourceExt::name_any).collect())
 }
 
-async fn said(site: &Site, kind: &str) -> String {
+pub async fn said(site: &Site, kind: &str) -> String {
     let conditions = site.get().await.unwrap().status.unwrap().conditions;
     let found = conditions.iter().find(|condition| condition.type_ == kind).expect("the condition");
     format!("{}/{}: {}", found.status, found.reason, found.message)
@@ -130,15 +136,17 @@ async fn used_names(client: &Client) {
         assert!(told.starts_with(expected), "{told}");
     }
     ask(&site, "tuesday", "demo", false).await;
+    ask(&site, "shared", "demo", false).await;
     site.replace(site.operator(None), IMAGES[0], &mut Journey::default()).await;
     let told = annotate(&site, "monday").await;
     assert!(told.starts_with("True/BackupDone"), "a manifest that is applied again finds its backup: {told}");
-    assert_eq!(status(&site, "tuesday").await.conditions[0].reason, "BackupNameUsed");
+    assert_eq!(status(&site, "tuesday").await.phase, BackupPhase::Completed);
+    assert_eq!(status(&site, "shared").await.conditions[0].reason, "BackupNameUsed");
     assert_eq!((names(&site).await.1.len(), site.nodes.census()), (7, (3, 0)));
 }
 
 /// The next time of this schedule is months away, whenever the test runs.
-fn seldom() -> String {
+pub fn seldom() -> String {
     format!(
         "0 0 1 {} *",
         (k8s_openapi::jiff::Timestamp::now().strftime("%m").to_string().parse::<u32>().unwrap() + 5) % 12 + 1

@@ -15,16 +15,12 @@ use crate::storage::{degraded, follow, of, run_until, settle};
 use crate::wire::Fault;
 
 /// The classes whose claims get PersistentVolumes.
-const CLASSES: [&str; 2] = ["spinning", "flash"];
+pub const CLASSES: [&str; 2] = ["spinning", "flash"];
 
 /// Tries all of it. Panics if something is wrong.
 pub async fn all(plane: &Plane) -> String {
     let client = plane.client().await;
-    for name in CLASSES {
-        let class = json!({"metadata": {"name": name}, "provisioner": "tests.driftkv.io/driver"});
-        let class: StorageClass = serde_json::from_value(class).unwrap();
-        Api::all(client.clone()).create(&PostParams::default(), &class).await.expect("a class");
-    }
+    install(&client).await;
     refuses(plane, "two-copies", 2, CLASSES[1], "at least three copies").await;
     refuses(plane, "mistyped", 3, "flesh", "StorageClass flesh does not exist").await;
     let site = site(&client, "classes", 3).await;
@@ -58,7 +54,18 @@ pub async fn all(plane: &Plane) -> String {
     format!("a cluster moved to another class and back, with so many refusals and crashes: {counts:?}")
 }
 
-async fn site(client: &Client, namespace: &str, copies: u32) -> Site {
+/// Makes the classes, unless they exist.
+pub async fn install(client: &Client) {
+    for name in CLASSES {
+        let class = json!({"metadata": {"name": name}, "provisioner": "tests.driftkv.io/driver"});
+        let class: StorageClass = serde_json::from_value(class).unwrap();
+        let api: Api<StorageClass> = Api::all(client.clone());
+        api.patch(name, &PatchParams::apply("tests"), &Patch::Apply(class)).await.expect("a class");
+    }
+}
+
+/// A cluster that serves on the first class.
+pub async fn site(client: &Client, namespace: &str, copies: u32) -> Site {
     let mut site = Site::new(client, namespace).await;
     site.create_with(IMAGES[0], json!({"replicationFactor": copies, "storage": {"className": CLASSES[0]}})).await;
     settle(&site).await;

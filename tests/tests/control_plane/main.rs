@@ -10,6 +10,7 @@
 //! - `storage` and `refused` run the operator where volumes and pods are not as the spec says.
 //! - `templates` adapts the objects. `members` changes nodes and volumes, with `driver` as the storage.
 //! - `backups` and `restores` do that for KVBackups, schedules and `restoreFrom`, also through the plugin.
+//! - `backups_in_pairs` lets backups meet other operations.
 //! - `fields` has fields refused or dropped, `advice` follows messages, and `helm` waits with Helm.
 //! - `sleep` and `classes` put a cluster to sleep, and move it to another StorageClass.
 //! - `security` closes clusters, changes their keys and opens them again.
@@ -31,6 +32,7 @@ use plane::Plane;
 mod advice;
 mod audit;
 mod backups;
+mod backups_in_pairs;
 mod chart;
 mod classes;
 mod driver;
@@ -76,6 +78,7 @@ const PARTS: &[(&str, Part)] = &[
     ("classes", |runtime, plane| runtime.block_on(classes::all(plane))),
     ("members", |runtime, plane| runtime.block_on(members::all(plane))),
     ("backups", |runtime, plane| runtime.block_on(backups::all(plane))),
+    ("backups in pairs", |runtime, plane| runtime.block_on(backups_in_pairs::all(plane))),
     ("restores", |runtime, plane| runtime.block_on(restores::all(plane))),
     ("security rules", |_, plane| security::admission::all(plane)),
     ("security events", |runtime, plane| runtime.block_on(security::events::all(plane))),

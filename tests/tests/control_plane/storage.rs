@@ -82,7 +82,7 @@ pub async fn await_refusal(is_refused: impl AsyncFn() -> bool) {
 /// Runs the last kubectl command of a message.
 pub fn follow(plane: &Plane, words: &str) {
     let (_, command) = words.rsplit_once("kubectl ").unwrap_or_else(|| panic!("no advice: {words}"));
-    let output = plane.kubectl().args(command.split(' ')).output().expect("kubectl");
+    let output = plane.kubectl().args(command.replace('\'', "").split(' ')).output().expect("kubectl");
     assert!(output.status.success(), "{command}: {output:?}");
 }
 

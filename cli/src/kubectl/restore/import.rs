@@ -4,20 +4,20 @@
 
 use driftkv_operator::crd::snapshot::{self, LABEL_BACKUP};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{DynamicObject, PostParams};
+use kube::api::{DynamicObject, ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::{list, snapshots_of};
 use crate::error::Failure;
 use crate::kubectl::args::RestoreArgs;
+use crate::kubectl::backup::{list_snapshots, snapshots_of};
 use crate::kubectl::site::{Site, call, call_opt};
 
-const CONTENT: &str = "VolumeSnapshotContent";
+pub(super) const CONTENT: &str = "VolumeSnapshotContent";
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-fn text<'a>(object: &'a DynamicObject, path: &str) -> Option<&'a str> {
+pub(super) fn text<'a>(object: &'a DynamicObject, path: &str) -> Option<&'a str> {
     object.data.pointer(path)?.as_str()
 }
 
@@ -33,7 +33,8 @@ pub(super) async fn snapshots(
     args: &RestoreArgs,
 ) -> Result<(), Failure> {
     let (backup, began) = (&args.backup, Instant::now());
-    let (mut wanted, present) = (snapshot::of_backup(objects, backup), snapshot::of_backup(&list(to).await?, backup));
+    let (mut wanted, present) =
+        (snapshot::of_backup(objects, backup), snapshot::of_backup(&list_snapshots(to).await?, backup));
     wanted.retain(|_, copy| copy.is_ready);
     if !present.keys().all(|ordinal| wanted.contains_key(ordinal)) {
         return Err(taken(to, backup));
@@ -43,7 +44,7 @@ pub(super) async fn snapshots(
         import(from, to, original, backup).await?;
     }
     while let Some((ordinal, copy)) =
-        snapshot::of_backup(&list(to).await?, backup).into_iter().find(|(_, copy)| !copy.is_ready)
+        snapshot::of_backup(&list_snapshots(to).await?, backup).into_iter().find(|(_, copy)| !copy.is_ready)
     {
         if began.elapsed() >= args.waiting.timeout {
             let why = copy.error.map(|error| format!(": {error}")).unwrap_or_default();
@@ -78,11 +79,7 @@ async fn import(from: &Site, to: &Site, original: &DynamicObject, backup: &str) 
             let content = format!("{}-{name}-{}", to.namespace, Timestamp::now().as_millisecond());
             let mut copy = DynamicObject::new(&name, &snapshot::resource("VolumeSnapshot"))
                 .data(json!({"spec": {"source": {"volumeSnapshotContentName": content}}}));
-            let is_ours = |key: &String, _: &mut String| key.starts_with("driftkv.io/");
-            copy.metadata.labels.clone_from(&original.metadata.labels);
-            copy.metadata.annotations.clone_from(&original.metadata.annotations);
-            copy.labels_mut().retain(is_ours);
-            copy.annotations_mut().retain(is_ours);
+            copy.metadata = ObjectMeta { name: Some(name.clone()), ..snapshot::description(original) };
             call(&format!("create {what}"), snapshots_of(to).create(&params, &copy)).await?
         }
     };

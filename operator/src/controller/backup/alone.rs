@@ -4,61 +4,58 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s_openapi::jiff::Timestamp;
+use kube::api::ListParams;
 use kube::runtime::controller::Action;
 use kube::{Api, ResourceExt};
 
-use super::objects;
+use super::{leftovers, objects};
 use crate::controller::error::{Error, call};
-use crate::controller::plan::backup::{Asked, BackupPlan};
+use crate::controller::plan::backup::{Asked, BackupPlan, finish, review};
 use crate::controller::reason::Reason;
 use crate::controller::reconcile::{Context, Guarded};
 use crate::controller::snapshots;
-use crate::crd::snapshot::Snapshots;
+use crate::crd::snapshot::{self, Stage};
 use crate::crd::{BackupPhase, KVBackup, LABEL_SCHEDULED};
 
-/// How often a backup under way checks that its cluster exists, and a completed one that its snapshots do.
+/// How often a backup under way checks that its cluster exists, and one that is over looks at its snapshots.
 const OPEN: Duration = Duration::from_secs(30);
-const COMPLETED: Duration = Duration::from_secs(30 * 60);
+const OVER: Duration = Duration::from_secs(30 * 60);
 
 /// Corrects the status of `backup` if it is not true any more.
 pub async fn look(backup: Arc<KVBackup>, context: Arc<Context>) -> Result<Action, Error> {
     let (client, namespace, cluster) = (&context.client, backup.namespace().unwrap_or_default(), &backup.spec.cluster);
-    let (step, snapshots) = match backup.phase() {
-        BackupPhase::Failed => return Ok(Action::await_change()),
-        BackupPhase::Completed => {
-            let snapshots = snapshots::list(client, &namespace, &backup.name_any()).await?;
-            if has_all(&backup, &snapshots) {
-                return Ok(Action::requeue(COMPLETED));
-            }
-            (BackupPlan::failure("some of its VolumeSnapshots were deleted"), snapshots)
+    let (asked, now) = (Asked::by(&backup), context.clock.now());
+    if backup.was_completed() {
+        let all = snapshots::all(client, &namespace).await?;
+        let own = asked.own(snapshot::of_backup(&all, asked.name));
+        if let Some(step) = review(&own, now).filter(|step| Some(step.reason) != asked.stage) {
+            objects::write(client, &backup, &objects::status(&backup, &step, &own, None, now)).await?;
         }
-        phase => {
-            let clusters: Api<Guarded> = Api::namespaced(client.clone(), &namespace);
-            if call("read the KVCluster", clusters.get_opt(cluster)).await?.is_some() {
-                if Asked::by(&backup).stage.is_none() && !backup.labels().contains_key(LABEL_SCHEDULED) {
-                    context.backup_asked.send_replace(());
-                }
-                return Ok(Action::requeue(OPEN));
-            }
-            let step = match phase {
-                BackupPhase::Pending => {
-                    let words = format!("waits, because this namespace has no KVCluster {cluster}.");
-                    BackupPlan::say(Reason::BackupRunning, words)
-                }
-                _ => BackupPlan::failure("its cluster was deleted before it was complete"),
-            };
-            (step, Snapshots::new())
+        snapshots::note_stage(client, &namespace, &own, Stage::Completed).await?;
+        snapshots::describe_contents(client, &all, &own).await?;
+        return Ok(Action::requeue(OVER));
+    }
+    let clusters: Api<Guarded> = Api::namespaced(client.clone(), &namespace);
+    if call("read the KVCluster", clusters.get_opt(cluster)).await?.is_some() {
+        if asked.stage.is_none() && !backup.labels().contains_key(LABEL_SCHEDULED) {
+            context.backup_asked.send_replace(());
         }
-    };
-    objects::write(client, &backup, &objects::status(&backup, &step, &snapshots, None, Timestamp::now())).await?;
-    Ok(Action::requeue(OPEN))
-}
-
-/// Whether every snapshot of a completed backup exists. One that is not ready for a moment is no loss.
-fn has_all(backup: &KVBackup, snapshots: &Snapshots) -> bool {
-    let own = snapshots.values().filter(|snapshot| snapshot.hold == Some(Asked::by(backup).hold));
-    backup.status.as_ref().is_some_and(|status| status.snapshots.len() == own.count())
+    } else if backup.is_over() {
+        leftovers::of_backup(client, &namespace, &asked, now).await?;
+    } else {
+        let all = snapshots::readable(client, &namespace, ListParams::default()).await?;
+        let own = asked.own(snapshot::of_backup(&all, asked.name));
+        let step = match backup.phase() {
+            BackupPhase::Pending => {
+                let words = format!("waits, because this namespace has no KVCluster {cluster}.");
+                asked.limit(BackupPlan::say(Reason::BackupRunning, words), now)
+            }
+            _ if asked.stage == Some(Reason::BackupTaken) => finish(&own, now),
+            _ => BackupPlan::failure("its cluster was deleted before it was complete"),
+        };
+        objects::write(client, &backup, &objects::status(&backup, &step, &own, None, now)).await?;
+    }
+    Ok(Action::requeue(if backup.is_over() { OVER } else { OPEN }))
 }
 
 /// Logs `error`, and returns when to try again.

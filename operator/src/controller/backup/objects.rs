@@ -1,7 +1,7 @@
 //! Reads KVBackups and writes their status.
 //! Invariant: a status is written only over the version that was read, so a backup never goes back a step.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use kube::{Client, Resource, ResourceExt};
@@ -10,11 +10,12 @@ use serde_json::json;
 use super::has_failed;
 use crate::controller::error::{Error, call_opt};
 use crate::controller::names::{MANAGER, Names};
+use crate::controller::plan::authorship::{self, SCHEDULED};
 use crate::controller::plan::backup::{Asked, BackupPlan, title};
 use crate::controller::plan::condition;
 use crate::controller::plan::schedule::created;
 use crate::controller::reason::Reason;
-use crate::crd::snapshot::{Snapshots, name, size_above};
+use crate::crd::snapshot::{Snapshots, size_above};
 use crate::crd::{BackupPhase, KVBackup, KVBackupStatus, KVCluster};
 
 /// The KVBackups of a cluster, the oldest first. `None`: their CRD or the right to read them is missing.
@@ -49,11 +50,12 @@ pub(super) fn status(
     now: Timestamp,
 ) -> KVBackupStatus {
     let (last, asked) = (backup.status.clone().unwrap_or_default(), Asked::by(backup));
-    let own: Snapshots = snapshots.clone().into_iter().filter(|(_, it)| it.hold == Some(asked.hold)).collect();
+    let own = if step.reason == Reason::BackupDone { snapshots.clone() } else { asked.own(snapshots.clone()) };
+    let adopted = || own.values().filter(|it| it.hold != Some(asked.hold)).map(|it| Time(it.created_at));
     // Order: the time is taken before the hold, so that the backup has all that was acknowledged before it.
     let has_begun = !(step.hold.is_empty() && step.take.is_empty() && own.is_empty());
     let second = Time(Timestamp::from_second(now.as_second()).unwrap_or(now));
-    let started_at = last.started_at.clone().or(has_begun.then(|| second.clone()));
+    let started_at = adopted().min().or(last.started_at.clone()).or(has_begun.then(|| second.clone()));
     let phase = match step.reason {
         Reason::BackupDone => BackupPhase::Completed,
         reason if has_failed(reason) => BackupPhase::Failed,
@@ -67,10 +69,10 @@ pub(super) fn status(
     KVBackupStatus {
         phase,
         message: ready.message.clone(),
-        conditions: vec![ready],
+        conditions: conditions(backup, Some(ready), phase, false, now),
         started_at,
-        ended_at: last.ended_at.or((is_done || phase == BackupPhase::Failed).then_some(second)),
-        snapshots: own.keys().map(|ordinal| name(asked.name, *ordinal)).collect(),
+        ended_at: last.ended_at.or(adopted().max()).or((is_done || phase == BackupPhase::Failed).then_some(second)),
+        snapshots: own.values().map(|snapshot| snapshot.name.clone()).collect(),
         size: size_above(&own, "0"),
         cluster_id: cluster_id.map(str::to_owned).or(last.cluster_id),
         cluster_spec: spec.or(last.cluster_spec),
@@ -78,10 +80,52 @@ pub(super) fn status(
     }
 }
 
-/// Writes `status`, unless `backup` has it already or is gone.
-pub(super) async fn write(client: &Client, backup: &KVBackup, status: &KVBackupStatus) -> Result<(), Error> {
+/// All conditions of `backup`. Order: Ready comes first, because release 0.3.0 reads only the first one.
+fn conditions(
+    backup: &KVBackup,
+    ready: Option<Condition>,
+    phase: BackupPhase,
+    is_signed: bool,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let last = backup.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
+    let (value, reason, words) = match authorship::is_by_schedule(backup, is_signed) {
+        true => ("True", Reason::BackupScheduled, "The schedule has made it, and deletes it when it is old."),
+        false => ("False", Reason::BackupKept, "No schedule deletes it."),
+    };
+    let scheduled = condition(last, backup.metadata.generation, SCHEDULED, value, reason, words.to_owned(), now);
+    // Flux and Helm stop waiting when they see this one.
+    let failure = ready.clone().filter(|_| phase == BackupPhase::Failed);
+    let stalled = failure.map(|ready| Condition { type_: "Stalled".to_owned(), status: "True".to_owned(), ..ready });
+    ready.into_iter().chain([scheduled]).chain(stalled).collect()
+}
+
+/// Has the status of `backup` say whether it belongs to the schedule. `is_signed`: this operator has created it.
+pub(super) async fn record_author(
+    client: &Client,
+    backup: &mut KVBackup,
+    is_signed: bool,
+    now: Timestamp,
+) -> Result<(), Error> {
+    let conditions = conditions(backup, backup.condition("Ready").cloned(), backup.phase(), is_signed, now);
+    // The first step of any other backup records it too.
+    if is_signed || backup.condition("Ready").is_some() {
+        let status = KVBackupStatus { conditions, ..backup.status.clone().unwrap_or_default() };
+        if let Some(written) = write(client, backup, &status).await? {
+            *backup = written;
+        }
+    }
+    Ok(())
+}
+
+/// Writes `status`, unless `backup` has it already or is gone. Returns the object that was written.
+pub(super) async fn write(
+    client: &Client,
+    backup: &KVBackup,
+    status: &KVBackupStatus,
+) -> Result<Option<KVBackup>, Error> {
     if backup.status.as_ref() == Some(status) {
-        return Ok(());
+        return Ok(None);
     }
     let (name, api) =
         (backup.name_any(), Api::<KVBackup>::namespaced(client.clone(), &backup.namespace().unwrap_or_default()));
@@ -92,5 +136,5 @@ pub(super) async fn write(client: &Client, backup: &KVBackup, status: &KVBackupS
         "status": status,
     });
     let (what, params) = (format!("write the status of KVBackup {name}"), PatchParams::apply(MANAGER).force());
-    call_opt(&what, api.patch_status(&name, &params, &Patch::Apply(&body))).await.map(drop)
+    call_opt(&what, api.patch_status(&name, &params, &Patch::Apply(&body))).await
 }

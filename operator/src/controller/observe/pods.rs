@@ -32,6 +32,8 @@ pub struct PodView {
     pub made_s: i64,
     /// The revision of the StatefulSet that the pod was made from.
     pub revision: String,
+    /// The image of its node.
+    pub image: Option<String>,
     /// The IP of the pod, if it has one and is running.
     pub ip: Option<String>,
     /// The machine that the pod runs on.
@@ -77,6 +79,7 @@ pub(super) fn view(names: &Names, set: Option<&str>, pod: Pod, now: Timestamp) -
         uid: pod.uid().unwrap_or_default(),
         made_s: pod.creation_timestamp().map_or(0, |time| time.0.as_second()),
         revision: pod.labels().get("controller-revision-hash").cloned().unwrap_or_default(),
+        image: pod.spec.as_ref().and_then(|spec| spec.containers.iter().find(|it| it.name == NODE)?.image.clone()),
         ip: status.pod_ip.clone().filter(|_| is_running),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         zone_label: pod.labels().get(LABEL_ZONE).cloned(),

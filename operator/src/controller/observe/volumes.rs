@@ -14,17 +14,21 @@ use serde_json::Value;
 use super::super::apply::enlarge;
 use super::super::error::{Error, call, call_opt, refusal_of_successor};
 use super::super::kind::Kind;
-use super::super::names::{LABEL_CLUSTER, Names};
+use super::super::names::{ANNOTATION_BACKUP_ID, ANNOTATION_WANTED_CLASS, LABEL_CLUSTER, Names};
 use super::super::plan::is_less;
+use super::super::snapshots;
 use super::Observed;
 use super::news::about;
 use super::pods::PodView;
-use crate::crd::KVCluster;
+use crate::crd::{KVCluster, snapshot};
 use crate::spec::StorageSpec;
 
 /// How many seconds a claim may report an error or wait for its machine while it grows. A kubelet
 /// finishes the growth of a mounted volume within about a minute.
 const PATIENCE_S: i64 = 120;
+
+/// The finalizer of every claim, which Kubernetes removes when no pod uses it.
+const POD_PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// Why a volume does not reach the size that its claim asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +51,16 @@ pub struct VolumeView {
     pub uid: String,
     /// The name of the snapshot that it was made from.
     pub source: Option<String>,
+    /// The id of the backup that its cluster was restored from.
+    pub backup_id: Option<u64>,
+    /// The number of nodes in the backup that it was made from.
+    pub backup_nodes: Option<u32>,
+    /// The class that the spec named, if a restore had to give the claim another one.
+    pub wanted_class: Option<String>,
+    /// The finalizers that would keep it even without a pod.
+    pub foreign_finalizers: Vec<String>,
+    /// Its snapshots that are not ready. They are read only if it has such a finalizer.
+    pub unready_snapshots: Vec<String>,
     /// The size that it asks for.
     pub asked: String,
     /// Why it may not ask for the size of the spec.
@@ -101,6 +115,7 @@ pub(super) async fn volumes(
     pods: &BTreeMap<u32, PodView>,
     storage: &StorageSpec,
     template: Option<&Value>,
+    now: Timestamp,
 ) -> Result<Option<BTreeMap<u32, VolumeView>>, Error> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
     let list = async |params| call("list PersistentVolumeClaims", api.list(&params)).await;
@@ -117,7 +132,7 @@ pub(super) async fn volumes(
     let (mut volumes, size) = (BTreeMap::new(), &storage.size);
     for claim in &claims {
         if let Some(ordinal) = names.ordinal_of_claim(&claim.name_any()) {
-            volumes.insert(ordinal, VolumeView { hitch: hitch(claim, Timestamp::now()), ..view(claim) });
+            volumes.insert(ordinal, VolumeView { hitch: hitch(claim, now), ..view(claim) });
         }
     }
     // The message of the status describes one pod, so one claim is enough.
@@ -145,7 +160,21 @@ pub(super) async fn volumes(
     if let Some((volume, template)) = next.zip(template) {
         volume.successor_refusal = try_successor(&api, &volume.claim, template).await?;
     }
+    if volumes.values().any(|volume| !volume.foreign_finalizers.is_empty()) {
+        let all = snapshots::readable(client, &names.namespace, ListParams::default()).await?;
+        for unready in all.iter().map(snapshot::view).filter(|snapshot| !snapshot.is_ready) {
+            if let Some(volume) = volumes.values_mut().find(|volume| Some(&volume.claim) == unready.claim.as_ref()) {
+                volume.unready_snapshots.push(unready.name);
+            }
+        }
+    }
     Ok(Some(volumes))
+}
+
+/// All claims of a namespace, whoever has made them.
+pub async fn all_claims(client: &Client, namespace: &str) -> Result<Vec<VolumeView>, Error> {
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+    Ok(call("list PersistentVolumeClaims", api.list(&ListParams::default())).await?.iter().map(view).collect())
 }
 
 /// Whether the StorageClass of the spec exists, if a restore or a move to it depends on that.
@@ -158,6 +187,11 @@ pub(super) async fn has_class(
     let is_restore = spec.restore_from.is_some() && observed.object(Kind::StatefulSet, &cluster.name_any()).is_none();
     let is_move = observed.volumes.iter().flatten().any(|(_, volume)| volume.is_of_another_class(&spec.storage));
     let Some(class) = spec.storage.class_name.as_ref().filter(|_| is_restore || is_move) else { return Ok(None) };
+    class_exists(client, class).await
+}
+
+/// Whether this StorageClass exists. `None`: the operator may not read it.
+pub async fn class_exists(client: &Client, class: &str) -> Result<Option<bool>, Error> {
     let classes: Api<StorageClass> = Api::all(client.clone());
     match call_opt(&format!("get StorageClass {class}"), classes.get(class)).await {
         Err(Error::Forbidden { .. }) => Ok(None),
@@ -213,6 +247,10 @@ pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
         uid: claim.uid().unwrap_or_default(),
         created_at: claim.creation_timestamp().map(|time| time.0).unwrap_or_default(),
         source: spec.data_source.map(|source| source.name),
+        backup_id: claim.annotations().get(ANNOTATION_BACKUP_ID).and_then(|id| u64::from_str_radix(id, 16).ok()),
+        backup_nodes: claim.annotations().get(snapshot::NODES).and_then(|nodes| nodes.parse().ok()),
+        wanted_class: claim.annotations().get(ANNOTATION_WANTED_CLASS).cloned(),
+        foreign_finalizers: claim.finalizers().iter().filter(|name| *name != POD_PROTECTION).cloned().collect(),
         asked: asked.map(|size| size.0).unwrap_or_default(),
         is_deleting: claim.metadata.deletion_timestamp.is_some(),
         class: spec.storage_class_name.filter(|class| !class.is_empty()),

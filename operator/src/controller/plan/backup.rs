@@ -3,25 +3,31 @@
 //! - A backup counts only if every member showed the same hold before the first snapshot and after the last.
 //! - No hold begins once a snapshot exists, because a node may have deleted data in between.
 //! - The hold ends only after the status says that the snapshots are taken, or that they failed.
-//! - Snapshots of another cluster or another hold never count as those of this backup.
+//! - Snapshots of another hold count only if they are a whole backup of the same cluster and data.
+//! - No KVBackup and no upload waits for longer than [`WAIT_MAX`].
 //!
 //! Not here: the calls (`controller/backup.rs`).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use twox_hash::XxHash3_64;
 
+use super::authorship::is_scheduled;
 use super::members::serving;
-use super::{Inputs, hex, lost};
+use super::{Inputs, Plan, hex, lost, recorded};
 use crate::controller::names::BACKUP;
 use crate::controller::reason::Reason;
 use crate::crd::KVBackup;
-use crate::crd::snapshot::{Snapshot, Snapshots, is_whole};
+use crate::crd::snapshot::{Snapshot, Snapshots, Stage, is_whole};
 use crate::manifest::words::is_label;
 
 /// The type of the condition that reports the backup of the annotation.
 pub const BACKED_UP: &str = "BackedUp";
+
+/// How long a KVBackup may wait for its turn, and then its snapshots for the storage driver. The first upload of a
+/// large volume takes hours.
+pub const WAIT_MAX: SignedDuration = SignedDuration::from_hours(24);
 
 /// The upper half of the id of every KVBackup's hold. It tells these holds from those that a person takes, also
 /// when the KVBackup is gone.
@@ -60,7 +66,7 @@ impl<'a> Asked<'a> {
     /// The backup that `object` asks for.
     pub fn by(object: &'a KVBackup) -> Asked<'a> {
         let [name, uid] = [&object.metadata.name, &object.metadata.uid].map(|text| text.as_deref().unwrap_or_default());
-        let stage = object.status.as_ref().and_then(|status| reason_of(status.conditions.first()?));
+        let stage = object.condition("Ready").and_then(reason_of);
         let hold = (OF_AN_OBJECT << 32) | (hold_id(uid, name) >> 32);
         Asked { name, hold, stage, object: Some(object) }
     }
@@ -75,6 +81,37 @@ impl<'a> Asked<'a> {
         !self.needs_hold() && self.stage != Some(Reason::BackupTaken)
     }
 
+    /// Whether its next step may be due at any moment. That is not so for a long upload.
+    pub fn is_urgent(&self, now: Timestamp) -> bool {
+        let started = self.object.and_then(|object| object.status.as_ref()?.started_at.as_ref());
+        let is_long = started.is_some_and(|started| now.duration_since(started.0) > SignedDuration::from_mins(2));
+        self.needs_hold() || !(self.is_over() || is_long)
+    }
+
+    /// Those of `snapshots` that it has taken or adopted.
+    pub fn own(&self, mut snapshots: Snapshots) -> Snapshots {
+        let status = self.object.filter(|object| object.was_completed()).and_then(|object| object.status.as_ref());
+        let is_adopted = |snapshot: &Snapshot| {
+            let ended_at = status.and_then(|status| status.ended_at.as_ref());
+            ended_at.is_some_and(|ended_at| snapshot.created_at <= ended_at.0)
+        };
+        let has_taken = snapshots.values().any(|snapshot| snapshot.hold == Some(self.hold));
+        snapshots.retain(|_, snapshot| if has_taken { snapshot.hold == Some(self.hold) } else { is_adopted(snapshot) });
+        snapshots
+    }
+
+    /// `step`, or the end of a KVBackup that has waited too long to take its snapshots.
+    pub fn limit(&self, step: BackupPlan, now: Timestamp) -> BackupPlan {
+        let started = self.object.and_then(|object| object.status.as_ref()?.started_at.clone());
+        let is_beginning = started.is_none() && !(step.hold.is_empty() && step.take.is_empty());
+        let since = started.or_else(|| self.object?.creation_timestamp());
+        let is_waiting = step.reason == Reason::BackupRunning && !is_beginning;
+        match is_waiting && since.is_some_and(|since| now.duration_since(since.0) >= WAIT_MAX) {
+            true => BackupPlan::failure(&format!("after a day, it still {}", step.words.trim_end_matches('.'))),
+            false => step,
+        }
+    }
+
     /// The ordinals of the nodes that are under its hold.
     pub fn held(&self, inputs: &Inputs<'_>) -> Vec<u32> {
         let held = inputs.observed.nodes.iter().filter(|(_, node)| inputs.hold_of(node) == Some(self.hold));
@@ -86,7 +123,24 @@ impl<'a> Asked<'a> {
 /// `backups` must have all KVBackups of the cluster, and be read after the nodes were asked.
 pub fn abandoned(inputs: &Inputs<'_>, backups: &[Asked<'_>]) -> Vec<(u32, u64)> {
     let held = inputs.observed.nodes.iter().filter_map(|(ordinal, node)| Some((*ordinal, inputs.hold_of(node)?)));
-    held.filter(|(_, id)| id >> 32 == OF_AN_OBJECT && backups.iter().all(|backup| backup.hold != *id)).collect()
+    held.filter(|(_, id)| is_of_an_object(*id) && backups.iter().all(|backup| backup.hold != *id)).collect()
+}
+
+/// Whether a KVBackup has taken this hold.
+pub(super) fn is_of_an_object(hold: u64) -> bool {
+    hold >> 32 == OF_AN_OBJECT
+}
+
+/// What keeps every backup from beginning in a pass with this plan.
+pub fn obstacle(inputs: &Inputs<'_>, plan: &Plan) -> Option<&'static str> {
+    let changes_members = plan.members.as_ref().is_some_and(|step| step.request.is_some());
+    if inputs.is_paused() || inputs.is_asleep() {
+        Some("its cluster, which is paused or asleep")
+    } else if plan.rezone.is_some() || plan.renew.is_some() || changes_members {
+        Some("a change of the layout")
+    } else {
+        recorded::is_untried(inputs, plan).then_some("a node that runs with the new spec")
+    }
 }
 
 /// One step of a backup.
@@ -120,12 +174,9 @@ pub fn title(name: &str) -> String {
 }
 
 /// Why no backup can have this name.
-pub fn refusal(inputs: &Inputs<'_>, name: &str) -> Option<BackupPlan> {
-    if !is_label(name) || name.len() > 63 {
-        return Some(BackupPlan::failure("its name must have 1 to 63 characters (a-z and 0-9, with - in between)"));
-    }
-    let is_origin = inputs.cluster.spec.restore_from.as_deref() == Some(name);
-    is_origin.then(|| name_used("the backup that this cluster was restored from"))
+pub fn refusal(name: &str) -> Option<BackupPlan> {
+    (!is_label(name) || name.len() > 63)
+        .then(|| BackupPlan::failure("its name must have 1 to 63 characters (a-z and 0-9, with - in between)"))
 }
 
 fn name_used(by: &str) -> BackupPlan {
@@ -138,10 +189,12 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
     if let Some(other) = snapshots.values().find(|snapshot| is_foreign(inputs, backup, snapshot)) {
         return of_another(inputs, backup, snapshots, other);
     }
-    let trouble = snapshots.values().find_map(|snapshot| snapshot.error.as_ref());
-    let trouble = trouble.map(|error| format!(" (the storage driver says: {error})")).unwrap_or_default();
+    if inputs.cluster.spec.restore_from.as_deref() == Some(backup.name) {
+        return name_used("the backup that this cluster was restored from");
+    }
+    let trouble = trouble(snapshots);
     if backup.stage == Some(Reason::BackupTaken) {
-        return finish(snapshots, &trouble);
+        return finish(snapshots, inputs.now);
     }
     let unheld = serving(inputs).filter(|(_, node)| inputs.hold_of(node) != Some(backup.hold));
     let unheld: Vec<u32> = unheld.map(|(ordinal, _)| ordinal).collect();
@@ -152,8 +205,11 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
     if let Some((_, member, _)) = lost::strangers(inputs).next().filter(|_| !backup.held(inputs).is_empty()) {
         return BackupPlan::failure(&format!("{} has lost its volume meanwhile", member.name));
     }
+    if recorded::is_closed_since(inputs, snapshots) {
+        return BackupPlan::failure("the cluster was closed while its snapshots were taken");
+    }
     let running = |words: &str| BackupPlan::say(Reason::BackupRunning, words);
-    if let Some(obstacle) = obstacle {
+    if let Some(obstacle) = obstacle.filter(|_| snapshots.is_empty() || inputs.is_paused() || inputs.is_asleep()) {
         return running(&format!("waits for {obstacle}."));
     }
     // A restore gives the copies to the ordinals from 0 on.
@@ -206,15 +262,24 @@ fn is_foreign(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshot: &Snapshot) -> b
     !(is_ours && has_begun && snapshot.cluster.as_ref() == Some(&inputs.names.cluster))
 }
 
-/// A manifest with the annotation that is applied again finds its backup done. Otherwise the name is used.
+/// A manifest that is applied again finds its backup done. Otherwise the name is used.
 fn of_another(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, other: &Snapshot) -> BackupPlan {
-    let is_ours = other.cluster.as_ref() == Some(&inputs.names.cluster);
-    if backup.object.is_none() && is_ours && is_whole(snapshots) && is_older_than_cluster(inputs, other) {
-        let Some(layout) = &inputs.observed.layout else {
+    // The snapshots of a backup that has failed can look whole too.
+    let was_taken = snapshots.values().any(|snapshot| snapshot.stage != Some(Stage::Requested));
+    let may_adopt = match backup.object {
+        Some(object) => !is_scheduled(object) && other.cluster_id.is_some() && was_taken,
+        None => is_older_than_cluster(inputs, other),
+    };
+    let uploaded = snapshots.iter().map(|(at, it)| (*at, Snapshot { is_ready: it.is_taken, ..it.clone() })).collect();
+    if may_adopt && other.cluster.as_ref() == Some(&inputs.names.cluster) && is_whole(&uploaded) {
+        let recorded = || inputs.cluster.status.as_ref()?.cluster_id.clone();
+        let Some(id) = inputs.observed.layout.as_ref().map(|layout| hex(&layout.cluster_id)).or_else(recorded) else {
             return BackupPlan::say(Reason::BackupRunning, "waits until the nodes say whose data they have.");
         };
-        if other.cluster_id.as_ref().is_none_or(|id| *id == hex(&layout.cluster_id)) {
-            return BackupPlan::say(Reason::BackupDone, format!("is ready to use. It is from {}.", other.created_at));
+        if other.cluster_id.as_ref().is_none_or(|other| *other == id) {
+            let mut step = finish(snapshots, inputs.now);
+            step.words += &format!(" {} {}.", KVBackup::ADOPTED, other.created_at);
+            return step;
         }
     }
     let whose = other.cluster.as_ref().map(|cluster| format!(" of {cluster}")).unwrap_or_default();
@@ -222,13 +287,43 @@ fn of_another(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, ot
     name_used(&format!("{what}{whose} from {}", other.created_at))
 }
 
-fn finish(snapshots: &Snapshots, trouble: &str) -> BackupPlan {
-    let count = snapshots.len();
-    if snapshots.values().next().is_none_or(|first| first.nodes.map(|nodes| nodes as usize) != Some(count)) {
+fn trouble(snapshots: &Snapshots) -> String {
+    let error = snapshots.values().find_map(|snapshot| snapshot.error.as_ref());
+    error.map(|error| format!(" (the storage driver says: {error})")).unwrap_or_default()
+}
+
+/// Whether the storage driver has had all its time to make `snapshot` ready.
+pub(super) fn is_overdue(snapshot: &Snapshot, now: Timestamp) -> bool {
+    !snapshot.is_ready && now.duration_since(snapshot.created_at) >= WAIT_MAX
+}
+
+fn has_all(snapshots: &Snapshots) -> bool {
+    snapshots.values().next().is_some_and(|first| first.nodes.map(|nodes| nodes as usize) == Some(snapshots.len()))
+}
+
+/// The next step of a backup whose snapshots are all taken. It needs no cluster.
+pub fn finish(snapshots: &Snapshots, now: Timestamp) -> BackupPlan {
+    let (count, trouble) = (snapshots.len(), trouble(snapshots));
+    if !has_all(snapshots) {
         return BackupPlan::failure("some of its VolumeSnapshots were deleted");
+    }
+    if let Some(Snapshot { name, .. }) = snapshots.values().find(|snapshot| snapshot.is_late) {
+        return BackupPlan::failure(&format!("by the clock of the storage driver, {name} was taken after the hold"));
+    }
+    if let Some(Snapshot { name, .. }) = snapshots.values().find(|snapshot| is_overdue(snapshot, now)) {
+        return BackupPlan::failure(&format!("VolumeSnapshot {name} was not ready to use within a day{trouble}"));
     }
     match snapshots.values().all(|snapshot| snapshot.is_ready) {
         true => BackupPlan::say(Reason::BackupDone, format!("is ready to use. It has {count} VolumeSnapshots.")),
         false => BackupPlan::say(Reason::BackupTaken, format!("is taken, but not ready to use yet{trouble}.")),
     }
+}
+
+/// What a backup that was completed is now, with `own` as its snapshots. `None`: that cannot be told at the moment.
+pub fn review(own: &Snapshots, now: Timestamp) -> Option<BackupPlan> {
+    if !has_all(own) || own.values().all(|snapshot| snapshot.is_ready) {
+        return Some(finish(own, now));
+    }
+    let broken = own.values().find(|snapshot| !snapshot.is_ready && snapshot.error.is_some())?;
+    Some(BackupPlan::failure(&format!("VolumeSnapshot {} can no longer be used{}", broken.name, trouble(own))))
 }

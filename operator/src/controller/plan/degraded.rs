@@ -5,7 +5,7 @@ use driftkv_proto::v1::StatusReply;
 
 use super::drift::Drift;
 use super::status::{Claim, claim, was_formed};
-use super::{Formation, Inputs, lost, opening, volumes};
+use super::{Formation, Inputs, finalizers, lost, opening, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::reason::Reason;
 
@@ -15,6 +15,9 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
     }
     if let Formation::Refused(reason, words) = formation {
         return claim("Degraded", true, *reason, words.clone());
+    }
+    if let Some(words) = finalizers::terminating(inputs) {
+        return claim("Degraded", true, Reason::ClaimTerminating, words);
     }
     if let Some(words) = opening::refusal(inputs) {
         return claim("Degraded", true, Reason::CannotConvert, words);

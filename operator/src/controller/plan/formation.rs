@@ -76,8 +76,8 @@ fn first(inputs: &Inputs<'_>) -> Formation {
     let (spec, nodes) = (&inputs.cluster.spec, &inputs.observed.nodes);
     if let Some(backup) = &spec.restore_from {
         let words = format!(
-            "All volumes are empty, so they were not filled with backup {backup}. Check that the StorageClass can use \
-             snapshots, and restore it again into a KVCluster with another name."
+            "All volumes are empty, so they were not filled with backup {backup}. Restore it again into a KVCluster \
+             with another name, and with a storage.className of the storage driver that took the snapshots."
         );
         return Formation::Refused(Reason::RestoreRefused, words);
     }

@@ -131,6 +131,10 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
              the right volume back.{}",
             last("the log says that its data is damaged or was set back", "")
         ),
+        Some(_) if is_restore && pod.last_exit_code == Some(2) && !pod.has_folder => format!(
+            " It refuses its settings, and its log says which (kubectl -n {namespace} logs {name} -c node --previous). \
+             If its copy is of a closed cluster, set spec.security.mode to Optional."
+        ),
         Some(why) if why.starts_with("CrashLoopBackOff") && pod.last_exit_code == Some(2) => format!(
             " It refuses its settings, and its log says which (kubectl -n {namespace} logs {name} -c node --previous). \
              If its image is too old for a field such as spec.buckets, remove that field or set a newer spec.image."

@@ -4,7 +4,7 @@
 //! Invariants:
 //! - Each step follows from the claims, the kept volumes and the layout, so an operator may stop anywhere.
 //! - A claim with a volume is deleted only after an earlier pass has kept that volume, while all other nodes
-//!   are healthy, and if a dry run has accepted the new claim.
+//!   are healthy, if no finalizer would keep it, and if a dry run has accepted the new claim.
 //! - A volume without its claim is released only when all members serve and have all their data.
 //!
 //! Not here: the calls (`controller/keeping.rs`).
@@ -13,7 +13,7 @@ use kube::ResourceExt;
 
 use super::formation::hex;
 use super::members::serving;
-use super::{HandOver, Inputs, Replacement, Step, handover, lost, rollout, volumes};
+use super::{HandOver, Inputs, Replacement, Step, finalizers, handover, lost, rollout, volumes};
 use crate::controller::keeping::{Keeping, Kept};
 use crate::controller::names::ANNOTATION_REPLACE;
 use crate::controller::observe::{PodView, VolumeView};
@@ -112,14 +112,19 @@ pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Renewing> {
     let is_due = |claim: &VolumeView| is_allowed && claim.is_of_another_class(storage);
     let is_calm = is_at_rest && inputs.experiment().is_none();
     if let Some(kept) = keeping.kept.first() {
+        // A node that leaves meanwhile needs no new volume.
+        let stays = kept.ordinal < inputs.cluster.spec.replicas;
         return Some(match claims.get(&kept.ordinal) {
-            Some(claim) if claim.volume.as_ref() == Some(&kept.volume) => match is_due(claim) || claim.is_deleting {
-                true => begin(inputs, keeping, kept.ordinal, claim, is_calm),
-                false => release(kept),
-            },
+            Some(claim) if claim.volume.as_ref() == Some(&kept.volume) => {
+                match (is_due(claim) && stays) || claim.is_deleting {
+                    true => begin(inputs, keeping, kept.ordinal, claim, is_calm),
+                    false => release(kept),
+                }
+            }
             // The class was changed again, because it provides no volume.
             Some(claim) if !claim.is_bound && is_due(claim) && is_calm && volumes::is_prepared(inputs) => {
-                give_up(claim, inputs.observed.pods.get(&kept.ordinal)?)
+                let pod = inputs.observed.pods.get(&kept.ordinal)?;
+                wait_for_finalizers(inputs, claim).unwrap_or_else(|| give_up(claim, pod))
             }
             _ if is_calm && is_complete(inputs, kept) => release(kept),
             _ => Renewing::Wait(format!(
@@ -148,6 +153,9 @@ fn begin(inputs: &Inputs<'_>, keeping: &Keeping, ordinal: u32, claim: &VolumeVie
     if !volumes::is_prepared(inputs) {
         return wait("the StatefulSet does not ask for the new volumes yet");
     }
+    if let Some(wait) = wait_for_finalizers(inputs, claim) {
+        return wait;
+    }
     // Only the node itself knows whether it holds writes for others.
     if !claim.is_deleting && serving(inputs).all(|(other, _)| other != ordinal) {
         return wait("its node does not serve");
@@ -165,6 +173,11 @@ fn begin(inputs: &Inputs<'_>, keeping: &Keeping, ordinal: u32, claim: &VolumeVie
         return Renewing::Act(Renewal::Keep { cluster_id, claim, incarnation: member.incarnation }, words);
     }
     handover::before(inputs, pod).map_or_else(|| give_up(claim, pod), Renewing::HandOver)
+}
+
+fn wait_for_finalizers(inputs: &Inputs<'_>, claim: &VolumeView) -> Option<Renewing> {
+    let why = finalizers::explain(inputs.names, claim)?;
+    Some(Renewing::Wait(format!("{} is replaced next, but its deletion could not finish. {why}", claim.claim)))
 }
 
 fn give_up(claim: &VolumeView, pod: &PodView) -> Renewing {

@@ -2,10 +2,16 @@
 //! Invariants: a restore never uses volumes that hold other data. It goes on without a copy only if the spec
 //! accepts the loss.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
+use twox_hash::XxHash3_64;
 
 use super::Inputs;
-use crate::crd::snapshot::{Snapshot, Snapshots, name, size_above};
+use crate::controller::names::ANNOTATION_BACKUP_ID;
+use crate::controller::observe::Observed;
+use crate::crd::KVCluster;
+use crate::crd::snapshot::{NODES, Snapshot, Snapshots, name, size_above};
 
 /// How a message ends that offers to go on with less than the whole backup.
 pub(super) const ACCEPT: &str =
@@ -34,7 +40,20 @@ pub fn unclaimed(inputs: &Inputs<'_>, backup: &str) -> Result<Vec<u32>, String> 
     if volumes.values().any(|volume| volume.is_bound && Some(volume.created_at) < created) {
         return Ok(Vec::new());
     }
-    Ok((0..inputs.cluster.spec.replicas).filter(|ordinal| !volumes.contains_key(ordinal)).collect())
+    let nodes = nodes(inputs.cluster, inputs.observed).unwrap_or(inputs.cluster.spec.replicas);
+    Ok((0..nodes).filter(|ordinal| !volumes.contains_key(ordinal)).collect())
+}
+
+/// The number of nodes in the backup that this very KVCluster has made claims from. They must form a cluster before
+/// it can follow another `spec.replicas`.
+pub(super) fn nodes(cluster: &KVCluster, observed: &Observed) -> Option<u32> {
+    let created = cluster.metadata.creation_timestamp.as_ref().filter(|_| cluster.spec.restore_from.is_some())?;
+    observed
+        .volumes
+        .as_ref()?
+        .values()
+        .filter(|claim| claim.created_at >= created.0)
+        .find_map(|claim| claim.backup_nodes)
 }
 
 /// Those of `unclaimed` whose claims are made from snapshots. The StatefulSet gives the others empty volumes.
@@ -77,6 +96,24 @@ pub fn copied(inputs: &Inputs<'_>, backup: &str, unclaimed: &[u32], copies: &Sna
         return Err(format!("its snapshots were not all taken under one hold. Use another backup. {ACCEPT}"));
     }
     Ok(copied)
+}
+
+/// What each claim remembers of the backup, because the snapshots may be deleted.
+pub fn annotations(copies: &Snapshots) -> BTreeMap<&'static str, String> {
+    let by_uid = || Some(XxHash3_64::oneshot(copies.values().next()?.uid.as_bytes()));
+    let id = copies.values().find_map(|copy| copy.hold).or_else(by_uid);
+    let nodes = copies.values().find_map(|copy| copy.nodes).map(|nodes| (NODES, nodes.to_string()));
+    id.map(|id| (ANNOTATION_BACKUP_ID, format!("{id:016x}"))).into_iter().chain(nodes).collect()
+}
+
+/// The class that the claim of `copy` needs in place of that of the spec.
+///
+/// A backup from the middle of a move has volumes of two classes, and neither may be able to use the other's
+/// snapshots. A spec that names a third class is taken at its word.
+pub fn other_class<'a>(inputs: &Inputs<'_>, copies: &Snapshots, copy: &'a Snapshot) -> Option<&'a String> {
+    let wanted = inputs.cluster.spec.storage.class_name.as_ref()?;
+    let is_of_backup = copies.values().any(|other| other.class.as_ref() == Some(wanted));
+    copy.class.as_ref().filter(|class| is_of_backup && *class != wanted)
 }
 
 /// Checks the fields that the data depends on, as far as the snapshots know them.

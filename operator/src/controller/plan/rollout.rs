@@ -111,6 +111,9 @@ fn is_sick(inputs: &Inputs<'_>, pod: &PodView) -> bool {
 
 /// Why the healthy node `candidate` must not be taken away now.
 pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
+    if inputs.observed.is_node_secret_lost {
+        return Some(format!("no new pod could start without Secret {}", inputs.names.node_secret()));
+    }
     let layout = inputs.observed.layout.as_ref();
     let Some(layout) = layout else { return Some("no node reports its layout".to_owned()) };
     let mut others = Vec::new();

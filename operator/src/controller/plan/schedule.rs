@@ -1,54 +1,75 @@
-//! Decides when a schedule makes a backup, and which of its old ones go.
-//! Invariants:
-//! - Only scheduled backups of this very KVCluster are deleted. One that starts under an old name, empty or from an
-//!   older backup, must not push out the backups of the old data.
-//! - A good backup goes only while `keep` newer ones have all their snapshots.
+//! Decides when a schedule makes a backup.
+//! Not here: which backups are its own (`authorship`), and which of them go (`retention`).
 
-use chrono::{DateTime, Utc};
 use croner::Cron;
-use k8s_openapi::jiff::Timestamp;
+use croner::parser::CronParser;
+use jiff::tz::TimeZone;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 
-use crate::crd::{BackupPhase, KVBackup, LABEL_SCHEDULED};
+use super::authorship::is_scheduled;
+use super::backup::Asked;
+use crate::crd::{BackupPhase, KVBackup};
+use crate::spec::BackupsSpec;
 
-/// How many failed backups stay while none has succeeded after them, for people to look at.
-const FAILED_KEPT: usize = 3;
+/// How long the upload of one backup delays the next. It may never end.
+const UPLOAD_AWAITED: SignedDuration = SignedDuration::from_hours(1);
 
 /// The times of a schedule.
 #[derive(Debug)]
-pub struct Schedule(Cron);
+pub struct Schedule {
+    cron: Cron,
+    zone: TimeZone,
+}
 
 impl Schedule {
-    /// Errors: why `text` is no schedule.
-    pub fn parse(text: &str, now: Timestamp) -> Result<Schedule, String> {
-        let schedule = Schedule(text.parse().map_err(|error: croner::errors::CronError| error.to_string())?);
-        schedule.after(now).map(|_| schedule).ok_or_else(|| "its time never comes".to_owned())
+    /// Errors: which field is wrong, and why.
+    pub fn parse(spec: &BackupsSpec, now: Timestamp) -> Result<Schedule, String> {
+        let name = spec.time_zone.as_deref().unwrap_or("UTC");
+        let zone = TimeZone::get(name)
+            .map_err(|_| format!("spec.backups.timeZone is {name:?}, and not a name such as Europe/Berlin"))?;
+        let wrong = |why: &str| format!("spec.backups.schedule is wrong: {}", why.trim_end_matches('.'));
+        // A CronJob takes steps such as 5/10 too.
+        let cron = match CronParser::builder().sloppy_ranges(true).build().parse(&spec.schedule) {
+            Err(_) if spec.schedule.starts_with('@') => {
+                return Err(wrong("the known words are @hourly, @daily, @weekly, @monthly and @yearly"));
+            }
+            cron => cron.map_err(|error| wrong(&error.to_string()))?,
+        };
+        let schedule = Schedule { cron, zone };
+        schedule.after(now).map(|_| schedule).ok_or_else(|| wrong("its time never comes"))
     }
 
     /// The first time of the schedule after `time`.
     pub fn after(&self, time: Timestamp) -> Option<Timestamp> {
-        let next = self.0.find_next_occurrence(&DateTime::<Utc>::from_timestamp(time.as_second(), 0)?, false).ok()?;
-        Timestamp::from_second(next.timestamp()).ok()
+        // The types of Kubernetes are those of another version of jiff.
+        let time = jiff::ZonedDateTime::new(jiff::Timestamp::from_second(time.as_second()).ok()?, self.zone.clone());
+        Timestamp::from_second(self.cron.find_next_occurrence(&time, false).ok()?.timestamp().as_second()).ok()
     }
 
     /// Whether to make a backup now. Times that were missed add up to one backup.
-    pub fn is_due(&self, backups: &[KVBackup], now: Timestamp) -> bool {
+    ///
+    /// `is_claim_leaving`: a claim waits for a moment without any upload, so none may overlap.
+    pub fn is_due(&self, backups: &[KVBackup], is_claim_leaving: bool, now: Timestamp) -> bool {
         let scheduled = || backups.iter().filter(|backup| is_scheduled(backup));
         let next = scheduled().map(created).max().map_or(Some(now), |last| self.after(last));
-        scheduled().all(KVBackup::is_over) && next.is_some_and(|next| next <= now)
-    }
-
-    /// When the next good backup is due, or was.
-    pub fn good_one_due(&self, backups: &[KVBackup]) -> Option<Timestamp> {
-        match last_good(backups) {
-            Some(last) => self.after(last),
-            None => backups.iter().filter(|backup| is_scheduled(backup)).map(created).min(),
-        }
+        let is_awaited = |backup: &KVBackup| {
+            !backup.is_over()
+                && (is_claim_leaving
+                    || Asked::by(backup).needs_hold()
+                    || now.duration_since(created(backup)) < UPLOAD_AWAITED)
+        };
+        !scheduled().any(is_awaited) && next.is_some_and(|next| next <= now)
     }
 }
 
-fn is_scheduled(backup: &KVBackup) -> bool {
-    backup.labels().get(LABEL_SCHEDULED).is_some_and(|value| value == "true")
+/// When the next good backup is due, or was. `since`: when the schedule began, or was first refused.
+pub fn good_one_due(schedule: Option<&Schedule>, backups: &[KVBackup], since: Timestamp) -> Option<Timestamp> {
+    match (schedule, last_good(backups)) {
+        (Some(schedule), Some(last)) => schedule.after(last),
+        (None, Some(last)) => Some(since.max(last)),
+        (_, None) => backups.iter().filter(|backup| is_scheduled(backup)).map(created).chain([since]).min(),
+    }
 }
 
 /// When `backup` was asked for.
@@ -60,29 +81,4 @@ pub fn created(backup: &KVBackup) -> Timestamp {
 pub fn last_good(backups: &[KVBackup]) -> Option<Timestamp> {
     let good = backups.iter().filter(|backup| backup.phase() == BackupPhase::Completed);
     good.filter_map(|backup| Some(backup.status.as_ref()?.started_at.as_ref()?.0)).max()
-}
-
-/// The name of the backup that is made at `now`.
-pub fn name(cluster: &str, now: Timestamp) -> String {
-    format!("{cluster}-{}", now.strftime("%Y%m%d-%H%M"))
-}
-
-/// Those of `backups`, which are in the order of their creation, that should go.
-pub fn surplus(backups: &[KVBackup], keep: u32, is_whole: impl Fn(&KVBackup) -> bool) -> Vec<&KVBackup> {
-    let (mut good, mut failed) = (0, 0);
-    let is_surplus = |backup: &&KVBackup| match backup.phase() {
-        BackupPhase::Pending | BackupPhase::Running => false,
-        _ if good >= keep.max(1) => true,
-        BackupPhase::Completed => {
-            good += u32::from(is_whole(backup));
-            false
-        }
-        // One that was complete once may still be worth restoring with a loss.
-        BackupPhase::Failed if backup.status.as_ref().is_some_and(|status| status.cluster_spec.is_some()) => false,
-        BackupPhase::Failed => {
-            failed += 1;
-            good > 0 || failed > FAILED_KEPT
-        }
-    };
-    backups.iter().rev().filter(|backup| is_scheduled(backup)).filter(is_surplus).collect()
 }

@@ -8,8 +8,9 @@ use driftkv_admin::NodeState;
 use driftkv_proto::v1::Layout;
 use serde_json::Value;
 
+use super::restore;
 use crate::controller::kind::Kind;
-use crate::controller::names::{Names, pause};
+use crate::controller::names::{ANNOTATION_BACKUP_ID, Names, pause};
 use crate::controller::observe::{Found, Observed};
 use crate::controller::resources::{Shape, config_name, has_folder};
 use crate::crd::KVCluster;
@@ -22,6 +23,7 @@ const REPLICAS_MAX: u32 = 1024;
 pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
     let (spec, layout) = (&cluster.spec, observed.layout.as_ref());
     let was_formed = layout.is_some() || cluster.status.as_ref().is_some_and(|last| last.layout_version > 0);
+    let replicas = restore::nodes(cluster, observed).filter(|_| !was_formed).unwrap_or(spec.replicas).min(REPLICAS_MAX);
     let field = |kind, path| observed.object(kind, &names.cluster)?.body.pointer(path)?.as_u64();
     let running = observed.pods.keys().next_back().map_or(0, |last| last.saturating_add(1));
     let present = field(Kind::StatefulSet, "/spec/replicas").and_then(|count| u32::try_from(count).ok());
@@ -29,9 +31,9 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
         Some(layout) => holds_nothing(observed, layout, ordinal),
         None => !was_formed && observed.nodes.get(&ordinal).is_none_or(|node| node.cluster_id.is_empty()),
     };
-    let kept = (spec.replicas..present.unwrap_or(running).min(REPLICAS_MAX)).rfind(|ordinal| !may_go(*ordinal));
+    let kept = (replicas..present.unwrap_or(running).min(REPLICAS_MAX)).rfind(|ordinal| !may_go(*ordinal));
     let members = layout.iter().flat_map(|layout| &layout.members).filter_map(|member| names.ordinal(&member.name));
-    let pods = members.chain(kept).map(|ordinal| ordinal.saturating_add(1)).fold(spec.replicas, u32::max);
+    let pods = members.chain(kept).map(|ordinal| ordinal.saturating_add(1)).fold(replicas, u32::max);
     let was_healing = field(Kind::PodDisruptionBudget, "/spec/maxUnavailable") == Some(0);
     let set = observed.object(Kind::StatefulSet, &names.cluster);
     let policy = set.and_then(|set| set.body.pointer("/spec/persistentVolumeClaimRetentionPolicy/whenScaled"));
@@ -45,11 +47,19 @@ pub fn shape(cluster: &KVCluster, names: &Names, observed: &Observed) -> Shape {
     };
     Shape {
         pods,
-        founders: was_formed.then(|| founders(spec, names, observed)).flatten().unwrap_or(spec.replicas),
+        founders: was_formed.then(|| founders(spec, names, observed)).flatten().unwrap_or(replicas),
         is_shedding: running > pods && sheds,
         is_healing: layout.map_or(was_healing, |layout| layout.moves.iter().any(|slot| slot.from == 0)),
         has_folder: keeps_folder(cluster, set, observed),
+        backup_id: spec.restore_from.as_ref().and_then(|_| backup_id(set, observed)),
     }
+}
+
+/// The id of the restored backup. It must never change, or the nodes would take their data for new copies.
+fn backup_id(set: Option<&Found>, observed: &Observed) -> Option<u64> {
+    let Some(set) = set else { return observed.volumes.as_ref()?.values().find_map(|claim| claim.backup_id) };
+    let annotations = set.body.pointer("/spec/volumeClaimTemplates/0/metadata/annotations")?;
+    u64::from_str_radix(annotations.get(ANNOTATION_BACKUP_ID)?.as_str()?, 16).ok()
 }
 
 /// Whether pods have the folder, unless the step of `security` says otherwise.

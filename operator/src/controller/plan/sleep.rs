@@ -31,6 +31,9 @@ pub fn rest(cluster: &KVCluster, names: &Names, observed: &Observed, shape: Shap
 
 /// What must be over before the pods may stop.
 fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
+    if inputs.observed.is_node_secret_lost {
+        return Some("the return of its keys, without which it could not wake".to_owned());
+    }
     if renewal::is_under_way(inputs) {
         return Some("the move to another StorageClass".to_owned());
     }

@@ -8,6 +8,7 @@ use driftkv_proto::v1::Layout;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
+use super::authorship::SCHEDULED;
 use super::available::{at_risk, available};
 use super::backup::BACKED_UP;
 use super::chaos::{ChaosPlan, Verdict};
@@ -346,6 +347,8 @@ pub fn with_error(
     let available = available.unwrap_or_else(|| set("Available", "Unknown"));
     let mut others = carried(&status.conditions, generation);
     others.extend(status.conditions.iter().find(|condition| condition.type_ == SECURED).cloned());
+    // Its time says since when a first good backup is due.
+    others.extend(status.conditions.iter().chain(last).find(|condition| condition.type_ == SCHEDULED).cloned());
     status.conditions = vec![available, set("Progressing", "True"), set("Degraded", "True"), set("Ready", "False")];
     status.conditions.extend(others);
     if matches!(

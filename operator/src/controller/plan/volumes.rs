@@ -73,8 +73,13 @@ pub(super) fn is_prepared(inputs: &Inputs<'_>) -> bool {
 /// Says which claims must be deleted before the StatefulSet can be created.
 pub(super) fn left_over(inputs: &Inputs<'_>) -> Option<String> {
     let storage = &inputs.cluster.spec.storage;
+    let is_restoring = |volume: &VolumeView| {
+        let stands_in = volume.wanted_class.is_some() && volume.wanted_class == storage.class_name;
+        // The new class may be unable to use the snapshot, so a move begins only after the restore.
+        stands_in || (volume.source.is_some() && renewal::is_asked(inputs))
+    };
     let others: Vec<(&VolumeView, String)> = used(inputs)
-        .filter(|volume| !volume.is_bound)
+        .filter(|volume| !volume.is_bound && !is_restoring(volume))
         .filter_map(|volume| Some((volume, difference(volume, storage)?)))
         .collect();
     let (first, difference) = others.first()?;

@@ -18,7 +18,7 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 
-use super::super::names::{CLAIM, LABEL_ZONE, Names};
+use super::super::names::{ANNOTATION_BACKUP_ID, CLAIM, LABEL_ZONE, Names};
 use super::super::token::ACCEPTED;
 use super::config::{FILE, config_name};
 use super::network::PORTS;
@@ -76,7 +76,7 @@ pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaul
         topology_spread_constraints: Some(
             [LABEL_ZONE, "kubernetes.io/hostname"].map(|key| spread(key, &selector)).into(),
         ),
-        containers: vec![container(cluster, names, image, shape.has_folder)],
+        containers: vec![container(cluster, names, image, shape)],
         volumes: Some([config_volume(&config), token_volume(names)].into_iter().chain(folder).collect()),
         ..PodSpec::default()
     };
@@ -98,7 +98,7 @@ pub(super) fn stateful_set(cluster: &KVCluster, names: &Names, defaults: &Defaul
         revision_history_limit: Some(5),
         selector,
         template,
-        volume_claim_templates: Some(vec![claim(names, &cluster.spec.storage)]),
+        volume_claim_templates: Some(vec![claim(names, &cluster.spec.storage, shape.backup_id)]),
         ..StatefulSetSpec::default()
     };
     let metadata = ObjectMeta { name: Some(names.cluster.clone()), ..ObjectMeta::default() };
@@ -147,12 +147,13 @@ fn spread(key: &str, selector: &LabelSelector) -> TopologySpreadConstraint {
     }
 }
 
-fn claim(names: &Names, storage: &StorageSpec) -> PersistentVolumeClaim {
+fn claim(names: &Names, storage: &StorageSpec, backup_id: Option<u64>) -> PersistentVolumeClaim {
     let size = BTreeMap::from([("storage".to_owned(), Quantity(storage.size.clone()))]);
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(CLAIM.to_owned()),
             labels: Some(names.volume_labels()),
+            annotations: backup_id.map(|id| [(ANNOTATION_BACKUP_ID.to_owned(), format!("{id:016x}"))].into()),
             ..ObjectMeta::default()
         },
         spec: Some(PersistentVolumeClaimSpec {
@@ -165,7 +166,8 @@ fn claim(names: &Names, storage: &StorageSpec) -> PersistentVolumeClaim {
     }
 }
 
-fn container(cluster: &KVCluster, names: &Names, image: &str, has_folder: bool) -> Container {
+fn container(cluster: &KVCluster, names: &Names, image: &str, shape: Shape) -> Container {
+    let (has_folder, restore) = (shape.has_folder, restore(cluster, names, shape.backup_id));
     let port = |(name, port): (&str, u16)| ContainerPort {
         name: Some(name.to_owned()),
         container_port: i32::from(port),
@@ -188,7 +190,7 @@ fn container(cluster: &KVCluster, names: &Names, image: &str, has_folder: bool) 
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/usr/local/bin/driftkv-node".to_owned()]),
-        env: Some(environment(names).into_iter().chain(restore(cluster, names)).chain(http_hosts(cluster)).collect()),
+        env: Some(environment(names).into_iter().chain(restore).chain(http_hosts(cluster)).collect()),
         ports: Some(PORTS.map(port).into()),
         resources: cluster.spec.resources.as_ref().map(Into::into),
         volume_mounts: Some(mounts.into_iter().chain(folder).collect()),
@@ -239,9 +241,10 @@ fn environment(names: &Names) -> Vec<EnvVar> {
 }
 
 /// A node acts once on each value. It is not the UID, so a KVCluster that is applied again goes on with
-/// its data.
-fn restore(cluster: &KVCluster, names: &Names) -> Option<EnvVar> {
-    let value = format!("{}.{}.{}", names.namespace, names.cluster, cluster.spec.restore_from.as_ref()?);
+/// its data. It has the id of the backup, because the copies may remember an earlier backup of the same name.
+fn restore(cluster: &KVCluster, names: &Names, backup_id: Option<u64>) -> Option<EnvVar> {
+    let id = backup_id.map(|id| format!(".{id:016x}")).unwrap_or_default();
+    let value = format!("{}.{}.{}{id}", names.namespace, names.cluster, cluster.spec.restore_from.as_ref()?);
     Some(EnvVar { name: "DRIFTKV_RESTORE".to_owned(), value: Some(value), value_from: None })
 }
 

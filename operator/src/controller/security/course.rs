@@ -2,6 +2,7 @@
 //! Invariants:
 //! - Keys that are lost are replaced only if a person raises `caGeneration`.
 //! - A spec that says nothing about security does not open a closed cluster.
+//! - A new KVCluster drops no user and no newer token from kept keys, unless a person says so.
 //! - While the KVCluster is paused, only the certificate changes.
 
 use driftkv_proto::security::folder::ACCESS;
@@ -9,16 +10,16 @@ use driftkv_proto::security::{Access, User};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 
-use super::secrets::{is_ours, text};
+use super::secrets::{is_kept, is_ours, text};
 use super::seen::{Seen, blind};
 use crate::controller::error::Error;
-use crate::controller::names::{Names, pause};
+use crate::controller::names::{ANNOTATION_REVOKE, Names, pause};
 use crate::controller::nodes::Trust;
 use crate::controller::reason::Reason;
 use crate::controller::token::Closing;
 use crate::crd::KVCluster;
 use crate::keys::{KEYS_FILE, Keys, KeysError};
-use crate::spec::{SecurityMode, SecuritySpec};
+use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
 
 /// What the Secret `CLUSTER-keys` holds.
 #[derive(Debug)]
@@ -163,6 +164,24 @@ pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &Keys) -> Result<(), Err
         true => Err(Error::Declined { reason: Reason::SecurityDropped, why: why.to_owned() }),
         false => Ok(()),
     }
+}
+
+/// Errors: `found` are kept `keys`, and this new KVCluster would drop users or newer tokens from them.
+///
+/// Nobody can tell whether the spec or the copy of the keys is the older one, so the nodes get neither.
+pub(super) fn refuse_older_spec(cluster: &KVCluster, found: &Secret, keys: &Keys) -> Result<(), Error> {
+    let has_consent = found.annotations().get(ANNOTATION_REVOKE).is_some_and(|value| value == "true");
+    let dropped = UserSpec::dropped(&keys.users(), &wanted(cluster).users);
+    if !is_kept(cluster, found) || has_consent || !cluster.spec.wants_keys() || dropped.is_empty() {
+        return Ok(());
+    }
+    let (name, namespace) = (found.name_any(), Names::new(cluster).namespace);
+    let why = format!(
+        "The kept Secret {name} has {:.800}, which spec.security lacks. Nothing was changed. Add that to the spec, \
+         or revoke it: kubectl -n {namespace} annotate secret {name} {ANNOTATION_REVOKE}=true",
+        dropped.join(", ")
+    );
+    Err(Error::Declined { reason: Reason::SecurityOutdated, why })
 }
 
 /// How the operator reaches the nodes. `shared`: what the admin Secret tells all other tools.

@@ -9,9 +9,12 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, DeleteParams, ObjectMeta, PostParams, Preconditions};
 use kube::{Client, Resource, ResourceExt};
 
+use super::template::SecretTemplate;
 use crate::controller::error::{Error, call, call_opt};
 use crate::controller::events::Happening;
-use crate::controller::names::{ANNOTATION_FORMER_USERS, LABEL_CLUSTER, MANAGER, Names};
+use crate::controller::names::{
+    ANNOTATION_FORMER_USERS, ANNOTATION_KEPT, ANNOTATION_REVOKE, LABEL_CLUSTER, MANAGER, Names,
+};
 use crate::controller::reason::Reason;
 use crate::crd::KVCluster;
 
@@ -81,6 +84,21 @@ impl<'a> Secrets<'a> {
         Ok(difference(found, filled(self.cluster, name, found, files)?))
     }
 
+    /// Like [`Secrets::change`] for the Secret of a user.
+    pub(super) fn change_user(
+        &self,
+        user: &str,
+        found: Option<&Secret>,
+        files: &Files,
+    ) -> Result<Option<Write>, Error> {
+        let mut wanted = filled(self.cluster, &Names::new(self.cluster).user_secret(user), found, files)?;
+        // A wrong template must not keep a new token from its user.
+        if let Ok(template) = SecretTemplate::of(self.cluster, user) {
+            template.apply(&mut wanted);
+        }
+        Ok(difference(found, wanted))
+    }
+
     /// Like [`Secrets::change`] for `CLUSTER-keys`, which also names the users whose Secrets are still to be deleted.
     pub fn change_keys(
         &self,
@@ -89,6 +107,7 @@ impl<'a> Secrets<'a> {
         former: &BTreeSet<String>,
     ) -> Result<Option<Write>, Error> {
         let mut wanted = filled(self.cluster, &Names::new(self.cluster).keys_secret(), found, files)?;
+        annotate(&mut wanted, ANNOTATION_REVOKE, None);
         let former = former.iter().map(String::as_str).collect::<Vec<_>>().join(" ");
         annotate(&mut wanted, ANNOTATION_FORMER_USERS, Some(former).filter(|former| !former.is_empty()));
         Ok(difference(found, wanted))
@@ -135,6 +154,10 @@ pub(super) fn filled(cluster: &KVCluster, name: &str, found: Option<&Secret>, fi
     if !is_ours(&Names::new(cluster), &secret) {
         return Err(Error::NameTaken { what: format!("Secret {name}") });
     }
+    if name == Names::new(cluster).keys_secret() {
+        let stays_kept = is_kept(cluster, &secret) && !cluster.spec.wants_keys();
+        annotate(&mut secret, ANNOTATION_KEPT, stays_kept.then(|| "true".to_owned()));
+    }
     if !secret.owner_references().iter().any(|owner| Some(&owner.uid) == cluster.metadata.uid.as_ref()) {
         secret.metadata.owner_references = Some(cluster.controller_owner_ref(&()).into_iter().collect());
     }
@@ -154,6 +177,13 @@ fn difference(found: Option<&Secret>, wanted: Secret) -> Option<Write> {
 pub fn is_ours(names: &Names, secret: &Secret) -> bool {
     let label = |key: &str| secret.labels().get(key).map(String::as_str);
     label("app.kubernetes.io/managed-by") == Some(MANAGER) && label(LABEL_CLUSTER) == Some(&names.cluster)
+}
+
+/// Whether `keys` are those of an earlier KVCluster, and have yet to be compared with the users of this one.
+pub(super) fn is_kept(cluster: &KVCluster, keys: &Secret) -> bool {
+    let is_owned = keys.owner_references().iter().any(|owner| Some(&owner.uid) == cluster.metadata.uid.as_ref());
+    let had_keys = cluster.status.as_ref().is_some_and(|status| status.ca_generation.is_some());
+    keys.annotations().contains_key(ANNOTATION_KEPT) || !(is_owned || had_keys)
 }
 
 /// The value of one key.

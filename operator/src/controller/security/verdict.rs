@@ -116,6 +116,15 @@ fn stage(cluster: &KVCluster, spec: &SecuritySpec, keys: &Keys, seen: &Seen<'_>,
         true => String::new(),
         false => format!(" Waiting for {}. Kubernetes needs a minute or two to update a pod's Secret.", list(&awaited)),
     };
+    if spec.ca_generation < keys.ca_generation() {
+        let (asked, has) = (spec.ca_generation, keys.ca_generation());
+        let words = format!(
+            "spec.security.caGeneration is {asked}, but the CA is of generation {has}. Set it to {has} to keep this \
+             CA. Only {} or more replaces it.",
+            has.saturating_add(1)
+        );
+        return no(Reason::SecurityOutdated, words);
+    }
     if !lacking.is_empty() {
         return not_yet(Reason::Closing, format!("These speak no TLS yet, and are updated: {}.", list(lacking)));
     }

@@ -52,7 +52,7 @@ fn the_largest_spec_is_taken(plane: &Plane) {
 fn warning(plane: &Plane) {
     let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/driftkv");
     let words = ["template", "kv", chart, "--kube-version=1.33.0", "--show-only=templates/open-policy.yaml"];
-    let rendered = plane.helm().args(words).output().expect("helm");
+    let rendered = plane.helm().args(words).arg("--show-only=templates/revocation-policy.yaml").output().expect("helm");
     let policy = plane.write("open-policy.yaml", &String::from_utf8_lossy(&rendered.stdout)).display().to_string();
     assert!(kubectl(plane, &["apply", "-f", &policy]).0, "{rendered:?}");
     let warns = |name: &str, security: Value| {
@@ -69,6 +69,17 @@ fn warning(plane: &Plane) {
     await_warning(true);
     assert!(!warns("new", json!({"mode": "Required"})) && !warns("new", json!({"mode": "Disabled"})));
     assert!(!warns("from-1", Value::Null), "a KVCluster that exists");
+    let revokes = |users: Value| {
+        let (is_taken, said) =
+            apply(plane, "from-3", &json!({"caGeneration": 2, "users": users}), &["--dry-run=server"]);
+        assert!(is_taken, "{said}");
+        said.contains("revokes the newest token of shop")
+    };
+    let since = Instant::now();
+    while !revokes(json!([])) {
+        assert!(since.elapsed() < WITHIN, "a dropped user causes no warning");
+    }
+    assert!(revokes(json!([{"name": "shop"}])) && !revokes(json!([{"name": "shop", "tokens": [3]}])));
     assert!(kubectl(plane, &["delete", "-f", &policy]).0);
     await_warning(false);
 }

@@ -9,17 +9,19 @@ use driftkv_operator::crd::{KVClusterStatus, Phase};
 use driftkv_operator::keys::{KEYS_FILE, Keys};
 use driftkv_proto::security::Mode;
 use driftkv_proto::security::folder::{CA, CERTIFICATE, Files, HOST, TOKEN};
-use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ObjectMeta, Patch, PatchParams, PostParams};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
 use super::rules::secrets;
 use super::{names, secured};
+use crate::backups::{ask, plugin};
+use crate::driver;
 use crate::nodes::security::{access, reaches, verify};
 use crate::plane::Plane;
 use crate::site::{Ended, IMAGES, Site};
-use crate::storage::{degraded, of, run_until, settle, uids};
+use crate::storage::{degraded, follow, of, run_until, settle, uids};
 use crate::wire::Fault;
 
 /// The number of the call in each pass that reads the keys, after the KVCluster and the admin token.
@@ -29,6 +31,8 @@ const READS_KEYS: usize = 3;
 pub async fn all(plane: &Plane) -> String {
     let client = plane.client().await;
     tokio::join!(paused(&client), lost(&client), hindered(&client), made_again(&client), asleep(&client));
+    driver::install(plane);
+    tokio::join!(all_lost(plane, &client), restored(plane, &client), templated(&client));
     "closed clusters were paused, slept, lost their keys, expired, met foreign Secrets and were made again".to_owned()
 }
 
@@ -227,6 +231,8 @@ async fn made_again(client: &Client) {
     let status = run_until(&site, "all serve", |status| status.nodes.iter().all(|node| node.state == "serving")).await;
     assert!(degraded(&status, "SecurityDropped").unwrap().contains("set spec.security.mode to Disabled"));
     assert!(site.nodes.mounts().values().all(|mount| mount.is_required()));
+    change(&site, json!({"mode": "Optional"})).await;
+    assert!(degraded(&pass(&site).await, "SecurityOutdated").unwrap().contains("the user shop"));
     change(&site, json!({"mode": "Disabled"})).await;
     becomes(&site, "False/Open").await;
     assert_eq!(names(&secrets(&site).await), "admin");
@@ -249,4 +255,79 @@ async fn asleep(client: &Client) {
     becomes(&site, "False/Opening").await;
     site.change(json!({"spec": {"asleep": false}})).await;
     becomes(&site, "False/Open").await;
+}
+
+async fn all_lost(plane: &Plane, client: &Client) {
+    let site = closed(client, "closed-all-lost").await;
+    let (saved, pods) = (saved_keys(&site).await, uids(&site).await);
+    delete(&site, "demo-keys").await;
+    delete(&site, "demo-node").await;
+    site.update(IMAGES[1]).await;
+    let waits =
+        |status: &KVClusterStatus| status.conditions.iter().any(|it| it.message.contains("no new pod could start"));
+    run_until(&site, "the rollout waits", waits).await;
+    delete(&site, "demo-admin").await;
+    assert!(degraded(&pass(&site).await, "KeysGone").unwrap().contains("Do not restart any pod"));
+    let (code, told) = plugin(plane, &site, "get k");
+    assert!(code == 4 && told.contains("no node was asked"), "{code}: {told}");
+    assert!(uids(&site).await == pods && site.nodes.exposed().is_empty());
+    create(&site, &saved).await;
+    becomes(&site, "True/Closed").await;
+}
+
+/// The keys are newer than the backup, and than the manifest.
+async fn restored(plane: &Plane, client: &Client) {
+    let mut site = closed(client, "closed-restored").await;
+    site.has_driver = true;
+    ask(&site, "monday", "demo", false).await;
+    settle(&site).await;
+    change(&site, json!({"caGeneration": 2, "users": users(&[2], &["report"])["users"]})).await;
+    becomes(&site, "True/Closed").await;
+    let (saved, newest) = (saved_keys(&site).await, secrets(&site).await);
+    let keep_only_keys = async |site: &Site| {
+        site.delete().await;
+        site.machines.forget_all_but(None).await;
+        create(site, &saved).await;
+    };
+    keep_only_keys(&site).await;
+    let claims = of::<PersistentVolumeClaim>(&site);
+    claims.delete_collection(&DeleteParams::default(), &ListParams::default()).await.expect("no claims");
+    let (code, told) = plugin(plane, &site, "restore monday --no-wait");
+    assert!(code == 0 && told.contains("the users of the Secret demo-keys: shop (tokens [2]"), "{told}");
+    becomes(&site, "True/Closed").await;
+    let now = secrets(&site).await;
+    assert!(["keys", "user-shop", "user-report"].iter().all(|name| now[*name] == newest[*name]));
+
+    keep_only_keys(&site).await;
+    site.create_with(IMAGES[0], json!({"security": users(&[1], &[])})).await;
+    let status = pass(&site).await;
+    let words = degraded(&status, "SecurityOutdated").unwrap();
+    assert!(words.contains("token 2 of shop, the user report"), "{words}");
+    assert_eq!(secrets(&site).await["keys"], newest["keys"]);
+    follow(plane, words);
+    becomes(&site, "False/SecurityOutdated").await;
+    assert!(secured(&pass(&site).await).1.contains("Only 3 or more replaces it"));
+    change(&site, json!({"caGeneration": 3})).await;
+    becomes(&site, "True/Closed").await;
+    let now = secrets(&site).await;
+    assert!(names(&now) == "admin keys node user-shop" && reaches(&now["node"], &newest["node"]).is_err());
+}
+
+async fn templated(client: &Client) {
+    let site = closed(client, "closed-templated").await;
+    let apply = async |templates: Value| {
+        site.change(json!({"spec": {"templates": {"userSecrets": templates}}})).await;
+        (pass(&site).await, of::<Secret>(&site).get("demo-user-shop").await.expect("the Secret"))
+    };
+    let (_, plain) = apply(Value::Null).await;
+    let (_, secret) = apply(json!({"shop": {"labels": {"team": "web"}, "annotations": {"copy-to": "shop"}}})).await;
+    assert_eq!([&secret.labels()["team"], &secret.annotations()["copy-to"]], ["web", "shop"]);
+    change(&site, users(&[2], &[])).await;
+    let (status, secret) = apply(json!({"shop": {"labels": {"driftkv.io/cluster": "other"}}})).await;
+    assert!(degraded(&status, "InvalidSpec").unwrap().contains("driftkv.io/cluster belongs to the operator"));
+    let (status, _) = apply(json!({"shop": {"labels": {"driftkv.io/cluster": null, "team": "a,b"}}})).await;
+    assert!(degraded(&status, "InvalidSpec").unwrap().contains("does not allow"));
+    assert_ne!(secret.data, plain.data, "the new token does not wait for the template");
+    let (_, secret) = apply(Value::Null).await;
+    assert_eq!((secret.labels(), secret.annotations()), (plain.labels(), plain.annotations()));
 }

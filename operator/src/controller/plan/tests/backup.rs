@@ -6,9 +6,10 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
 use super::{Inputs, Reason, World};
-use crate::controller::plan::backup::{Asked, BackupPlan, abandoned, next};
+use crate::controller::plan::backup::{Asked, BackupPlan, WAIT_MAX, abandoned, finish, next, review};
+use crate::controller::plan::leftovers::{in_turn, of_deleted, of_failed};
 use crate::controller::plan::restore::{copied, unclaimed};
-use crate::crd::snapshot::{Snapshot, Snapshots};
+use crate::crd::snapshot::{Snapshot, Snapshots, Stage};
 use crate::crd::{KVBackup, KVBackupSpec};
 
 const HOLD: u64 = 7;
@@ -192,4 +193,54 @@ fn a_restore_is_refused_only_if_its_class_is_known_to_be_missing() {
     };
     assert!(restored(Some(false)).unwrap_err().starts_with("StorageClass fsat does not exist"));
     assert_eq!([restored(Some(true)), restored(None)], [Ok(vec![0, 1, 2]), Ok(vec![0, 1, 2])]);
+}
+
+#[test]
+fn neither_an_upload_nor_a_turn_is_awaited_for_more_than_a_day() {
+    let (uploading, began) = (whole(|it| it.is_ready = false), Timestamp::from_second(100).unwrap());
+    let times = [began + WAIT_MAX / 2, began + WAIT_MAX];
+    assert_eq!(times.map(|now| finish(&uploading, now).reason), [Reason::BackupTaken, Reason::BackupFailed]);
+    let mut object = KVBackup::new("b", KVBackupSpec { cluster: "demo".to_owned() });
+    object.metadata.creation_timestamp = Some(Time(began));
+    let limited = |now| Asked::by(&object).limit(BackupPlan::say(Reason::BackupRunning, "waits."), now).reason;
+    assert_eq!(times.map(limited), [Reason::BackupRunning, Reason::BackupFailed]);
+}
+
+#[test]
+fn a_backup_is_completed_only_while_a_restore_would_take_its_snapshots() {
+    let reviewed = |change: fn(&mut Snapshot)| review(&whole(change), Timestamp::MAX).map(|step| step.reason);
+    assert_eq!([reviewed(|_| {}), reviewed(|it| it.is_ready = false)], [Some(Reason::BackupDone), None]);
+    let broken = reviewed(|it| (it.is_ready, it.error) = (false, Some("its content is missing".to_owned())));
+    assert_eq!([broken, reviewed(|it| it.is_late = true)], [Some(Reason::BackupFailed); 2]);
+}
+
+#[test]
+fn only_snapshots_that_hold_nothing_usable_are_leftovers() {
+    let object = KVBackup::new("b", KVBackupSpec { cluster: "demo".to_owned() });
+    let failed = Asked { name: "b", hold: HOLD, stage: Some(Reason::BackupFailed), object: Some(&object) };
+    let mut snapshots = whole(|_| {});
+    for (at, it) in &mut snapshots {
+        (it.claim, it.is_taken, it.is_ready) = (Some(format!("data-demo-{at}")), *at > 0, *at > 1);
+    }
+    let (world, untaken) = (World::serving(), [snapshots[&0].clone()]);
+    let leaving = ["data-demo-1", "data-demo-2"];
+    assert_eq!(of_failed(&failed, &snapshots, &leaving, Timestamp::MAX), [0, 1].map(|at| snapshots[&at].clone()));
+    assert_eq!(of_failed(&failed, &snapshots, &leaving, Timestamp::UNIX_EPOCH), untaken);
+    assert_eq!(of_failed(&failed, &snapshots, &[], Timestamp::MAX), untaken, "a slow upload goes on");
+    assert_eq!(in_turn([untaken.clone(), untaken.clone()].concat(), &[]), untaken);
+    assert_eq!(with(&world, |inputs| of_deleted(inputs, &[], true, &snapshots)), untaken);
+    assert_eq!(with(&world, |inputs| of_deleted(inputs, &[Asked { stage: RUNNING, ..failed }], true, &snapshots)), []);
+    snapshots.get_mut(&0).unwrap().claim = Some("of-somebody-else".to_owned());
+    assert_eq!(with(&world, |inputs| of_deleted(inputs, &[], true, &snapshots)), []);
+}
+
+#[test]
+fn a_kvbackup_adopts_no_snapshots_of_a_backup_that_failed_under_its_hold() {
+    let object = KVBackup::new("b", KVBackupSpec { cluster: "demo".to_owned() });
+    let reason = |stage| {
+        let snapshots = whole(|it| (it.stage, it.cluster_id) = (stage, Some("07".repeat(16))));
+        with(&World::serving(), |inputs| next(inputs, &Asked::by(&object), &snapshots, None)).reason
+    };
+    assert_eq!([None, Some(Stage::Taken), Some(Stage::Completed)].map(reason), [Reason::BackupDone; 3]);
+    assert_eq!(reason(Some(Stage::Requested)), Reason::BackupNameUsed);
 }
