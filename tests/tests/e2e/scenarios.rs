@@ -20,6 +20,7 @@ mod notes;
 mod plugin;
 mod reaping;
 pub mod released;
+mod restorable;
 mod s3;
 mod scheduled;
 mod shop;
@@ -52,6 +53,10 @@ pub const CSI: &[(&str, Scenario)] = &[
     ("csi: a backup under load, restored", csi::restored),
     ("csi: volumes grow under load", csi::grown),
     ("csi: two clusters on a schedule, and drills in other namespaces", scheduled::two_clusters),
+    ("csi: a failed backup, a move, and a name that comes back", restorable::around_a_move),
+    ("csi: retention during a restore", restorable::retention_during_a_restore),
+    ("csi: shrunk during a move", restorable::shrunk_during_a_move),
+    ("csi: a retained backup outlives its namespace", restorable::after_the_namespace),
 ];
 
 /// The scenarios of `tests/e2e/run --closed`, which wait for many Secrets to reach their pods. They run alone, too.

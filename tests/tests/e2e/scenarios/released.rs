@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::{backup, keys};
-use crate::kube::{apply, eventually, helm, kubectl, try_kubectl};
+use crate::kube::{apply, eventually, helm, kubectl, list, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
 use crate::report::say;
@@ -34,10 +34,12 @@ pub fn upgrade(operator: &Operator) {
     apply(&site.namespace, CLUSTER);
     run_by(&site, RELEASED);
     let copies = backup::back_up(&site, &directories(&site));
+    let scheduled = scheduled_backup(&site);
     keys::close(&site);
     let (ring, pods, load) = (site.ring(), site.uids(), Load::start(&site, "load"));
     helm(&["upgrade", RELEASE, &operator::chart(), "-n", HOME, "--reset-then-reuse-values", "--wait"]);
     run_by(&site, CURRENT);
+    kubectl(&["wait", "--for=condition=Scheduled", "kvbackup", &scheduled, "-n", &site.namespace]);
     assert!(site.uids().iter().all(|pod| !pods.contains(pod)), "every pod was replaced");
     assert_eq!(site.ring(), ring, "the same nodes and data");
     assert_eq!(load.finish().failed, 0, "the upgrade cost requests");
@@ -52,6 +54,21 @@ pub fn upgrade(operator: &Operator) {
     change_only_the_image(&site, &chart);
     site.end();
     operator.install();
+}
+
+/// Has a schedule make one backup, whose snapshots are empty. Returns its name.
+fn scheduled_backup(site: &Site) -> String {
+    let patch =
+        |object: &str, patch: &str| try_kubectl(&["patch", object, "-n", &site.namespace, "--type=merge", "-p", patch]);
+    assert!(patch("kvcluster/demo", r#"{"spec": {"backups": {"schedule": "@yearly"}}}"#).is_ok);
+    let (backup, _) = eventually("the schedule has made a backup", PATIENCE, || {
+        let backup = list(&["kvbackups", "-n", &site.namespace]).pop().ok_or("there is none")?;
+        for ordinal in 0..3 {
+            patch(&format!("volumesnapshot/{}-{ordinal}", name(&backup)), r#"{"status": {"readyToUse": true}}"#);
+        }
+        if backup["status"]["phase"] == "Completed" { Ok(name(&backup)) } else { Err(backup.to_string()) }
+    });
+    backup
 }
 
 fn directories(site: &Site) -> [String; 3] {
