@@ -250,7 +250,7 @@
   steps:
     - {do: spoil, writes: [hold]}
     - {do: connect}
-    - {op: put, key: k, value: a, timeout_ms: 8000, sent: {retries: 1}}
+    - {op: put, key: k, value: a, timeout_ms: 8000}
 
 - name: a_cluster_that_is_down_is_no_error_until_a_call
   modes: [leaderless]

@@ -46,6 +46,8 @@ pub const ANNOTATION_REVOKE: &str = "driftkv.io/revoke-unlisted";
 pub const ANNOTATION_TEMPLATE: &str = "driftkv.io/template";
 /// The annotation on the claims of a restored cluster that tells its backup from others of the same name.
 pub const ANNOTATION_BACKUP_ID: &str = "driftkv.io/backup-id";
+/// The annotation on a claim that lists finalizers which their controllers remove after its deletion.
+pub const ANNOTATION_IGNORED_FINALIZERS: &str = "driftkv.io/ignore-finalizers";
 /// The annotation on a restored claim that needs the StorageClass of its snapshot. It has the class of the spec.
 pub const ANNOTATION_WANTED_CLASS: &str = "driftkv.io/wanted-class";
 /// The annotation by which the operator knows a KVBackup as its own until the status says so.

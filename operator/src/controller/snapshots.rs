@@ -67,7 +67,9 @@ pub async fn note_stage(client: &Client, namespace: &str, snapshots: &Snapshots,
 /// Copies what `own` say about their backup to their VolumeSnapshotContents, which can outlive the namespace.
 /// `objects` must include them. An operator without the right to contents leaves them as they are.
 pub async fn describe_contents(client: &Client, objects: &[DynamicObject], own: &Snapshots) -> Result<(), Error> {
-    for object in objects.iter().filter(|object| own.values().any(|own| own.name == object.name_any())) {
+    for object in
+        objects.iter().filter(|object| own.values().any(|own| own.claim.is_some() && own.name == object.name_any()))
+    {
         match describe_content(client, object).await {
             Err(Error::Forbidden { .. } | Error::Rejected { .. }) => break,
             outcome => outcome?,
@@ -80,7 +82,9 @@ async fn describe_content(client: &Client, object: &DynamicObject) -> Result<(),
     let bound = object.data.pointer("/status/boundVolumeSnapshotContentName").and_then(Value::as_str);
     let Some(name) = bound else { return Ok(()) };
     let contents: Api<DynamicObject> = Api::all_with(client.clone(), &snapshot::resource("VolumeSnapshotContent"));
-    let (what, wanted) = (format!("annotate VolumeSnapshotContent {name}"), snapshot::description(object));
+    let (what, mut wanted) = (format!("annotate VolumeSnapshotContent {name}"), snapshot::description(object));
+    // Only imported contents have this label, and people delete those by it.
+    wanted.labels.get_or_insert_default().remove(snapshot::LABEL_BACKUP);
     let Some(content) = call_opt(&what, contents.get(name)).await? else { return Ok(()) };
     // A snapshot can name any content, so the content must name the snapshot too.
     let is_bound = content.data.pointer("/spec/volumeSnapshotRef/uid") == Some(&json!(object.uid()));

@@ -24,8 +24,10 @@ pub async fn all(plane: &Plane) -> String {
     driver::install(plane);
     let client = plane.client().await;
     classes::install(&client).await;
-    tokio::join!(before_a_move(plane, &client), retention(&client), applied_again(plane, &client), never_good(&client));
-    name_again(&client).await;
+    tokio::join!(retention(&client), never_good(&client), name_again(&client));
+    // The plugin and kubectl block this task, so these take turns.
+    before_a_move(plane, &client).await;
+    applied_again(plane, &client).await;
     "backups left nothing in the way, stayed while in use, and were found again".to_owned()
 }
 
@@ -66,15 +68,16 @@ async fn before_a_move(plane: &Plane, client: &Client) {
         .await
         .expect("a snapshot");
     let claims = of::<PersistentVolumeClaim>(&site);
-    let patch = Patch::Strategic(json!({"metadata": {"finalizers": [FINALIZER]}}));
+    let patch = Patch::Strategic(json!({"metadata": {"finalizers": [FINALIZER, "example.org/cleanup"]}}));
     claims.patch("data-demo-2", &PatchParams::default(), &patch).await.expect("a finalizer");
     site.change(json!({"metadata": {"annotations": {"driftkv.io/replace-volumes": CLASSES[1]}}})).await;
-    for advice in ["delete volumesnapshots theirs", "patch pvc data-demo-2"] {
+    for advice in ["delete volumesnapshots theirs", "patch pvc data-demo-2", "finalizers=example.org/cleanup"] {
         run_until(&site, advice, |status| status.conditions.iter().any(|it| it.message.contains(advice))).await;
         follow(plane, &said(&site, "Progressing").await);
     }
     assert_eq!(site.nodes.deletions(), [""; 0]);
-    assert_eq!(claims.get("data-demo-2").await.expect("the claim").finalizers(), ["kubernetes.io/pvc-protection"]);
+    pass(&site).await;
+    assert!(said(&site, "Progressing").await.ends_with("data-demo-2 is replaced next."));
     claims.patch("data-demo-2", &PatchParams::default(), &patch).await.expect("a finalizer");
     claims.delete("data-demo-2", &DeleteParams::default()).await.expect("a deletion by a person");
     assert!(degraded(&pass(&site).await, "ClaimTerminating").unwrap().contains(FINALIZER));

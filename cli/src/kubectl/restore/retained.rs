@@ -44,7 +44,8 @@ fn by_id(mut all: Vec<DynamicObject>, backup: &str) -> BTreeMap<String, Vec<Dyna
     all.retain(|object| !snapshot::of_backup(std::slice::from_ref(object), backup).is_empty());
     all.sort_by_key(ResourceExt::creation_timestamp);
     let (mut backups, mut unnamed) = (BTreeMap::<String, Vec<DynamicObject>>::new(), 1);
-    for object in all {
+    for mut object in all {
+        object.labels_mut().insert(snapshot::LABEL_BACKUP.to_owned(), backup.to_owned());
         let hold = object.annotations().get(snapshot::HOLD).cloned();
         // Without the id of a hold, a name that comes again begins the next backup. The nodes compare the holds.
         let is_again =

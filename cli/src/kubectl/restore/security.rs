@@ -47,6 +47,10 @@ pub(super) async fn follow_kept_keys(
         .map_err(|error| Failure::failed(format!("the Secret {name}: {error}")).hint(way_out))?;
     let open = SecuritySpec { mode: keys.mode(), users: keys.users(), ..SecuritySpec::default() };
     let mut security = recorded.unwrap_or(open);
+    if keys.ca_generation() < security.ca_generation {
+        let words = format!("the Secret {name} is a copy from before the CA was replaced, so nothing was created");
+        return Err(Failure::conflict(words).hint(way_out));
+    }
     let (then, kept) = (list(&security.users), list(&keys.users()));
     let words = match chosen.or_else(|| newer(&security, &keys)) {
         Some(UsersFrom::Keys) => {
@@ -65,8 +69,11 @@ pub(super) async fn follow_kept_keys(
             )));
         }
     };
-    note(&one_line(&words));
-    security.ca_generation = security.ca_generation.max(keys.ca_generation());
+    security.ca_generation = keys.ca_generation();
+    note(&one_line(&format!(
+        "{words} It keeps its CA, and only a caGeneration above {} replaces that.",
+        security.ca_generation
+    )));
     if keys.mode() == SecurityMode::Required {
         security.mode = SecurityMode::Required;
     }

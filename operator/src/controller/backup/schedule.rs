@@ -118,6 +118,10 @@ async fn prune(
         call_opt(&format!("delete KVBackup {name}"), api.delete(&name, &params)).await?;
         let words = format!("Deleted the scheduled backup {name} with its snapshots, as spec.backups.keep says.");
         done.push(Happening::normal(Reason::Swept, words).to("KVBackup", &name));
+        // Unready snapshots of one claim must not go together (`plan/leftovers.rs`).
+        if own.values().any(|snapshot| !snapshot.is_ready) {
+            break;
+        }
     }
     Ok(stays)
 }

@@ -14,7 +14,9 @@ use serde_json::Value;
 use super::super::apply::enlarge;
 use super::super::error::{Error, call, call_opt, refusal_of_successor};
 use super::super::kind::Kind;
-use super::super::names::{ANNOTATION_BACKUP_ID, ANNOTATION_WANTED_CLASS, LABEL_CLUSTER, Names};
+use super::super::names::{
+    ANNOTATION_BACKUP_ID, ANNOTATION_IGNORED_FINALIZERS, ANNOTATION_WANTED_CLASS, LABEL_CLUSTER, Names,
+};
 use super::super::plan::is_less;
 use super::super::snapshots;
 use super::Observed;
@@ -27,8 +29,8 @@ use crate::spec::StorageSpec;
 /// finishes the growth of a mounted volume within about a minute.
 const PATIENCE_S: i64 = 120;
 
-/// The finalizer of every claim, which Kubernetes removes when no pod uses it.
-const POD_PROTECTION: &str = "kubernetes.io/pvc-protection";
+/// The finalizers that Kubernetes and TopoLVM put on every claim, and remove after its deletion.
+const ROUTINE_FINALIZERS: [&str; 3] = ["kubernetes.io/pvc-protection", "topolvm.io/pvc", "topolvm.cybozu.com/pvc"];
 
 /// Why a volume does not reach the size that its claim asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -236,6 +238,12 @@ fn is_waiting(pod: &PodView) -> bool {
     pod.stuck.is_some() && pod.machine.is_none()
 }
 
+fn foreign_finalizers(claim: &PersistentVolumeClaim) -> Vec<String> {
+    let listed = claim.annotations().get(ANNOTATION_IGNORED_FINALIZERS).map_or("", String::as_str);
+    let is_ignored = |name: &str| listed.split(',').chain(ROUTINE_FINALIZERS).any(|it| it.trim() == name);
+    claim.finalizers().iter().filter(|name| !is_ignored(name)).cloned().collect()
+}
+
 pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
     let spec = claim.spec.clone().unwrap_or_default();
     let status = claim.status.clone().unwrap_or_default();
@@ -250,7 +258,7 @@ pub(super) fn view(claim: &PersistentVolumeClaim) -> VolumeView {
         backup_id: claim.annotations().get(ANNOTATION_BACKUP_ID).and_then(|id| u64::from_str_radix(id, 16).ok()),
         backup_nodes: claim.annotations().get(snapshot::NODES).and_then(|nodes| nodes.parse().ok()),
         wanted_class: claim.annotations().get(ANNOTATION_WANTED_CLASS).cloned(),
-        foreign_finalizers: claim.finalizers().iter().filter(|name| *name != POD_PROTECTION).cloned().collect(),
+        foreign_finalizers: foreign_finalizers(claim),
         asked: asked.map(|size| size.0).unwrap_or_default(),
         is_deleting: claim.metadata.deletion_timestamp.is_some(),
         class: spec.storage_class_name.filter(|class| !class.is_empty()),

@@ -5,7 +5,7 @@
 use serde_json::json;
 
 use super::Inputs;
-use crate::controller::names::Names;
+use crate::controller::names::{ANNOTATION_IGNORED_FINALIZERS, Names};
 use crate::controller::observe::VolumeView;
 
 const SNAPSHOT_SOURCE: &str = "snapshot.storage.kubernetes.io/pvc-as-source-protection";
@@ -22,10 +22,16 @@ pub(super) fn terminating(inputs: &Inputs<'_>) -> Option<String> {
 
 /// Sentences about the finalizers of `claim`. `None`: it goes with its pod.
 pub(super) fn explain(names: &Names, claim: &VolumeView) -> Option<String> {
-    let (finalizer, Names { namespace, .. }) = (claim.foreign_finalizers.first()?, names);
+    let (finalizer, Names { namespace, .. }) =
+        (claim.foreign_finalizers.iter().max_by_key(|name| *name == SNAPSHOT_SOURCE)?, names);
     let unready: Vec<&str> = claim.unready_snapshots.iter().take(NAMED_MAX).map(String::as_str).collect();
     let advice = if finalizer != SNAPSHOT_SOURCE {
-        ". Have the controller that has set it remove it.".to_owned()
+        format!(
+            ". Look at the controller that has set it. If that removes it once the claim is deleted and its pod is \
+             gone: kubectl -n {namespace} annotate --overwrite pvc {} {ANNOTATION_IGNORED_FINALIZERS}={}",
+            claim.claim,
+            claim.foreign_finalizers.join(",")
+        )
     } else if unready.is_empty() {
         let patch = json!({"metadata": {"$deleteFromPrimitiveList/finalizers": [SNAPSHOT_SOURCE]}});
         format!(

@@ -32,7 +32,10 @@ pub async fn all(plane: &Plane) -> String {
     let client = plane.client().await;
     tokio::join!(paused(&client), lost(&client), hindered(&client), made_again(&client), asleep(&client));
     driver::install(plane);
-    tokio::join!(all_lost(plane, &client), restored(plane, &client), templated(&client));
+    // The plugin and kubectl block this task, so these take turns.
+    all_lost(plane, &client).await;
+    restored(plane, &client).await;
+    templated(&client).await;
     "closed clusters were paused, slept, lost their keys, expired, met foreign Secrets and were made again".to_owned()
 }
 

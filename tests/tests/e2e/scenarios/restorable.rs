@@ -130,5 +130,6 @@ pub fn after_the_namespace(_: &Operator) {
         say(command(&copy, &format!("restore monday --from-namespace {}", site.namespace)));
         assert!(plugin(&copy, &["get", "greeting"]).contains("hello"));
         copy.gone();
+        kubectl(&["delete", "volumesnapshotcontents", "-l", "driftkv.io/backup", "--wait=false"]);
     }
 }
