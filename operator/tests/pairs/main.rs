@@ -3,7 +3,7 @@
 //!
 //! `make test T=pairs` runs each ordered pair once. `SEED` chooses the step at which the second operation begins,
 //! and whether the first one fails, is taken back, both or neither. `PAIRS=all` runs all of these.
-//! A failure prints a value for `PAIRS` that runs only that case, with a trace.
+//! A failure prints a value for `PAIRS` that runs only that case, with a trace. Any part of it may be `all`.
 //!
 //! Reading order:
 //! - `operations` are what people do, and `run` plays two of them until the cluster has converged.
@@ -29,6 +29,11 @@ use operations::Operation;
 use run::{Case, Fate, Run, Start};
 use twox_hash::XxHash3_64;
 
+/// Whether the first `parts` of the name of `case` are as `chosen` says. A part that is `all` or missing fits any.
+fn is_named(chosen: &str, case: Case, parts: usize) -> bool {
+    chosen.split('-').zip(case.to_string().split('-')).take(parts).all(|(asked, part)| asked == "all" || asked == part)
+}
+
 /// Runs the pairs that begin with `first`.
 async fn pairs_of(first: Operation) {
     let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
@@ -40,7 +45,7 @@ async fn pairs_of(first: Operation) {
         let (case, start) = (Case { first, fate, second, step: 0, seed }, Start::of(first, second));
         let is_chosen = match chosen.as_deref() {
             None => fate == Fate::ALL[lot % Fate::ALL.len()],
-            Some(chosen) => chosen == "all" || chosen.starts_with(case.to_string().trim_end_matches('0')),
+            Some(chosen) => is_named(chosen, case, 3),
         };
         if !is_chosen {
             continue;
@@ -59,10 +64,9 @@ async fn pairs_of(first: Operation) {
         let known: &Vec<Run> = steps.entry(key).or_insert(known);
         for (step, run) in known.iter().enumerate() {
             let case = Case { step, ..case };
-            let is_named = chosen == Some(case.to_string());
-            if is_named || chosen.as_ref().map_or(step == lot / Fate::ALL.len() % known.len(), |chosen| chosen == "all")
-            {
-                let outcome = run.clone().interrupt(case, is_named).await;
+            let is_traced = chosen == Some(case.to_string());
+            if chosen.as_ref().map_or(step == lot / Fate::ALL.len() % known.len(), |chosen| is_named(chosen, case, 4)) {
+                let outcome = run.clone().interrupt(case, is_traced).await;
                 failures.extend(outcome.err().map(|why| format!("SEED={seed} PAIRS={case}: {why}")));
                 count += 1;
             }
@@ -117,4 +121,5 @@ regressions! {
     a_restore_ends_before_its_cluster_grows: Restore Fails Grow 4, seed 1;
     a_restore_ends_before_its_cluster_shrinks: Restore Fails Shrink 4, seed 1;
     a_move_releases_the_volume_of_a_node_that_leaves: Move Succeeds Shrink 4, seed 1;
+    the_closed_claim_of_a_node_that_has_left_is_named: Shrink TakenBack Open 5, seed 1;
 }

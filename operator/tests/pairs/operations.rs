@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::storage::CLASSES;
 use crate::workloads::BROKEN;
 use crate::world::{
-    BACKUPS, CLAIMS, CLUSTERS, Outage, PODS, SETS, SNAPSHOTS, World, is_deleting, list, name, number, stem, text,
+    BACKUPS, CLAIMS, CLUSTERS, Outage, PODS, SETS, SNAPSHOTS, World, condition, is_deleting, list, name, number, stem,
+    text,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,6 +179,18 @@ impl World {
             }
         }
         true
+    }
+
+    /// Runs the commands that a status offers for the closed claim of a node that has left. Only a person deletes it.
+    pub fn follow_advice(&mut self) {
+        for cluster in self.all(CLUSTERS) {
+            let said = text(&condition(&cluster, "Degraded")["message"]);
+            let command = said.split_once("delete pvc data-").filter(|_| said.contains("while the cluster was closed"));
+            if let Some((pod, _)) = command.and_then(|(_, rest)| rest.split_once(' ')) {
+                self.delete(CLAIMS, &format!("data-{pod}"));
+                self.delete(PODS, pod);
+            }
+        }
     }
 
     pub fn claims_of(&self, cluster: &str) -> Vec<std::sync::Arc<Value>> {

@@ -158,7 +158,12 @@ impl Run {
         if is_traced {
             println!("{}", self.trace.join("\n"));
         }
-        outcome
+        let is_storage_broken = case.fate.fails() && matches!(case.first, Operation::Backup | Operation::Retention);
+        let may_fail = is_storage_broken || case.first == Operation::Replace || is_on_copy;
+        match self.world().get(BACKUPS, "second").filter(|backup| !may_fail && !holds(backup, "Ready")) {
+            Some(backup) => outcome.and(Err(format!("without a cause: {}", backup["status"]["message"]))),
+            None => outcome,
+        }
     }
 
     async fn converge(&mut self) -> Result<(), String> {
@@ -172,6 +177,7 @@ impl Run {
         self.scripts.iter_mut().for_each(|script| script.actions.append(&mut script.finally));
         for time in [STEP, STANDSTILL, SignedDuration::from_hours(24), STANDSTILL] {
             self.wait(time);
+            self.world().follow_advice();
             self.rest().await?;
             if self.world().unfinished().is_none() && self.scripts.iter().all(|script| script.actions.is_empty()) {
                 return Ok(());

@@ -106,8 +106,12 @@ impl World {
         let status = if container["image"] == BROKEN {
             waiting("ImagePullBackOff")
         } else if self.disks[&volume].is_closed && mounts.folder.is_none() {
-            self.require(false, || format!("{name} was started on closed data without TLS"));
-            waiting("CrashLoopBackOff")
+            self.require(self.disks[&volume].state() != "serving", || {
+                format!("{name} was started on closed data without TLS")
+            });
+            let mut status = waiting("CrashLoopBackOff");
+            status["containerStatuses"][0]["lastState"] = json!({"terminated": {"exitCode": 2}});
+            status
         } else {
             let restore = list(&container["env"]).iter().find(|it| it["name"] == "DRIFTKV_RESTORE");
             self.start_node(name, Process { volume, mounts, is_synced: false }, restore.map(|it| text(&it["value"])));

@@ -124,6 +124,8 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
     let has_failed = |why: &str| why.starts_with("CrashLoopBackOff") && matches!(pod.last_exit_code, Some(1 | 3));
     let is_restore =
         inputs.cluster.spec.restore_from.is_some() && inputs.observed.layout.is_none() && !was_formed(inputs);
+    let claim = inputs.observed.volumes.as_ref().and_then(|claims| claims.get(&pod.ordinal));
+    let has_old_claim = claim.is_some_and(|claim| claim.created_at.as_second() + 1 < pod.made_s);
     match &pod.stuck {
         Some(why) if has_failed(why) && is_restore => advice_for_a_copy(inputs, pod),
         Some(why) if has_failed(why) => format!(
@@ -135,6 +137,15 @@ pub(super) fn advice(inputs: &Inputs<'_>, pod: &PodView) -> String {
             " It refuses its settings, and its log says which (kubectl -n {namespace} logs {name} -c node --previous). \
              If its copy is of a closed cluster, set spec.security.mode to Optional."
         ),
+        Some(_)
+            if has_old_claim && inputs.is_outsider(pod.ordinal) && pod.last_exit_code == Some(2) && !pod.has_folder =>
+        {
+            format!(
+                " Its claim is left from an earlier node. If that left while the cluster was closed, its log says so \
+             (kubectl -n {namespace} logs {name} -c node --previous), and it has handed over all its data. {}",
+                give_up(inputs, pod.ordinal)
+            )
+        }
         Some(why) if why.starts_with("CrashLoopBackOff") && pod.last_exit_code == Some(2) => format!(
             " It refuses its settings, and its log says which (kubectl -n {namespace} logs {name} -c node --previous). \
              If its image is too old for a field such as spec.buckets, remove that field or set a newer spec.image."
