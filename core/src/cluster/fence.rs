@@ -141,7 +141,7 @@ impl Node {
             return;
         }
         // A disk that was set back counts a lost boot again, and a late answer to that one says nothing of it.
-        let is_for_this_boot = asked_nonce.is_none_or(|nonce| nonce == self.process().nonce);
+        let is_for_this_boot = asked_nonce.is_none() || asked_nonce == self.fence.marks.last().map(|mark| mark.nonce);
         if is_behind {
             let why = format!(
                 "this disk was rolled back: {from} has seen this incarnation at boot {}, commit {}, which the disk does not \
