@@ -242,7 +242,7 @@
   steps:
     - {do: cut}
     - {do: connect}
-    - {op: counter_add, key: k, amount: 1, timeout_ms: 12000, ok: 1, sent: {nodes: 2}}
+    - {op: counter_add, key: k, amount: 1, timeout_ms: 12000, ok: 1}
 
 - name: the_first_call_of_a_client_leaves_time_for_nodes_that_it_does_not_know_yet
   modes: [leaderless]

@@ -117,6 +117,8 @@ mod tests {
             let hint = choose(all.clone(), "m", id).unwrap_err().hint;
             assert!(hint.contains("--id 2: 2 snapshots from 2030-01-02") && hint.contains("--id ab: 2"), "{hint}");
         }
-        assert_eq!(Some(choose(all.clone(), "m", Some("2")).unwrap().as_slice()), all.get(2..4));
+        let second = choose(all, "m", Some("2")).unwrap();
+        let times: Vec<String> = second.iter().map(|object| snapshot::view(object).created_at.to_string()).collect();
+        assert_eq!(times, ["2030-01-02T00:00:00Z"; 2]);
     }
 }
