@@ -82,7 +82,7 @@ enum Act {
     /// Starts the nodes that were killed.
     Restart,
     /// Cuts the node that the client uses for this key off from its peers. The client still reaches it.
-    /// Without a key, it is the node of the first given address.
+    /// Without a key, it is the last node, whose address is given first.
     Cut { key: Option<String> },
     /// Replaces the user's token and the CA, and restarts the nodes, so that no old connection is left.
     Rotate,
@@ -144,7 +144,7 @@ impl Scenario {
                 stage.cluster.nodes[node].kill();
             }
             Act::Restart => stage.restart().await,
-            Act::Cut { key: None } => stage.cut(0).await,
+            Act::Cut { key: None } => stage.cut(stage.cluster.nodes.len() - 1).await,
             Act::Cut { key: Some(key) } => stage.cut(checks::node_of(stage, driver, &key).await).await,
             Act::Rotate => stage.rotate().await,
             Act::Routed { zone } => checks::routed(stage, driver, zone.as_deref()).await,
