@@ -33,8 +33,6 @@ use follow::{Follower, LOOK_EVERY, Outcome, SILENT_MAX};
 
 /// The name of this writer in `metadata.managedFields`.
 const MANAGER: &str = "kubectl-driftkv";
-/// How many times to try to take an annotation back while others write the object too.
-const TRIES: u32 = 5;
 
 /// Runs the command.
 pub async fn run(which: &Which, command: &ChaosCommand) -> Result<(), Failure> {
@@ -161,31 +159,24 @@ fn say(output: Output, text: &str) -> Result<(), Failure> {
 
 /// Writes the annotation of exactly this KVCluster, or removes it.
 async fn write(site: &Site, cluster: &Cluster, text: Option<&str>) -> Result<(), Failure> {
-    patch(site, cluster, json!({"uid": cluster.text("/metadata/uid"), "annotations": {picture::ANNOTATION: text}}))
-        .await
+    let metadata = json!({"uid": cluster.text("/metadata/uid"), "annotations": {picture::ANNOTATION: text}});
+    patch(site, cluster, Patch::Merge(json!({"metadata": metadata}))).await
 }
 
-async fn patch(site: &Site, cluster: &Cluster, metadata: Value) -> Result<(), Failure> {
+async fn patch(site: &Site, cluster: &Cluster, patch: Patch<Value>) -> Result<(), Failure> {
     let what = format!("annotate the KVCluster {} of namespace {}", cluster.name, site.namespace);
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
-    let patch = Patch::Merge(json!({ "metadata": metadata }));
     call(&what, cluster::api(site).patch(&cluster.name, &params, &patch)).await.map(drop)
 }
 
 /// Removes the annotation if it still is `text`, and returns whether it was.
 async fn take_back(site: &Site, cluster: &Cluster, text: &str) -> Result<bool, Failure> {
-    for _ in 0..TRIES {
-        let now = Cluster::find(site, Some(&cluster.name)).await?;
-        if now.text(picture::ANNOTATION_POINTER) != text {
-            return Ok(false);
-        }
-        let version = now.text("/metadata/resourceVersion");
-        match patch(site, &now, json!({"resourceVersion": version, "annotations": {picture::ANNOTATION: null}})).await {
-            Err(failure) if failure.exit == Exit::Conflict => {}
-            outcome => return outcome.map(|()| true),
-        }
-    }
-    Err(Failure::conflict(format!("the KVCluster {} changes too often to remove the annotation", cluster.name)))
+    // The version of the object is no condition to use, because a cut makes its status change all the time.
+    let path = picture::ANNOTATION_POINTER;
+    let steps = json!([{"op": "test", "path": path, "value": text}, {"op": "remove", "path": path}]);
+    let steps = serde_json::from_value(steps).map_err(|error| Failure::failed(error.to_string()))?;
+    let Err(failure) = patch(site, cluster, Patch::Json(steps)).await else { return Ok(true) };
+    if Cluster::find(site, Some(&cluster.name)).await?.text(path) == text { Err(failure) } else { Ok(false) }
 }
 
 /// Looks again and again until the experiment is over, and prints each step. Returns the outcome
