@@ -53,9 +53,7 @@ pub fn shopping(_: &Operator) {
     let site = Site::new("shop");
     allow(&site);
     apply_cluster(&site, &image());
-    // A click can meet the cut node under two addresses, and must then have time left for a busy machine.
-    let patient = SHOP.replace("env:\n", "env:\n        - {name: SHOP_TIMEOUT_SECONDS, value: '20'}\n");
-    apply(&site.namespace, &patient.replace("image: cart:1", &format!("image: {shop_image}")));
+    apply(&site.namespace, &SHOP.replace("image: cart:1", &format!("image: {shop_image}")));
     site.ready(PATIENCE);
     shop_is_rolled_out(&site);
     let shop = Shop { site: &site, clicks: Mutex::default(), failures: Mutex::default() };
