@@ -140,7 +140,7 @@ impl Story {
         (rest != 0).then(|| (Invariant::CountedOnce, format!("the count {} was never added", shown.counts[name])))
     }
 
-    /// Whether an increment may stay counted more than once. An attempt was late, or the first coordinator has lost its
+    /// Whether an increment may stay counted more than once. A retry was late, or the first coordinator has lost its
     /// disk, or repair stalled until a doubt joined its tally. No run has so many doubts or notes that any are lost.
     fn is_excused(&self, write: &Written, facts: &Facts) -> bool {
         let excuses = self.which(write.attempts, |attempt| {
