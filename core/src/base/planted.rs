@@ -313,6 +313,8 @@ pub enum Bug {
     DoubtsGetNoTally,
     /// The round for a busy map combines young doubts too.
     YoungDoubtsCombined,
+    /// A member that does not store a map keeps no notes of the retries that a round combines.
+    FinalRetriesUnnoted,
     /// The round for a busy map removes its record if nothing lives.
     BusyMapRemoved,
     /// Requests wait until the node that has paused their map lets them go on.

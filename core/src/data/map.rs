@@ -24,7 +24,7 @@ use bytes::Bytes;
 use crate::base::id::RequestId;
 use crate::data::causality::{Dot, Item, Kind, Part, Payload, State, Sum};
 pub(crate) use apply::{Author, Doubting, Refusal, apply};
-pub(crate) use combine::{expired_by, is_wasteful, is_worth_a_pause, reaped, ripe_at};
+pub(crate) use combine::{expired_by, is_wasteful, is_worth_a_pause, old_doubts, reaped, ripe_at};
 pub(crate) use settle::{doubted, settle};
 pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, Update};
 pub use whole::led_entries;

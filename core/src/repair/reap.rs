@@ -33,6 +33,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
 use crate::base::store::{Entry, Found, Store, StoreError};
 use crate::base::time::Time;
+use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, State};
 use crate::data::index::walk;
 use crate::data::map::{self, Doubting, checkpoint};
@@ -234,8 +235,11 @@ impl Node {
                 let Found::Whole((place, record)) = store.read(entry.id)? else { continue };
                 // A key counts more than a value, because it travels in all messages of the round.
                 bytes += place.len() * 64 + record.len();
-                if let Some(key) = Key::from_storage_key(&place) {
-                    keys.extend(self.candidate(store, key, Stored::read(&place, record)?)?);
+                if let Some(key) = Key::from_storage_key(&place)
+                    && let Some(candidate) = self.candidate(store, key, Stored::read(&place, record)?)?
+                {
+                    bytes += candidate.retries.len() * 64;
+                    keys.push(candidate);
                 }
             }
         }
@@ -295,7 +299,7 @@ impl Node {
             Step::WriteCheckpoint => tidying.checkpoint = self.write_checkpoint(store, &tidying)?,
             Step::Offer => {
                 let local = self.load(store, &key)?.ok();
-                self.send_offer(Vec::from_iter(local.map(|local| Candidate { key, hash: local.hash, expires_ms: 0 })));
+                self.send_offer(Vec::from_iter(local.map(|local| offer_of(key, local.hash, &local.record.state, 0))));
             }
             Step::End { is_reaped } => {
                 self.reaping.pauses.end(me, tidying.op);
@@ -350,7 +354,7 @@ impl Node {
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
         let expires_ms = deaths.filter(|dies_ms| *dies_ms <= self.shared.wall_ms()).max().unwrap_or(0);
         let expires_ms = if self.combines(&key) { map::expired_by(&state, self.shared.wall_ms()) } else { expires_ms };
-        let candidate = Candidate { key, hash, expires_ms };
+        let candidate = offer_of(key, hash, &state, expires_ms);
         Ok(self.is_still(&candidate.key).then_some(candidate))
     }
 
@@ -372,7 +376,7 @@ impl Node {
     /// Reaps the keys that still have the state that all members have granted. It does no harm if this is late,
     /// doubled or missed: anti-entropy gives the dead writers back, and they are reaped again.
     fn drop_dead_writers(&mut self, store: &mut dyn Store, keys: Vec<Candidate>) -> Result<(), StoreError> {
-        for Candidate { key, hash, expires_ms } in keys {
+        for Candidate { key, hash, expires_ms, .. } in keys {
             self.reaping.grants.end_pauses(&key, self.shared.now());
             let may_drop =
                 self.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
@@ -425,6 +429,14 @@ impl Node {
         self.reaping.backlog.dead_writers(state, expires_ms).into_iter().for_each(|writer| next.forget(writer));
         next
     }
+}
+
+fn offer_of(key: Key, hash: u64, state: &State, expires_ms: u64) -> Candidate {
+    // An update has a doubt for each of its counters, and one of them is enough to name it.
+    let mut named = BTreeSet::new();
+    let retries = map::old_doubts(state).filter(|(_, payload)| named.insert(payload.request));
+    let retries: Vec<_> = retries.map(|(dot, payload)| AppliedPut::new(dot, payload)).collect();
+    Candidate { key, hash, expires_ms, retries: applied::encode(&retries) }
 }
 
 /// Prefetches as many of these records as an offer holds, and returns whether they are there.

@@ -2159,6 +2159,8 @@ pub struct ReapKey {
     pub state_hash: u64,
     #[prost(uint64, tag = "4")]
     pub expires_ms: u64,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub retries: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReapFree {

@@ -17,11 +17,12 @@ pub(super) fn mark_from_wire(mark: Option<v1::ReapMark>) -> Mark {
 }
 
 pub(super) fn to_wire(message: Reap) -> v1::Reap {
-    let one = |Candidate { key, hash, expires_ms }| v1::ReapKey {
+    let one = |Candidate { key, hash, expires_ms, retries }| v1::ReapKey {
         bucket: key.bucket().clone(),
         key: key.key().clone(),
         state_hash: hash,
         expires_ms,
+        retries,
     };
     let all = |keys: Vec<Candidate>| v1::ReapKeys { keys: keys.into_iter().map(one).collect() };
     let (kind, mark) = match message {
@@ -43,8 +44,9 @@ pub(super) fn to_wire(message: Reap) -> v1::Reap {
 }
 
 pub(super) fn from_wire(message: v1::Reap) -> Result<Reap, Malformed> {
-    let one =
-        |m: v1::ReapKey| Ok(Candidate { key: key(m.bucket, m.key)?, hash: m.state_hash, expires_ms: m.expires_ms });
+    let one = |m: v1::ReapKey| {
+        Ok(Candidate { key: key(m.bucket, m.key)?, hash: m.state_hash, expires_ms: m.expires_ms, retries: m.retries })
+    };
     let all = |m: v1::ReapKeys| m.keys.into_iter().map(one).collect::<Result<Vec<_>, Malformed>>();
     let mark = mark_from_wire(message.mark);
     Ok(match message.kind.ok_or(Malformed("reap: unknown kind"))? {

@@ -131,7 +131,7 @@ fn mark() -> impl Strategy<Value = Mark> {
 
 fn reap() -> impl Strategy<Value = Message> {
     use proptest::collection::vec;
-    let one = |(name, hash, expires_ms)| Candidate { key: Key::new("b", name), hash, expires_ms };
+    let one = |(name, hash, expires_ms)| Candidate { key: Key::new("b", name), hash, expires_ms, retries: "r".into() };
     let keys = || vec((bytes(), any::<u64>(), any::<u64>()).prop_map(one), 0..4);
     prop_oneof![
         keys().prop_map(Reap::Offer),

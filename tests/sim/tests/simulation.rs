@@ -89,6 +89,11 @@ fn a_late_answer_to_a_lost_boot_lets_no_disk_pass_the_fence() {
 }
 
 #[test]
+fn a_first_attempt_at_a_cut_node_does_not_count_long_after_its_retry() {
+    assert_eq!(check(46_829, Mode::Maps).err(), None);
+}
+
+#[test]
 fn a_stand_in_may_confirm_the_retry_of_a_put_whose_writer_was_reaped() {
     assert_eq!(check(1243, Mode::Reaping).err(), None);
 }

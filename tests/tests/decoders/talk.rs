@@ -187,8 +187,10 @@ fn unsaid() -> impl Iterator<Item = Message> {
     let (partition, round) = (Key::new("b", "k0").partition(8), 3);
     let keys = || (0..6).map(|n| Key::new("b", format!("k{n}")).storage_key());
     let leaves = |count: u32| (0..count).map(|leaf| (leaf, u64::from(leaf) * 7)).collect();
-    let (mark, ripe) =
-        (Mark { version: 1, op: 7 }, vec![Candidate { key: Key::new("b", "k"), hash: 1, expires_ms: 2 }]);
+    let (mark, ripe) = (
+        Mark { version: 1, op: 7 },
+        vec![Candidate { key: Key::new("b", "k"), hash: 1, expires_ms: 2, retries: "r".into() }],
+    );
     [
         Message::LayoutAsk,
         Message::Reap(Reap::Offer(ripe.clone())),

@@ -251,6 +251,11 @@ impl Covered {
         may_have(request) || (key.is_map() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
     }
 
+    /// Whether a retry of this update has a note, even if no state here knows its dot.
+    pub(crate) fn has_retry(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
+        Ok(key.is_map() && self.find(store, key, request.inverted())?.is_some())
+    }
+
     /// The note of `key` with this id, if there is one.
     fn find(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<Option<AppliedPut>, StoreError> {
         for generation in self.generations.iter().filter(|generation| generation.may_have(request)) {

@@ -64,6 +64,15 @@ pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
     state.dots().filter_map(|(_, payload)| payload.expires_ms).filter(|at| *at <= wall_ms).max().unwrap_or(0)
 }
 
+/// The doubts that a round may combine. Their first attempts can no longer cancel them after that.
+pub(crate) fn old_doubts(state: &State) -> impl Iterator<Item = (Dot, &Payload)> {
+    let old = checkpoint::read(state);
+    let doubts = items(state).filter(|(_, _, item)| matches!(item.part, Part::Doubt { .. }));
+    doubts
+        .map(|(dot, payload, _)| (dot, payload))
+        .filter(move |(dot, _)| old.as_ref().is_none_or(|old| old.covers(*dot)))
+}
+
 /// What a reader makes of a state that all members have granted. `expired_ms`: the time that has passed for all.
 pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> State {
     let baselines = Baselines::of(state);

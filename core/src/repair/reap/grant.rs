@@ -10,6 +10,7 @@ use strum::VariantArray;
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
+use crate::data::applied;
 use crate::data::map::checkpoint;
 use crate::node::Node;
 use crate::shared::message::{Candidate, Mark, Message, PauseReport, Reap};
@@ -90,7 +91,11 @@ impl Node {
             let holds_other = differs || busy.has(key, partition) || self.has_hint(store, key)?;
             let awaits_state = self.reaping.grants.is_paused(key, self.shared.now());
             let is_due = self.is_over(candidate) && self.is_still(key);
-            let is_granted = !holds_other && !awaits_state && is_due && self.is_reaped_alike(store, key)?;
+            let is_granted = !holds_other
+                && !awaits_state
+                && is_due
+                && self.is_reaped_alike(store, key)?
+                && self.note_retries(store, candidate);
             if is_granted {
                 self.reaping.grants.note(key, mark);
             }
@@ -100,6 +105,23 @@ impl Node {
             granted.push(is_granted);
         }
         Ok(granted)
+    }
+
+    /// Notes the retries that the round makes final, and returns whether it could. Without them, a member that does
+    /// not store the map would take their first attempts for new increments when it is cut off.
+    fn note_retries(&mut self, store: &mut dyn Store, Candidate { key, retries, .. }: &Candidate) -> bool {
+        let is_reader = self.shared.is_primary(self.shared.partition_of(key), self.shared.me());
+        if retries.is_empty() || is_reader || planted(Bug::FinalRetriesUnnoted) {
+            return true;
+        }
+        // A note is less than twice as large as its form in a message.
+        let bytes = 2 * retries.len();
+        let (Ok(puts), Ok(())) = (applied::decode(retries.clone()), self.room.log.admit(key, bytes)) else {
+            return false;
+        };
+        self.room.log.wrote(key, bytes);
+        puts.iter().for_each(|put| self.covered.keep(store, key, put));
+        true
     }
 
     /// Whether all readers would make the same of `key`. One that has gone back to release 0.3.0 ignores checkpoints.

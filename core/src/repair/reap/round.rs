@@ -15,7 +15,7 @@ use crate::shared::message::{Candidate, Mark, Message, Reap};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
-/// The most keys of a round, and about how many bytes their names may have.
+/// The most keys of a round, and about how many bytes they may have.
 const KEYS_MAX: usize = 4_096;
 const BYTES_MAX: usize = 512 << 10;
 /// A member counts as silent when it has been asked so often.
@@ -44,7 +44,7 @@ impl Rounds {
     pub(super) fn take_offer(&mut self, keys: Vec<Candidate>) {
         for candidate in keys {
             if self.offered.len() < KEYS_MAX && self.bytes < BYTES_MAX {
-                self.bytes += candidate.key.bucket().len() + candidate.key.key().len();
+                self.bytes += candidate.size();
                 self.offered.insert(candidate.key.clone(), candidate);
             }
         }
@@ -68,7 +68,7 @@ impl Node {
             self.begin_reaping(store, version)?;
         }
         let Some(round) = self.reaping.rounds.open.as_mut().filter(|round| now >= round.ask_at) else { return Ok(()) };
-        let bytes = round.keys.iter().map(|candidate| candidate.key.bucket().len() + candidate.key.key().len()).sum();
+        let bytes = round.keys.iter().map(Candidate::size).sum();
         round.questions = round.questions.saturating_add(1);
         round.ask_at = now.plus(self.shared.settings.replica_timeout_ms + transit_ms(bytes));
         for member in round.awaited.iter().filter(|member| self.shared.peers.is_reachable(**member)) {

@@ -177,6 +177,14 @@ impl Node {
                 Err(failure) => failure.in_doubt(),
             },
             Earlier::AnotherPut => Failure::RequestIdReused,
+            // The retry has been applied, but no state that this node can reach would confirm it.
+            Earlier::Nothing
+                if !start.put.is_retry
+                    && !start.is_read_strict
+                    && self.covered.has_retry(store, &start.put.key, start.put.request)? =>
+            {
+                unsent(&start.put).in_doubt()
+            }
             // It must not delete the value, because a client that found the key missing sends no context either.
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
                 Failure::InvalidArgument(BLIND_DELETE.to_owned())

@@ -1,5 +1,7 @@
 //! What nodes say to each other to remove what was deleted or has expired.
 
+use bytes::Bytes;
+
 use crate::base::id::{Key, Mark};
 
 /// A key whose dead writers could be dropped.
@@ -11,6 +13,15 @@ pub struct Candidate {
     pub hash: u64,
     /// Values count as dead if they expire by this time, in milliseconds since 1970; 0 if none does.
     pub expires_ms: u64,
+    /// The retried increments that the round makes final, as a list of applied puts.
+    pub retries: Bytes,
+}
+
+impl Candidate {
+    /// About how many bytes it adds to each message of a round.
+    pub(crate) fn size(&self) -> usize {
+        self.key.bucket().len() + self.key.key().len() + self.retries.len()
+    }
 }
 
 /// What a member says about a map that it was asked to pause.

@@ -185,6 +185,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 41] = [
     (Bug::BusyMapNeverTidied, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
     (Bug::DoubtsGetNoTally, Invariant::RecordsStaySmall, "only_retries_count_between_rollouts"),
     (Bug::YoungDoubtsCombined, Invariant::CountedOnce, "a_busy_map_has_a_young_doubt"),
+    (Bug::FinalRetriesUnnoted, Invariant::CountedOnce, "a_first_attempt_reaches_a_fallback_after_the_round"),
     (Bug::BusyMapRemoved, Invariant::RetriesAreRecognised, "a_busy_map_is_empty_for_a_moment"),
     (Bug::PauseNeverExpires, Invariant::EveryRequestEnds, "a_cut_interrupts_a_pause"),
     (Bug::HealsFromOneOwner, Invariant::DamageHeals, "a_damaged_remove_meets_a_stale_owner"),

@@ -55,6 +55,7 @@ scenes! {
     a_retry_crosses_a_long_cut: Three,
     a_fallback_is_asked_again_after_its_handoff: Four,
     only_a_fallback_has_the_first_attempt: Four,
+    a_first_attempt_reaches_a_fallback_after_the_round: Four,
     two_retries_miss_each_other: Three,
     a_crash_loses_two_increments: Three,
     two_writers_meet_an_old_doubt: Three,
@@ -181,6 +182,20 @@ fn only_a_fallback_has_the_first_attempt(stage: &mut Stage) {
     let first = stage.change(fallback, Wish::Add);
     stage.change(fallback, Wish::Add);
     stage.retry(owner, &first);
+}
+
+/// The fallback has never stored the map, and can ask nobody. It knows of the retry only from the round.
+fn a_first_attempt_reaches_a_fallback_after_the_round(stage: &mut Stage) {
+    let ([owner, ..], fallback) = stage.roles();
+    stage.change(owner, Wish::Add);
+    let late = stage.update(&[(0, Wish::Add)]);
+    stage.retry(owner, &late);
+    stage.wait_until("a round ends", |stage| stage.has_combined(owner));
+    stage.world.crash(fallback);
+    stage.world.start(fallback);
+    stage.wait(300);
+    cut_off(stage, fallback);
+    stage.send(fallback, &late);
 }
 
 fn two_retries_miss_each_other(stage: &mut Stage) {
