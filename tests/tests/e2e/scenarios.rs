@@ -34,6 +34,7 @@ pub type Scenario = fn(&Operator);
 pub const ALONE: &[(&str, Scenario)] = &[
     ("a settled cluster costs no write", life::settled),
     ("deleted with the operator down", life::deleted_without_operator),
+    ("deleted while its StatefulSet is made again", life::deleted_without_stateful_set),
     ("chaos: every consent, the vocabulary, the token", consents::refusals),
     ("chaos: nodes end a fault while the operator is dead", chaos::without_operator),
     ("operator killed in the middle of a rollout", changes::operator_killed),
@@ -60,7 +61,10 @@ pub const CSI: &[(&str, Scenario)] = &[
 ];
 
 /// The scenarios of `tests/e2e/run --closed`, which wait for many Secrets to reach their pods. They run alone, too.
-pub const CLOSED: &[(&str, Scenario)] = &[("keys: closed, all changed under load, and opened again", keys::changed)];
+pub const CLOSED: &[(&str, Scenario)] = &[
+    ("keys: closed, all changed under load, and opened again", keys::changed),
+    ("keys: shrunk, opened, and grown on the claim that was left", keys::grown_on_an_old_claim),
+];
 
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
 /// about the same time.

@@ -15,12 +15,12 @@ use tokio::runtime::Runtime;
 
 use super::closed::logs;
 use super::plugin::plugin;
-use crate::kube::{apply, eventually, kubectl};
+use crate::kube::{apply, eventually, kubectl, run};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::report::say;
 use crate::secrets::{self, hastened, is_secured, secured};
-use crate::site::{PATIENCE, Site, name};
+use crate::site::{PATIENCE, Site, image, name};
 
 const PUT_EVERY: Duration = Duration::from_millis(50);
 const OWN_NAME: &str = "kv.example.com";
@@ -199,6 +199,30 @@ pub fn open(site: &Site) {
     is_secured(site, "False").unwrap();
     assert!(plugin(site, &["layout", "show"]).contains("demo-2"));
     say(format!("open again after {} s", took.as_secs()));
+}
+
+/// The claim of a node that left a closed cluster does not start without TLS. The status says what to do.
+pub fn grown_on_an_old_claim(_: &Operator) {
+    let site = Site { replicas: 4, ..Site::new("old-claim") };
+    let scale = |replicas| kubectl(&["scale", "kvcluster/demo", "-n", &site.namespace, "--replicas", replicas]);
+    site.apply(&image(), "security: {users: [{name: app, write: [lab]}]}");
+    site.ready(PATIENCE);
+    plugin(&site, &["put", "greeting", "hello"]);
+    scale("3");
+    eventually("the node has left", PATIENCE, || (site.pods().len() == 3).then_some(()).ok_or(site.seen().to_string()));
+    open(&site);
+    scale("4");
+    let (advice, _) = eventually("the status names the old claim", PATIENCE, || {
+        let conditions = site.seen()["status"]["conditions"].to_string();
+        let (_, rest) = conditions.split_once("while the cluster was closed").ok_or(&conditions)?;
+        let (_, commands) = rest.split_once("replaced: ").ok_or(&conditions)?;
+        Ok(commands.split_inclusive("--ignore-not-found").next().unwrap().to_owned())
+    });
+    assert!(run("sh", &["-c", &advice], "").is_ok, "{advice}");
+    site.ready(PATIENCE);
+    assert_eq!(site.ring().1.len(), 4);
+    assert_eq!(plugin(&site, &["get", "greeting", "--via", "demo-3"]), "hello");
+    site.end();
 }
 
 /// The UID of each pod, and how often its node was restarted.

@@ -153,6 +153,21 @@ pub fn deleted_without_operator(operator: &Operator) {
     site.end();
 }
 
+/// The pods have no owner at that moment. The command in docs/operator.md removes them.
+pub fn deleted_without_stateful_set(operator: &Operator) {
+    let site = Site::with_cluster("ownerless");
+    let delete = |words: &[&str]| kubectl(&[&["delete", "-n", &site.namespace, "--timeout=3m"], words].concat());
+    // The moment is too short to hit, so the StatefulSet is deleted here as the operator would delete it.
+    operator.scale(0);
+    delete(&["statefulset", "demo", "--cascade=orphan"]);
+    delete(&["kvcluster", "demo", "--cascade=foreground"]);
+    operator.resume();
+    assert_eq!(site.pods().len(), 3);
+    delete(&["pods", "-l", "driftkv.io/cluster=demo"]);
+    assert_eq!((site.pods().len(), site.claims()), (0, 3), "the pods go, and the data stays");
+    site.end();
+}
+
 pub fn namespace_deleted(_: &Operator) {
     let site = Site::with_cluster("gone");
     wanted("a namespace with a cluster is gone", site.gone(), GONE);
