@@ -1,7 +1,7 @@
 //! The `spec` of a `KVCluster`: everything that a manifest can say about a cluster.
 //!
 //! With the feature `crd`, the CustomResourceDefinition is generated from these types. Its bounds
-//! and CEL rules repeat the rules of `driftkv_core::config`, so that the API server refuses at once
+//! and CEL rules repeat the rules of `driftkv_config::cluster`, so that the API server refuses at once
 //! what a node would refuse later. A test compares the bounds with them.
 //!
 //! `kubectl explain` prints the doc comments of the fields with their line breaks, so each line
@@ -9,7 +9,7 @@
 //!
 //! Invariant: no field has a name of one letter, because YAML 1.1 reads `n` and `y` as booleans.
 
-use driftkv_core::config::{self, ClusterConfig};
+use driftkv_config::cluster::{self as config, ClusterConfig};
 use driftkv_proto::v1;
 #[cfg(feature = "crd")]
 use k8s_openapi::api::core::v1::ResourceRequirements;

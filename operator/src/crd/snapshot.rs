@@ -108,7 +108,8 @@ pub fn inherited(spec: &Value) -> Map<String, Value> {
 pub fn of_backup(objects: &[DynamicObject], backup: &str) -> Snapshots {
     let ordinal = |object: &DynamicObject| {
         let ordinal = object.name_any().strip_prefix(backup)?.strip_prefix('-')?.parse().ok()?;
-        (object.name_any() == name(backup, ordinal) && ordinal < driftkv_core::config::REPLICAS_MAX).then_some(ordinal)
+        (object.name_any() == name(backup, ordinal) && ordinal < driftkv_config::cluster::REPLICAS_MAX)
+            .then_some(ordinal)
     };
     let present = objects.iter().filter(|object| object.metadata.deletion_timestamp.is_none());
     present.filter_map(|object| Some((ordinal(object)?, view(object)))).collect()

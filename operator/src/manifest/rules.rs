@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftkv_core::buckets::Buckets;
-use driftkv_core::config::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
+use driftkv_config::buckets::Buckets;
+use driftkv_config::cluster::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
 use super::words::{
     is_bucket, is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern,

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
-use driftkv_core::config::ClusterConfig;
+use driftkv_config::cluster::ClusterConfig;
 
 use super::{Manifest, ManifestError, parse_manifest};
 use crate::crd::crd_yaml;
@@ -293,7 +293,7 @@ fn every_yaml_document_is_free_of_keys_that_are_booleans() {
 
 #[test]
 fn the_bounds_of_the_crd_are_those_of_the_configuration() {
-    use driftkv_core::config;
+    use driftkv_config::cluster as config;
     let crd: serde_json::Value = serde_saphyr::from_str(&crd_yaml().unwrap()).unwrap();
     let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
     let limits = &spec["limits"]["properties"];
@@ -314,7 +314,7 @@ fn the_bounds_of_the_crd_are_those_of_the_configuration() {
     ] {
         assert_eq!((schema["minimum"].as_u64(), schema["maximum"].as_u64()), (Some(1), Some(max)), "{schema}");
     }
-    assert_eq!(spec["buckets"]["maxItems"], driftkv_core::buckets::BUCKETS_MAX);
+    assert_eq!(spec["buckets"]["maxItems"], driftkv_config::buckets::BUCKETS_MAX);
     for field in [&spec["buckets"], &limits["namesMax"], &spec["limits"]["default"]["namesMax"]] {
         assert!(field.get("default").is_none() && !field.is_number(), "it would replace the pods of all clusters");
     }

@@ -2,7 +2,7 @@
 //! Invariant: no field has a default in the CRD, so the API server adds nothing that an older node would refuse.
 //! The rules that compare a bucket with its cluster stand at `KVClusterSpec`.
 
-use driftkv_core::buckets::{self, Bucket};
+use driftkv_config::buckets::{self, Bucket};
 #[cfg(feature = "crd")]
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};

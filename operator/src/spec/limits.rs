@@ -1,7 +1,7 @@
 //! `spec.limits`: how large keys, values, maps and hints may grow.
-//! Its defaults are those of `driftkv_core::config`.
+//! Its defaults are those of `driftkv_config::cluster`.
 
-use driftkv_core::config::Limits;
+use driftkv_config::cluster::Limits;
 #[cfg(feature = "crd")]
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};

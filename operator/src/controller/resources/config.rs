@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_core::config::{ClusterConfig, Limits, Mode};
+use driftkv_config::cluster::{ClusterConfig, Limits, Mode};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 

@@ -47,7 +47,7 @@ pub struct Limits {
 impl Limits {
     /// How far an import may let a key grow. An export can exceed the limits, because each side of a cut may have
     /// reached them.
-    pub(crate) fn for_imports(self) -> Limits {
+    pub fn for_imports(self) -> Limits {
         const FACTOR: u32 = 8;
         let values_max = (STATE_BYTES_CEILING / u64::from(self.value_bytes_max.max(1))) as u32;
         Limits {

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::config::{ClusterConfig, Mode, TTL_MS_MAX};
-use crate::base::quota::Quota;
+use crate::cluster::{ClusterConfig, Mode, TTL_MS_MAX};
+use crate::quota::Quota;
 
 /// The most buckets that can be declared. Any other bucket works too, with the cluster's settings.
 pub const BUCKETS_MAX: usize = 256;
