@@ -1,65 +1,19 @@
-//! The commands of driftkv, and the two programs that offer them: `driftkv`, and `kubectl-driftkv`
-//! for clusters on Kubernetes.
-//! Invariant: exit codes are those of `args::EXIT_CODES`. Results go to stdout, everything else to
-//! stderr.
-//!
-//! Reading order:
-//! - `args`: the commands and their flags
-//! - `endpoints`: where the nodes are
-//! - a file for each command
-//! - `up/`: runs a manifest as local processes
-//! - `secure/`: keeps the keys of a closed cluster in a directory
-//! - `kubectl/`: finds a cluster through the API server, and reaches its nodes by port-forwards
+//! The two programs that offer driftkv's commands: `driftkv`, and `kubectl-driftkv` for clusters on Kubernetes.
+//! Invariant: exit codes are those that `--help` lists.
+//! Not here: the commands themselves (`cli/commands`, `lab/commands` and `operator/kubectl`).
 
 mod args;
-mod backup;
-mod bootstrap;
-mod buckets;
-mod chaos;
-mod cluster_file;
-mod connector;
-mod context;
-mod damage;
-#[cfg_attr(not(feature = "dashboard"), path = "dashboard/absent.rs")]
-mod dashboard;
-mod demo;
-mod endpoints;
-mod error;
-mod guard;
-mod input;
-mod inspect;
-mod key;
-#[cfg(feature = "kubectl")]
-mod kubectl;
-mod kv;
-#[cfg(feature = "lab")]
-mod lab;
-mod layout;
-mod leader;
-mod manual;
-mod maps;
-mod program;
-mod ring;
-#[cfg(feature = "secure")]
-mod secure;
-mod show;
-mod signals;
-mod status;
-mod style;
-mod token;
-mod transfer;
-mod up;
 
 use std::process::ExitCode;
 
 use clap::Parser;
+use driftkv_commands::args::mistakes;
+use driftkv_commands::error::{Exit, Failure};
+use driftkv_commands::{demo, guard, manual};
 use driftkv_typed::workers;
 use tokio::runtime::Builder;
 
 use args::{Args, Command};
-use endpoints::Endpoints;
-use error::{Exit, Failure};
-use style::Paint;
 
 /// The program `driftkv`.
 pub fn driftkv() -> ExitCode {
@@ -69,19 +23,19 @@ pub fn driftkv() -> ExitCode {
 /// The program `kubectl-driftkv`, which kubectl runs as `kubectl driftkv`.
 #[cfg(feature = "kubectl")]
 pub fn kubectl_driftkv() -> ExitCode {
-    start(kubectl::run)
+    start(driftkv_kubectl::run)
 }
 
 /// The commands and flags of `driftkv` and of `kubectl driftkv`, from which their reference is written.
 #[cfg(feature = "kubectl")]
 pub fn command_lines() -> [clap::Command; 2] {
     use clap::CommandFactory;
-    [Args::command(), kubectl::Args::command()]
+    [Args::command(), driftkv_kubectl::Args::command()]
 }
 
 /// Reads the command line and runs what it says.
 fn start<A: Parser, F: Future<Output = Result<(), Failure>>>(run: impl FnOnce(A) -> F) -> ExitCode {
-    let args = match args::mistakes::parse::<A>() {
+    let args = match mistakes::parse::<A>() {
         Ok(args) => args,
         Err(error) => {
             let _ = error.print();
@@ -93,20 +47,9 @@ fn start<A: Parser, F: Future<Output = Result<(), Failure>>>(run: impl FnOnce(A)
     match runtime.and_then(|runtime| runtime.block_on(run(args))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            report(&failure);
+            failure.report();
             failure.exit.into()
         }
-    }
-}
-
-/// Prints `failure` on stderr.
-fn report(failure: &Failure) {
-    let paint = Paint::stderr();
-    if !failure.message.is_empty() {
-        style::note(&format!("{} {}", paint.red("driftkv:"), failure.message));
-    }
-    for line in failure.hint.lines() {
-        style::note(&format!("  {line}"));
     }
 }
 
@@ -125,31 +68,9 @@ fn usage() -> Exit {
 
 async fn run(command: Command) -> Result<(), Failure> {
     match command {
-        Command::Up(args) => up::run(&args).await,
-        Command::Bootstrap(args) => bootstrap::run(&args).await,
-        #[cfg(feature = "secure")]
-        Command::Secure(args) => secure::run(&args).await,
-        #[cfg(not(feature = "secure"))]
-        Command::Secure(_) => Err(up::closed::unable()),
-        Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
-        Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
-        Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,
-        Command::Maps(command) => maps::run(&command, &Endpoints::find(command.nodes())?).await,
-        Command::Keys { args, connection } => transfer::keys::run(&args, &Endpoints::find(&connection)?).await,
-        Command::Export { args, connection } => transfer::export::run(&args, &Endpoints::find(&connection)?).await,
-        Command::Import { args, connection } => transfer::import::run(&args, &Endpoints::find(&connection)?).await,
-        Command::Status(args) => status::run(&args).await,
-        Command::Ring { args, connection } => ring::run(&args, &Endpoints::find(&connection)?).await,
-        Command::Inspect { args, connection } => inspect::run(&args, &Endpoints::find(&connection)?).await,
-        Command::Buckets { args, connection } => buckets::run(&args, &Endpoints::find(&connection)?).await,
-        Command::Damage(args) => damage::run(&args, &Endpoints::find(args.connection())?).await,
-        Command::Dashboard { args, connection } => dashboard::run(&args, &connection).await,
-        Command::Layout(command) => layout::run(&command, &Endpoints::find(command.connection())?).await,
-        Command::Backup(command) => backup::run(&command).await,
-        Command::Restore(args) => backup::restore::run(&args).await,
-        Command::Chaos(command) => chaos::run(&command).await,
+        Command::Cluster(command) => driftkv_commands::run(*command).await,
         #[cfg(feature = "lab")]
-        Command::Lab(command) => lab::run(&command).await,
+        Command::Lab(command) => driftkv_lab_commands::run(&command).await,
         #[cfg(not(feature = "lab"))]
         Command::Lab { .. } => Err(Failure::usage("this driftkv was built without the laboratory")
             .hint("`make up` builds all of it, and so does `cargo build -p driftkv`.")),

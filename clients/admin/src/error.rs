@@ -1,6 +1,6 @@
 //! Why a node or a cluster did not do what it was asked.
 //! The sentences quote nodes as they are. Anyone who shows them on a terminal must escape them.
-//! Not here: exit codes, and advice about commands and flags (`cli/src/error/admin.rs`).
+//! Not here: exit codes, and advice about commands and flags (`cli/commands/src/error/admin.rs`).
 
 use std::path::PathBuf;
 use std::time::Duration;

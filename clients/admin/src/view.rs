@@ -1,6 +1,6 @@
 //! One look at a cluster whose members may be changing: the newest layout, and the nodes that answer.
 //! A name does not identify a member, because an empty or a retired node may have it too. An incarnation does.
-//! Not here: which changes to ask for (`cli/src/layout/`).
+//! Not here: which changes to ask for (`cli/commands/src/layout/`).
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! One line of an export, as `driftkv export` and `driftkv-node salvage` write it.
 //! Invariant: the key comes first and the mark last, for scripts that find fields by their place in the line.
-//! Not here: reading such lines (`cli/src/transfer/record.rs`).
+//! Not here: reading such lines (`cli/commands/src/transfer/record.rs`).
 
 use bytes::Bytes;
 use driftkv_proto::v1;
