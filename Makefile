@@ -17,7 +17,7 @@ up: ## builds with the dashboard and the laboratory, then runs FILE (default: ex
 check: ## format, clippy, docs, scripts, workflows, dependencies and links, with warnings denied; changes nothing
 	cargo fmt --all --check
 	.ci/lint
-	cargo clippy --workspace --all-targets --features driftkv-tests/e2e --locked -- -D warnings
+	cargo clippy --workspace --all-targets --features e2e --locked -- -D warnings
 	cargo clippy -p driftkv-sim --bins --features planted --locked -- -D warnings
 	cargo clippy -p driftkv --no-default-features --locked -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet
@@ -49,15 +49,15 @@ planted: ## plants bugs one by one and shows what catches each
 	cargo run --quiet --locked -p driftkv-sim --features planted --bin planted
 
 bench: ## three durable nodes under load beside a calibration of this machine: BENCH_SECONDS=10 of each loop; ONLY=leader, http, clients, maps, closed, move or reap measures one thing
-	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --bin driftkv-node --bin bench
+	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --bin driftkv-node --bin bench
 	@"$${CARGO_TARGET_DIR:-target}/release/bench"
 
 race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 of each loop, RACE_PEERS='etcd cassandra'; ONLY=grow, nodes, export, start, overwrite or cold measures driftkv alone
-	cargo build --quiet --release --locked -p driftkv-node -p driftkv-tests --features driftkv-tests/race --bin driftkv-node --bin race
+	cargo build --quiet --release --locked -p driftkv-node -p driftkv-bench --features driftkv-bench/race --bin driftkv-node --bin race
 	@"$${CARGO_TARGET_DIR:-target}/release/race"
 
 test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
-	cargo clippy --workspace --all-targets --features driftkv-tests/race --locked -- -D warnings
+	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
 	packaging/try-install cargo
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
@@ -75,7 +75,7 @@ test-long: ## much more of what chance decides: 20,000 seeds, as many with damag
 	tests/e2e/run --released
 	tests/e2e/run --csi
 	tests/e2e/run --closed
-	CALLS=all cargo test --locked --workspace --features driftkv-tests/e2e --test control_plane
+	CALLS=all cargo test --locked --workspace --features e2e --test control_plane
 
 .PHONY: book
 book: ## the manual as a book with navigation and search, in target/book (needs mdbook)

@@ -1,7 +1,7 @@
 """Runs programs and clusters for the tests in this folder.
 
 DRIFTKV_BIN names the folder with `driftkv` and `driftkv-node`. Ports are claimed as in
-tests/src/ports.rs, so these tests can run beside those in Rust.
+tests/harness/src/ports.rs, so these tests can run beside those in Rust.
 """
 
 import os

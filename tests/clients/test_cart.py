@@ -1,6 +1,6 @@
 """Uses examples/cart as a browser does, on the closed cluster of its manifest.
 
-Not here: cuts and rollouts, which tests/tests/e2e/scenarios/shop.rs tries on Kubernetes.
+Not here: cuts and rollouts, which tests/kubernetes/tests/e2e/scenarios/shop.rs tries on Kubernetes.
 """
 
 import re

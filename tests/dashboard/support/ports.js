@@ -1,4 +1,4 @@
-// Gives each cluster ports that no other test has. As in tests/src/ports.rs, a block of TCP ports is claimed by holding
+// Gives each cluster ports that no other test has. As in tests/harness/src/ports.rs, a block of TCP ports is claimed by holding
 // the UDP port with the number of its first port. A claim ends with the process.
 
 import { createSocket } from "node:dgram";

@@ -1,4 +1,4 @@
-//! The decisions about security, without an API server. `tests/tests/control_plane/security.rs` has their order.
+//! The decisions about security, without an API server. `tests/kubernetes/tests/control_plane/security.rs` has their order.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use driftkv_proto::v1::{AnonymousCaller, SecurityStatus, StatusReply};

@@ -1,0 +1,30 @@
+//! What `make bench` measures, one module a line. The machine itself is measured too, so that
+//! ratios can be compared between machines.
+//!
+//! - `runs`: a cluster under load.
+//! - `rest`: a cluster at rest, and one that holds many keys.
+//! - `leader`: what a leader costs.
+//! - `closed`: what TLS and a token cost.
+//! - `http`: what a get over HTTP costs.
+//! - `maps`: what counters and maps cost.
+//! - `clients`: each client beside its bare stub.
+//! - `moving`: a partition on its way to another node.
+//! - `turns`: how two clusters are compared.
+//! - `echo`: what bare gRPC costs on this machine.
+//! - `disk`: how often this disk can sync.
+//! - `report`: the table, the targets and `target/bench.json`.
+//!
+//! `bin/bench.rs` runs them in order.
+
+pub mod clients;
+pub mod closed;
+pub mod disk;
+pub mod echo;
+pub mod http;
+pub mod leader;
+pub mod maps;
+pub mod moving;
+pub mod report;
+pub mod rest;
+pub mod runs;
+pub mod turns;
