@@ -10,7 +10,7 @@ use clap::Parser;
 use driftkv_commands::args::mistakes;
 use driftkv_commands::error::{Exit, Failure};
 use driftkv_commands::{demo, guard, manual};
-use driftkv_typed::workers;
+use driftkv_user_io::workers;
 use tokio::runtime::Builder;
 
 use args::{Args, Command};

@@ -2,7 +2,7 @@
 //! Not here: making plans (`calls/faults`).
 
 use driftkv_proto::faults::{Cut, DropRule, EVERY_NODE, Experiment, Fault, Law, Links};
-use driftkv_typed::duration::written;
+use driftkv_user_io::duration::written;
 
 use crate::api::PlannedFault;
 use crate::picture::Sight;

@@ -7,7 +7,7 @@ use driftkv_admin::health::{RENEWAL_OVERDUE_MS, blockers, by_flag, is_settled, t
 use driftkv_admin::{NodeState, ring, view};
 use driftkv_proto::faults::Fault;
 use driftkv_proto::v1::{Layout, Mode, StatusReply};
-use driftkv_typed::shell::quoted;
+use driftkv_user_io::shell::quoted;
 
 use crate::api::{Level, Sentence};
 use crate::picture::{NO_ANSWER, Picture, Sight};

@@ -12,9 +12,9 @@ use driftkv_node::server::{self, ServeError};
 use driftkv_node::store::anew;
 use driftkv_node::telemetry;
 use driftkv_proto::Opening;
-use driftkv_typed::shell::one_line;
-use driftkv_typed::terminal::ignores_hangup;
-use driftkv_typed::workers;
+use driftkv_user_io::shell::one_line;
+use driftkv_user_io::terminal::ignores_hangup;
+use driftkv_user_io::workers;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 

@@ -14,7 +14,7 @@ use driftkv_core::id::Key;
 use driftkv_core::store::StoreError;
 use driftkv_json::ExportLine;
 use driftkv_proto::v1;
-use driftkv_typed::file::Target;
+use driftkv_user_io::file::Target;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::{Salvage, unix_ms};

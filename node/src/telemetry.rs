@@ -5,7 +5,7 @@
 
 use driftkv_core::effect::Event;
 use driftkv_core::id::Incarnation;
-use driftkv_typed::terminal::has_colours;
+use driftkv_user_io::terminal::has_colours;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 

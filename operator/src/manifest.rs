@@ -13,8 +13,8 @@
 
 use std::fmt;
 
-use driftkv_typed::copied::explained;
-use driftkv_typed::documents;
+use driftkv_user_io::copied::explained;
+use driftkv_user_io::documents;
 use serde::Deserialize;
 use serde::de::Error;
 

@@ -317,7 +317,7 @@ pub fn parse_time(text: &str) -> Result<Duration, String> {
 /// Reads a duration that may be 0, which means not to wait.
 pub fn parse_patience(text: &str) -> Result<Duration, String> {
     // Requests carry their time as a number of milliseconds with 32 bits.
-    driftkv_typed::duration::ms_up_to(text, u32::MAX.into()).map(Duration::from_millis)
+    driftkv_user_io::duration::ms_up_to(text, u32::MAX.into()).map(Duration::from_millis)
 }
 
 #[cfg(test)]

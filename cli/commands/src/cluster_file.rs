@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use driftkv_proto::v1::Mode;
-use driftkv_typed::text;
+use driftkv_user_io::text;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Failure;

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use driftkv_typed::text::decode;
+use driftkv_user_io::text::decode;
 
 use crate::error::Failure;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use driftkv_typed::file::Target;
+use driftkv_user_io::file::Target;
 
 use crate::error::Failure;
 use crate::style::{self, count};

@@ -4,15 +4,15 @@
 use std::io::{ErrorKind, Write as _};
 
 use anstyle::{AnsiColor, Style};
-use driftkv_typed::terminal::has_colours;
+use driftkv_user_io::terminal::has_colours;
 
 use crate::args::Output;
 use crate::error::Failure;
 
 mod foreign;
 
-pub use driftkv_typed::shell::quoted as shell;
-pub use driftkv_typed::terminal::can_draw;
+pub use driftkv_user_io::shell::quoted as shell;
+pub use driftkv_user_io::terminal::can_draw;
 pub use foreign::{hex, is_plain, json, lines, name, one_line, value, word};
 
 /// Colours text, or leaves it alone.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use driftkv_client::Connector;
 use driftkv_proto::v1::{EditLayoutReply, EditLayoutRequest, Layout, Member, StatusReply};
-use driftkv_typed::shell::one_line;
+use driftkv_user_io::shell::one_line;
 use tonic::Status;
 
 use crate::{AdminEndpoint, Error, NodeState, ask};

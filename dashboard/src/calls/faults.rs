@@ -2,7 +2,7 @@
 //! Invariant: a plan has `allowQuorumLoss` only if the call has. The program and the nodes check it again.
 
 use driftkv_proto::faults::{self, Cut, DropRule, EXPERIMENT_MS_MAX, Experiment, Law, Links, Places, Refusal};
-use driftkv_typed::shell::quoted;
+use driftkv_user_io::shell::quoted;
 
 use super::check_faults_are_allowed;
 use crate::api::{Applied, Disturbance, Fault, Heal, Healed, Preview, Problem};

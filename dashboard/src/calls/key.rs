@@ -8,7 +8,7 @@ use driftkv_admin::{AdminClient, AdminEndpoint, Error, ask_through, ring};
 use driftkv_json::words;
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::{InspectRequest, Member};
-use driftkv_typed::shell::quoted;
+use driftkv_user_io::shell::quoted;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use driftkv_client::{Client, GetOptions, KvError, MapUpdate, PutOptions};
 use driftkv_json::{MapRead, Read, Written, words};
 use driftkv_proto::v1;
-use driftkv_typed::shell::quoted;
+use driftkv_user_io::shell::quoted;
 
 use super::bytes;
 use super::key::{Key, operand};

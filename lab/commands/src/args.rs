@@ -268,7 +268,7 @@ pub struct AskArgs {
     #[arg(short, long)]
     pub bucket: Option<String>,
     /// Number of keys [default: 100000]
-    #[arg(long, value_name = "COUNT", value_parser = driftkv_typed::count::count)]
+    #[arg(long, value_name = "COUNT", value_parser = driftkv_user_io::count::count)]
     pub keys: Option<u64>,
     // No doc comment: rustdoc would take the brackets for links.
     #[arg(
@@ -344,7 +344,7 @@ pub struct PaceArgs {
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub duration: Option<Duration>,
     /// Number of operations, in a closed loop
-    #[arg(long, value_name = "COUNT", value_parser = driftkv_typed::count::count,
+    #[arg(long, value_name = "COUNT", value_parser = driftkv_user_io::count::count,
           conflicts_with_all = ["rate", "arrivals", "duration", "in_flight"])]
     pub ops: Option<u64>,
     /// Most operations in flight in an open loop. Others wait, and their waiting time counts
@@ -382,7 +382,7 @@ pub struct RequestArgs {
 
 /// Reads the size of a value. No cluster takes larger ones than 16 MiB.
 fn parse_value_size(text: &str) -> Result<u32, String> {
-    match driftkv_typed::size::bytes(text)? {
+    match driftkv_user_io::size::bytes(text)? {
         bytes @ 0..=0x100_0000 => Ok(bytes as u32),
         bytes => Err(format!("{bytes} bytes are more than a value may have in any cluster, which is 16 MiB")),
     }
@@ -390,7 +390,7 @@ fn parse_value_size(text: &str) -> Result<u32, String> {
 
 /// Reads a rate, which may be a fraction or in thousands.
 fn parse_rate(text: &str) -> Result<f64, String> {
-    text.parse().or_else(|_| driftkv_typed::count::count(text).map(|count| count as f64))
+    text.parse().or_else(|_| driftkv_user_io::count::count(text).map(|count| count as f64))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 use std::str::FromStr;
 
 use driftkv_load::plan::{Action, Distribution, Mix, Shape};
-use driftkv_typed::{duration, size};
+use driftkv_user_io::{duration, size};
 use serde_json::{Map, Value, json};
 
 /// Fields that do not change what a run does: the question, the expectations, the number of runs,

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use driftkv_typed::copied::explained;
-use driftkv_typed::documents;
+use driftkv_user_io::copied::explained;
+use driftkv_user_io::documents;
 use serde_json::{Map, Value};
 
 use super::grid::Grid;

@@ -405,7 +405,7 @@ impl de::Visitor<'_> for ReadTime {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Time, E> {
-        driftkv_typed::duration::ms(text).map(|ms| Time(Duration::from_millis(ms))).map_err(E::custom)
+        driftkv_user_io::duration::ms(text).map(|ms| Time(Duration::from_millis(ms))).map_err(E::custom)
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> Result<Time, E> {
@@ -440,7 +440,7 @@ impl de::Visitor<'_> for ReadSize {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<usize, E> {
-        self.visit_u64(driftkv_typed::size::bytes(text).map_err(E::custom)?)
+        self.visit_u64(driftkv_user_io::size::bytes(text).map_err(E::custom)?)
     }
 }
 

@@ -103,7 +103,7 @@ impl Told {
     pub fn write(&self, directory: &Path) -> Result<(), FileError> {
         let file = |name: &str, text: &str| {
             let path = directory.join(name);
-            driftkv_typed::file::replace(&path, text).map_err(FileError::at(&path))
+            driftkv_user_io::file::replace(&path, text).map_err(FileError::at(&path))
         };
         file("results.json", &self.results.text())?;
         file("cells.csv", &report::cells_csv(&self.cells))?;

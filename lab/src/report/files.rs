@@ -34,7 +34,7 @@ pub fn read(directory: &Path) -> Result<Report, FileError> {
 
 /// Writes `text` to `path`. Readers see the old file or the new one, never a part.
 pub(super) fn put(path: &Path, text: &str) -> Result<(), FileError> {
-    driftkv_typed::file::replace(path, text).map_err(FileError::at(path))
+    driftkv_user_io::file::replace(path, text).map_err(FileError::at(path))
 }
 
 /// `report` without the numbers that JSON cannot hold.

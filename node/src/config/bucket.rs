@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use driftkv_core::buckets::{self, Bucket};
 use driftkv_core::quota::Quota;
-use driftkv_typed::duration;
+use driftkv_user_io::duration;
 use serde::Deserialize;
 
 use super::size::{self, Size};

@@ -6,7 +6,7 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use driftkv_typed::{copied, documents, text};
+use driftkv_user_io::{copied, documents, text};
 use serde::Deserialize;
 
 use super::LoadError;

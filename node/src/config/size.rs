@@ -1,9 +1,9 @@
 //! Sizes of the configuration, in bytes.
-//! Not here: how people write sizes (`driftkv_typed::size`).
+//! Not here: how people write sizes (`driftkv_user_io::size`).
 
 use std::fmt;
 
-use driftkv_typed::size::bytes;
+use driftkv_user_io::size::bytes;
 use serde::de::{self, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 

@@ -1,11 +1,11 @@
 //! A duration of the configuration, in milliseconds.
 //! Invariant: `parse(format(x)) == x`.
-//! Not here: how people write durations (`driftkv_typed::duration`).
+//! Not here: how people write durations (`driftkv_user_io::duration`).
 
 use std::fmt;
 use std::str::FromStr;
 
-use driftkv_typed::duration;
+use driftkv_user_io::duration;
 use serde::{Deserialize, Deserializer, de};
 
 /// A duration in milliseconds.

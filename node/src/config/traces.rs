@@ -1,8 +1,8 @@
 //! Decides where traces go and how many requests start one.
 //! Our own settings win over the variables that OpenTelemetry defines for all programs
-//! (`driftkv_typed::otel`).
+//! (`driftkv_user_io::otel`).
 
-use driftkv_typed::otel::{self, Collector};
+use driftkv_user_io::otel::{self, Collector};
 
 use super::ratio::Ratio;
 

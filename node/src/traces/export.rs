@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use driftkv_typed::otel::resource::attributes;
-use driftkv_typed::otel::{Collector, Protocol};
+use driftkv_user_io::otel::resource::attributes;
+use driftkv_user_io::otel::{Collector, Protocol};
 use opentelemetry::KeyValue;
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig};
 use opentelemetry_sdk::Resource;

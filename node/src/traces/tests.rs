@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use driftkv_core::effect::{Achieved, Reply};
 use driftkv_core::id::CommitNo;
-use driftkv_typed::otel::{Collector, Protocol};
+use driftkv_user_io::otel::{Collector, Protocol};
 use driftkv_wire::traceparent::{Caller, parse};
 use tokio::net::TcpSocket;
 

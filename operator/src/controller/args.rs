@@ -148,7 +148,7 @@ fn pods(text: &str) -> Result<PodsSpec, String> {
 
 /// Reads a time such as `90s` or `1m30s`.
 fn time(text: &str) -> Result<Duration, String> {
-    let ms = driftkv_typed::duration::ms(text)?;
+    let ms = driftkv_user_io::duration::ms(text)?;
     let is_in_bounds = (1_000..=86_400_000).contains(&ms);
     is_in_bounds.then(|| Duration::from_millis(ms)).ok_or_else(|| "it must be from 1s to a day".to_owned())
 }

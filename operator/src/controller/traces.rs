@@ -4,8 +4,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use driftkv_typed::otel::resource::attributes;
-use driftkv_typed::otel::{self, Collector, Protocol};
+use driftkv_user_io::otel::resource::attributes;
+use driftkv_user_io::otel::{self, Collector, Protocol};
 use opentelemetry::trace::{Span, SpanBuilder, Status, TraceContextExt, Tracer, TracerProvider};
 use opentelemetry::{Context, KeyValue};
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig};

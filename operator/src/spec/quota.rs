@@ -28,7 +28,7 @@ impl MaxBytes {
             _ => 0,
         };
         let is_allowed = (1..=digits_max).contains(&(text.len() - unit.len())) && !text.starts_with('0');
-        driftkv_typed::size::bytes(text).ok().filter(|_| is_allowed)
+        driftkv_user_io::size::bytes(text).ok().filter(|_| is_allowed)
     }
 }
 

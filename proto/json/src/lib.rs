@@ -11,7 +11,7 @@ pub mod words;
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use driftkv_typed::shell::is_command;
+use driftkv_user_io::shell::is_command;
 use serde::Serialize;
 use serde_json::{Map, Value};
 

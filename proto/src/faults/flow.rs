@@ -2,7 +2,7 @@
 //!
 //! Invariant: `Experiment::parse(x.to_flow()) == x`.
 
-use driftkv_typed::duration::written;
+use driftkv_user_io::duration::written;
 
 use super::{Cut, DropRule, Experiment, Fault, Law, Links, units::format_rate};
 

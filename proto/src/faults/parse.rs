@@ -6,7 +6,7 @@
 
 mod raw;
 
-use driftkv_typed::{documents, duration};
+use driftkv_user_io::{documents, duration};
 use serde_saphyr::Location;
 
 use super::{Cut, DropRule, EVERY_NODE, EXPERIMENT_BYTES_MAX, EXPERIMENT_MS_MAX, Experiment};

@@ -2,7 +2,7 @@
 //!
 //! Invariant: `parse(format(x)) == x`.
 
-use driftkv_typed::duration;
+use driftkv_user_io::duration;
 
 /// Reads a duration that may have a sign, such as `-5s`, as milliseconds.
 pub(super) fn signed_duration_ms(text: &str) -> Result<i64, String> {

@@ -46,7 +46,7 @@ impl Files {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 read => read.map_err(|error| format!("cannot read {}: {error}", path.display()))?,
             };
-            let text = driftkv_typed::text::decode(bytes).map_err(|why| format!("{} {why}", path.display()))?;
+            let text = driftkv_user_io::text::decode(bytes).map_err(|why| format!("{} {why}", path.display()))?;
             files.0.insert((*name).to_owned(), text);
         }
         Ok(files)

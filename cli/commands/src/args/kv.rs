@@ -126,7 +126,7 @@ pub struct PutArgs {
 
 /// Zero is refused, because people disagree on whether it means at once or never.
 pub(super) fn parse_ttl(text: &str) -> Result<Duration, String> {
-    match driftkv_typed::duration::ms_up_to(text, driftkv_proto::TTL_MS_MAX) {
+    match driftkv_user_io::duration::ms_up_to(text, driftkv_proto::TTL_MS_MAX) {
         _ if text.trim().eq_ignore_ascii_case("never") => Ok(Duration::ZERO),
         Ok(0) => Err("a value lives for at least 1ms; write `never` for one that does not expire".to_owned()),
         read => read.map(Duration::from_millis),

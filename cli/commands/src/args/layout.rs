@@ -212,5 +212,5 @@ pub struct MoveArgs {
 
 /// Reads a size, which may end in `/s` as it is printed.
 fn parse_rate(text: &str) -> Result<u64, String> {
-    driftkv_typed::size::bytes(text.trim().trim_end_matches("/s"))
+    driftkv_user_io::size::bytes(text.trim().trim_end_matches("/s"))
 }

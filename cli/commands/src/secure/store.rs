@@ -12,7 +12,7 @@ use std::path::Path;
 use driftkv_operator::keys::KEYS_FILE;
 use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::security::folder::{ACCESS, CA, Files, HOST, PORT, TOKEN};
-use driftkv_typed::file::Target;
+use driftkv_user_io::file::Target;
 
 use super::state::State;
 pub use crate::cluster_file::ADMIN;

@@ -1,13 +1,13 @@
 //! Other people's text as a terminal or a program may safely get it. Keys, values, names and
 //! messages come from anybody, and a terminal obeys some characters instead of showing them.
 //! Invariant: what is written here has no such character but line breaks of ours.
-//! Not here: the quoting of a shell (`driftkv_typed::shell`).
+//! Not here: the quoting of a shell (`driftkv_user_io::shell`).
 
 use std::fmt::Write as _;
 
 pub use driftkv_json::printable as json;
-pub use driftkv_typed::shell::one_line;
-use driftkv_typed::shell::quoted as shell;
+pub use driftkv_user_io::shell::one_line;
+use driftkv_user_io::shell::quoted as shell;
 
 use super::{bytes as size, count};
 

@@ -6,7 +6,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 
-use driftkv_typed::file::Target;
+use driftkv_user_io::file::Target;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 

@@ -49,7 +49,7 @@ pub struct JudgeArgs {
 fn parse_memory(text: &str) -> Result<u32, String> {
     let mib = match text.parse::<u64>() {
         Ok(mib) => mib,
-        Err(_) => driftkv_typed::size::bytes(text)? >> 20,
+        Err(_) => driftkv_user_io::size::bytes(text)? >> 20,
     };
     match u32::try_from(mib) {
         Ok(mib @ 1..=1_048_576) => Ok(mib),

@@ -145,7 +145,7 @@ impl Folder {
 
     fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
         let path = self.path.join(name);
-        driftkv_typed::file::replace(&path, text).map_err(|error| Failure::io(&path, &error))
+        driftkv_user_io::file::replace(&path, text).map_err(|error| Failure::io(&path, &error))
     }
 }
 

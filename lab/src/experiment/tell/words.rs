@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use driftkv_judge::Verdict;
-use driftkv_typed::shell::quoted;
+use driftkv_user_io::shell::quoted;
 
 use super::{Pooled, charts, harm, leaders, promises};
 use crate::experiment::grid::Slice;

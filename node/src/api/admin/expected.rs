@@ -11,7 +11,7 @@ use driftkv_core::id::Incarnation;
 use driftkv_core::layout::{Layout, Member};
 
 use driftkv_proto::v1::StartedWith;
-use driftkv_typed::duration;
+use driftkv_user_io::duration;
 
 use crate::config::{Config, written_bucket};
 

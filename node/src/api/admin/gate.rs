@@ -121,7 +121,7 @@ fn read(file: &Path) -> Result<Vec<Vec<u8>>, String> {
         return Err(format!("it has more than {FILE_BYTES_MAX} bytes"));
     }
     // Editors on Windows put a mark before the first token. A token need not be text.
-    let text = driftkv_typed::text::decode(text.clone()).map_or(text, String::into_bytes);
+    let text = driftkv_user_io::text::decode(text.clone()).map_or(text, String::into_bytes);
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
     let tokens: Vec<Vec<u8>> =
         lines.filter(|line| *line != b"#" && !line.starts_with(b"# ")).map(<[u8]>::to_vec).collect();

@@ -6,7 +6,7 @@ use axum::http::Uri;
 use bytes::Bytes;
 use driftkv_json::words;
 use driftkv_proto::{TTL_MS_MAX, v1};
-use driftkv_typed::duration;
+use driftkv_user_io::duration;
 
 use super::{Operation, Problem};
 

@@ -1,7 +1,7 @@
 //! The YAML of an experiment with the place of every value, before any of it has a meaning. Scalars
 //! stay text as they are written, so that an id such as `0e12` is not read as a number.
 
-use driftkv_typed::copied::explained;
+use driftkv_user_io::copied::explained;
 use serde::{
     Deserialize, Deserializer,
     de::{Error, SeqAccess, Visitor},

@@ -1,10 +1,10 @@
 //! Turns a file into a stream of UTF-8. It may be packed by gzip, and may be in UTF-16 or UTF-32.
-//! Its first bytes decide, as in `driftkv_typed::text`, which reads whole files. Its name does not count.
+//! Its first bytes decide, as in `driftkv_user_io::text`, which reads whole files. Its name does not count.
 //! Invariant: damage is an error, and is never replaced by another character.
 
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 
-use driftkv_typed::text::{NotText, decode};
+use driftkv_user_io::text::{NotText, decode};
 use flate2::read::MultiGzDecoder;
 
 /// How many bytes show the format. It is the header of a tar archive.
