@@ -7,9 +7,9 @@
 pub mod admin;
 pub mod arriving;
 mod deadline;
-pub mod door;
 pub mod guard;
 pub mod health;
+pub mod http_api;
 pub mod kv;
 pub mod late;
 #[cfg(test)]

@@ -26,7 +26,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::api::door;
+use crate::api::http_api;
 use crate::fairness::Clients;
 use crate::security::{PortKind, Security};
 pub use connection::{ConnectInfo, Connection};
@@ -247,7 +247,7 @@ async fn refuse(
         }
         let is_http1 = port == PortKind::Client
             && matches!(timeout(REFUSED_PATIENCE / 2, greeting::greeted_in_clear(&stream)).await, Ok(Ok(false)));
-        stream.write_all(&if is_http1 { door::no_room(&words) } else { go_away(&words) }).await?;
+        stream.write_all(&if is_http1 { http_api::no_room(&words) } else { go_away(&words) }).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
         // message.

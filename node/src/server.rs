@@ -31,8 +31,8 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use crate::api::admin::{AdminApi, Gate, Guarded};
 use crate::api::arriving::Bounded;
-use crate::api::door::Door;
 use crate::api::health::Health;
+use crate::api::http_api::Door;
 use crate::api::kv::{KvApi, KvService};
 use crate::api::late::Late;
 use crate::api::peer::PeerApi;

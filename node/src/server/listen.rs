@@ -13,8 +13,8 @@ use tonic::codegen::{Service, http};
 use tonic::transport::Server;
 
 use super::ServeError;
-use crate::api::door::{Door, Fork};
 use crate::api::guard::Guard;
+use crate::api::http_api::{Door, Fork};
 use crate::connections;
 use crate::fairness::WINDOW_BYTES;
 use crate::security::{PortKind, Security};

@@ -2,7 +2,7 @@
 //! The node serves the written file, so that building it needs no generator.
 
 use driftkv_json as types;
-use driftkv_node::api::door::{Call, Header, OPERATIONS, Operation, Parameter};
+use driftkv_node::api::http_api::{Call, Header, OPERATIONS, Operation, Parameter};
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use driftkv_node::api::door::OPERATIONS;
+use driftkv_node::api::http_api::OPERATIONS;
 
 use super::calls::Needs;
 
