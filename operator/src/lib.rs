@@ -4,7 +4,7 @@
 //! Reading order:
 //! - `spec`: the fields that describe a cluster.
 //! - `manifest`: reads a manifest strictly.
-//! - `keys` (feature `keys`): the certificates and tokens of a closed cluster. `driftkv up` needs only these three
+//! - `credentials` (feature `credentials`): the certificates and tokens of a closed cluster. `driftkv up` needs only these three
 //!   modules, so it does not depend on Kubernetes.
 //! - `crd` (feature `crd`): the CustomResourceDefinition and the status. `make fix`
 //!   writes it to `crds/driftkv.io_kvclusters.yaml`.
@@ -15,7 +15,7 @@ mod amount;
 pub mod controller;
 #[cfg(feature = "crd")]
 pub mod crd;
-#[cfg(feature = "keys")]
-pub mod keys;
+#[cfg(feature = "credentials")]
+pub mod credentials;
 pub mod manifest;
 pub mod spec;

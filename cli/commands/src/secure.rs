@@ -15,7 +15,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use driftkv_admin::AdminEndpoint;
-use driftkv_operator::keys::KEYS_FILE;
+use driftkv_operator::credentials::KEYS_FILE;
 use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX, parse_manifest};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use driftkv_proto::security::admins;
@@ -131,7 +131,7 @@ fn kept_admin_token(file: &Path) -> Result<String, Failure> {
 /// cluster, or the directory an old copy. A certificate that has ended is still renewed.
 fn check_keys(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Node]) -> Result<(), Failure> {
     let is_foreign = nodes.iter().any(|node| matches!(node.found, Found::OtherKeys | Found::OtherToken))
-        && !nodes.iter().any(|node| matches!(node.found, Found::Keys { .. }));
+        && !nodes.iter().any(|node| matches!(node.found, Found::Credentials { .. }));
     let (before, after) = (last.keys.node_files(), last.next(spec, nodes, state::now())?.keys.node_files());
     if !is_foreign || [CA, ACCESS].into_iter().all(|name| before.get(name) == after.get(name)) {
         return Ok(());

@@ -128,7 +128,7 @@ async fn read(site: &Site, name: &str, what: &str) -> Result<Option<Content>, Fa
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use driftkv_operator::keys::Keys;
+    use driftkv_operator::credentials::ClusterCredentials;
     use serde_json::{Value, json};
 
     use super::{Caller, Cluster, Connector, Credentials, Exit, Failure, Port, SecuritySpec, connector};
@@ -147,8 +147,10 @@ mod tests {
 
     #[tokio::test]
     async fn the_secret_decides_about_tls_and_only_its_mark_allows_clear_text() {
-        let (fake, ca) =
-            (Fake::default(), Keys::next(None, &SecuritySpec::default(), &[], 1 << 30, &[]).unwrap().ca_pem());
+        let (fake, ca) = (
+            Fake::default(),
+            ClusterCredentials::next(None, &SecuritySpec::default(), &[], 1 << 30, &[]).unwrap().ca_pem(),
+        );
         let shown = async |user| ask(&fake, Some("Required"), Port::Client, user).await.unwrap().credentials().cloned();
         let of = |token| Credentials::new(&ca, Some(token)).unwrap();
         put(&fake, "demo-admin", &[("token", "a\n")]);

@@ -38,7 +38,7 @@ use super::plan::{MOVING, condition};
 use super::reason::Reason;
 use super::token::{self, Closing};
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
-use crate::keys::{KEYS_FILE, Keys};
+use crate::credentials::{ClusterCredentials, KEYS_FILE};
 use crate::spec::{SecurityMode, UserSpec};
 use course::{Course, Stored};
 use secrets::{Secrets, Write};
@@ -102,7 +102,7 @@ impl Security {
 
     /// Whether the cluster has keys or asks for some, so that the step needs to know its nodes.
     pub fn needs_nodes(&self, cluster: &KVCluster) -> bool {
-        cluster.spec.wants_keys() || matches!(self.stored(cluster), Stored::Keys(_))
+        cluster.spec.wants_keys() || matches!(self.stored(cluster), Stored::Credentials(_))
     }
 
     fn stored(&self, cluster: &KVCluster) -> Stored {
@@ -165,7 +165,7 @@ impl Step<'_> {
     async fn renew(
         &mut self,
         found: Option<Secret>,
-        keys: &Keys,
+        keys: &ClusterCredentials,
         admin: Option<Secret>,
         now: u64,
     ) -> Result<(), Error> {
@@ -190,7 +190,7 @@ impl Step<'_> {
         &mut self,
         found: Option<Secret>,
         stored: &Stored,
-        keys: &Keys,
+        keys: &ClusterCredentials,
         admin: Option<Secret>,
         now: u64,
     ) -> Result<(), Error> {
@@ -207,7 +207,8 @@ impl Step<'_> {
             self.commit(write, found).await?;
         }
         self.remember(Some(keys));
-        let dropped = UserSpec::dropped(&stored.keys().map(Keys::users).unwrap_or_default(), &keys.users());
+        let dropped =
+            UserSpec::dropped(&stored.keys().map(ClusterCredentials::users).unwrap_or_default(), &keys.users());
         if !dropped.is_empty() {
             let words = format!("Revoked {}, which spec.security no longer has.", dropped.join(", "));
             self.done.push(Happening::warning(Reason::Revoked, words));
@@ -231,8 +232,13 @@ impl Step<'_> {
     /// Deletes the Secrets of a cluster that is open again.
     ///
     /// Order: the keys go last, because only they name the others.
-    async fn forget(&mut self, found: Option<Secret>, keys: &Keys, admin: Option<Secret>) -> Result<(), Error> {
-        let users = known_users(found.as_ref(), &Stored::Keys(Box::new(keys.clone())));
+    async fn forget(
+        &mut self,
+        found: Option<Secret>,
+        keys: &ClusterCredentials,
+        admin: Option<Secret>,
+    ) -> Result<(), Error> {
+        let users = known_users(found.as_ref(), &Stored::Credentials(Box::new(keys.clone())));
         let mut doomed = Vec::new();
         for name in users.iter().map(|user| self.names.user_secret(user)).chain([self.names.node_secret()]) {
             doomed.extend(self.secrets.removal(self.secrets.get(&name).await?));
@@ -250,7 +256,7 @@ impl Step<'_> {
     /// The writes that the Secrets of users need, and the former users whose Secrets may still exist.
     ///
     /// A Secret that cannot be read or is not ours holds up no other one.
-    async fn users(&mut self, keys: &Keys, known: BTreeSet<String>) -> (Vec<Write>, BTreeSet<String>) {
+    async fn users(&mut self, keys: &ClusterCredentials, known: BTreeSet<String>) -> (Vec<Write>, BTreeSet<String>) {
         let files = keys.user_files(&self.names.client_host(), CLIENT_PORT);
         let present: BTreeSet<String> = course::users(keys).into_iter().map(|user| user.name).collect();
         let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
@@ -272,7 +278,7 @@ impl Step<'_> {
     }
 
     /// What the admin Secret needs to know. `None`: that depends on pods which could not be observed.
-    async fn closing(&self, keys: &Keys, admin: Option<&Secret>) -> Option<Closing> {
+    async fn closing(&self, keys: &ClusterCredentials, admin: Option<&Secret>) -> Option<Closing> {
         let seen = self.seen.as_ref()?;
         let mut closing = course::closing(keys, seen);
         if let Some(exposed) = admin.and_then(token::dropped_after_closing).filter(|_| closing.is_confirmed) {
@@ -320,12 +326,12 @@ impl Step<'_> {
         None
     }
 
-    fn remember(&mut self, keys: Option<&Keys>) {
+    fn remember(&mut self, keys: Option<&ClusterCredentials>) {
         let keys = keys.filter(|keys| keys.mode() != SecurityMode::Disabled);
-        self.outcome.ca_generation = keys.map(Keys::ca_generation);
+        self.outcome.ca_generation = keys.map(ClusterCredentials::ca_generation);
     }
 
-    fn report(&mut self, keys: Option<&Keys>, verdict: Verdict) {
+    fn report(&mut self, keys: Option<&ClusterCredentials>, verdict: Verdict) {
         self.remember(keys);
         self.outcome.again = self.outcome.again.or(verdict.is_waiting.then_some(AWAITING));
         self.outcome.verdict = Some(verdict);
@@ -375,7 +381,7 @@ fn is_changed(admin: Option<&Secret>, closing: Option<&Closing>) -> bool {
     admin.zip(closing).is_some_and(|(admin, closing)| token::follow(admin.clone(), Some(closing)) != *admin)
 }
 
-fn stored_files(keys: &Keys) -> Files {
+fn stored_files(keys: &ClusterCredentials) -> Files {
     Files::from([(KEYS_FILE, keys.to_text())])
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use driftkv_operator::keys::{KEYS_FILE, Keys};
+use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE};
 use serde_json::{Value, json};
 
 use crate::nodes::access;
@@ -119,7 +119,7 @@ impl World {
 
     fn is_secured(&self, cluster: &Value) -> bool {
         let (spec, secret) = (&cluster["spec"]["security"], self.secret(&format!("{}-keys", name(cluster))).unwrap());
-        let keys = Keys::from_text(secret.get(KEYS_FILE).unwrap()).unwrap();
+        let keys = ClusterCredentials::from_text(secret.get(KEYS_FILE).unwrap()).unwrap();
         let wanted = list(&spec["users"]).iter().map(|user| json!([user["name"], user["tokens"]]));
         let has_users = keys.users().iter().map(|user| json!([user.name, user.tokens])).eq(wanted);
         let folder = Some(keys.node_files());

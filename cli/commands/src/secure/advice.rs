@@ -65,10 +65,10 @@ impl Run<'_> {
         let is_opening = self.state.keys.mode() == SecurityMode::Disabled;
         let why = match &node.found {
             Found::Open if is_opening => return None,
-            Found::Keys { .. } if is_opening => "it still runs with --security-dir",
-            Found::Keys { problem, .. } if !problem.is_empty() => problem,
+            Found::Credentials { .. } if is_opening => "it still runs with --security-dir",
+            Found::Credentials { problem, .. } if !problem.is_empty() => problem,
             _ if self.state.is_used_by(node) => return None,
-            Found::Keys { .. } | Found::Stopped => "it does not use the newest files yet",
+            Found::Credentials { .. } | Found::Stopped => "it does not use the newest files yet",
             Found::Open => "it speaks no TLS",
             Found::OtherKeys => "its certificate is of other keys, or has ended",
             Found::OtherToken => "it refuses the admin token; its --admin-token-file must be node/accepted",

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_client::{Connector, Credentials};
-use driftkv_operator::keys::{Report, Uses};
+use driftkv_operator::credentials::{Report, Uses};
 use driftkv_operator::spec::SecurityMode;
 use driftkv_proto::v1::StatusReply;
 
@@ -24,7 +24,7 @@ pub struct Node {
 /// What a node uses.
 pub enum Found {
     /// A folder of ours.
-    Keys {
+    Credentials {
         /// Names its content.
         hash: String,
         /// Why some of the folder is not in use; may be empty.
@@ -50,10 +50,10 @@ impl Node {
         Node { name: name.to_owned(), found: Found::Unknown(why.to_owned()) }
     }
 
-    /// What `Keys::next` needs to know on its way to the mode `wanted`.
+    /// What `ClusterCredentials::next` needs to know on its way to the mode `wanted`.
     pub fn report(&self, wanted: SecurityMode) -> Report {
         let (has_folder, uses) = match &self.found {
-            Found::Keys { hash, .. } => (true, Uses::Folder(hash.clone())),
+            Found::Credentials { hash, .. } => (true, Uses::Folder(hash.clone())),
             Found::Open => (false, Uses::Folder(String::new())),
             Found::Stopped => (true, Uses::Stopped),
             // Closing waits for a node without a folder, and opening for one that has a folder.
@@ -99,7 +99,7 @@ fn through(connector: &Connector, nodes: &[AdminEndpoint]) -> Vec<AdminEndpoint>
 fn found(answer: &Result<StatusReply, admin::Error>, other_token: Option<(String, bool)>) -> Found {
     match answer {
         Ok(StatusReply { security: Some(told), .. }) => {
-            Found::Keys { hash: told.folder_hash.clone(), problem: told.problem.clone(), other_token }
+            Found::Credentials { hash: told.folder_hash.clone(), problem: told.problem.clone(), other_token }
         }
         Ok(_) => Found::Open,
         Err(error) => match Refusal::of_admin(error) {

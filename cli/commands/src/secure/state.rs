@@ -1,12 +1,12 @@
 //! The content of `keys.json`, and the step that takes it towards the manifest. It adds to the operator's
-//! `Keys` what Kubernetes keeps elsewhere: the admin token and the address of the cluster.
+//! `ClusterCredentials` what Kubernetes keeps elsewhere: the admin token and the address of the cluster.
 //!
 //! Invariants: the folders follow from the state alone. All nodes accept the token in `admin/` at every step.
 //! Not here: any I/O (`store`, `nodes`).
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use driftkv_operator::keys::{Keys, KeysError, secret};
+use driftkv_operator::credentials::{ClusterCredentials, KeysError, secret};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +34,7 @@ pub struct State {
     /// Whether a rotation begins as soon as none is under way.
     is_rotation_due: bool,
     /// The certificates, and the tokens of the users.
-    pub keys: Keys,
+    pub keys: ClusterCredentials,
 }
 
 /// The steps in which the admin token is replaced. Each has the token that is not in `admin/`.
@@ -62,7 +62,7 @@ impl State {
             admin_token: secret(),
             rotation: None,
             is_rotation_due: false,
-            keys: Keys::next(None, spec, &[], now(), &reports).map_err(failure)?,
+            keys: ClusterCredentials::next(None, spec, &[], now(), &reports).map_err(failure)?,
         })
     }
 
@@ -76,8 +76,8 @@ impl State {
         }
         let reports: Vec<_> = nodes.iter().map(|node| node.report(spec.mode)).collect();
         let hosts = std::slice::from_ref(&self.host);
-        let keys = Keys::next(Some(&self.keys), &spec, hosts, now, &reports).map_err(failure)?;
-        let have_keys = nodes.iter().all(|node| matches!(node.found, Found::Keys { .. } | Found::Stopped));
+        let keys = ClusterCredentials::next(Some(&self.keys), &spec, hosts, now, &reports).map_err(failure)?;
+        let have_keys = nodes.iter().all(|node| matches!(node.found, Found::Credentials { .. } | Found::Stopped));
         let may_be_open = match keys.mode() {
             SecurityMode::Disabled => true,
             SecurityMode::Optional if nodes.iter().any(|node| matches!(node.found, Found::Open)) => true,
@@ -111,7 +111,7 @@ impl State {
     /// Whether `node` is known to use the files of this state, or will read them when it starts.
     pub fn is_used_by(&self, node: &Node) -> bool {
         match &node.found {
-            Found::Keys { hash, other_token, .. } => {
+            Found::Credentials { hash, other_token, .. } => {
                 let is_wanted = !matches!(self.rotation, Some(Rotation::Withdrawn(_)));
                 let as_wanted = |token| {
                     other_token.as_ref().is_some_and(|(tried, is_accepted)| tried == token && *is_accepted == is_wanted)
@@ -165,7 +165,7 @@ mod tests {
     fn using(has: &State, asks: &State) -> Node {
         assert!(has.accepted().contains(&asks.admin_token), "the administrator is locked out");
         let other_token = asks.other_token().map(|token| (token.clone(), has.accepted().contains(token)));
-        node(Found::Keys { hash: has.keys.folder_hash(), problem: String::new(), other_token })
+        node(Found::Credentials { hash: has.keys.folder_hash(), problem: String::new(), other_token })
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::Path;
 
-use driftkv_operator::keys::KEYS_FILE;
+use driftkv_operator::credentials::KEYS_FILE;
 use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::security::folder::{ACCESS, CA, Files, HOST, PORT, TOKEN};
 use driftkv_user_io::file::Target;

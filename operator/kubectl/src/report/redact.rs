@@ -160,7 +160,7 @@ pub fn text(text: &str, needles: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use driftkv_operator::keys::Keys;
+    use driftkv_operator::credentials::ClusterCredentials;
     use driftkv_operator::spec::SecuritySpec;
     use serde_json::json;
 
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     #[allow(clippy::unwrap_used)]
     fn no_secret_of_a_closed_cluster_is_left_although_none_is_known() {
-        let keys = Keys::next(None, &SecuritySpec::default(), &[], 1 << 30, &[]).unwrap();
+        let keys = ClusterCredentials::next(None, &SecuritySpec::default(), &[], 1 << 30, &[]).unwrap();
         let stored: serde_json::Value = serde_json::from_str(&text(&keys.to_text(), &[])).unwrap();
         for place in ["/pageKey", "/users/0/tokens/1", "/ca/key", "/node/key"] {
             assert_eq!(stored.pointer(place).unwrap().as_str().unwrap().trim(), "[left out]", "{place}");

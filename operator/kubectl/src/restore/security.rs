@@ -4,7 +4,7 @@
 
 use driftkv_commands::error::Failure;
 use driftkv_commands::style::{note, one_line};
-use driftkv_operator::keys::{KEYS_FILE, Keys};
+use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE};
 use driftkv_operator::spec::{MaxBytes, SecurityMode, SecuritySpec, UserSpec};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
@@ -43,7 +43,7 @@ pub(super) async fn follow_kept_keys(
         return Ok(());
     };
     let way_out = "Put its newest copy there. Or delete it, and the cluster gets a new CA and new tokens.";
-    let keys = Keys::from_text(&String::from_utf8_lossy(&file.0))
+    let keys = ClusterCredentials::from_text(&String::from_utf8_lossy(&file.0))
         .map_err(|error| Failure::failed(format!("the Secret {name}: {error}")).hint(way_out))?;
     let open = SecuritySpec { mode: keys.mode(), users: keys.users(), ..SecuritySpec::default() };
     let mut security = recorded.unwrap_or(open);
@@ -82,7 +82,7 @@ pub(super) async fn follow_kept_keys(
 }
 
 /// Which side has the newer users, as the numbers of CAs and tokens show it. Equal users count as those of the keys.
-fn newer(recorded: &SecuritySpec, keys: &Keys) -> Option<UsersFrom> {
+fn newer(recorded: &SecuritySpec, keys: &ClusterCredentials) -> Option<UsersFrom> {
     let (kept, mut signs) = (keys.users(), vec![keys.ca_generation().cmp(&recorded.ca_generation)]);
     let mut are_equal = kept.len() == recorded.users.len();
     for mut then in recorded.users.iter().cloned() {
@@ -110,7 +110,7 @@ fn list(users: &[UserSpec]) -> String {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Keys, SecuritySpec, UsersFrom, json, newer};
+    use super::{ClusterCredentials, SecuritySpec, UsersFrom, json, newer};
 
     #[test]
     fn users_that_differ_are_taken_only_from_the_side_that_is_known_to_be_newer() {
@@ -118,7 +118,7 @@ mod tests {
             let user = json!({"name": name, "write": [bucket], "tokens": tokens, "maxBytes": "1Ki"});
             serde_json::from_value(json!({"caGeneration": generation, "users": [user]})).unwrap()
         };
-        let keys = Keys::next(None, &spec(2, "shop", &[2, 3], "*"), &[], 1 << 30, &[]).unwrap();
+        let keys = ClusterCredentials::next(None, &spec(2, "shop", &[2, 3], "*"), &[], 1 << 30, &[]).unwrap();
         for (recorded, expected) in [
             (spec(2, "shop", &[3, 2], "*"), Some(UsersFrom::Keys)),
             (spec(1, "other", &[1], "*"), Some(UsersFrom::Keys)),

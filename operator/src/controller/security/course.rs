@@ -18,14 +18,14 @@ use crate::controller::nodes::Trust;
 use crate::controller::reason::Reason;
 use crate::controller::token::Closing;
 use crate::crd::KVCluster;
-use crate::keys::{KEYS_FILE, Keys, KeysError};
+use crate::credentials::{ClusterCredentials, KEYS_FILE, KeysError};
 use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
 
 /// What the Secret `CLUSTER-keys` holds.
 #[derive(Debug)]
 pub(super) enum Stored {
     Absent,
-    Keys(Box<Keys>),
+    Credentials(Box<ClusterCredentials>),
     Damaged(KeysError),
     /// It is a copy from before the CA that the cluster has. Following it would make another CA of that generation.
     Outdated,
@@ -45,11 +45,11 @@ pub(super) enum Course {
     /// Its keys are lost. They were of this generation.
     Gone { ca_generation: u32, why: String },
     /// It keeps its keys, perhaps with a new certificate.
-    Renew(Box<Keys>),
+    Renew(Box<ClusterCredentials>),
     /// It has these keys next.
-    Follow(Box<Keys>),
+    Follow(Box<ClusterCredentials>),
     /// It is open again, and nothing uses these keys.
-    Forget(Box<Keys>),
+    Forget(Box<ClusterCredentials>),
 }
 
 impl Stored {
@@ -62,16 +62,16 @@ impl Stored {
         if owners.any(|owner| Some(&owner.uid) != cluster.metadata.uid.as_ref()) {
             return Stored::Earlier;
         }
-        match Keys::from_text(text(found, KEYS_FILE).unwrap_or_default()) {
+        match ClusterCredentials::from_text(text(found, KEYS_FILE).unwrap_or_default()) {
             Ok(keys) if remembered(cluster).is_some_and(|had| keys.ca_generation() < had) => Stored::Outdated,
-            Ok(keys) => Stored::Keys(Box::new(keys)),
+            Ok(keys) => Stored::Credentials(Box::new(keys)),
             Err(error) => Stored::Damaged(error),
         }
     }
 
-    pub(super) fn keys(&self) -> Option<&Keys> {
+    pub(super) fn keys(&self) -> Option<&ClusterCredentials> {
         match self {
-            Stored::Keys(keys) => Some(keys),
+            Stored::Credentials(keys) => Some(keys),
             _ => None,
         }
     }
@@ -90,10 +90,15 @@ pub(super) fn next(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>
     follow(cluster, Some(keys), seen, now)
 }
 
-fn follow(cluster: &KVCluster, last: Option<&Keys>, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
+fn follow(
+    cluster: &KVCluster,
+    last: Option<&ClusterCredentials>,
+    seen: Option<&Seen<'_>>,
+    now: u64,
+) -> Result<Course, Error> {
     let blind = blind();
     let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
-    let keys = Keys::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
+    let keys = ClusterCredentials::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
     Ok(Course::Follow(Box::new(keys.map_err(unusable)?)))
 }
 
@@ -151,12 +156,12 @@ pub(super) fn remembered(cluster: &KVCluster) -> Option<u32> {
 }
 
 /// The rules of the CRD forbid this. But an older CRD drops the field, and a new KVCluster may find kept keys.
-fn is_dropped(cluster: &KVCluster, keys: &Keys) -> bool {
+fn is_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> bool {
     keys.mode() == SecurityMode::Required && cluster.spec.security.is_none()
 }
 
 /// Errors: the cluster is closed, and its spec says nothing about security.
-pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &Keys) -> Result<(), Error> {
+pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> Result<(), Error> {
     let why = "The cluster is closed, but its spec has no security. It stays closed, and only its certificate is \
                renewed. If the CRD is older than the operator, upgrade it. To open the cluster, set \
                spec.security.mode to Disabled.";
@@ -169,7 +174,7 @@ pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &Keys) -> Result<(), Err
 /// Errors: `found` are kept `keys`, and this new KVCluster would drop users or newer tokens from them.
 ///
 /// Nobody can tell whether the spec or the copy of the keys is the older one, so the nodes get neither.
-pub(super) fn refuse_older_spec(cluster: &KVCluster, found: &Secret, keys: &Keys) -> Result<(), Error> {
+pub(super) fn refuse_older_spec(cluster: &KVCluster, found: &Secret, keys: &ClusterCredentials) -> Result<(), Error> {
     let has_consent = found.annotations().get(ANNOTATION_REVOKE).is_some_and(|value| value == "true");
     let dropped = UserSpec::dropped(&keys.users(), &wanted(cluster).users);
     if !is_kept(cluster, found) || has_consent || !cluster.spec.wants_keys() || dropped.is_empty() {
@@ -196,7 +201,7 @@ pub(super) fn trust(stored: &Stored, shared: Option<Trust>) -> Option<Trust> {
 }
 
 /// What the admin Secret follows.
-pub(super) fn closing(keys: &Keys, seen: &Seen<'_>) -> Closing {
+pub(super) fn closing(keys: &ClusterCredentials, seen: &Seen<'_>) -> Closing {
     let is_required = keys.mode() == SecurityMode::Required;
     let may_fall_back = keys.mode() == SecurityMode::Disabled || !seen.lacking().is_empty();
     Closing {
@@ -209,7 +214,7 @@ pub(super) fn closing(keys: &Keys, seen: &Seen<'_>) -> Closing {
 }
 
 /// The users as the nodes are told of them.
-pub(super) fn users(keys: &Keys) -> Vec<User> {
+pub(super) fn users(keys: &ClusterCredentials) -> Vec<User> {
     let access = keys.node_files().get(ACCESS).and_then(|text| serde_json::from_str::<Access>(text).ok());
     access.map(|access| access.users).unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! What pods and nodes show of the folder, as the reports that `Keys::next` needs.
+//! What pods and nodes show of the folder, as the reports that `ClusterCredentials::next` needs.
 //! Invariants: a node that runs but does not answer may use any folder. The pods of an earlier KVCluster of this
 //! name do not count, because they are about to end.
 
@@ -9,7 +9,7 @@ use crate::controller::names::Names;
 use crate::controller::observe::{Observed, PodView};
 use crate::controller::resources::has_folder;
 use crate::crd::KVCluster;
-use crate::keys::{Report, Uses};
+use crate::credentials::{Report, Uses};
 
 /// The pods and nodes of one cluster.
 #[derive(Debug, Default)]

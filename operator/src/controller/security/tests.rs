@@ -18,7 +18,7 @@ use crate::controller::reason::Reason;
 use crate::controller::resources::{Defaults, build};
 use crate::controller::token;
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
-use crate::keys::{Keys, Uses};
+use crate::credentials::{ClusterCredentials, Uses};
 use crate::spec::SecurityMode;
 
 const NOW: u64 = 1_800_000_000;
@@ -36,7 +36,7 @@ fn cluster(security: Value) -> KVCluster {
 /// A cluster whose three nodes use its first keys.
 struct World {
     cluster: KVCluster,
-    keys: Keys,
+    keys: ClusterCredentials,
     observed: Observed,
     admin: Secret,
 }
@@ -80,10 +80,10 @@ impl World {
     }
 
     fn stored(&self) -> Stored {
-        Stored::Keys(Box::new(self.keys.clone()))
+        Stored::Credentials(Box::new(self.keys.clone()))
     }
 
-    fn next(&self, seen: Option<&Seen<'_>>, now: u64) -> Keys {
+    fn next(&self, seen: Option<&Seen<'_>>, now: u64) -> ClusterCredentials {
         match course::next(&self.cluster, &self.stored(), seen, now).unwrap() {
             Course::Follow(keys) | Course::Renew(keys) => *keys,
             other => panic!("{other:?}"),

@@ -13,7 +13,7 @@ use crate::controller::names::{Names, pause};
 use crate::controller::reason::Reason;
 use crate::controller::token;
 use crate::crd::KVCluster;
-use crate::keys::Keys;
+use crate::credentials::ClusterCredentials;
 use crate::spec::{SecurityMode, SecuritySpec};
 
 /// For how long a caller without a token is named after its last call.
@@ -69,7 +69,7 @@ pub(super) fn failure(error: &Error) -> Verdict {
 /// The verdict on a cluster whose Secrets follow from `keys`. `admin`: the Secret with the admin token.
 pub(super) fn judge(
     cluster: &KVCluster,
-    keys: &Keys,
+    keys: &ClusterCredentials,
     seen: Option<&Seen<'_>>,
     admin: Option<&Secret>,
     now: u64,
@@ -79,7 +79,7 @@ pub(super) fn judge(
     };
     let spec = wanted(cluster);
     let is_behind = || {
-        let next = Keys::next(Some(keys), &spec, &Names::new(cluster).hosts(), now, &seen.reports);
+        let next = ClusterCredentials::next(Some(keys), &spec, &Names::new(cluster).hosts(), now, &seen.reports);
         next.ok().as_ref() != Some(keys)
     };
     let mut verdict = if pause(cluster).is_some() && is_behind() {
@@ -95,7 +95,7 @@ pub(super) fn judge(
     verdict
 }
 
-fn opening(keys: &Keys, seen: &Seen<'_>) -> Verdict {
+fn opening(keys: &ClusterCredentials, seen: &Seen<'_>) -> Verdict {
     if keys.mode() == SecurityMode::Disabled {
         return not_yet(Reason::Opening, "The cluster is being opened. Its pods are replaced by ones without TLS.");
     }
@@ -110,7 +110,13 @@ fn opening(keys: &Keys, seen: &Seen<'_>) -> Verdict {
     }
 }
 
-fn stage(cluster: &KVCluster, spec: &SecuritySpec, keys: &Keys, seen: &Seen<'_>, admin: Option<&Secret>) -> Verdict {
+fn stage(
+    cluster: &KVCluster,
+    spec: &SecuritySpec,
+    keys: &ClusterCredentials,
+    seen: &Seen<'_>,
+    admin: Option<&Secret>,
+) -> Verdict {
     let (lacking, awaited) = (seen.lacking(), keys.awaited(&seen.reports));
     let waiting = match awaited.is_empty() {
         true => String::new(),
@@ -158,7 +164,7 @@ fn stage(cluster: &KVCluster, spec: &SecuritySpec, keys: &Keys, seen: &Seen<'_>,
 }
 
 /// Names the tokens that the spec has revoked, and that the keys or a node still have.
-fn revocations(spec: &SecuritySpec, keys: &Keys, seen: &Seen<'_>) -> Option<String> {
+fn revocations(spec: &SecuritySpec, keys: &ClusterCredentials, seen: &Seen<'_>) -> Option<String> {
     let users = users(keys);
     let stored = users.iter().flat_map(|user| user.tokens.iter().map(|token| (&user.name, token.number)));
     let reported = seen.said.iter().flat_map(|(_, said)| &said.tokens).map(|token| (&token.user, token.number));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use driftkv_client::{Connector, Credentials};
-use driftkv_operator::keys::{Keys, Report, Uses, secret};
+use driftkv_operator::credentials::{ClusterCredentials, Report, Uses, secret};
 use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::security::folder::{CA, Files, TOKEN};
 use tempfile::TempDir;
@@ -17,7 +17,7 @@ pub struct Keyring {
     /// What the next step aims at.
     pub spec: SecuritySpec,
     /// The last step.
-    pub keys: Keys,
+    pub keys: ClusterCredentials,
     /// The token of the administrator.
     pub admin_token: String,
     home: TempDir,
@@ -31,7 +31,7 @@ impl Keyring {
 
     /// The keys of a cluster that was new at this time, in seconds since 1970.
     pub fn made_at(spec: SecuritySpec, time: u64) -> Keyring {
-        let keys = Keys::next(None, &spec, &[], time, &[]).expect("keys");
+        let keys = ClusterCredentials::next(None, &spec, &[], time, &[]).expect("keys");
         let keyring = Keyring { spec, keys, admin_token: secret(), home: TempDir::new().expect("a directory") };
         keyring.hand_to_users();
         keyring
@@ -90,7 +90,7 @@ impl Keyring {
             let (name, has_folder) = (node.name.clone(), security.is_some());
             reports.push(Report { name, has_folder, uses: Uses::Folder(security.unwrap_or_default().folder_hash) });
         }
-        let next = Keys::next(Some(&self.keys), &self.spec, &[], now(), &reports).expect("keys");
+        let next = ClusterCredentials::next(Some(&self.keys), &self.spec, &[], now(), &reports).expect("keys");
         let has_changed = std::mem::replace(&mut self.keys, next) != self.keys;
         self.hand_to_users();
         has_changed

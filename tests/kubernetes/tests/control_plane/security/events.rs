@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use driftkv_operator::controller::names::Names;
 use driftkv_operator::crd::{KVClusterStatus, Phase};
-use driftkv_operator::keys::{KEYS_FILE, Keys};
+use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE};
 use driftkv_proto::security::Mode;
 use driftkv_proto::security::folder::{CA, CERTIFICATE, Files, HOST, TOKEN};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
@@ -117,7 +117,7 @@ async fn paused(client: &Client) {
     pause(&site, "true").await;
     let long_ago = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() - 400 * 86_400;
     let spec = cluster.spec.security.as_ref().unwrap();
-    let expired = Keys::next(None, spec, &Names::new(&cluster).hosts(), long_ago, &[]).unwrap();
+    let expired = ClusterCredentials::next(None, spec, &Names::new(&cluster).hosts(), long_ago, &[]).unwrap();
     overwrite(&site, "demo-keys", &Files::from([(KEYS_FILE, expired.to_text())])).await;
     overwrite(&site, "demo-node", &expired.node_files()).await;
     while site.machines.step().await {}

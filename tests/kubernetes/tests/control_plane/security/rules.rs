@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use driftkv_operator::keys::{KEYS_FILE, Keys};
+use driftkv_operator::credentials::{ClusterCredentials, KEYS_FILE};
 use driftkv_proto::security::folder::{CA, Files, KEY, TOKEN};
 use driftkv_proto::security::{Mode, token_hash};
 use k8s_openapi::api::core::v1::{Event, Secret};
@@ -50,8 +50,8 @@ impl Rules {
     }
 
     fn note(&mut self, now: &BTreeMap<String, Files>) {
-        let stored = now.get("keys").map(|files| Keys::from_text(files.get(KEYS_FILE).unwrap()).unwrap());
-        self.folders.extend(stored.as_ref().map(Keys::folder_hash));
+        let stored = now.get("keys").map(|files| ClusterCredentials::from_text(files.get(KEYS_FILE).unwrap()).unwrap());
+        self.folders.extend(stored.as_ref().map(ClusterCredentials::folder_hash));
         if let Some(folder) = now.get("node") {
             assert!(
                 stored.is_some() && self.folders.contains(&folder.hash()),

@@ -7,7 +7,7 @@ use driftkv_harness::cluster::keyring::{Keyring, now};
 use driftkv_harness::cluster::{Cluster, eventually};
 use driftkv_harness::http::{Http, VERSIONS, Version};
 use driftkv_harness::page::{self, Page};
-use driftkv_operator::keys::{Keys, secret};
+use driftkv_operator::credentials::{ClusterCredentials, secret};
 use driftkv_operator::spec::SecurityMode::{self, Disabled, Optional, Required};
 use driftkv_operator::spec::SecuritySpec;
 use driftkv_proto::error::from_status;
@@ -118,7 +118,7 @@ struct Site {
     audited: BTreeSet<(String, &'static str)>,
 }
 
-fn identity(keys: &Keys) -> Arc<CertifiedKey> {
+fn identity(keys: &ClusterCredentials) -> Arc<CertifiedKey> {
     let files = keys.node_files();
     tls::identity(files.get(CERTIFICATE).unwrap(), files.get(KEY).unwrap()).unwrap()
 }

@@ -13,7 +13,7 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 
-use super::{DAY_SECONDS, Keys, Report, Uses};
+use super::{ClusterCredentials, DAY_SECONDS, Report, Uses};
 use crate::spec::SecurityMode::{Disabled, Optional, Required};
 use crate::spec::SecuritySpec;
 
@@ -31,19 +31,20 @@ fn report(has_folder: bool, uses: Uses) -> [Report; 1] {
     [Report { name: "n0".to_owned(), has_folder, uses }]
 }
 
-fn confirming(keys: &Keys) -> [Report; 1] {
+fn confirming(keys: &ClusterCredentials) -> [Report; 1] {
     report(true, Uses::Folder(keys.folder_hash()))
 }
 
-fn next(last: &Keys, spec: &SecuritySpec, now: u64, reports: &[Report]) -> Keys {
-    Keys::next(Some(&Keys::from_text(&last.to_text()).unwrap()), spec, &[], now, reports).unwrap()
+fn next(last: &ClusterCredentials, spec: &SecuritySpec, now: u64, reports: &[Report]) -> ClusterCredentials {
+    ClusterCredentials::next(Some(&ClusterCredentials::from_text(&last.to_text()).unwrap()), spec, &[], now, reports)
+        .unwrap()
 }
 
-fn first(spec: &SecuritySpec) -> Keys {
-    Keys::next(None, spec, &[], NOW, &[]).unwrap()
+fn first(spec: &SecuritySpec) -> ClusterCredentials {
+    ClusterCredentials::next(None, spec, &[], NOW, &[]).unwrap()
 }
 
-fn token(keys: &Keys) -> Option<String> {
+fn token(keys: &ClusterCredentials) -> Option<String> {
     Some(keys.user_files("demo", 7400).get("app")?.get(TOKEN)?.to_owned())
 }
 
@@ -103,7 +104,7 @@ fn for_twelve_years_a_cluster_renews_itself_and_the_first_ca_works_until_it_ends
 #[test]
 fn a_serving_cluster_is_closed_only_when_no_node_lacks_the_folder() {
     let (spec, open) = (SecuritySpec::default(), report(false, Uses::Folder(String::new())));
-    let keys = Keys::next(None, &spec, &[], NOW, &open).unwrap();
+    let keys = ClusterCredentials::next(None, &spec, &[], NOW, &open).unwrap();
     assert_eq!((keys.mode(), token(&keys)), (Optional, None));
     assert_eq!(next(&keys, &spec, NOW, &open), keys);
     let keys = next(&keys, &spec, NOW, &confirming(&keys));
@@ -139,7 +140,8 @@ fn revoking_and_renewing_wait_for_nobody() {
 fn neither_debug_nor_an_error_shows_a_secret() {
     let keys = first(&SecuritySpec::default());
     let token = token(&keys).unwrap();
-    let damaged = Keys::from_text(&keys.to_text().replace("\"given\": 1", &format!("\"given\": \"{token}\"")));
+    let damaged =
+        ClusterCredentials::from_text(&keys.to_text().replace("\"given\": 1", &format!("\"given\": \"{token}\"")));
     let shown = format!("{keys:?} {:?} {:?} {}", keys.node_files(), keys.user_files("demo", 1), damaged.unwrap_err());
     assert!(!shown.contains(&token) && !shown.contains("PRIVATE"), "{shown}");
 }

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::spec::{MaxBytes, SecurityMode, SecuritySpec, UserSpec};
 use certificates::{Authority, Certificate, NodeCertificate};
 
-/// The name of the file, or of the key in the Secret, that holds [`Keys::to_text`].
+/// The name of the file, or of the key in the Secret, that holds [`ClusterCredentials::to_text`].
 pub const KEYS_FILE: &str = "keys.json";
 
 const DAY_SECONDS: u64 = 86_400;
@@ -35,7 +35,7 @@ const BRIDGES_MAX: usize = 3;
 /// The secrets of one cluster. `Debug` shows none of them.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Keys {
+pub struct ClusterCredentials {
     mode: SecurityMode,
     closed_at: Option<u64>,
     ca_generation: u32,
@@ -102,22 +102,22 @@ pub enum KeysError {
     Certificate(#[from] rcgen::Error),
 }
 
-impl Keys {
+impl ClusterCredentials {
     /// The keys that follow `last`. They are equal to it if there is nothing to do yet.
     ///
     /// `hosts`: the names of the cluster, besides `spec.names` and those that every certificate has.
     /// `now`: seconds since 1970. For a manifest without `security`, pass a `spec` with the mode `Disabled`.
     pub fn next(
-        last: Option<&Keys>,
+        last: Option<&ClusterCredentials>,
         spec: &SecuritySpec,
         hosts: &[String],
         now: u64,
         reports: &[Report],
-    ) -> Result<Keys, KeysError> {
+    ) -> Result<ClusterCredentials, KeysError> {
         let names = certificates::names(hosts.iter().chain(&spec.names));
         let mut keys = match last {
             Some(last) => last.clone(),
-            None => Keys::first(spec, names.clone(), now, reports)?,
+            None => ClusterCredentials::first(spec, names.clone(), now, reports)?,
         };
         let was_confirmed = keys.awaited(reports).is_empty();
         keys.follow_mode(spec.mode, now, reports);
@@ -142,7 +142,7 @@ impl Keys {
     }
 
     /// The same keys, but with a new certificate if that is due. This needs no answer from any node.
-    pub fn renewed(mut self, now: u64) -> Result<Keys, KeysError> {
+    pub fn renewed(mut self, now: u64) -> Result<ClusterCredentials, KeysError> {
         if self.node.certificate.age(now) >= RENEW_AFTER_SECONDS || self.node.certificate.begins_after(now) {
             self.node = self.ca.certify_nodes(self.node.names.clone(), now)?;
             self.bridges.retain(|bridge| bridge.ends_at > now);
@@ -150,10 +150,15 @@ impl Keys {
         Ok(self)
     }
 
-    fn first(spec: &SecuritySpec, names: Vec<String>, now: u64, reports: &[Report]) -> Result<Keys, KeysError> {
+    fn first(
+        spec: &SecuritySpec,
+        names: Vec<String>,
+        now: u64,
+        reports: &[Report],
+    ) -> Result<ClusterCredentials, KeysError> {
         let ca = Authority::new(now)?;
         let is_closed = spec.mode == SecurityMode::Required && reports.iter().all(|report| report.has_folder);
-        Ok(Keys {
+        Ok(ClusterCredentials {
             mode: if is_closed { SecurityMode::Required } else { SecurityMode::Optional },
             closed_at: None,
             ca_generation: spec.ca_generation,
@@ -246,7 +251,7 @@ impl Keys {
         awaited.map(|report| report.name.as_str()).collect()
     }
 
-    /// What a node reports when it uses [`Keys::node_files`].
+    /// What a node reports when it uses [`ClusterCredentials::node_files`].
     pub fn folder_hash(&self) -> String {
         self.node_files().hash()
     }
@@ -292,8 +297,8 @@ impl Keys {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
-    /// Reads what [`Keys::to_text`] wrote.
-    pub fn from_text(text: &str) -> Result<Keys, KeysError> {
+    /// Reads what [`ClusterCredentials::to_text`] wrote.
+    pub fn from_text(text: &str) -> Result<ClusterCredentials, KeysError> {
         serde_json::from_str(text).map_err(|error| KeysError::Damaged { line: error.line(), column: error.column() })
     }
 }
@@ -318,9 +323,12 @@ impl Holder {
     }
 }
 
-impl fmt::Debug for Keys {
+impl fmt::Debug for ClusterCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Keys").field("mode", &self.mode).field("folder", &self.folder_hash()).finish_non_exhaustive()
+        f.debug_struct("ClusterCredentials")
+            .field("mode", &self.mode)
+            .field("folder", &self.folder_hash())
+            .finish_non_exhaustive()
     }
 }
 
