@@ -59,6 +59,7 @@ race: ## the same load on driftkv, etcd and Cassandra in turn: RACE_SECONDS=10 o
 test-long: ## much more of what chance decides: 20,000 seeds, as many with damage and 100,000 with maps, a storm of ten minutes, counters in a storm and after a million increments, a million crashes of the log, damaged stores, mutated input, 100,000 histories a judge, 20 runs of an honest store, the upgrades from the last release, snapshots through CSI, new keys under load, all pairs of the operator's operations, every fault at every call of the operator
 	cargo clippy --workspace --all-targets --features driftkv-bench/race --locked -- -D warnings
 	tests/run rolling
+	tests/run overload
 	packaging/try-install cargo
 	SEEDS=20000 cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim
 	for mode in leaderless leader; do SEEDS=10000 DAMAGE=1 MODE=$$mode cargo run --quiet --locked --profile sim -p driftkv-sim --bin sim || exit 1; done

@@ -2,7 +2,7 @@
 //! Run it with `make e2e`, or with `make e2e ONLY=word` for the scenarios whose names contain the
 //! word.
 //! Every scenario has a namespace of its own, which enforces the pod security level `restricted`.
-//! It prints how long things took, and fails only at four times the wanted time.
+//! It prints how long things took, but only a missed deadline fails it.
 //!
 //! Reading order:
 //! - `scenarios` lists all scenarios, and says which of them may run side by side.
@@ -13,7 +13,7 @@
 
 use std::panic::catch_unwind;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
@@ -86,11 +86,4 @@ fn perform(name: &'static str, scenario: Scenario, is_alone: bool) -> Result<Com
 fn words_of(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
     text.unwrap_or("it panicked").to_owned()
-}
-
-/// Reports how long something took, beside the wanted time. Fails the scenario only at four times
-/// that, because the machine may be shared.
-fn wanted(what: &str, took: Duration, wanted: Duration) {
-    report::note(what, took, wanted);
-    assert!(took <= 4 * wanted, "{what} took {:.1} s, wanted {} s", took.as_secs_f64(), wanted.as_secs());
 }

@@ -30,7 +30,7 @@ struct Row {
 }
 
 /// Adds a time to the table, beside the wanted one.
-pub fn note(what: &str, took: Duration, wanted: Duration) {
+pub fn wanted(what: &str, took: Duration, wanted: Duration) {
     say(format!("{what}: {:.1} s (wanted {} s)", took.as_secs_f64(), wanted.as_secs()));
 }
 

@@ -1,9 +1,9 @@
-//! Proves that every kind of fault has its effect on real processes and ends by itself at its
-//! deadline. A fault that ends a process (crash, disk error) must not strike again after the
+//! Proves that every kind of fault has its effect on real processes, and has none after its
+//! end. A fault that ends a process (crash, disk error) must not strike again after the
 //! restart.
 //! It starts `driftkv-node` processes on loopback. Run it with `make test T=faults`.
-//! Figures are compared within one run, or with the bounds that chance leaves. `--nocapture` prints
-//! them.
+//! It checks counters and lower bounds of times, which a busy machine cannot break.
+//! Not here: exact delays and ends, which `node/src/faults/tests` proves on a paused clock.
 
 mod links;
 mod nodes;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use driftkv_harness::cluster::{Cluster, Shape, eventually};
 use driftkv_proto::client::{Client, GetOptions, PutOptions, admin};
-use driftkv_proto::v1::{ActiveExperiment, ApplyFaultsRequest, FaultCounters, GetFaultsRequest};
+use driftkv_proto::v1::{ActiveExperiment, ApplyFaultsRequest, ClearFaultsRequest, FaultCounters, GetFaultsRequest};
 
 /// Three nodes that reach each other, so each of them owns every key. Quorums are strict, so only
 /// owners count towards W.
@@ -59,38 +59,16 @@ pub async fn expired(cluster: &Cluster, id: &str) {
     }
 }
 
-/// Measures while the faults are active, and waits until they have ended by themselves. If they end first, as on a
-/// busy machine, that is repeated with twice the time. `measure` gets the id of the plan, which is returned too.
-async fn under<T>(
-    cluster: &Cluster,
-    name: &str,
-    seconds: u32,
-    faults: &str,
-    measure: impl AsyncFn(&str) -> T,
-) -> (T, String) {
-    for seconds in [seconds, 2 * seconds, 4 * seconds] {
-        let id = format!("{name}-{seconds}");
-        inject(cluster, &id, &format!("{seconds}s"), faults).await;
-        let measured = measure(&id).await;
-        let is_valid = experiment(cluster, 0, &id).await.unwrap().state == "active";
-        expired(cluster, &id).await;
-        if is_valid {
-            return (measured, id);
-        }
-    }
-    panic!("{name} always ended before the measurement");
+/// Applies `faults` until [`heal`] ends them, so that a busy machine cannot outlast them.
+async fn begin(cluster: &Cluster, id: &str, faults: &str) {
+    inject(cluster, id, "10m", faults).await;
 }
 
-/// Compares times that were measured one after the other. Other programs may have disturbed one of them, so a
-/// comparison that fails is measured again. A fault that has the wrong effect fails each time.
-/// `compare` gets a name for its keys and plans.
-async fn undisturbed(name: &str, compare: impl AsyncFn(&str) -> bool) {
-    for round in 0..6 {
-        if compare(&format!("{name}{round}")).await {
-            return;
-        }
+/// Ends all faults at all running nodes.
+async fn heal(cluster: &Cluster) {
+    for node in cluster.nodes.iter().filter(|node| node.is_running()) {
+        admin(&node.admin.to_string()).unwrap().clear_faults(ClearFaultsRequest::default()).await.unwrap();
     }
-    panic!("{name}: none of the times above is as it should be");
 }
 
 fn w(w: u32) -> PutOptions {

@@ -1,7 +1,6 @@
 //! The store's suites that can share a process. Each module is one suite, which `make test T=NAME` runs.
 //! They are one program, because every test program must be compiled and linked by itself.
-//! Not here: `overload`, which needs the machine for itself, and `decoders`, which measures the memory
-//! of its whole process.
+//! Not here: `decoders`, which measures the memory of its whole process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
 mod closed;

@@ -11,9 +11,8 @@ use serde_json::{Value, json};
 use crate::kube::{apply, condition, eventually, get, kubectl, run};
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::report::skip;
+use crate::report::{skip, wanted};
 use crate::site::{PATIENCE, Site, image, signalled};
-use crate::wanted;
 
 /// The time between two snapshots, in which the nodes go on writing.
 const APART: Duration = Duration::from_secs(2);

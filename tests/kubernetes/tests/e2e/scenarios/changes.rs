@@ -8,9 +8,8 @@ use super::plugin::plugin;
 use crate::kube::{eventually, get, items, kubectl};
 use crate::load::Load;
 use crate::operator::{HOME, Operator};
-use crate::report;
+use crate::report::{self, wanted};
 use crate::site::{PATIENCE, Site, image, name, next_image};
-use crate::wanted;
 
 /// How long it should take to replace three nodes, one after the other.
 const ROLLOUT: Duration = Duration::from_secs(60);
@@ -91,7 +90,7 @@ pub fn rolling_update_with_leader(_: &Operator) {
     assert_ne!(leader(&site), "demo-2", "it has handed over");
     let outcome = load.finish();
     let slowest = outcome.slowest("put");
-    report::note("the slowest write, while the leader changed", slowest, HANDOVER);
+    report::wanted("the slowest write, while the leader changed", slowest, HANDOVER);
     if is_in_memory {
         assert!(slowest < HANDOVER, "writes paused for {slowest:?}");
         assert_eq!(outcome.failed, 0, "the rollout cost requests");

@@ -13,9 +13,8 @@ use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
 use crate::probe::Probe;
-use crate::report;
+use crate::report::{self, wanted};
 use crate::site::{PATIENCE, Site, image, name};
-use crate::wanted;
 
 /// The length of each measured load in seconds.
 const LOAD_S: u64 = 6;
@@ -45,12 +44,12 @@ fn counted(site: &Site, field: &str) -> u64 {
 
 pub fn timing_and_drops(_: &Operator) {
     let site = stage("timing");
-    let before = Load::run_for(&site, "before", LOAD_S, "").p50_ms("put");
     begin(&site, "{id: delayed, for: 120s, seed: 7, faults: [{kind: delay, from: '*', to: '*', mean: 20ms}]}");
     let during = Load::run_for(&site, "delayed", LOAD_S, "").p50_ms("put");
     end(&site);
-    report::say(format!("delay 20 ms on all links: p50 of a put {before:.1} ms before, {during:.1} ms during"));
-    assert!(during >= before + 20.0 && counted(&site, "delayed") > 100, "the delay does not show");
+    report::say(format!("delay 20 ms on all links: p50 of a put {during:.1} ms"));
+    // A put needs a message to another node, and its answer.
+    assert!(during >= 40.0 && counted(&site, "delayed") > 100, "the delay does not show");
     slow_disk(&site);
     begin(&site, "{id: lossy, for: 120s, seed: 7, faults: [{kind: drop, between: [demo-0, demo-1], rate: 5%}]}");
     Load::run_for(&site, "lossy", LOAD_S, "");
@@ -90,7 +89,7 @@ fn slow_disk(site: &Site) {
     report::say(format!(
         "slow disk 50 ms at demo-2: a sync takes {slow:.1} ms there, {other:.1} ms at demo-1; p50 of a put with W=3 {p50:.1} ms"
     ));
-    assert!(slow >= other + 40.0, "the slow disk does not show");
+    assert!(slow >= 40.0, "the slow disk does not show");
 }
 
 /// Runs `driftkv` in the pod of a node, connected to that node alone. Returns what it printed.

@@ -13,10 +13,9 @@ use crate::kube::{apply, eventually, get, helm, kubectl, list};
 use crate::load::Load;
 use crate::operator::{self, HOME, OTHER, Operator, RELEASE};
 use crate::pod::Terminal;
-use crate::report;
+use crate::report::{self, wanted};
 use crate::secrets;
 use crate::site::{PATIENCE, Site, image, name};
-use crate::wanted;
 
 const TESTED: Duration = Duration::from_secs(60);
 const UPGRADED: Duration = Duration::from_secs(60);

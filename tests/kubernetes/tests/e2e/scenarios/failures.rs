@@ -8,9 +8,8 @@ use serde_json::Value;
 use crate::kube::{condition, eventually, get, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::report::skip;
+use crate::report::{skip, wanted};
 use crate::site::{PATIENCE, Site, name};
-use crate::wanted;
 
 const AGAIN: Duration = Duration::from_secs(15);
 

@@ -9,9 +9,8 @@ use serde_json::Value;
 use crate::kube::{counted, eventually, get, kubectl, list};
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::report;
+use crate::report::{self, wanted};
 use crate::site::{PATIENCE, Site, image, name};
-use crate::wanted;
 
 const READY: Duration = Duration::from_secs(20);
 const GONE: Duration = Duration::from_secs(60);

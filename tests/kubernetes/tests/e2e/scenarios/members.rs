@@ -8,9 +8,8 @@ use super::dashboard;
 use crate::kube::{condition, eventually, kubectl};
 use crate::load::Load;
 use crate::operator::Operator;
-use crate::report::say;
+use crate::report::{say, wanted};
 use crate::site::{PATIENCE, Site};
-use crate::wanted;
 
 /// How long a change of members should take, with the little data of a test.
 const CHANGE: Duration = Duration::from_secs(45);

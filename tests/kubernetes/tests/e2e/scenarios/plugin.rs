@@ -15,9 +15,8 @@ use super::dashboard;
 use crate::kube::{self, Said, apply, kubectl};
 use crate::operator::Operator;
 use crate::probe::token;
-use crate::report;
+use crate::report::{self, wanted};
 use crate::site::{PATIENCE, Site, image};
-use crate::wanted;
 
 /// A value and a key that are stored, and must not appear in reports.
 const VALUE: &str = "e2e-value-that-nobody-may-see";

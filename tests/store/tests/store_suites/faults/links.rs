@@ -4,31 +4,35 @@
 use driftkv_harness::cluster::{Cluster, Shape, eventually};
 use driftkv_proto::client::PutOptions;
 
-use super::{all_there_once, apply, counters, expired, inject, put_ms, three, under, undisturbed, values};
+use super::{all_there_once, apply, begin, counters, expired, heal, inject, put_ms, three, values};
 
 #[tokio::test]
 async fn a_constant_delay_shows_in_the_median_and_is_gone_after_its_time() {
     let cluster = three().await;
     let client = cluster.client_of(0);
     let delay = "{kind: delay, from: n0, to: '*', mean: 20ms}";
-    undisturbed("slow", async |name| {
-        let (before, _) = put_ms(&client, &format!("before-{name}"), 40, 3).await;
-        let ((during, _), id) = under(&cluster, name, 3, delay, async |id| put_ms(&client, id, 40, 3).await).await;
-        let (after, _) = put_ms(&client, &format!("after-{name}"), 40, 3).await;
-        println!(
-            "delay, constant 20 ms one way: p50 of a put {before:.1} ms before, {during:.1} ms during, {after:.1} ms after"
-        );
-        assert!(during >= 20.0 && counters(&cluster, 0, &id).await.delayed >= 80, "{during}");
-        during - before >= 15.0 && after < during - 10.0
-    })
-    .await;
+    begin(&cluster, "slow", delay).await;
+    let (median, _) = put_ms(&client, "during", 40, 3).await;
+    println!("delay, constant 20 ms one way: p50 of a put {median:.1} ms");
+    assert!(median >= 20.0 && counters(&cluster, 0, "slow").await.delayed >= 80, "{median}");
+    heal(&cluster).await;
+    inject(&cluster, "brief", "1s", delay).await;
+    expired(&cluster, "brief").await;
+    meets_no_message(&cluster, "brief").await;
+}
+
+/// Checks that a fault which has ended leaves new puts alone.
+async fn meets_no_message(cluster: &Cluster, id: &str) {
+    let before = counters(cluster, 0, id).await;
+    cluster.all_reach_each_other().await;
+    put_ms(&cluster.client_of(0), &format!("after-{id}"), 40, 3).await;
+    assert_eq!(counters(cluster, 0, id).await, before, "the fault still met messages after its end");
 }
 
 #[tokio::test]
 async fn each_law_delays_by_its_mean_and_stops() {
     let cluster = three().await;
     let client = cluster.client_of(0);
-    let (median_before, _) = put_ms(&client, "before", 40, 2).await;
     let laws = [
         ("uniform", "law: uniform, min: 5ms, max: 35ms"),
         ("exponential", "law: exponential, mean: 20ms"),
@@ -38,31 +42,22 @@ async fn each_law_delays_by_its_mean_and_stops() {
         // With W=2 of 3, a put does not notice that one link is slow. So the other replica is cut
         // off, and each put waits for exactly one drawn delay.
         let faults = format!("{{kind: delay, from: n0, to: n1, {law}}}, {{kind: partition, from: n0, to: n2}}");
-        undisturbed(name, async |name| {
-            let (_, before) = put_ms(&client, &format!("before-{name}"), 40, 2).await;
-            let ((_, during), _) =
-                under(&cluster, name, 6, &faults, async |id| put_ms(&client, id, 100, 2).await).await;
-            println!("delay, {law}: mean of 100 puts {before:.1} ms before, {during:.1} ms during");
-            // The mean of 100 exponential delays, which vary most, lies within 20 +- 8 ms (four
-            // standard errors). The upper bound leaves room for what a busy machine adds.
-            during - before > 10.0 && during - before < 45.0
-        })
-        .await;
+        begin(&cluster, name, &faults).await;
+        let (_, mean) = put_ms(&client, name, 100, 2).await;
+        heal(&cluster).await;
+        println!("delay, {law}: mean of 100 puts {mean:.1} ms");
+        // The mean of 100 exponential delays, which vary most, lies within 20 +- 8 ms (four standard errors).
+        assert!(mean > 12.0 && counters(&cluster, 0, name).await.delayed >= 100, "{name}: {mean}");
+        meets_no_message(&cluster, name).await;
     }
-    // This compares medians, because a single slow sync of the disk is no delay of a link.
-    eventually("puts are as fast as before", async || {
-        let (after, _) = put_ms(&client, &format!("after-{}", rand::random::<u64>()), 40, 3).await;
-        (after < median_before + 10.0).then_some(())
-    })
-    .await;
 }
 
 #[tokio::test]
 async fn losses_are_as_many_as_the_rate_leaves_to_chance_and_every_nth_is_exact() {
     let cluster = three().await;
     let client = cluster.client_of(0);
-    inject(&cluster, "rate", "12s", "{kind: drop, from: n0, to: n1, rate: 5%}").await;
-    inject(&cluster, "nth", "12s", "{kind: drop, from: n0, to: n2, every: 4}").await;
+    begin(&cluster, "rate", "{kind: drop, from: n0, to: n1, rate: 5%}").await;
+    begin(&cluster, "nth", "{kind: drop, from: n0, to: n2, every: 4}").await;
     // With W=1, n0 answers by itself, so no loss slows this down. There are so many messages that
     // half or twice the rate would lie far outside the bounds.
     let mut round = 0;
@@ -77,8 +72,7 @@ async fn losses_are_as_many_as_the_rate_leaves_to_chance_and_every_nth_is_exact(
             "it ended before 2,000 messages"
         );
     }
-    expired(&cluster, "rate").await;
-    expired(&cluster, "nth").await;
+    heal(&cluster).await;
     let rate = counters(&cluster, 0, "rate").await;
     let (seen, dropped) = (rate.seen as f64, rate.dropped as f64);
     // The seed is fixed, and with it what each link draws, so chance cannot break the bound of
@@ -102,11 +96,10 @@ async fn losses_are_as_many_as_the_rate_leaves_to_chance_and_every_nth_is_exact(
 async fn doubled_and_overtaking_messages_write_nothing_twice() {
     let cluster = three().await;
     let client = cluster.client_of(0);
-    inject(&cluster, "double", "3s", "{kind: duplicate, from: '*', to: '*', rate: 30%}").await;
-    inject(&cluster, "reorder", "3s", "{kind: reorder, from: '*', to: '*', rate: 30%, window: 10ms}").await;
+    begin(&cluster, "double", "{kind: duplicate, from: '*', to: '*', rate: 30%}").await;
+    begin(&cluster, "reorder", "{kind: reorder, from: '*', to: '*', rate: 30%, window: 10ms}").await;
     put_ms(&client, "k", 60, 3).await;
-    expired(&cluster, "double").await;
-    expired(&cluster, "reorder").await;
+    heal(&cluster).await;
     let (double, reorder) = (counters(&cluster, 0, "double").await, counters(&cluster, 0, "reorder").await);
     println!(
         "duplicate 30 %: {} of {}; reorder 30 %: {} of {}",
@@ -124,7 +117,7 @@ async fn doubled_and_overtaking_messages_write_nothing_twice() {
 }
 
 #[tokio::test]
-async fn a_cut_makes_siblings_and_heals_itself() {
+async fn a_cut_makes_siblings_that_meet_when_it_heals() {
     let cluster = Cluster::start(Shape::of(5)).await;
     cluster.all_reach_each_other().await;
     let base = cluster.client(0).put("b", "k", "before", PutOptions::default()).await.unwrap();
@@ -136,16 +129,11 @@ async fn a_cut_makes_siblings_and_heals_itself() {
         "{refused}"
     );
     assert!(super::experiment(&cluster, 0, "cut").await.is_none(), "a refused experiment was injected");
-    inject(&cluster, "cut", "10s", cut).await;
+    begin(&cluster, "cut", cut).await;
     let covering = || PutOptions { context: base.context.clone(), ..PutOptions::default() };
     cluster.client_of(0).put("b", "k", "left", covering()).await.unwrap();
     cluster.client_of(4).put("b", "k", "right", covering()).await.unwrap();
-    assert_eq!(
-        super::experiment(&cluster, 0, "cut").await.unwrap().state,
-        "active",
-        "it ended before both sides wrote"
-    );
-    expired(&cluster, "cut").await;
+    heal(&cluster).await;
     let siblings = eventually("both values are siblings", async || {
         let reply = cluster
             .client(0)
@@ -155,7 +143,7 @@ async fn a_cut_makes_siblings_and_heals_itself() {
         (reply.siblings.len() == 2).then_some(reply.siblings.len())
     })
     .await;
-    println!("partition 2|3 for 4 s: {siblings} siblings after both sides wrote");
+    println!("partition 2|3: {siblings} siblings after both sides wrote");
     cluster.hints_drained().await;
     cluster.replicas_identical().await;
 }
@@ -163,10 +151,10 @@ async fn a_cut_makes_siblings_and_heals_itself() {
 #[tokio::test]
 async fn a_one_way_cut_loses_only_one_way() {
     let cluster = three().await;
-    inject(&cluster, "mute", "2s", "{kind: partition, from: n0, to: n1}").await;
+    begin(&cluster, "mute", "{kind: partition, from: n0, to: n1}").await;
     put_ms(&cluster.client_of(0), "k", 10, 2).await;
     put_ms(&cluster.client_of(1), "l", 10, 2).await;
-    expired(&cluster, "mute").await;
+    heal(&cluster).await;
     let (sender, receiver) = (counters(&cluster, 0, "mute").await, counters(&cluster, 1, "mute").await);
     println!("partition n0 -> n1: n0 sent and lost {} messages", sender.dropped);
     assert!(sender.dropped >= 10 && sender.dropped == sender.seen, "{sender:?}");

@@ -8,14 +8,13 @@ use driftkv_proto::error::from_status;
 use driftkv_proto::v1::kv_client::KvClient;
 use driftkv_proto::v1::{ErrorCode, Options, PutRequest};
 
-use super::{all_there_once, apply, counters, experiment, expired, inject, put_ms, three, under, undisturbed, w};
+use super::{all_there_once, apply, begin, counters, experiment, expired, heal, inject, put_ms, three, w};
 
 #[tokio::test]
 async fn a_pause_makes_hints_that_drain_when_it_is_over() {
     let cluster = Cluster::start(Shape::of(4)).await;
     cluster.all_reach_each_other().await;
-    // The pause would last far longer than its experiment.
-    inject(&cluster, "sleep", "4s", "{kind: pause, node: n3, down: 60s}").await;
+    begin(&cluster, "sleep", "{kind: pause, node: n3, down: 60s}").await;
     let client = cluster.client_of(0);
     for n in 0..40 {
         client.put("b", format!("k-{n}"), "x", w(2)).await.unwrap();
@@ -25,9 +24,9 @@ async fn a_pause_makes_hints_that_drain_when_it_is_over() {
         status.hints.iter().find(|hint| hint.name == "n3").map(|hint| hint.hints)
     })
     .await;
-    expired(&cluster, "sleep").await;
+    heal(&cluster).await;
     cluster.hints_drained().await;
-    println!("pause of 60 s in an experiment of 4 s: {owed} hints at n0 for the sleeper, 0 after its end");
+    println!("pause: {owed} hints at n0 for the sleeper, 0 after its end");
     assert_eq!(cluster.replicas_identical().await, 120);
     assert_eq!(counters(&cluster, 3, "sleep").await.activations, 1);
 }
@@ -55,25 +54,18 @@ async fn a_crash_is_answered_first_then_ends_the_process_and_a_restart_recovers(
 async fn a_slow_disk_shows_in_puts_that_need_it_and_only_in_its_time() {
     let cluster = three().await;
     let client = cluster.client_of(0);
-    let (before, _) = put_ms(&client, "before", 30, 3).await;
-    let measure = async |id: &str| {
-        (
-            put_ms(&client, &format!("without-{id}"), 30, 2).await.0,
-            put_ms(&client, &format!("with-{id}"), 20, 3).await.0,
-        )
-    };
-    undisturbed("slow", async |name| {
-    let ((without, with), id) = under(&cluster, name, 4, "{kind: slow-disk, node: n2, mean: 50ms}", &measure).await;
-    let (after, _) = put_ms(&client, &format!("after-{name}"), 30, 3).await;
-    let seen = counters(&cluster, 2, &id).await;
-    println!(
-        "slow disk 50 ms at one of three: p50 of a put {before:.1} ms before, W=2 {without:.1} ms, W=3 {with:.1} ms, after {after:.1} ms; {} syncs delayed",
-        seen.delayed
-    );
-    assert!(with >= 50.0 && seen.delayed >= 20 && seen.delayed == seen.seen, "{with} {seen:?}");
-    assert_eq!(counters(&cluster, 0, &id).await.seen, 0);
-without < with - 20.0 && after < with - 20.0
-}).await;
+    begin(&cluster, "slow", "{kind: slow-disk, node: n2, mean: 50ms}").await;
+    let (median, _) = put_ms(&client, "with", 20, 3).await;
+    heal(&cluster).await;
+    let seen = counters(&cluster, 2, "slow").await;
+    println!("slow disk 50 ms at one of three: p50 of a put with W=3 {median:.1} ms; {} syncs delayed", seen.delayed);
+    assert!(median >= 50.0 && seen.delayed >= 20 && seen.delayed == seen.seen, "{median} {seen:?}");
+    assert_eq!(counters(&cluster, 0, "slow").await.seen, 0);
+    put_ms(&client, "after", 30, 3).await;
+    assert_eq!(counters(&cluster, 2, "slow").await, seen, "the fault still met syncs after its end");
+    // A put that waited for this disk would miss its deadline.
+    begin(&cluster, "stuck", "{kind: slow-disk, node: n2, mean: 60s}").await;
+    put_ms(&client, "without", 30, 2).await;
 }
 
 #[tokio::test]
@@ -92,7 +84,7 @@ async fn a_sync_under_way_is_released_when_the_experiment_ends() {
 #[tokio::test]
 async fn a_disk_error_ends_the_process_and_every_acknowledged_write_is_there_after_a_restart() {
     let mut cluster = three().await;
-    inject(&cluster, "bad", "3s", "{kind: disk-error, node: n2, rate: 20%}").await;
+    begin(&cluster, "bad", "{kind: disk-error, node: n2, rate: 20%}").await;
     let client = cluster.client_of(0);
     // With W=2, every write is on n0 and n1. It is also on n2 as long as the disk of n2 works.
     put_ms(&client, "k", 60, 2).await;
@@ -106,7 +98,7 @@ async fn a_disk_error_ends_the_process_and_every_acknowledged_write_is_there_aft
     cluster.nodes[2].start();
     cluster.all_serve().await;
     cluster.all_reach_each_other().await;
-    expired(&cluster, "bad").await;
+    heal(&cluster).await;
     // All three must answer, so n2 has also got back what it lost.
     all_there_once(&cluster.client_of(2), "k", 60).await;
     put_ms(&client, "after", 40, 3).await;
