@@ -30,7 +30,7 @@ fix: ## write all generated files anew, apply what clippy can, format
 	DRIFTKV_WRITE=1 cargo test --quiet --locked --workspace --test generated
 	DRIFTKV_WRITE=1 cargo test --quiet --locked -p driftkv-dashboard --lib declarations
 
-test: ## all tests, or with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
+test: ## all Rust tests; with P=store, commands, kubernetes or lab those of one product; with T=storm those of one suite and what they print; builds the programs that they start; uses cargo-nextest if it is installed
 	@tests/run '$(T)'
 
 test-clients: ## the clients in Python and Go, the HTTP API, the manual's examples and installing; installs its tools (python3, Go, micromamba); ONLY=parts chooses
