@@ -24,14 +24,19 @@ jobs:
     - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make test-long
       env: {REQUIRE_ALL: "1", CARGO_INCREMENTAL: "0"}
 
-  planted:
+  # A run of CI that leaves nothing out.
+  everything:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 240
     steps:
     - uses: actions/checkout@v6
-      with: {persist-credentials: false}
+      with: {fetch-depth: 0, persist-credentials: false}
     - uses: ./.github/actions/setup
-    - run: make planted
+      with: {cache: false}
+    - uses: actions/setup-go@v6
+      with: {go-version: stable, cache: false}
+    - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      env: {CI_ALL: "1", CARGO_INCREMENTAL: "0"}
 
   advisories:
     runs-on: ubuntu-24.04
