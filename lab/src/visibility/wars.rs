@@ -86,15 +86,9 @@ pub fn missed(n: u64, r: u64, w: u64) -> f64 {
         .product()
 }
 
-/// The probability that a read returns one of the last `k` versions, if it misses each of them with
-/// the probability `missed`.
-pub fn within_versions(missed: f64, k: u32) -> f64 {
-    1.0 - missed.powf(f64::from(k))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{Delays, Random, missed, simulate, within_versions};
+    use super::{Delays, Random, missed, simulate};
 
     const DRAWS: usize = 200_000;
 
@@ -128,9 +122,6 @@ mod tests {
         near(missed(3, 1, 2), 0.3333);
         near(missed(3, 2, 1), 0.3333);
         near(missed(5, 2, 2), 0.3);
-        for (k, within) in [(2, 0.5556), (3, 0.7037), (5, 0.8683), (10, 0.9827)] {
-            near(within_versions(missed(3, 1, 1), k), within);
-        }
         let overlapping = (1..=7).flat_map(|n| (1..=n).flat_map(move |r| (n + 1 - r..=n).map(move |w| (n, r, w))));
         overlapping.for_each(|(n, r, w)| assert_eq!(missed(n, r, w), 0.0, "N={n} R={r} W={w}"));
     }
