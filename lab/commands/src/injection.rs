@@ -14,9 +14,9 @@ use driftkv_commands::error::Failure;
 use driftkv_commands::program;
 use driftkv_commands::style::count;
 use driftkv_load::client::{LoadError, LoadSummary};
-use driftkv_load::faults::{Evidence, FaultRecord, State, nanos};
+use driftkv_load::faults::FaultRecord;
 use driftkv_load::run_dir::{FileError, RunDir};
-use driftkv_load::target::Target;
+use driftkv_load::target::{Target, heal, inject};
 use driftkv_proto::faults::Experiment;
 use tokio::sync::oneshot;
 
@@ -88,7 +88,12 @@ pub async fn alongside(
     // experiment to the nodes.
     let (outcome, ()) = tokio::join!(load, injection.strike(&chaos, started, target, display));
     if injection.failure.is_none() {
-        injection.heal(&chaos, started, target, display).await;
+        let id = &chaos.experiment.id;
+        let on_unknown = |node: &str, why: &str| {
+            display.say(&format!("experiment {id} may go on at {node} until it ends by itself: {why}"));
+        };
+        let record = heal(target, &chaos.experiment, &injection.records, started, on_unknown).await;
+        injection.add(record);
     }
     (outcome, injection)
 }
@@ -137,39 +142,16 @@ impl Injection {
         target: &impl Target<Error = Failure>,
         display: &Display,
     ) {
-        let requested_ns = nanos(started.elapsed());
-        let id = chaos.experiment.id.clone();
-        match target.apply(&chaos.text).await {
-            Ok(_) => {
-                let nodes = count(target.nodes().len() as u64, "node");
-                display.say(&format!("experiment {id} began on {nodes}"));
-                let now_ns = nanos(started.elapsed());
-                self.add(FaultRecord::began(&chaos.experiment, &chaos.text, target.nodes(), requested_ns, now_ns));
-            }
-            Err(failure) => {
+        let id = &chaos.experiment.id;
+        let (record, refusal) = inject(target, &chaos.experiment, &chaos.text, started).await;
+        match refusal {
+            None => display.say(&format!("experiment {id} began on {}", count(target.nodes().len() as u64, "node"))),
+            Some(failure) => {
                 display.say(&format!("experiment {id} did not begin: {failure}"));
-                let told = format!("the load ran without the experiment: {id} did not begin, for the reason above");
-                self.failure = Some(Failure::new(failure.exit, told).hint(failure.hint));
-                self.add(FaultRecord::Refused { id, requested_ns: Some(requested_ns), why: failure.message });
+                let why = format!("the load ran without the experiment: {id} did not begin, for the reason above");
+                self.failure = Some(Failure::new(failure.exit, why).hint(failure.hint));
             }
         }
-    }
-
-    async fn heal(
-        &mut self,
-        chaos: &Chaos,
-        started: Instant,
-        target: &impl Target<Error = Failure>,
-        display: &Display,
-    ) {
-        let (requested_ns, id) = (nanos(started.elapsed()), chaos.experiment.id.clone());
-        let evidence = target.clear(&id).await;
-        for Evidence { node, state, .. } in &evidence {
-            if let State::Unknown(why) = state {
-                display.say(&format!("experiment {id} may go on at {node} until it ends by itself: {why}"));
-            }
-        }
-        let now_ns = nanos(started.elapsed());
-        self.add(FaultRecord::healed(&chaos.experiment, &self.records, requested_ns, now_ns, evidence));
+        self.add(record);
     }
 }

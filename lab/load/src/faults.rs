@@ -12,11 +12,8 @@
 
 use std::time::Duration;
 
-use driftkv_proto::faults::{Experiment, Fault};
 use driftkv_proto::v1;
 use serde::{Deserialize, Serialize};
-
-use crate::target::TargetNode;
 
 mod periods;
 mod verify;
@@ -80,50 +77,6 @@ pub enum FaultRecord {
         /// What the check saw.
         saw: String,
     },
-}
-
-impl FaultRecord {
-    /// The record that all `targets` have accepted `experiment`, written as `text`, at
-    /// `applied_ns`.
-    pub fn began(
-        experiment: &Experiment,
-        text: &str,
-        targets: &[TargetNode],
-        requested_ns: u64,
-        applied_ns: u64,
-    ) -> Self {
-        Self::Began {
-            id: experiment.id.clone(),
-            requested_ns,
-            applied_ns,
-            faults: experiment.faults.iter().map(Fault::describe).collect(),
-            targets: targets.iter().map(|node| node.name.clone()).collect(),
-            text: text.to_owned(),
-        }
-    }
-
-    /// The record that `experiment` is over at `now_ns`, or earlier if its own duration had passed.
-    /// The duration counts from the record of its beginning in `before`.
-    pub fn healed(
-        experiment: &Experiment,
-        before: &[Self],
-        requested_ns: u64,
-        now_ns: u64,
-        evidence: Vec<Evidence>,
-    ) -> Self {
-        let began = before.iter().find_map(|record| match record {
-            Self::Began { id, applied_ns, .. } if *id == experiment.id => Some(*applied_ns),
-            _ => None,
-        });
-        let by_itself = began.unwrap_or(requested_ns).saturating_add(experiment.for_ms.saturating_mul(1_000_000));
-        Self::Healed {
-            id: experiment.id.clone(),
-            requested_ns,
-            healed_ns: by_itself.min(now_ns),
-            is_evident: evidence.iter().any(Evidence::is_evident),
-            evidence,
-        }
-    }
 }
 
 /// A duration in the unit of the records.

@@ -7,13 +7,14 @@
 //! clusters it knows.
 
 use std::fmt::Display;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use driftkv_client::Connector;
+use driftkv_proto::faults::{Experiment, Fault};
 use driftkv_proto::v1;
 
 use crate::client::Quorums;
-use crate::faults::Evidence;
+use crate::faults::{Evidence, FaultRecord, State, nanos};
 
 /// A node of a cluster under test.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,4 +69,48 @@ pub trait Target: Sync {
     /// What each node stores for each of `keys`, in the order of `keys`. This reads only the local
     /// store, without coordination or read repair.
     fn peek(&self, bucket: &str, keys: &[String]) -> impl Future<Output = Answers<v1::PeekReply>> + Send;
+}
+
+/// Starts `experiment`, written as `text`, in a run that began at `started`. Returns the record that it
+/// began or was refused, and the error of a refusal.
+pub async fn inject<T: Target>(
+    target: &T,
+    experiment: &Experiment,
+    text: &str,
+    started: Instant,
+) -> (FaultRecord, Option<T::Error>) {
+    let (requested_ns, id) = (nanos(started.elapsed()), experiment.id.clone());
+    if let Err(error) = target.apply(text).await {
+        return (FaultRecord::Refused { id, requested_ns: Some(requested_ns), why: error.to_string() }, Some(error));
+    }
+    let applied_ns = nanos(started.elapsed());
+    let faults = experiment.faults.iter().map(Fault::describe).collect();
+    let targets = target.nodes().iter().map(|node| node.name.clone()).collect();
+    (FaultRecord::Began { id, requested_ns, applied_ns, faults, targets, text: text.to_owned() }, None)
+}
+
+/// Ends `experiment`. Returns the record that it is over now, or earlier if its own duration has passed
+/// since its beginning in `before`. `on_unknown` gets each node that did not confirm the end, and the reason.
+pub async fn heal(
+    target: &impl Target,
+    experiment: &Experiment,
+    before: &[FaultRecord],
+    started: Instant,
+    mut on_unknown: impl FnMut(&str, &str),
+) -> FaultRecord {
+    let (requested_ns, id) = (nanos(started.elapsed()), experiment.id.clone());
+    let evidence = target.clear(&id).await;
+    for Evidence { node, state, .. } in &evidence {
+        if let State::Unknown(why) = state {
+            on_unknown(node, why);
+        }
+    }
+    let began = before.iter().find_map(|record| match record {
+        FaultRecord::Began { id, applied_ns, .. } if *id == experiment.id => Some(*applied_ns),
+        _ => None,
+    });
+    let by_itself = began.unwrap_or(requested_ns).saturating_add(experiment.for_ms.saturating_mul(1_000_000));
+    let healed_ns = by_itself.min(nanos(started.elapsed()));
+    let is_evident = evidence.iter().any(Evidence::is_evident);
+    FaultRecord::Healed { id, requested_ns, healed_ns, is_evident, evidence }
 }

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use driftkv_load::faults::{Evidence, FaultRecord, State, nanos};
+use driftkv_load::faults::{FaultRecord, nanos};
 use driftkv_load::run_dir::RunDir;
-use driftkv_load::target::{Answers, Target};
+use driftkv_load::target::{Answers, Target, heal, inject};
 use driftkv_proto::faults::Fault;
 use driftkv_proto::v1;
 
@@ -100,30 +100,17 @@ impl Injected {
     }
 
     async fn begin<T: Target>(&mut self, target: &T, started: Instant, window: &Window, shared: &Shared<'_>) -> bool {
-        let requested_ns = nanos(started.elapsed());
-        let id = window.experiment.id.clone();
-        let result = target.apply(&window.text).await;
-        match &result {
-            Ok(_) => {
-                let record = FaultRecord::began(
-                    &window.experiment,
-                    &window.text,
-                    target.nodes(),
-                    requested_ns,
-                    nanos(started.elapsed()),
-                );
+        let (record, refusal) = inject(target, &window.experiment, &window.text, started).await;
+        match &refusal {
+            None => {
                 let faults: Vec<String> = window.experiment.faults.iter().map(Fault::describe).collect();
                 (shared.say)(&format!("{}: {}", window.phase, faults.join("; ")));
-                shared.open.begin(&id, &faults);
-                self.add(record, shared);
+                shared.open.begin(&window.experiment.id, &faults);
             }
-            Err(error) => {
-                let why = error.to_string();
-                self.trouble.push(format!("phase {}: its faults did not begin: {why}", window.phase));
-                self.add(FaultRecord::Refused { id, requested_ns: Some(requested_ns), why }, shared);
-            }
+            Some(why) => self.trouble.push(format!("phase {}: its faults did not begin: {why}", window.phase)),
         }
-        result.is_ok()
+        self.add(record, shared);
+        refusal.is_none()
     }
 
     /// Asks the nodes during the phase which others they reach, until every cut and long pause of
@@ -146,17 +133,12 @@ impl Injected {
     }
 
     async fn heal<T: Target>(&mut self, target: &T, started: Instant, window: &Window, shared: &Shared<'_>) {
-        let (requested_ns, id) = (nanos(started.elapsed()), window.experiment.id.clone());
-        let evidence = target.clear(&id).await;
-        shared.open.end(&id);
-        for Evidence { node, state, .. } in &evidence {
-            if let State::Unknown(why) = state {
-                self.trouble
-                    .push(format!("phase {}: {node} did not say whether its faults ended: {why}", window.phase));
-            }
-        }
-        let now_ns = nanos(started.elapsed());
-        self.add(FaultRecord::healed(&window.experiment, &self.records, requested_ns, now_ns, evidence), shared);
+        let on_unknown = |node: &str, why: &str| {
+            self.trouble.push(format!("phase {}: {node} did not say whether its faults ended: {why}", window.phase));
+        };
+        let record = heal(target, &window.experiment, &self.records, started, on_unknown).await;
+        shared.open.end(&window.experiment.id);
+        self.add(record, shared);
     }
 }
 
@@ -221,6 +203,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
     use driftkv_load::client::Quorums;
+    use driftkv_load::faults::Evidence;
     use driftkv_load::target::TargetNode;
 
     /// A target without nodes. It notes which faults are open at each request.
