@@ -1,6 +1,5 @@
 //! Shows how a run is doing, on stderr: as a bar on a terminal, else as a line every few seconds.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use driftkv_commands::style::{can_draw, count, lines, note, one_line};
@@ -15,7 +14,7 @@ const TEMPLATE: &str = "{bar:24} {percent:>3} % {msg}";
 /// Shows a run.
 #[derive(Clone)]
 pub struct Display {
-    bar: Option<Arc<ProgressBar>>,
+    bar: Option<ProgressBar>,
     goal: Goal,
 }
 
@@ -35,14 +34,7 @@ impl Display {
         };
         let nodes = count(targets as u64, "node");
         note(&format!("seed {}, {nodes}, {}", plan.seed, goal.words()));
-        let bar = can_draw(&std::io::stderr()).then(|| {
-            let bar = ProgressBar::new(goal.length());
-            if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
-                bar.set_style(style.progress_chars("█▌ "));
-            }
-            Arc::new(bar)
-        });
-        Self { bar, goal }
+        Self { bar: new_bar(goal.length()), goal }
     }
 
     /// The callback that a run calls every second.
@@ -99,6 +91,17 @@ impl Goal {
         };
         done.min(self.length())
     }
+}
+
+/// A bar of `length` steps, if stderr is a terminal. Its clones draw the same bar.
+pub fn new_bar(length: u64) -> Option<ProgressBar> {
+    can_draw(&std::io::stderr()).then(|| {
+        let bar = ProgressBar::new(length);
+        if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
+            bar.set_style(style.progress_chars("█▌ "));
+        }
+        bar
+    })
 }
 
 /// Rate, p99, share of stale reads, errors and open faults of the last second, for the displays of

@@ -2,25 +2,24 @@
 //! and one every ten seconds. Both show rate, p99, share of stale reads and errors of the current
 //! run, open faults, and the time left.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use driftkv_commands::style::{can_draw, count, lines, note, one_line};
+use driftkv_commands::style::{count, lines, note, one_line};
 use driftkv_judge::Verdict;
 use driftkv_lab::experiment::record::RunRecord;
 use driftkv_lab::experiment::{self, Cell, Experiment, schedule};
 use driftkv_load::client::OnProgress;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 
-use crate::progress::message;
+use crate::progress::{message, new_bar};
 
-const TEMPLATE: &str = "{bar:24} {percent:>3} % {msg}";
 /// The time between two lines of a run where there is no terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The display of an experiment.
 pub struct Progress {
-    bar: Option<Arc<ProgressBar>>,
+    bar: Option<ProgressBar>,
     runs: u64,
     state: Mutex<State>,
 }
@@ -43,16 +42,9 @@ impl Progress {
         let left = experiment.grid.cells.iter().map(|cell| schedule::length(&cell.spec) * cell.spec.repetitions).sum();
         let about = experiment::estimate(experiment).as_secs_f64() / 60.0;
         note(&one_line(&format!("{}: {}, about {about:.1} min", experiment.spec.name, count(runs, "run"))));
-        let bar = can_draw(&std::io::stderr()).then(|| {
-            let bar = ProgressBar::new(runs * 1_000);
-            if let Ok(style) = ProgressStyle::with_template(TEMPLATE) {
-                bar.set_style(style.progress_chars("█▌ "));
-            }
-            Arc::new(bar)
-        });
         let (done, spent) = (Duration::ZERO, Duration::ZERO);
         let state = State { over: 0, left, done, spent, begun: Instant::now(), label: String::new() };
-        Self { bar, runs, state: Mutex::new(state) }
+        Self { bar: new_bar(runs * 1_000), runs, state: Mutex::new(state) }
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
