@@ -341,3 +341,33 @@ pub(super) async fn tick(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::{Action, Due, Sample, Stats};
+
+    /// The statistics of one get that was due at 0, in a schedule that ends at 1,000 microseconds.
+    fn measured(sent_us: u64, ended_us: u64) -> Stats {
+        let (start, timeout) = (Instant::now(), Duration::from_secs(1));
+        let at = |us: u64| start + Duration::from_micros(us);
+        let due = Some(Due { intended: start, free_since: at(sent_us), schedule_end: at(1_000) });
+        let (action, sent, ended) = (Action::Get, Some(at(sent_us)), at(ended_us));
+        let sample = Sample { action, due, begun: sent, sent, ended, failed: None, retried: None, is_stale: None };
+        let mut stats = Stats::new(timeout);
+        stats.record(&sample, timeout);
+        stats
+    }
+
+    #[test]
+    fn the_wait_for_a_slot_counts_in_the_response_and_not_in_the_service() {
+        let (response, service) = measured(800, 900).all();
+        assert_eq!((response.max().map(|max| max.us), service.max().map(|max| max.us)), (Some(900), Some(100)));
+    }
+
+    #[test]
+    fn an_answered_operation_is_late_only_if_it_began_after_the_schedule() {
+        assert_eq!((measured(1_000, 1_500).late(), measured(1_001, 1_500).late()), (0, 1));
+    }
+}

@@ -23,6 +23,9 @@ use crate::plan::{Arrivals, Mix, Pace, Plan, Request, Until, Workload, Writes};
 use crate::run_dir::RunDir;
 use fake::Fake;
 
+/// Only what hangs takes this long.
+const DEADLINE: Duration = Duration::from_secs(120);
+
 fn plan(pace: Pace) -> Plan {
     let workload = Workload { keys: 100, workers: 8, sessions: 8, value_bytes: 100, ..Workload::default() };
     Plan { seed: 7, workload, pace, request: Request::default() }
@@ -36,24 +39,48 @@ async fn load(plan: &Plan, fake: &Fake, options: Options) -> LoadSummary {
     run(plan, &[fake.address()], options).await.unwrap()
 }
 
+/// Stops the run once `ops` operations have ended. Its plan must last far beyond the deadline.
+async fn stopped_after(ops: u64, plan: &Plan, fake: &Fake) -> LoadSummary {
+    let stop = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&stop);
+    let on_progress = move |progress: &Progress| flag.store(progress.ended >= ops, Ordering::Relaxed);
+    let options = Options { stop, on_progress: Some(Box::new(on_progress)), ..Options::default() };
+    tokio::time::timeout(DEADLINE, load(plan, fake, options)).await.unwrap()
+}
+
+/// An open loop in which a busy machine makes nothing late. It has slots to spare, and is stopped long
+/// before its schedule ends.
+fn unhurried() -> Plan {
+    let mut plan = open(100.0, 600, 10_000);
+    plan.request.timeout = DEADLINE;
+    plan
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_operations_waited_for_a_stalled_node_counts_in_the_response_and_not_in_the_service() {
-    let fake = Fake::start().await;
-    let stall = fake.clone();
-    tokio::spawn(async move {
+    let (fake, home) = (Fake::start().await, tempfile::TempDir::new().unwrap());
+    let dir = RunDir::create(&home.path().join("run")).unwrap();
+    let mut plan = open(300.0, 3, 4);
+    plan.request.timeout = DEADLINE;
+    let (on_start, started) = tokio::sync::oneshot::channel();
+    fake.stand_still(true);
+    let resume = async {
+        started.await.unwrap();
         tokio::time::sleep(Duration::from_millis(800)).await;
-        stall.stand_still(true);
-        tokio::time::sleep(Duration::from_millis(800)).await;
-        stall.stand_still(false);
-    });
-    let outcome = load(&open(300.0, 3, 4), &fake, Options::default()).await;
+        fake.stand_still(false);
+    };
+    let options = Options { out: Some(dir.clone()), on_start: Some(on_start), ..Options::default() };
+    let (outcome, ()) = tokio::join!(load(&plan, &fake, options), resume);
     let (response, service) = outcome.stats.all();
     assert_eq!((response.count(), service.count()), (900, 900), "every operation of the plan, and none twice");
     assert_eq!(fake.requests(), 900);
     // A quarter of the operations were due during the stall, and four of them were under way.
-    let (corrected, uncorrected) = (response.quantile(0.95).unwrap().us, service.quantile(0.95).unwrap().us);
+    let corrected = response.quantile(0.95).unwrap().us;
     assert!(corrected >= 300_000, "95 % of the responses within {corrected} us");
-    assert!(uncorrected * 2 < corrected, "service {uncorrected} us beside response {corrected} us");
+    // The others were sent after it, and the service time counts from then (see the test of `meter`).
+    let sent = Reader::open(&dir.history()).unwrap().map(|record| record.unwrap().sent_ns.unwrap());
+    let after_the_stall = sent.filter(|sent_ns| *sent_ns >= 800_000_000).count();
+    assert!(after_the_stall >= 896, "{after_the_stall} were sent after the stall");
     assert!(outcome.is_open && !response.max().unwrap().is_at_least);
 }
 
@@ -81,11 +108,11 @@ async fn operations_that_are_never_sent_are_counted_with_what_they_waited_as_a_l
 async fn failures_that_come_at_once_are_told_with_their_words_and_are_no_backlog() {
     let fake = Fake::start().await;
     fake.refuse(ErrorCode::TooLarge, "it holds\nat most 3");
-    let outcome = load(&open(100.0, 1, 50), &fake, Options::default()).await;
+    let outcome = stopped_after(100, &unhurried(), &fake).await;
     let (stats, health) = (&outcome.stats, outcome.health.unwrap());
     let errors = stats.errors().get("too_large").unwrap();
-    assert!(errors.count == 100 && errors.first.contains("it holds at most 3"), "{errors:?}");
-    assert_eq!((stats.fail(), health.achieved_rate), (100, 0.0));
+    assert!(errors.count == health.due && errors.first.contains("it holds at most 3"), "{errors:?}");
+    assert_eq!((stats.fail(), health.achieved_rate), (health.due, 0.0));
     assert!(!health.is_saturated, "{health:?}");
     let (response, service) = stats.all();
     assert_eq!((response.quantile(0.99), service.max(), response.mean_us()), (None, None, None));
@@ -115,7 +142,7 @@ async fn after_a_token_is_revoked_operations_fail_as_unauthenticated_without_wai
         fake.stand_still(false);
     };
     let run = load(&plan, &fake, Options { on_start: Some(on_start), ..Options::default() });
-    let (outcome, ()) = tokio::join!(tokio::time::timeout(Duration::from_secs(120), run), revoke);
+    let (outcome, ()) = tokio::join!(tokio::time::timeout(DEADLINE, run), revoke);
     let errors = outcome.unwrap().stats.errors().clone();
     assert_eq!(errors.get("unauthenticated").map(|errors| errors.count), Some(32), "{errors:?}");
 }
@@ -123,9 +150,10 @@ async fn after_a_token_is_revoked_operations_fail_as_unauthenticated_without_wai
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_that_keeps_up_is_not_called_saturated() {
     let fake = Fake::start().await;
-    let health = load(&open(100.0, 2, 50), &fake, Options::default()).await.health.unwrap();
+    let outcome = stopped_after(200, &unhurried(), &fake).await;
+    let health = outcome.health.unwrap();
     assert!(!health.is_saturated, "{health:?}");
-    assert_eq!(health.due, 200);
+    assert_eq!((outcome.stats.ok(), health.late), (health.due, 0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,15 +163,8 @@ async fn a_stop_ends_either_loop_in_order_with_what_was_measured() {
         Pace::Open { arrivals: Arrivals::Constant { rate: 100.0 }, duration: Duration::from_secs(600), in_flight: 9 },
         Pace::Closed { until: Until::After(Duration::from_secs(600)) },
     ] {
-        let stop = Arc::new(AtomicBool::new(false));
-        let wish = Arc::clone(&stop);
-        let options = Options {
-            stop,
-            on_progress: Some(Box::new(move |_| wish.store(true, Ordering::Relaxed))),
-            ..Options::default()
-        };
-        let outcome = load(&plan(pace), &fake, options).await;
-        assert!(outcome.stats.ok() > 0 && outcome.elapsed < Duration::from_secs(60), "{:?}", outcome.elapsed);
+        let outcome = stopped_after(1, &plan(pace), &fake).await;
+        assert!(outcome.is_stopped && outcome.stats.ok() > 0, "{:?}", outcome.stats.errors());
     }
 }
 
