@@ -17,8 +17,6 @@ mod tests;
 mod units;
 mod words;
 
-pub use parser::ExpressionError;
-
 use driftkv_judge::Verdict;
 
 /// A parsed expectation.
@@ -26,6 +24,22 @@ use driftkv_judge::Verdict;
 pub struct Expression {
     text: String,
     root: Node,
+}
+
+/// Why a text is not a valid expectation.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("character {place}: {why}")]
+pub struct ExpressionError {
+    /// The position of the character where it goes wrong, from 1.
+    pub place: usize,
+    /// What is wrong there.
+    pub why: String,
+}
+
+impl ExpressionError {
+    fn new(place: usize, why: impl Into<String>) -> Self {
+        Self { place, why: why.into() }
+    }
 }
 
 /// A measured number, or a lower bound of it.

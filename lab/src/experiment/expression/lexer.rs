@@ -1,6 +1,6 @@
 //! Splits an expectation into tokens with their positions.
 
-use super::parser::ExpressionError;
+use super::ExpressionError;
 
 /// One token of an expectation.
 #[derive(Clone, Debug, PartialEq)]

@@ -2,27 +2,11 @@
 //! stack.
 
 use super::lexer::{Token, tokens};
-use super::{Comparison, Node, Term, units};
+use super::{Comparison, ExpressionError, Node, Term, units};
 
 const DEPTH_MAX: usize = 32;
 /// The longest accepted text, in bytes.
 const TEXT_BYTES_MAX: usize = 1_000;
-
-/// Why a text is not a valid expectation.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("character {place}: {why}")]
-pub struct ExpressionError {
-    /// The position of the character where it goes wrong, from 1.
-    pub place: usize,
-    /// What is wrong there.
-    pub why: String,
-}
-
-impl ExpressionError {
-    pub(super) fn new(place: usize, why: impl Into<String>) -> Self {
-        Self { place, why: why.into() }
-    }
-}
 
 pub(super) fn parse(text: &str) -> Result<Node, ExpressionError> {
     if text.len() > TEXT_BYTES_MAX {

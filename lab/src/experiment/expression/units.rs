@@ -2,8 +2,7 @@
 //! `convergence.all_s < 500ms` the time becomes 0.5.
 //! Invariant: a time that is compared with no time, or with times in two units, is an error.
 
-use super::Term;
-use super::parser::ExpressionError;
+use super::{ExpressionError, Term};
 
 /// Both sides of a comparison, with every time replaced by a plain number.
 pub(super) fn resolved(left: Term, right: Term) -> Result<(Term, Term), ExpressionError> {
