@@ -4,9 +4,8 @@
 
 use std::collections::HashMap;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
-use super::read::{check_name, set};
 use super::refused::{Origins, Refused, settings};
 use super::schedule;
 use super::spec::{AxisSpec, PointSpec, SliceSpec, Spec};
@@ -240,4 +239,37 @@ fn cell_name(slice: &str, labels: &[(String, String)]) -> String {
         text.chars().map(keep).collect()
     };
     labels.iter().fold(slice.to_owned(), |name, (axis, label)| format!("{name}_{}={}", plain(axis), plain(label)))
+}
+
+/// Sets `path` (such as `phases.1.faults.0.mean`) to `field`. Missing objects are created, but an
+/// item of a list must exist.
+pub(super) fn set(value: &mut Value, path: &str, field: Value) -> Result<(), String> {
+    let mut place = value;
+    for part in path.split('.') {
+        if place.is_null() {
+            *place = Value::Object(Map::new());
+        }
+        place = match place {
+            Value::Object(fields) => fields.entry(part).or_insert(Value::Null),
+            Value::Array(items) => {
+                let count = items.len();
+                let item = part.parse::<usize>().ok().and_then(|index| items.get_mut(index));
+                item.ok_or_else(|| format!("{path}: `{part}` is no place in a list of {count}"))?
+            }
+            _ => return Err(format!("{path}: `{part}` is within a single value")),
+        };
+    }
+    *place = field;
+    Ok(())
+}
+
+/// Checks that a name can be part of file names and metrics.
+pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
+    let is_good = !name.is_empty()
+        && name.len() <= 60
+        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+    match is_good {
+        true => Ok(()),
+        false => Err(format!("{what} `{name}`: a name has 1 to 60 lower case letters, digits and -")),
+    }
 }

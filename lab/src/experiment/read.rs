@@ -10,7 +10,7 @@ use driftkv_user_io::copied::explained;
 use driftkv_user_io::documents;
 use serde_json::{Map, Value};
 
-use super::grid::Grid;
+use super::grid::{Grid, check_name, set};
 use super::place::Places;
 use super::refused::{Origins, Refused, settings};
 use super::schedule;
@@ -233,39 +233,6 @@ fn change(value: &mut Value, origins: &mut Origins, typed: &Spec, changes: Chang
         }
     }
     Ok(())
-}
-
-/// Sets `path` (such as `phases.1.faults.0.mean`) to `field`. Missing objects are created, but an
-/// item of a list must exist.
-pub(super) fn set(value: &mut Value, path: &str, field: Value) -> Result<(), String> {
-    let mut place = value;
-    for part in path.split('.') {
-        if place.is_null() {
-            *place = Value::Object(Map::new());
-        }
-        place = match place {
-            Value::Object(fields) => fields.entry(part).or_insert(Value::Null),
-            Value::Array(items) => {
-                let count = items.len();
-                let item = part.parse::<usize>().ok().and_then(|index| items.get_mut(index));
-                item.ok_or_else(|| format!("{path}: `{part}` is no place in a list of {count}"))?
-            }
-            _ => return Err(format!("{path}: `{part}` is within a single value")),
-        };
-    }
-    *place = field;
-    Ok(())
-}
-
-/// Checks that a name can be part of file names and metrics.
-pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
-    let is_good = !name.is_empty()
-        && name.len() <= 60
-        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
-    match is_good {
-        true => Ok(()),
-        false => Err(format!("{what} `{name}`: a name has 1 to 60 lower case letters, digits and -")),
-    }
 }
 
 fn check(spec: &Spec) -> Result<(), Refused> {
