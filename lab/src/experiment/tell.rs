@@ -185,3 +185,8 @@ fn results(experiment: &Experiment, pooled: &[Pooled<'_>], report: &Report, abou
         warnings: words::warnings(experiment, pooled, |pooled| &pooled.cell.name),
     }
 }
+
+fn capital(words: &str) -> String {
+    let mut letters = words.chars();
+    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
+}

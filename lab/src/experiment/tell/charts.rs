@@ -1,8 +1,7 @@
 //! Draws the slices of a grid. One axis gives lines with intervals, two axes give a heat map with
 //! numbers. Each figure shows one unit, so none needs a second y axis.
 
-use super::Pooled;
-use super::words::capital;
+use super::{Pooled, capital};
 use crate::experiment::grid::Slice;
 use crate::experiment::read::Experiment;
 use crate::metrics::{self, Metric, unit_word};

@@ -2,8 +2,7 @@
 
 use driftkv_judge::Verdict;
 
-use super::words::capital;
-use super::{FEW, Pooled};
+use super::{FEW, Pooled, capital};
 use crate::experiment::expression::{Expression, Known};
 use crate::experiment::read::Experiment;
 use crate::experiment::schedule;

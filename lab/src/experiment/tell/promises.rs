@@ -6,8 +6,7 @@
 use driftkv_judge::Verdict;
 use driftkv_judge::run_verdict::Property;
 
-use super::words::capital;
-use super::{FEW, Pooled};
+use super::{FEW, Pooled, capital};
 use crate::experiment::record::{Promise, RunRecord};
 use crate::report::model::{Kept, PromiseRow, Promises};
 

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Pooled;
-use super::words::capital;
+use super::{Pooled, capital};
 use crate::experiment::read::Experiment;
 use crate::metrics::{self, Metric};
 use crate::report::model::Table;

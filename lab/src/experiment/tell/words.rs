@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use driftkv_judge::Verdict;
 use driftkv_user_io::shell::quoted;
 
-use super::{Pooled, charts, harm, leaders, promises};
+use super::{Pooled, capital, charts, harm, leaders, promises};
 use crate::experiment::grid::Slice;
 use crate::experiment::read::Experiment;
 use crate::experiment::record::About;
@@ -174,11 +174,6 @@ fn extremes(pooled: &[Pooled<'_>]) -> Vec<String> {
         })
     };
     HEADLINES.iter().filter_map(of).collect()
-}
-
-pub(super) fn capital(words: &str) -> String {
-    let mut letters = words.chars();
-    letters.next().map_or_else(String::new, |first| first.to_uppercase().chain(letters).collect())
 }
 
 /// Reasons to doubt the numbers, each once, with the runs that have it. `named` says what a cell is called.
