@@ -13,7 +13,6 @@ use tokio::time::MissedTickBehavior;
 use super::Run;
 use super::failure::Failed;
 use super::latency::Latency;
-use super::open::Due;
 use super::summary::{OnProgress, Progress};
 use crate::plan::Action;
 use crate::run_dir::{FileError, HdrLogs};
@@ -76,6 +75,24 @@ pub(super) struct Sample {
     pub(super) retried: Option<Failed>,
     /// Whether a read was stale. `None` if it could not be.
     pub(super) is_stale: Option<bool>,
+}
+
+/// The schedule of one operation.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Due {
+    /// When it should have been sent.
+    pub(super) intended: Instant,
+    /// Since when there was a free slot for it. Before `intended` if it never waited for a slot.
+    pub(super) free_since: Instant,
+    /// The end of the schedule. No operation is due later.
+    pub(super) schedule_end: Instant,
+}
+
+impl Due {
+    /// How late the load client itself was if it began to work on the operation at `begun`.
+    pub(super) fn lag(&self, begun: Instant) -> Duration {
+        begun.saturating_duration_since(self.intended.max(self.free_since))
+    }
 }
 
 impl Stats {

@@ -16,29 +16,12 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::health::Offered;
+use super::meter::Due;
 use super::{LoadError, Run};
 use crate::plan::{PlannedOp, in_order};
 
 /// The dispatcher wakes up at least this often to see whether it should stop.
 const NAP_MAX: Duration = Duration::from_millis(50);
-
-/// The schedule of one operation.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Due {
-    /// When it should have been sent.
-    pub(super) intended: Instant,
-    /// Since when there was a free slot for it. Before `intended` if it never waited for a slot.
-    pub(super) free_since: Instant,
-    /// The end of the schedule. No operation is due later.
-    pub(super) schedule_end: Instant,
-}
-
-impl Due {
-    /// How late the load client itself was if it began to work on the operation at `begun`.
-    pub(super) fn lag(&self, begun: Instant) -> Duration {
-        begun.saturating_duration_since(self.intended.max(self.free_since))
-    }
-}
 
 /// Runs the whole schedule. Operations that still wait for a slot when it ends get the time of one
 /// request timeout. Then they are given up.

@@ -8,7 +8,7 @@ use driftkv_judge::history::{ContextIn, Intent, Op, Record, Replicas, Returned};
 use driftkv_proto::v1;
 
 use super::Run;
-use super::open::Due;
+use super::meter::Due;
 use super::perform::{Basis, Step};
 use crate::plan::{PlannedOp, ValueId};
 use driftkv_judge::history::Status;
