@@ -9,6 +9,7 @@
 //! - `conditions`: how the run asked.
 //! - `promises`: what each answer promises.
 //! - `properties`: what can be promised or expected.
+//! - `terms`: whether promises or expectations count.
 //! - `register`: which keys are plain registers.
 //! - `judge`: everything about one run.
 //! - `company`: other runs that deleted at the same time.
@@ -31,6 +32,7 @@ mod measures;
 mod promises;
 mod properties;
 mod register;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod witnesses;

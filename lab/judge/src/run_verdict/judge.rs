@@ -16,15 +16,16 @@ use super::leaders::{self, Leaders};
 use super::maps::{self, MapVerdict, OfMaps};
 use super::measures::{Distance, Example, StaleReads, Values};
 use super::register::{as_register, is_register};
+use super::terms::Terms;
 use super::witnesses::Witnesses;
-use super::{Conditions, Judged, Promises, Property, Quorums};
+use super::{Conditions, Judged, Property, Quorums};
 use crate::Verdict;
 use crate::history::{ReadError, Record, final_read};
 use crate::import::{self, RunHistory};
 use crate::judges::account::{Account, Did, Key, Names, Seen, Value};
 use crate::judges::linearizable::{self, Choice, Model, Report};
 use crate::judges::maps::Maps;
-use crate::judges::promise::{Always, Promise};
+use crate::judges::promise::Promise;
 use crate::judges::sessions::{self, Guarantee, Sessions};
 use crate::judges::siblings;
 use crate::judges::staleness::{self, Staleness};
@@ -184,38 +185,6 @@ fn read_and_judge(
     let around = findings.nearby.iter_mut().flat_map(|nearby| &mut nearby.operations);
     around.for_each(|near| asked.tell(&mut near.shown));
     Ok((verdict, findings))
-}
-
-/// What a run promised, and what somebody expects of it.
-pub(super) struct Terms<'a> {
-    conditions: Conditions,
-    pub(super) promises: Promises,
-    pub(super) expected: Option<&'a [Property]>,
-}
-
-impl Terms<'_> {
-    /// What counts as broken.
-    pub(super) fn promise(&self) -> &dyn Promise {
-        if self.expected.is_some() { &Always } else { &self.promises }
-    }
-
-    /// The verdict on `property`. `violations` are all violations, and those of a promise.
-    pub(super) fn judged(
-        &self,
-        property: Property,
-        opportunities: u64,
-        violations: [u64; 2],
-        unknown_keys: u64,
-    ) -> Judged {
-        let is_expected = match self.expected {
-            Some(expected) => Some(property == Property::Written || expected.contains(&property)),
-            None => self.promises.of(property),
-        };
-        let [all, broken] = violations;
-        let counted = if is_expected == Some(false) { all } else { broken };
-        let excused = all.saturating_sub(counted);
-        Judged { is_expected, excused, ..Judged::new(property, opportunities, counted, unknown_keys) }
-    }
 }
 
 fn judged(
