@@ -239,7 +239,7 @@ async fn here(
     }
     performed.trouble.extend(ends.unasked(&cell.spec));
     let with_figures = experiment.grid.cells.len() == 1;
-    let nodes = local::nodes(target);
+    let nodes = target.client_addresses();
     let record = tokio::task::block_in_place(|| RunRecord::measure(cell, seed, dir, &nodes, &performed, with_figures));
     record.map(Some).map_err(|error| Failure::failed(error.to_string()))
 }

@@ -37,8 +37,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Map, Value};
 
 use super::folder::Folder;
-use super::local::NAME;
-use super::place::{Place, differs};
+use super::place::{NAME, Place, differs};
 use job::Started;
 use lines::Told;
 use made::Made;

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use driftkv_admin::settle;
 use driftkv_lab::experiment::{self, Experiment, Refused, Spec, schedule};
-use driftkv_load::target::Target;
 use driftkv_operator::manifest::{Manifest, ManifestError, TEXT_BYTES_MAX, parse_manifest};
 use driftkv_operator::spec::{API_VERSION, KIND};
 use serde_json::{Map, Value, json};
@@ -21,7 +20,7 @@ use super::super::target::KnownCluster;
 use super::ends::Ends;
 #[cfg(feature = "kubectl")]
 use super::kubernetes;
-use super::place::{self, KUBERNETES, Place};
+use super::place::{self, KUBERNETES, NAME, Place};
 use driftkv_commands::endpoints::Endpoints;
 use driftkv_commands::error::{Exit, Failure};
 use driftkv_commands::guard::{self, Guard};
@@ -33,8 +32,7 @@ use driftkv_commands::up::group::{Event, Group};
 use driftkv_commands::up::plan::Plan;
 use driftkv_commands::up::process::find_program;
 
-/// Fields of `cluster` that a KVCluster's `spec` does not have.
-pub const NAME: &str = "name";
+/// The field of `cluster` that lists nodes that already run.
 const ENDPOINTS: &str = "endpoints";
 /// What the file must say about nodes that already run, because verdicts depend on it.
 const QUORUMS: [&str; 3] = ["replicationFactor", "readQuorum", "writeQuorum"];
@@ -177,11 +175,6 @@ fn refused(text: &str, error: ManifestError) -> Refused {
         }
         ManifestError::Documents { .. } => Refused::at("", error.to_string()),
     }
-}
-
-/// Names and client addresses of the nodes.
-pub fn nodes(cluster: &KnownCluster) -> Vec<(String, String)> {
-    cluster.nodes().iter().filter_map(|node| Some((node.name.clone(), node.client.clone()?))).collect()
 }
 
 impl Clusters {

@@ -7,6 +7,8 @@ use serde_json::{Map, Value};
 
 /// The name of the field in `cluster`.
 pub const KUBERNETES: &str = "kubernetes";
+/// The field of `cluster` that names it. A KVCluster's `spec` does not have it.
+pub const NAME: &str = "name";
 
 /// The value of `cluster.kubernetes`. Unknown fields are refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -56,7 +58,7 @@ pub fn check_same(experiment: &Experiment, place: &Place) -> Result<(), String> 
 /// only the first.
 #[cfg(feature = "kubectl")]
 pub fn differs(wanted: &Map<String, Value>, actual: &Value) -> Option<String> {
-    let fields = wanted.iter().filter(|(name, _)| ![KUBERNETES, super::local::NAME].contains(&name.as_str()));
+    let fields = wanted.iter().filter(|(name, _)| ![KUBERNETES, NAME].contains(&name.as_str()));
     let mut differing = fields.filter(|(name, value)| !has(actual.get(name.as_str()), value));
     differing.next().map(|(name, value)| {
         let is = actual.get(name).map_or_else(|| "nothing".to_owned(), Value::to_string);
