@@ -25,7 +25,7 @@ use super::search::{self, Limit, Searched, Stuck};
 use super::zones::{self, Fault};
 use crate::Verdict;
 
-mod words;
+mod describe;
 
 pub use super::states::Model;
 
@@ -158,13 +158,13 @@ fn check_key(account: &Account, key: &Key, model: Model, bounds: Bounds, choice:
                 key,
                 Method::Zones,
                 Verdict::Violated,
-                words::of_fault(account, key, &clusters, fault),
+                describe::of_fault(account, key, &clusters, fault),
                 &places,
             )
         });
         return (Method::Zones, finding);
     }
-    let name = |value: Value| words::value(account, key, model, value);
+    let name = |value: Value| describe::value(account, key, model, value);
     if choice == Choice::Fastest
         && model == Model::Set
         && let Ok(fault) = inclusion::check(key)
@@ -212,7 +212,7 @@ pub fn shown(account: &Account, key: &Key, places: &[usize]) -> Vec<Shown> {
         source: operation.source,
         start: operation.start,
         end: operation.is_known().then_some(operation.end),
-        what: words::did(account, key, &operation.did),
+        what: describe::did(account, key, &operation.did),
         asked: None,
     };
     operations.map(shown).collect()
