@@ -19,7 +19,7 @@
 //! - `witnesses`: the operations that show a finding.
 //! - `asked`: which node was asked.
 //! - `findings`: what the laboratory draws.
-//! - `words`: the verdict as text.
+//! - `text`: the verdict as text.
 
 mod asked;
 mod company;
@@ -35,8 +35,8 @@ mod register;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod text;
 mod witnesses;
-mod words;
 
 pub use company::beside_deletes;
 pub use conditions::Conditions;
