@@ -7,7 +7,7 @@
 //! - `headline`: the metrics that are compared by default.
 //! - `outcomes`: expectations that held before and fail now.
 //! - `spec`: whether both experiments did the same.
-//! - `words`: the comparison as a text.
+//! - `text`: the comparison as a text.
 //!
 //! Invariants:
 //! - Only a difference that matters ([`RELATIVE_MIN`], [`SHARE_MIN`]) and that chance does not
@@ -34,7 +34,7 @@ mod shares;
 mod spec;
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 pub use direction::{Better, better};
 pub use headline::{HEADLINES, is_headline};
