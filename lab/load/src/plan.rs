@@ -21,8 +21,8 @@ mod print;
 mod random;
 mod request;
 mod stream;
+mod syntax;
 mod value;
-mod words;
 mod zipf;
 
 pub use arrivals::Arrivals;
@@ -34,8 +34,8 @@ pub use print::{Fingerprint, lines};
 pub use random::Random;
 pub use request::{Reads, Request};
 pub use stream::{PlannedOp, Stream};
+pub use syntax::Shape;
 pub use value::{Filler, ValueId};
-pub use words::Shape;
 pub use zipf::Zipf;
 
 /// Upper limits. A plan beyond them is a mistake, or an attack on the machine that runs it.
