@@ -10,12 +10,12 @@
 
 use std::fmt;
 
+mod describe;
 mod lexer;
 mod parser;
 #[cfg(test)]
 mod tests;
 mod units;
-mod words;
 
 use driftkv_judge::Verdict;
 
