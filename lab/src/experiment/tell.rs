@@ -10,7 +10,7 @@
 //! - `tell/harm.rs`: lost data, and the story of one lost write.
 //! - `tell/charts.rs`: the charts of slices.
 //! - `tell/leaders.rs`: who led in each cell, and when.
-//! - `tell/words.rs`, `facts.rs` and `tables.rs`: sentences, settings and numbers.
+//! - `tell/sentences.rs`, `facts.rs` and `tables.rs`: sentences, settings and numbers.
 
 use std::path::Path;
 
@@ -31,10 +31,10 @@ mod facts;
 mod harm;
 mod leaders;
 mod promises;
+mod sentences;
 mod tables;
 #[cfg(test)]
 mod tests;
-mod words;
 
 /// So many cells are named one by one. More are counted.
 const FEW: usize = 4;
@@ -65,7 +65,7 @@ pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> To
         experiment.grid.cells.iter().map(|cell| Pooled::new(experiment, cell, records)).collect();
     let (mut expectations, worded): (Vec<_>, Vec<_>) = expected::of_cells(experiment, &pooled).into_iter().unzip();
     expectations.extend(expected::promises(&pooled));
-    let warnings = words::warnings(experiment, &pooled, |pooled| &pooled.title);
+    let warnings = sentences::warnings(experiment, &pooled, |pooled| &pooled.title);
     let has_trouble = records.iter().any(|record| !record.trouble.is_empty());
     let is_whole = pooled.iter().all(|pooled| pooled.runs.len() == pooled.cell.spec.repetitions as usize);
     let worst = expectations.iter().map(|row| row.outcome).max().unwrap_or_default();
@@ -73,8 +73,8 @@ pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> To
     let report = Report {
         title: experiment.spec.name.clone(),
         question: experiment.spec.question.trim().to_owned(),
-        answers: words::answers(experiment, &pooled, outcome, &expectations),
-        side_by_side: words::side_by_side(experiment, &pooled),
+        answers: sentences::answers(experiment, &pooled, outcome, &expectations),
+        side_by_side: sentences::side_by_side(experiment, &pooled),
         outcome,
         harm: harm::counts(&pooled),
         lost_write: harm::story(&pooled),
@@ -82,8 +82,8 @@ pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> To
         worded,
         promises: promises::table(&pooled),
         warnings,
-        reproduce: words::reproduce(experiment, about),
-        caveats: words::caveats(),
+        reproduce: sentences::reproduce(experiment, about),
+        caveats: sentences::caveats(),
         facts: facts::facts(experiment, &pooled, about),
         figures: figures(experiment, &pooled),
         tables: tables::tables(&pooled),
@@ -182,7 +182,7 @@ fn results(experiment: &Experiment, pooled: &[Pooled<'_>], report: &Report, abou
         outcome: report.outcome,
         expectations: report.expectations.clone(),
         cells: pooled.iter().map(cell).collect(),
-        warnings: words::warnings(experiment, pooled, |pooled| &pooled.cell.name),
+        warnings: sentences::warnings(experiment, pooled, |pooled| &pooled.cell.name),
     }
 }
 
