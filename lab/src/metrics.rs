@@ -7,7 +7,7 @@
 //! - `names`: every name that a metric can have
 //! - `pool`: several runs of one cell as one
 //! - `text`: values in words
-//! - `words`: names in words
+//! - `labels`: names in words
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,17 @@ use serde::{Deserialize, Serialize};
 
 use driftkv_judge::run_verdict::wilson;
 
+mod labels;
 mod names;
 mod pool;
 mod text;
-mod words;
 
+pub use labels::words;
 pub use names::unknown;
 #[cfg(test)]
 pub(crate) use names::{NAMES, tests::every_name};
 pub use pool::pool;
 pub use text::unit_word;
-pub use words::words;
 
 /// Metrics by name.
 pub type Metrics = BTreeMap<String, Metric>;
