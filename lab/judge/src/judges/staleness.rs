@@ -35,13 +35,13 @@ use super::excuses::{Miss, convicted};
 use super::promise::Promise;
 use super::unknown::values;
 
+mod anomalies;
 mod back;
 mod revived;
-mod strange;
 mod versions;
 
+pub use anomalies::{Strange, Wrong};
 pub use revived::Revived;
-pub use strange::{Strange, Wrong};
 use versions::{Acknowledged, Version, Versions};
 
 /// Stale reads by one of the definitions.
