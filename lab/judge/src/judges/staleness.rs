@@ -36,7 +36,7 @@ use super::promise::Promise;
 use super::unknown::values;
 
 mod anomalies;
-mod back;
+mod reappeared;
 mod revived;
 mod versions;
 

@@ -6,7 +6,7 @@
 //! The write of a value may be applied again if it was sent more than once. Then its value may be
 //! back, which is counted but breaks no promise.
 //!
-//! `back` finds more of them, where no single write is known to have replaced the value itself.
+//! `reappeared` finds more of them, where no single write is known to have replaced the value itself.
 //!
 //! If a write carries the context of an earlier run, or of an operation without a line, nobody
 //! knows what it replaced. Then nothing of its key is called revived.
@@ -16,7 +16,7 @@ use std::cell::LazyCell;
 use foldhash::{HashMap, HashMapExt};
 use serde::Serialize;
 
-use super::back::{self, Back};
+use super::reappeared::{self, Back};
 use super::{Staleness, show, values};
 use crate::judges::account::{Covers, Did, Key, Operation, Value};
 use crate::judges::causal::{Causes, Read};
@@ -50,7 +50,7 @@ impl Staleness {
         let gone = replaced(key, &|_| true);
         // Few keys have a value that is back, and only they need this part of `gone`.
         let promised = LazyCell::new(|| replaced_for_sure(key, promise));
-        let back = back::reads(key, causes, promise);
+        let back = reappeared::reads(key, causes, promise);
         for (read, operation) in key.operations.iter().enumerate() {
             let Did::Read(seen) = &operation.did else { continue };
             let is_back = |gone: &HashMap<Value, (usize, Ended)>| {
