@@ -14,7 +14,7 @@
 //! - `search` with `states`: everything else, within a budget.
 //! - `atomicity`: how far a register is from linearizable (Gamma and Delta).
 //! - `causal`: what each write had seen.
-//! - `promise`, `unknown`, `excuses`: what answers promise, and what explains a broken promise.
+//! - `promise`, `unknown`, `indeterminate`: what answers promise, and what explains a broken promise.
 //! - `staleness`, `sessions`, `siblings`: what reads miss, and what they return too much.
 //! - `leaders`: stores that have them.
 //! - `maps`: counters and members.
@@ -24,8 +24,8 @@ pub mod account;
 pub mod atomicity;
 mod bits;
 pub mod causal;
-mod excuses;
 mod inclusion;
+mod indeterminate;
 pub mod just_in_time;
 pub mod leaders;
 pub mod linearizable;

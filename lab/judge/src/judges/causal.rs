@@ -12,7 +12,7 @@
 //!   Whoever covers it has seen nothing through it that began later than that. If the write is
 //!   applied again after that, its value is there again.
 //! - A delete of everything whose outcome is unknown, or that was retried, may have removed
-//!   anything, but only at one moment for each attempt. So it is no part of `down`, and `excuses`
+//!   anything, but only at one moment for each attempt. So it is no part of `down`, and `indeterminate`
 //!   judges what it explains.
 //!
 //! Contexts are not decoded, although a history keeps them all (`ctx_in.ctx`, `ctx_out`). Clients

@@ -12,7 +12,7 @@
 //! write is missed if it is not in down (see `causal`) of what the read returned.
 //!
 //! A delete of unknown outcome, or one that was retried, excuses reads of both kinds. Each of its
-//! attempts excuses nothing that happened at different moments (`excuses`).
+//! attempts excuses nothing that happened at different moments (`indeterminate`).
 //!
 //! A retried write that replaces everything may be applied again at any time. A read that returns
 //! one is therefore never stale by either definition. A read that returns a write that had read
@@ -31,7 +31,7 @@ use serde::Serialize;
 
 use super::account::{Account, BEFORE_ALL, Did, Key, NIL, Operation, Seen};
 use super::causal::{Causes, Read};
-use super::excuses::{Miss, convicted};
+use super::indeterminate::{Miss, convicted};
 use super::promise::Promise;
 use super::unknown::values;
 

@@ -5,7 +5,7 @@ use super::{ByProcess, Guarantee, Seen, Session, Sessions, Violation, Writes};
 use crate::judges::account::Key;
 use crate::judges::bits::Bits;
 use crate::judges::causal::{Causes, Read};
-use crate::judges::excuses::{Miss, convicted};
+use crate::judges::indeterminate::{Miss, convicted};
 use crate::judges::promise::Promise;
 
 /// An operation that obliges later reads.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::random::{Random, histories, key};
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
-use crate::judges::excuses::{Miss, convicted};
+use crate::judges::indeterminate::{Miss, convicted};
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
 use crate::judges::sessions::{self, Sessions};

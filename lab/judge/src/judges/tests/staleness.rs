@@ -7,7 +7,7 @@ use super::brute;
 use super::random::{Random, histories, key};
 use super::sessions::{closure, cover_what_began_before, late, miss, repeat_some};
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
-use crate::judges::excuses::convicted;
+use crate::judges::indeterminate::convicted;
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
 use crate::judges::staleness::{self, Staleness};
