@@ -18,7 +18,7 @@
 //! - `staleness`, `sessions`, `siblings`: what reads miss, and what they return too much.
 //! - `leaders`: stores that have them.
 //! - `maps`: counters and members.
-//! - `parts`: shares work among all cores.
+//! - `parallel`: shares work among all cores.
 
 pub mod account;
 pub mod atomicity;
@@ -30,7 +30,7 @@ pub mod just_in_time;
 pub mod leaders;
 pub mod linearizable;
 pub mod maps;
-mod parts;
+mod parallel;
 pub mod promise;
 pub mod search;
 pub mod sessions;

@@ -23,7 +23,7 @@ use serde::Serialize;
 use super::account::{Account, Key};
 use super::bits::Bits;
 use super::causal::{Causes, Read, Write};
-use super::parts::in_parts;
+use super::parallel::in_parts;
 use super::promise::Promise;
 use super::staleness::{SHOWN_MAX, show};
 

@@ -18,7 +18,7 @@ use super::{ByProcess, Sessions, Violation};
 use crate::judges::account::Key;
 use crate::judges::bits::Bits;
 use crate::judges::causal::{Causes, Read};
-use crate::judges::parts::in_parts;
+use crate::judges::parallel::in_parts;
 
 /// The most bits that the sets of all keys may take together: 512 MiB.
 const BITS_MAX: usize = 1 << 32;
