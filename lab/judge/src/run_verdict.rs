@@ -12,7 +12,7 @@
 //! - `terms`: whether promises or expectations count.
 //! - `register`: which keys are plain registers.
 //! - `judge`: everything about one run.
-//! - `company`: other runs that deleted at the same time.
+//! - `concurrent_runs`: other runs that deleted at the same time.
 //! - `measures`: the judges' findings as counts, rates and examples.
 //! - `leaders`: stores that have them.
 //! - `maps`: runs whose keys are maps.
@@ -22,7 +22,7 @@
 //! - `text`: the verdict as text.
 
 mod asked;
-mod company;
+mod concurrent_runs;
 mod conditions;
 mod findings;
 mod judge;
@@ -38,7 +38,7 @@ mod tests;
 mod text;
 mod witnesses;
 
-pub use company::beside_deletes;
+pub use concurrent_runs::beside_deletes;
 pub use conditions::Conditions;
 pub use findings::{Findings, Nearby};
 pub use judge::{Left, RunVerdict, judge, judge_beside, judge_with};

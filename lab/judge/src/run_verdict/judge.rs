@@ -10,7 +10,7 @@ use foldhash::{HashSet, HashSetExt};
 use serde::Serialize;
 
 use super::asked::Asked;
-use super::company::history_of;
+use super::concurrent_runs::history_of;
 use super::findings::{self, Findings};
 use super::leaders::{self, Leaders};
 use super::maps::{self, MapVerdict, OfMaps};

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
-use super::company::history_of;
+use super::concurrent_runs::history_of;
 use super::terms::Terms;
 use super::{Conditions, Example, Judged, Promises, Property, Quorums, Spread};
 use crate::history::{FinalRead, Header, ReadError, Reader, Status, read_all};

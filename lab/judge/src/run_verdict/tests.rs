@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 //! Small runs whose verdict is known.
 
-mod company;
+mod concurrent_runs;
 mod leaders;
 mod maps;
 
