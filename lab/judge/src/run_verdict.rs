@@ -17,13 +17,13 @@
 //! - `leaders`: stores that have them.
 //! - `maps`: runs whose keys are maps.
 //! - `witnesses`: the operations that show a finding.
-//! - `asked`: which node was asked.
+//! - `coordinators`: which node was asked.
 //! - `findings`: what the laboratory draws.
 //! - `text`: the verdict as text.
 
-mod asked;
 mod concurrent_runs;
 mod conditions;
+mod coordinators;
 mod findings;
 mod judge;
 mod leaders;

@@ -9,8 +9,8 @@ use std::time::Instant;
 use foldhash::{HashSet, HashSetExt};
 use serde::Serialize;
 
-use super::asked::Asked;
 use super::concurrent_runs::history_of;
+use super::coordinators::Asked;
 use super::findings::{self, Findings};
 use super::leaders::{self, Leaders};
 use super::maps::{self, MapVerdict, OfMaps};
