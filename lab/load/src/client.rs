@@ -1,7 +1,7 @@
 //! The load client: sends a plan to a cluster and measures the answers.
 //! An operation of an open loop keeps the time at which it was due, and all of its waiting time
 //! counts.
-//! Invariants: a request is sent again only if the plan allows retries (`ask`). An operation
+//! Invariants: a request is sent again only if the plan allows retries (`retry`). An operation
 //! without an answer never makes a latency look better (`latency`). Without retries, a worker stays
 //! with the node that its plan names, however slow that node is.
 //! Not here: choosing the operations (`plan`) and judging the answers (`driftkv_judge`).
@@ -18,7 +18,6 @@ use tokio::sync::oneshot;
 use crate::plan::{Filler, Pace, Plan, PlanError, Routing};
 use crate::run_dir::{FileError, HdrLogs, RunDir, Writer, Written};
 
-mod ask;
 mod closed;
 mod failure;
 mod freshness;
@@ -30,6 +29,7 @@ mod meter;
 mod open;
 mod perform;
 mod record;
+mod retry;
 mod routing;
 mod sessions;
 mod summary;

@@ -1,5 +1,5 @@
 //! Keeps one stream to one node open for all workers, and reconnects with back-off when it ends.
-//! Not here: the operations that were under way when the stream ended (`ask`).
+//! Not here: the operations that were under way when the stream ended (`retry`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -11,8 +11,8 @@ use driftkv_judge::history::{Entries, Op};
 use driftkv_proto::v1::{Entry, Intent, Sibling, entry};
 
 use super::Run;
-use super::ask::Call;
 use super::perform::{Basis, Step};
+use super::retry::Call;
 use crate::plan::{Change, PlannedOp, Writes};
 
 impl Run {

@@ -10,11 +10,11 @@ use driftkv_judge::history::{Entries, Op};
 use driftkv_proto::v1::{Achieved, Answerer, GetReply, Intent, MapReply, PutReply, Sibling};
 
 use super::Run;
-use super::ask::Call;
 use super::failure::{Failed, NOT_SENT};
 use super::freshness::Before;
 use super::maps::entries;
 use super::meter::{Due, Sample};
+use super::retry::Call;
 use super::sessions::Seen;
 use crate::plan::{Action, PlannedOp, ValueId, Writes};
 use driftkv_judge::history::Status;
