@@ -26,10 +26,10 @@ use crate::check::{self, CheckError, Reading};
 use crate::convergence::{Convergence, Live};
 use crate::visibility::{ProbeError, Visibility};
 
-mod aftermath;
 mod inject;
 mod leaders;
 mod live;
+mod recovery;
 mod visible;
 
 /// Time limit for reading one key at the end, over all attempts.
@@ -236,14 +236,14 @@ async fn afterwards<T: Target>(
     // The load has just ended, so its start is `elapsed` ago. That is close enough to put both on
     // one time axis.
     let started = Instant::now() - performed.outcome.elapsed;
-    performed.trouble.extend(aftermath::wait_until_healed(target).await);
-    let (healed, before) = (Instant::now(), aftermath::counters(target).await);
+    performed.trouble.extend(recovery::wait_until_healed(target).await);
+    let (healed, before) = (Instant::now(), recovery::counters(target).await);
     if let Some(wanted) = &measure.convergence {
         (setting.say)("the load is over: watching the replicas agree");
         if wanted.read_all {
-            performed.trouble.extend(aftermath::read_all(&performed.plan, setting.run, clients, replicas).await);
+            performed.trouble.extend(recovery::read_all(&performed.plan, setting.run, clients, replicas).await);
         }
-        let polls = aftermath::watch(target, replicas as usize, started, healed, wanted.deadline).await;
+        let polls = recovery::watch(target, replicas as usize, started, healed, wanted.deadline).await;
         let told = polls.iter().flat_map(|poll| &poll.per_replica_digest).flat_map(|(_, digests)| digests);
         let convergence = Convergence {
             heal_ns: nanos(healed - started),
@@ -252,7 +252,7 @@ async fn afterwards<T: Target>(
             partitions: told.map(|digest| digest.partition + 1).max().unwrap_or_default(),
             polls,
             before,
-            after: aftermath::counters(target).await,
+            after: recovery::counters(target).await,
         };
         convergence.write(setting.dir.path())?;
         performed.convergence = Some(convergence);

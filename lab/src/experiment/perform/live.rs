@@ -10,7 +10,7 @@ use driftkv_load::plan::{Filler, Plan};
 use driftkv_load::target::Target;
 use driftkv_proto::v1;
 
-use super::aftermath;
+use super::recovery;
 use crate::check;
 use crate::convergence::{Live, Look};
 
@@ -35,10 +35,10 @@ pub(super) struct Watched<'a> {
 /// Watches until `deadline` after the heal, or until the load ends. An error means that the nodes
 /// did not heal in time, or that no node showed what it holds.
 pub(super) async fn watch<T: Target>(target: &T, watched: &Watched<'_>) -> Result<Live, String> {
-    if let Some(ill) = aftermath::wait_until_healed(target).await {
+    if let Some(ill) = recovery::wait_until_healed(target).await {
         return Err(format!("replicas were not watched while clients went on: {ill}"));
     }
-    let (healed, before) = (Instant::now(), aftermath::counters(target).await);
+    let (healed, before) = (Instant::now(), recovery::counters(target).await);
     let workload = &watched.plan.workload;
     let filler = Filler::new(watched.run, watched.plan.seed, workload.value_bytes);
     let count = workload.keys.min(KEYS_MAX);
@@ -68,7 +68,7 @@ pub(super) async fn watch<T: Target>(target: &T, watched: &Watched<'_>) -> Resul
         keys,
         looks,
         before,
-        after: aftermath::counters(target).await,
+        after: recovery::counters(target).await,
     })
 }
 
