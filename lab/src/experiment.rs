@@ -27,11 +27,11 @@ pub mod spec;
 pub mod tell;
 
 mod explain;
-mod place;
+mod location;
 
 pub use explain::{estimate, explain, runs};
 pub use grid::{Cell, Grid};
-pub use place::path_at;
+pub use location::path_at;
 pub use read::{Experiment, Host, SpecError};
 pub use refused::Refused;
 pub use spec::Spec;

@@ -11,7 +11,7 @@ use driftkv_user_io::documents;
 use serde_json::{Map, Value};
 
 use super::grid::{Grid, check_name, set};
-use super::place::Places;
+use super::location::Places;
 use super::refused::{Origins, Refused, settings};
 use super::schedule;
 use super::spec::Spec;

@@ -1,4 +1,4 @@
-//! A refused setting and its path among the settings. `place` finds the line of the file.
+//! A refused setting and its path among the settings. `location` finds the line of the file.
 
 use std::fmt;
 

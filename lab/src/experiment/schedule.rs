@@ -10,7 +10,7 @@ use driftkv_load::plan::{Action, Pace, Plan, Request, Shape, Until, Workload, Wr
 use driftkv_proto::faults;
 use serde_json::{Map, Value, json};
 
-use super::place::Places;
+use super::location::Places;
 use super::refused::{Refused, parts};
 use super::spec::{LiveSpec, PhaseSpec, Spec, VisibilitySpec};
 use crate::visibility;
