@@ -8,7 +8,7 @@
 //! Not here: one run (`driftkv_lab::experiment::perform`), the text of the report
 //! (`driftkv_lab::experiment::tell`).
 
-mod ends;
+mod exits;
 mod folder;
 #[cfg(feature = "kubectl")]
 pub mod kubernetes;
@@ -37,7 +37,7 @@ use serde_json::{Map, Value};
 
 use super::target::KnownCluster;
 use crate::args::{ExplainArgs, PlaceArgs, ReportArgs, RunArgs};
-use ends::Ends;
+use exits::Ends;
 use folder::Folder;
 use local::{Clusters, Reached};
 use progress::Progress;

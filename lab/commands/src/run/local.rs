@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::super::target::KnownCluster;
-use super::ends::Ends;
+use super::exits::Ends;
 #[cfg(feature = "kubectl")]
 use super::kubernetes;
 use super::place::{self, KUBERNETES, NAME, Place};
