@@ -7,12 +7,12 @@
 //! - `inside`: the same run, as seen from its pod
 //! - `lines`: what the pod reports
 //! - `objects`: the objects of a run
-//! - `made`: a KVCluster that the laboratory makes
+//! - `ephemeral`: a KVCluster that the laboratory makes
 //! - `volumes`: what a KVCluster leaves behind
 
+mod ephemeral;
 mod job;
 mod lines;
-mod made;
 mod objects;
 mod volumes;
 
@@ -38,9 +38,9 @@ use serde_json::{Map, Value};
 
 use super::folder::Folder;
 use super::place::{NAME, Place, differs};
+use ephemeral::Made;
 use job::Started;
 use lines::Told;
-use made::Made;
 use objects::Run;
 
 /// Time for healing, judging and fetching files, in addition to what the experiment asks for.
@@ -84,7 +84,7 @@ pub async fn check(experiment: &Experiment) -> Result<(), Failure> {
                 let name = asked.get(NAME).and_then(Value::as_str).unwrap_or(schedule::CLUSTER_NAME).to_owned();
                 let is_checked = checked.contains(&(new.clone(), name.clone()));
                 if !is_checked {
-                    made::check_free(&open(new).await?, &name).await.map_err(before_start)?;
+                    ephemeral::check_free(&open(new).await?, &name).await.map_err(before_start)?;
                     checked.push((new.clone(), name));
                 }
             }
@@ -134,7 +134,7 @@ impl Running {
         if let Some(why) = differs(fields, &spec) {
             return Err(other(name, &why));
         }
-        if !made::is_ready(&cluster) {
+        if !ephemeral::is_ready(&cluster) {
             return Err(Failure::unavailable(format!("the KVCluster {name} is not Ready"))
                 .hint(format!("`kubectl driftkv status {name} -n {}` shows why.", site.namespace)));
         }
