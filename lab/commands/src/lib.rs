@@ -69,9 +69,9 @@ pub async fn run(command: &LabCommand) -> Result<(), Failure> {
         LabCommand::Compare(args) => compare::run(args),
         LabCommand::Guard(args) => driftkv_commands::guard::watch(&args.directory),
         #[cfg(feature = "kubectl")]
-        LabCommand::Job(args) => run::kubernetes::inside::job(args).await,
+        LabCommand::Job(args) => run::kubernetes::in_pod::job(args).await,
         #[cfg(feature = "kubectl")]
-        LabCommand::Pack(args) => run::kubernetes::inside::pack(args),
+        LabCommand::Pack(args) => run::kubernetes::in_pod::pack(args),
         LabCommand::Check(args) if args.history.format.is_some() => history::run(args),
         LabCommand::Check(args) if offline::is_meant(args) => offline::run(args),
         LabCommand::Check(args) => check::run(args).await,

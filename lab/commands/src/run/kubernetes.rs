@@ -4,7 +4,7 @@
 //!
 //! Reading order:
 //! - `job`: one run, as seen from here
-//! - `inside`: the same run, as seen from its pod
+//! - `in_pod`: the same run, as seen from its pod
 //! - `lines`: what the pod reports
 //! - `objects`: the objects of a run
 //! - `ephemeral`: a KVCluster that the laboratory makes
@@ -16,7 +16,7 @@ mod lines;
 mod objects;
 mod volumes;
 
-pub mod inside;
+pub mod in_pod;
 
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
 //! One run as a Job: makes it, follows its log, fetches its files, and deletes it.
 //! Order: the Job is made first, because all other objects belong to it, and it starts last. Its
 //! pod keeps the files until it is told to stop.
-//! Not here: the content of the objects (`objects`), the work of the pod (`inside`).
+//! Not here: the content of the objects (`objects`), the work of the pod (`in_pod`).
 
 use std::io::{Seek, Write};
 use std::path::Path;
