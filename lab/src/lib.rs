@@ -1,7 +1,7 @@
 //! The laboratory: one file describes an experiment, and a report answers it.
 //!
 //! Reading order:
-//! - `experiment`: reads the file, makes its runs, and tells what came of them.
+//! - `experiment`: reads the file, makes its runs, and reports their results.
 //! - `check`: whether a store still has every write that it acknowledged.
 //! - `visibility` and `convergence`: what a history does not show.
 //! - `measure`: all numbers and figures of one run.

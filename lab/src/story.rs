@@ -94,7 +94,9 @@ fn lost(evidence: Evidence<'_>) -> Vec<(&str, Named<'_>)> {
             audit.lost.iter().map(|place| (place.key.as_str(), Named::Value(without_run(&place.value_id)))).collect()
         }
         Some(audit) => audit.lost_changes.iter().map(|(key, line)| (key.as_str(), Named::Line(*line))).collect(),
-        None => evidence.verdict.leaders.iter().flat_map(|told| &told.examples).filter_map(lost_by_a_leader).collect(),
+        None => {
+            evidence.verdict.leaders.iter().flat_map(|leaders| &leaders.examples).filter_map(lost_by_a_leader).collect()
+        }
     }
 }
 

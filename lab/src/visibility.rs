@@ -217,9 +217,9 @@ pub fn measure(visibility: &Visibility) -> Visible {
 /// would then reduce the error.
 fn chance(curve: &Curve, metrics: &Metrics) -> Option<String> {
     let (rmse, noise) = (metrics.get("visibility.wars.rmse")?.value, curve.noise());
-    let told =
+    let message =
         || format!("there are few probes, so chance alone moves the measured curve by about {:.1} %", 100.0 * noise);
-    (2.0 * noise.powi(2) > rmse.powi(2)).then(told)
+    (2.0 * noise.powi(2) > rmse.powi(2)).then(message)
 }
 
 /// The greatest share of failed probes without a warning. With more, the others may not be typical.

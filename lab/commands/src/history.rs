@@ -85,9 +85,9 @@ fn model(model: HistoryModel) -> Model {
 fn show(args: &CheckArgs, imported: &Imported, report: &Report) -> Result<(), Failure> {
     match args.output {
         Output::Json | Output::Yaml => {
-            let told = serde_json::to_value(report).map_err(|error| Failure::failed(error.to_string()))?;
+            let output = serde_json::to_value(report).map_err(|error| Failure::failed(error.to_string()))?;
             let left_out = json!({ "left_out": imported.left_out, "other_lines": imported.other_lines });
-            style::print_value(args.output, &json!({ "linearizable": told, "input": left_out }))
+            style::print_value(args.output, &json!({ "linearizable": output, "input": left_out }))
                 .map_err(Failure::without_verdict)
         }
         Output::Text => style::print_text(&text(imported, report)).map_err(Failure::without_verdict),
@@ -117,8 +117,8 @@ fn text(imported: &Imported, report: &Report) -> String {
         text += &format!("left out: {} about something else\n", count(imported.other_lines, "line"));
     }
     for Finding { key, why, witness, .. } in &report.findings {
-        let told = if key.is_empty() { why.clone() } else { format!("key {key}: {why}") };
-        text += &format!("{}\n", style::one_line(&told));
+        let output = if key.is_empty() { why.clone() } else { format!("key {key}: {why}") };
+        text += &format!("{}\n", style::one_line(&output));
         witness.iter().for_each(|shown| text += &line(shown));
     }
     text

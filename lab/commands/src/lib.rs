@@ -112,7 +112,7 @@ async fn load(args: &LoadArgs) -> Result<(), Failure> {
         () = twice(&mut signals, &stop, &display) => None,
     };
     display.clear();
-    cluster.tell_left(program::command);
+    cluster.report_left(program::command);
     let (outcome, injection) = ended.ok_or_else(|| Failure::failed("stopped at once; there are no results"))?;
     let outcome = outcome.map_err(|error| {
         // A run that did not begin leaves no directory. One that did begin has files in it, so it

@@ -59,7 +59,7 @@ fn ended(verdict: Verdict, verdicts: &[RunVerdict]) -> Result<(), Failure> {
         Verdict::Unknown => Exit::Inconclusive,
         Verdict::Violated => Exit::Failed,
     };
-    let told = verdicts.iter().filter(|run| run.verdict == verdict);
-    let told: Vec<String> = told.map(|run| format!("run {}: {}", run.run, run.sentence())).collect();
-    Err(Failure::new(exit, told.join("\n")))
+    let matching = verdicts.iter().filter(|run| run.verdict == verdict);
+    let matching: Vec<String> = matching.map(|run| format!("run {}: {}", run.run, run.sentence())).collect();
+    Err(Failure::new(exit, matching.join("\n")))
 }

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_is_told_and_nothing_else() {
+    fn what_is_known_is_reported_and_nothing_else() {
         assert_eq!(message(&progress((0, 0), &[])), "nothing was answered, 1 error");
         assert_eq!(message(&progress((1, 80), &[])), "nothing was answered, stale 1.25 %, 1 error");
         assert_eq!(

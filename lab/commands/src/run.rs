@@ -281,21 +281,21 @@ fn conclude(
     if records.is_empty() {
         return Err(Failure::failed("stopped before the first run was over").hint(format!("Continue with: {again}")));
     }
-    let told = tell::tell(experiment, records, &folder.about());
-    let written = told.write(path);
+    let reported = tell::tell(experiment, records, &folder.about());
+    let written = reported.write(path);
     written.map_err(|error| Failure::failed(error.to_string()))?;
-    style::print(summary(&told, path))?;
+    style::print(summary(&reported, path))?;
     if is_stopped {
         let left = driftkv_lab::experiment::runs(experiment) - records.len() as u64;
         let why = format!("stopped with {} left; the report covers the finished ones", style::count(left, "run"));
         return Err(Failure::failed(why).hint(format!("Continue with: {again}")));
     }
-    Ok(told.report.outcome)
+    Ok(reported.report.outcome)
 }
 
-fn summary(told: &tell::Told, path: &Path) -> String {
+fn summary(reported: &tell::FullReport, path: &Path) -> String {
     let paint = Paint::stdout();
-    let report = &told.report;
+    let report = &reported.report;
     let mut out = format!("\n{}\n", paint.bold(&one_line(&report.title)));
     for answer in &report.answers {
         out += &format!("  {}\n", one_line(answer));

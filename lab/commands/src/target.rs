@@ -84,7 +84,7 @@ impl KnownCluster {
 
     /// Names our experiments that not every node is known to have ended. `command` makes a command line for
     /// this cluster.
-    pub fn tell_left(&self, command: impl Fn(&str) -> String) {
+    pub fn report_left(&self, command: impl Fn(&str) -> String) {
         for (id, for_ms) in self.open().iter() {
             style::note(&format!("experiment {id} may go on. {}", chaos::how_it_ends(id, *for_ms, &command)));
         }
@@ -165,7 +165,7 @@ impl Target for KnownCluster {
     }
 
     async fn statuses(&self) -> Answers<v1::StatusReply> {
-        told(admin::statuses(&self.admin()).await)
+        by_node(admin::statuses(&self.admin()).await)
     }
 
     async fn glance(&self, patience: Duration) -> Answers<v1::StatusReply> {
@@ -173,7 +173,7 @@ impl Target for KnownCluster {
             let silent = |_| Err(Status::deadline_exceeded(format!("no answer in {} ms", patience.as_millis())));
             tokio::time::timeout(patience, client.status(v1::StatusRequest {})).await.unwrap_or_else(silent)
         };
-        told(admin::ask_all(&self.admin(), question).await)
+        by_node(admin::ask_all(&self.admin(), question).await)
     }
 
     async fn lead(&self, node: &str) -> Result<(), Failure> {
@@ -183,7 +183,7 @@ impl Target for KnownCluster {
 
     async fn digests(&self) -> Answers<v1::DigestsReply> {
         let question = |mut client: admin::AdminClient| async move { client.digests(v1::DigestsRequest {}).await };
-        told(admin::ask_all(&self.admin(), question).await)
+        by_node(admin::ask_all(&self.admin(), question).await)
     }
 
     async fn peek(&self, bucket: &str, keys: &[String]) -> Answers<v1::PeekReply> {
@@ -193,11 +193,11 @@ impl Target for KnownCluster {
             let request = request.clone();
             async move { client.peek(request).await }
         };
-        told(admin::ask_all(&self.admin(), question).await)
+        by_node(admin::ask_all(&self.admin(), question).await)
     }
 }
 
-fn told<T>(answers: Vec<admin::Answer<T>>) -> Answers<T> {
+fn by_node<T>(answers: Vec<admin::Answer<T>>) -> Answers<T> {
     answers
         .into_iter()
         .map(|(node, answer)| (node.name, answer.map_err(|error| Failure::from(error).message)))

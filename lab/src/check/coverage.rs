@@ -1,4 +1,4 @@
-//! Tells whether the values that one replica holds account for what a run wrote up to some moment.
+//! Decides whether the values that one replica holds account for what a run wrote up to some moment.
 //! The rule is that of lost writes (`judge`), applied to one replica while clients go on. It is
 //! lenient in the same cases. Runs with deletes cannot be checked, because a delete leaves no value
 //! by which to recognise it.

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_write_is_told_from_one_that_was_replaced() {
+    fn a_lost_write_is_distinguished_from_one_that_was_replaced() {
         let chain = [
             write("r/1", &[], Status::Ok, 0),
             write("r/2", &["r/1"], Status::Info, 10),
@@ -397,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn what_should_not_be_there_is_told() {
+    fn what_should_not_be_there_is_reported() {
         let verdict = judge(&[write("r/1", &[], Status::Fail, 0)], &["r/1", "damaged r/2", "other/1"]);
         assert_eq!((verdict.wrong_count, verdict.foreign, verdict.values), (2, 1, 0));
     }

@@ -15,19 +15,19 @@ use serde_json::{Map, Value, json};
 const WORDS: [&str; 6] = ["question", "expect", "quick", "repetitions", "seed", "histories"];
 /// The same for a slice of a grid.
 const WORDS_OF_SLICES: [&str; 3] = ["title", "charts", "expect"];
-const TOLD_MAX: usize = 50;
+const LISTED_MAX: usize = 50;
 const LETTERS_MAX: usize = 60;
 
 /// The differences in words, each with its path, such as `load.rate: 1000, then 2000`.
 pub(super) fn differences(a: &Value, b: &Value) -> Vec<String> {
-    let mut told = Vec::new();
-    walk("", &done(a), &done(b), &mut told);
-    if told.len() > TOLD_MAX {
-        let left = told.len() - TOLD_MAX;
-        told.truncate(TOLD_MAX);
-        told.push(format!("and {left} more"));
+    let mut found = Vec::new();
+    walk("", &done(a), &done(b), &mut found);
+    if found.len() > LISTED_MAX {
+        let left = found.len() - LISTED_MAX;
+        found.truncate(LISTED_MAX);
+        found.push(format!("and {left} more"));
     }
-    told
+    found
 }
 
 /// The part of `spec` that determines what is done, with all defaults written out.
@@ -93,23 +93,23 @@ fn fill(value: &mut Value, usual: &Value) {
     }
 }
 
-fn walk(path: &str, a: &Value, b: &Value, told: &mut Vec<String>) {
+fn walk(path: &str, a: &Value, b: &Value, found: &mut Vec<String>) {
     match (a, b) {
         (Value::Object(of_a), Value::Object(of_b)) => {
             for (name, value) in of_a {
-                walk(&within(path, name), value, of_b.get(name).unwrap_or(&Value::Null), told);
+                walk(&within(path, name), value, of_b.get(name).unwrap_or(&Value::Null), found);
             }
             for (name, value) in of_b.iter().filter(|(name, _)| !of_a.contains_key(*name)) {
-                walk(&within(path, name), &Value::Null, value, told);
+                walk(&within(path, name), &Value::Null, value, found);
             }
         }
         (Value::Array(of_a), Value::Array(of_b)) if of_a.len() == of_b.len() => {
             for (index, (a, b)) in of_a.iter().zip(of_b).enumerate() {
-                walk(&within(path, &index.to_string()), a, b, told);
+                walk(&within(path, &index.to_string()), a, b, found);
             }
         }
         _ if !is_same(a, b) => {
-            told.push(format!("{}: {}, then {}", if path.is_empty() { "spec" } else { path }, short(a), short(b)))
+            found.push(format!("{}: {}, then {}", if path.is_empty() { "spec" } else { path }, short(a), short(b)))
         }
         _ => {}
     }

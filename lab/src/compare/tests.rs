@@ -211,7 +211,7 @@ fn too_few_runs_are_said_to_decide_nothing_and_fewer_metrics_need_fewer() {
 }
 
 #[test]
-fn what_was_done_differently_or_by_one_alone_is_told() {
+fn what_was_done_differently_or_by_one_alone_is_reported() {
     let (a, mut b) = (results(GOOD, 1, 5), results(GOOD, 2, 5));
     b.spec = json!({"load": {"rate": 2000, "workers": 4}, "keys": [1, 3]});
     b.cells[0].metrics.remove("latency.all.p50_ms");

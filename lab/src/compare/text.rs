@@ -35,16 +35,16 @@ impl Display for Comparison {
             let word = if *is_worse { "regression" } else { "changed" };
             writeln!(f, "{word}: {what}: {}, then {}", before.word(), after.word())?;
         }
-        let is_told = |row: &&Row| row.verdict != Change::NoDifference;
+        let is_listed = |row: &&Row| row.verdict != Change::NoDifference;
         let mut lines =
             vec![["verdict", "cell", "metric", "before", "after", "difference (95 %)", "p", "by"].map(str::to_owned)];
-        lines.extend(self.rows.iter().filter(is_told).map(line));
+        lines.extend(self.rows.iter().filter(is_listed).map(line));
         if lines.len() > 1 {
             print(f, &lines)?;
         }
-        let (told, rest): (Vec<&Row>, Vec<&Row>) = self.rows.iter().partition(is_told);
+        let (listed, rest): (Vec<&Row>, Vec<&Row>) = self.rows.iter().partition(is_listed);
         let mut same: BTreeSet<&str> = rest.iter().map(|row| row.metric.as_str()).collect();
-        same.retain(|metric| told.iter().all(|row| row.metric != *metric));
+        same.retain(|metric| listed.iter().all(|row| row.metric != *metric));
         if !same.is_empty() && same.len() <= NAMED_MAX {
             writeln!(f, "without a difference: {}", same.into_iter().collect::<Vec<_>>().join(", "))?;
         }

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_owner_has_is_a_difference_and_what_was_not_told_is_unknown() {
+    fn what_no_owner_has_is_a_difference_and_what_was_not_reported_is_unknown() {
         let nowhere = look(17, &[["", "-"], ["", "old"], ["-", "old"]]);
         let found = seen(vec![nowhere.clone(), Look { at_ns: 18 * S, ..nowhere }]).measure(covered);
         assert_eq!((found.outcome, found.differing), (Verdict::Violated, vec![0]));

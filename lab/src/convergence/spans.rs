@@ -61,11 +61,11 @@ pub(crate) fn agrees(poll: &Poll, replicas: usize) -> bool {
 
 /// What `poll` shows about each partition that some node reported.
 pub(super) fn sights(poll: &Poll, replicas: usize) -> BTreeMap<u32, Sight> {
-    let mut told: BTreeMap<u32, Vec<PartitionDigest>> = BTreeMap::new();
+    let mut reported: BTreeMap<u32, Vec<PartitionDigest>> = BTreeMap::new();
     for digest in poll.per_replica_digest.iter().flat_map(|(_, digests)| digests) {
-        told.entry(digest.partition).or_default().push(*digest);
+        reported.entry(digest.partition).or_default().push(*digest);
     }
-    told.into_iter().map(|(partition, digests)| (partition, sight(&digests, replicas))).collect()
+    reported.into_iter().map(|(partition, digests)| (partition, sight(&digests, replicas))).collect()
 }
 
 fn sight(digests: &[PartitionDigest], replicas: usize) -> Sight {

@@ -15,8 +15,8 @@ const S: u64 = 1_000_000_000;
 fn poll(at: u64, nodes: &[&[u64]]) -> Poll {
     let digest =
         |(partition, root): (u32, &u64)| PartitionDigest { partition, root: *root, keys: 5, is_built: *root > 0 };
-    let told = |(node, roots): (usize, &&[u64])| (format!("n{node}"), (0..).zip(*roots).map(digest).collect());
-    Poll { at_ns: at * S, per_replica_digest: nodes.iter().enumerate().map(told).collect() }
+    let digests_of = |(node, roots): (usize, &&[u64])| (format!("n{node}"), (0..).zip(*roots).map(digest).collect());
+    Poll { at_ns: at * S, per_replica_digest: nodes.iter().enumerate().map(digests_of).collect() }
 }
 
 /// Two partitions with two owners each. They healed at 10 s and must agree by 20 s.
@@ -74,7 +74,7 @@ fn what_differs_at_the_deadline_is_violated_with_its_list_and_before_it_unknown(
 }
 
 #[test]
-fn what_was_not_told_is_neither_agreement_nor_a_difference() {
+fn what_was_not_reported_is_neither_agreement_nor_a_difference() {
     let silent = seen(vec![poll(11, &[&[1, 1]]), poll(12, &[&[1, 0], &[1, 1]])]);
     let converged = measure(&silent);
     assert_eq!(

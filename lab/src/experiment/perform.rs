@@ -244,12 +244,12 @@ async fn afterwards<T: Target>(
             performed.trouble.extend(recovery::read_all(&performed.plan, setting.run, clients, replicas).await);
         }
         let polls = recovery::watch(target, replicas as usize, started, healed, wanted.deadline).await;
-        let told = polls.iter().flat_map(|poll| &poll.per_replica_digest).flat_map(|(_, digests)| digests);
+        let reported = polls.iter().flat_map(|poll| &poll.per_replica_digest).flat_map(|(_, digests)| digests);
         let convergence = Convergence {
             heal_ns: nanos(healed - started),
             deadline_ns: nanos(wanted.deadline),
             replicas: replicas as usize,
-            partitions: told.map(|digest| digest.partition + 1).max().unwrap_or_default(),
+            partitions: reported.map(|digest| digest.partition + 1).max().unwrap_or_default(),
             polls,
             before,
             after: recovery::counters(target).await,

@@ -41,7 +41,7 @@ const FEW: usize = 4;
 
 /// The complete report.
 #[derive(Clone, Debug)]
-pub struct Told {
+pub struct FullReport {
     /// The page for people.
     pub report: Report,
     /// `results.json`, for programs.
@@ -60,7 +60,7 @@ struct Pooled<'a> {
 }
 
 /// Builds the report of `experiment` from `records`. If runs are missing, a warning says so.
-pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> Told {
+pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> FullReport {
     let pooled: Vec<Pooled<'_>> =
         experiment.grid.cells.iter().map(|cell| Pooled::new(experiment, cell, records)).collect();
     let (mut expectations, worded): (Vec<_>, Vec<_>) = expected::of_cells(experiment, &pooled).into_iter().unzip();
@@ -95,10 +95,10 @@ pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> To
         axes: pooled.cell.axes.clone(),
         metrics: pooled.metrics.clone(),
     };
-    Told { cells: pooled.iter().filter(|pooled| !pooled.runs.is_empty()).map(row).collect(), report, results }
+    FullReport { cells: pooled.iter().filter(|pooled| !pooled.runs.is_empty()).map(row).collect(), report, results }
 }
 
-impl Told {
+impl FullReport {
     /// Writes all files of the report into `directory`.
     pub fn write(&self, directory: &Path) -> Result<(), FileError> {
         let file = |name: &str, text: &str| {

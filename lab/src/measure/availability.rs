@@ -80,9 +80,9 @@ pub(super) fn metrics(samples: &Samples, setting: &Setting, periods: &[Period], 
     for side in sides.names() {
         put(format!("availability.side.{side}.ratio"), share(&|sample| sides.is_on(side, sample)));
     }
-    let told = || samples.all.iter().filter(|sample| sample.is_ok()).filter_map(|sample| sample.is_degraded);
-    let degraded = told().filter(|is_degraded| *is_degraded).count();
-    put("availability.degraded.ratio".to_owned(), Metric::share(degraded as u64, told().count() as u64));
+    let reported = || samples.all.iter().filter(|sample| sample.is_ok()).filter_map(|sample| sample.is_degraded);
+    let degraded = reported().filter(|is_degraded| *is_degraded).count();
+    put("availability.degraded.ratio".to_owned(), Metric::share(degraded as u64, reported().count() as u64));
     put("availability.longest_gap_s".to_owned(), longest_gap(&windows(&samples.all, setting, 0, |_| true), setting));
     put("availability.time_to_first_success_ms".to_owned(), first_success(samples, periods));
     put("availability.recovery_s".to_owned(), recovery(samples, setting, periods));

@@ -93,8 +93,8 @@ mod tests {
     fn a_line_is_not_drawn_over_seconds_of_which_nothing_is_known() {
         let points = || vec![point(0.5, 1.0), point(1.5, 2.0), point(5.5, 3.0)];
         let line = with_gaps(series("a", Style::Line, points()));
-        let told: Vec<(f64, Option<f64>)> = line.points.iter().map(|point| (point.x, point.y)).collect();
-        assert_eq!(told, [(0.5, Some(1.0)), (1.5, Some(2.0)), (2.5, None), (5.5, Some(3.0))]);
+        let drawn: Vec<(f64, Option<f64>)> = line.points.iter().map(|point| (point.x, point.y)).collect();
+        assert_eq!(drawn, [(0.5, Some(1.0)), (1.5, Some(2.0)), (2.5, None), (5.5, Some(3.0))]);
         assert_eq!(with_gaps(series("a", Style::Dots, points())).points.len(), 3);
     }
 }

@@ -7,7 +7,7 @@
 
 use driftkv_load::plan::Action;
 
-use super::quantile::{Latencies, TOLD};
+use super::quantile::{Latencies, REPORTED};
 use super::sample::{Sample, Samples};
 use super::{Phase, Setting};
 use crate::metrics::{Metric, Metrics};
@@ -58,9 +58,9 @@ pub(super) fn metrics(samples: &Samples, setting: &Setting, metrics: &mut Metric
 }
 
 fn add(metrics: &mut Metrics, prefix: &str, latencies: &Latencies) {
-    let told = TOLD.iter().filter_map(|(quantile, word)| Some((*word, latencies.metric(*quantile)?)));
+    let reported = REPORTED.iter().filter_map(|(quantile, word)| Some((*word, latencies.metric(*quantile)?)));
     let max = latencies.max().map(|reading| Metric { is_at_least: reading.is_at_least, ..Metric::new(reading.ms()) });
-    for (word, metric) in told.chain(max.map(|max| ("max", max))) {
+    for (word, metric) in reported.chain(max.map(|max| ("max", max))) {
         metrics.insert(format!("{prefix}.{word}_ms"), metric);
     }
 }

@@ -92,17 +92,17 @@ fn leads(answer: &Answer) -> bool {
 
 /// Adds the metrics of a store with leaders. Others have none.
 pub(super) fn metrics(run: &Run<'_>, metrics: &mut Metrics) {
-    let Some(told) = &run.verdict.leaders else { return };
+    let Some(found) = &run.verdict.leaders else { return };
     let counts = [
         ("failovers", run.samples.terms.len().saturating_sub(1) as u64),
-        ("lost", told.lost_writes),
-        ("late", told.late_writes),
-        ("harmed", told.harmed_writes),
-        ("stale_reads", told.stale_reads),
+        ("lost", found.lost_writes),
+        ("late", found.late_writes),
+        ("harmed", found.harmed_writes),
+        ("stale_reads", found.stale_reads),
     ];
     metrics.extend(counts.map(|(word, count)| (format!("leaders.{word}.count"), Metric::count(count))));
-    if !told.is_client_only {
-        metrics.insert("leaders.together.max_s".to_owned(), Metric::new(seconds(told.together_ns)));
+    if !found.is_client_only {
+        metrics.insert("leaders.together.max_s".to_owned(), Metric::new(seconds(found.together_ns)));
     }
     if let Some(Spread { p50, p99, max }) = Spread::new(run.samples.ages_ms.clone()) {
         let ages = [("p50_ms", p50), ("p99_ms", p99), ("max_ms", max)];

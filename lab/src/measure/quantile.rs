@@ -13,7 +13,7 @@ use crate::metrics::Metric;
 mod correlation;
 
 /// The reported percentiles: the share, and its name in metrics.
-pub(super) const TOLD: [(f64, &str); 4] = [(0.5, "p50"), (0.95, "p95"), (0.99, "p99"), (0.999, "p999")];
+pub(super) const REPORTED: [(f64, &str); 4] = [(0.5, "p50"), (0.95, "p95"), (0.99, "p99"), (0.999, "p999")];
 
 /// Latencies in nanoseconds.
 #[derive(Clone, Debug, Default)]
@@ -124,7 +124,7 @@ fn rank(count: usize, quantile: f64) -> usize {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Latencies, Reading, TOLD};
+    use super::{Latencies, REPORTED, Reading};
 
     const MS: u64 = 1_000_000;
 
@@ -133,15 +133,15 @@ mod tests {
     }
 
     /// All reported percentiles, and the greatest latency.
-    fn told(latencies: &Latencies) -> Vec<Reading> {
-        let some = TOLD.iter().filter_map(|(quantile, _)| latencies.quantile(*quantile));
+    fn reported(latencies: &Latencies) -> Vec<Reading> {
+        let some = REPORTED.iter().filter_map(|(quantile, _)| latencies.quantile(*quantile));
         some.chain(latencies.max()).collect()
     }
 
     #[test]
     fn percentiles_are_those_of_the_ranks() {
         let latencies = answered((1..=1000).rev());
-        let ns: Vec<u64> = told(&latencies).iter().map(|reading| reading.ns).collect();
+        let ns: Vec<u64> = reported(&latencies).iter().map(|reading| reading.ns).collect();
         assert_eq!(ns, [500, 950, 990, 999, 1000]);
         assert_eq!(Latencies::default().quantile(0.5), None);
         assert_eq!(latencies.within(250), 0.25);
@@ -151,11 +151,11 @@ mod tests {
     #[test]
     fn what_got_no_answer_never_lowers_a_percentile_however_soon_it_was_given_up() {
         let fast: Vec<(u64, bool)> = (1..=200).map(|ms| (ms * MS, true)).collect();
-        let before = told(&Latencies::collect(fast.iter().copied()));
+        let before = reported(&Latencies::collect(fast.iter().copied()));
         for waited in [0, MS, 100 * MS, 5_000 * MS] {
             for count in [1, 10, 150] {
                 let lost = std::iter::repeat_n((waited, false), count);
-                let after = told(&Latencies::collect(fast.iter().copied().chain(lost)));
+                let after = reported(&Latencies::collect(fast.iter().copied().chain(lost)));
                 for (before, after) in before.iter().zip(&after) {
                     assert!(after.ns >= before.ns, "{count} that waited {waited}: {after:?} is below {before:?}");
                 }
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_that_reaches_what_got_no_answer_has_no_upper_end_and_is_not_told() {
+    fn an_interval_that_reaches_what_got_no_answer_has_no_upper_end_and_is_not_reported() {
         // Each latency occurs once, in a scattered order, so neighbours are not correlated.
         let ranks = || (0..1_000).map(|place| place * 617 % 1_000 + 1);
         let with_silent = |count: u64| {
@@ -243,14 +243,14 @@ mod tests {
                     widened += has(latencies.interval(quantile).unwrap());
                     taken_for_independent += has(latencies.interval_of(quantile, 1.0).unwrap());
                 }
-                let told = format!(
+                let reported = format!(
                     "memory {memory}, {quantile}: {widened} of {SAMPLES} hold it, {taken_for_independent} if not widened"
                 );
-                assert!((SAMPLES * 91 / 100..=SAMPLES * 99 / 100).contains(&widened), "{told}");
+                assert!((SAMPLES * 91 / 100..=SAMPLES * 99 / 100).contains(&widened), "{reported}");
                 match memory {
-                    0.9 => assert!(taken_for_independent < SAMPLES * 3 / 4, "{told}"),
-                    0.0 => assert!(widened - taken_for_independent <= SAMPLES / 50, "{told}"),
-                    _ => assert!(taken_for_independent < widened, "{told}"),
+                    0.9 => assert!(taken_for_independent < SAMPLES * 3 / 4, "{reported}"),
+                    0.0 => assert!(widened - taken_for_independent <= SAMPLES / 50, "{reported}"),
+                    _ => assert!(taken_for_independent < widened, "{reported}"),
                 }
             }
         }

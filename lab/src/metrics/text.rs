@@ -20,19 +20,19 @@ impl Metric {
         match (unit(name), self.share) {
             (Unit::Percent, Some((0, all))) => format!("{} (0 of {all})", less_than(all, 100.0, " %")),
             (Unit::Percent, Some((hits, all))) => {
-                format!("{bound}{} ({hits} of {all})", told(self.value, Unit::Percent))
+                format!("{bound}{} ({hits} of {all})", with_unit(self.value, Unit::Percent))
             }
             (unit, Some((0, all))) if name.ends_with(".per_million") => {
                 format!("{}{} (0 of {all})", less_than(all, 1e6, ""), word(unit))
             }
-            (unit, _) => format!("{bound}{}", told(self.value, unit)),
+            (unit, _) => format!("{bound}{}", with_unit(self.value, unit)),
         }
     }
 
     /// The same without the counts of a share.
     pub fn value_text(&self, name: &str) -> String {
         let bound = if self.is_at_least { ">= " } else { "" };
-        format!("{bound}{}", told(self.value, unit(name)))
+        format!("{bound}{}", with_unit(self.value, unit(name)))
     }
 
     /// Like `text`, but a share without a hit is 0. Beside an expectation or another share, that says more
@@ -90,7 +90,7 @@ fn word(unit: Unit) -> &'static str {
     }
 }
 
-fn told(value: f64, unit: Unit) -> String {
+fn with_unit(value: f64, unit: Unit) -> String {
     match unit {
         Unit::Percent => format!("{} %", number(100.0 * value)),
         Unit::Count => format!("{value:.0}"),
@@ -116,7 +116,7 @@ mod tests {
     use super::Metric;
 
     #[test]
-    fn numbers_are_told_with_their_unit_and_no_more_digits_than_they_have() {
+    fn numbers_are_reported_with_their_unit_and_no_more_digits_than_they_have() {
         assert_eq!(Metric::new(3.214_159).text("latency.get.p99_ms"), "3.214 ms");
         assert_eq!(Metric::new(12_345.6).text("throughput.ok_per_s"), "12346/s");
         assert_eq!(Metric { is_at_least: true, ..Metric::new(2.5) }.text("availability.recovery_s"), ">= 2.5 s");

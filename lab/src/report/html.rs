@@ -62,7 +62,7 @@ impl Limits {
 }
 
 /// The sign and the word for an outcome. The word is also the class that gives it its colour.
-pub(super) fn told(outcome: Verdict) -> (&'static str, &'static str) {
+pub(super) fn badge(outcome: Verdict) -> (&'static str, &'static str) {
     match outcome {
         Verdict::Holds => ("✓", "holds"),
         Verdict::Unknown => ("?", "unknown"),
@@ -118,7 +118,7 @@ fn page(report: &Report, limits: &Limits) -> String {
 fn badges(report: &Report, limits: &Limits) -> String {
     let harm =
         |harm: &String| format!("<p class=\"verdict harm\"><span aria-hidden=\"true\">!</span> {}</p>\n", words(harm));
-    let (sign, class) = told(report.outcome);
+    let (sign, class) = badge(report.outcome);
     let class = if report.outcome == Verdict::Holds && !report.harm.is_empty() { "plain" } else { class };
     let verdict = verdict(report.outcome);
     report.harm.iter().take(limits.rows).map(harm).collect::<String>()

@@ -4,12 +4,12 @@
 
 use std::fmt::Write;
 
-use super::html::{told, verdict};
+use super::html::{badge, verdict};
 use super::model::{Expectation, Figure, Kind, Report, SideBySide};
 
 /// The verdict, the answers, the expectations, the warnings, and the command to run it again.
 pub fn summary_md(report: &Report) -> String {
-    let ((sign, _), verdict) = (told(report.outcome), verdict(report.outcome));
+    let ((sign, _), verdict) = (badge(report.outcome), verdict(report.outcome));
     let harm: String = report.harm.iter().map(|harm| format!("{}, ", plain(harm))).collect();
     let mut text = format!("# {sign} {}: {harm}{verdict}\n\n{}\n", plain(&report.title), plain(&report.question));
     push_list(&mut text, "", &report.answers);
@@ -33,7 +33,7 @@ pub fn summary_md(report: &Report) -> String {
     if !report.expectations.is_empty() {
         text += "\n| Expected | Where | Measured | 95 % interval | Verdict | Why |\n|---|---|---:|---:|---|---|\n";
         for Expectation { expression, cell, measured, interval, outcome, why } in &report.expectations {
-            let (sign, word) = told(*outcome);
+            let (sign, word) = badge(*outcome);
             let [expression, cell, measured, interval, why] =
                 [expression, cell, measured, interval, why].map(|of| plain(of));
             let _ = writeln!(text, "| {expression} | {cell} | {measured} | {interval} | {sign} {word} | {why} |");

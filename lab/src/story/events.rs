@@ -20,22 +20,22 @@ const READS_MAX: usize = 20;
 pub(super) fn figure<'a>(trace: &Trace<'a>, scene: &Scene<'a>) -> Figure {
     let periods = periods(trace, scene);
     let cut = periods.iter().copied().find(|period| period.sides.len() > 1);
-    let telling = Telling { trace, scene, nodes: nodes(trace, scene, cut) };
-    let mut events: Vec<Event> = periods.iter().flat_map(|period| telling.fault(period)).collect();
-    events.push(telling.acknowledged());
-    events.extend(telling.seen());
-    events.extend(trace.winner.iter().flat_map(|winner| telling.winner(winner)));
-    events.extend(trace.gone.map(|read| telling.gone(read)));
+    let builder = StoryBuilder { trace, scene, nodes: nodes(trace, scene, cut) };
+    let mut events: Vec<Event> = periods.iter().flat_map(|period| builder.fault(period)).collect();
+    events.push(builder.acknowledged());
+    events.extend(builder.seen());
+    events.extend(trace.winner.iter().flat_map(|winner| builder.winner(winner)));
+    events.extend(trace.gone.map(|read| builder.gone(read)));
     events.sort_by(|one, other| one.at.unwrap_or_default().total_cmp(&other.at.unwrap_or_default()));
     let end = events.last().and_then(|event| event.at).unwrap_or_default();
-    events.extend(trace.at_the_end.as_ref().map(|shown| telling.at_the_end(shown)));
+    events.extend(trace.at_the_end.as_ref().map(|shown| builder.at_the_end(shown)));
     let band = |period: &Period| Band {
         label: period.label(),
         from: seconds(period.from_ns),
         to: period.to_ns.map_or(end, seconds),
         is_verified: period.is_verified,
     };
-    let walls = cut.map(|cut| telling.walls(cut, &band(cut))).unwrap_or_default();
+    let walls = cut.map(|cut| builder.walls(cut, &band(cut))).unwrap_or_default();
     let lane = |node: &&str| {
         let led = scene.evidence.led.iter().find(|lane| lane.name == *node).cloned();
         led.unwrap_or_else(|| Lane { name: (*node).to_owned(), ..Lane::default() })
@@ -51,7 +51,7 @@ pub(super) fn figure<'a>(trace: &Trace<'a>, scene: &Scene<'a>) -> Figure {
         x: axis("time since the run began (s)"),
         y: axis(""),
         bands: periods.iter().map(|period| band(period)).collect(),
-        kind: Kind::Story(Story { lanes: telling.nodes.iter().map(lane).collect(), walls, events }),
+        kind: Kind::Story(Story { lanes: builder.nodes.iter().map(lane).collect(), walls, events }),
     }
 }
 
@@ -85,13 +85,13 @@ fn side(cut: &Period, node: &str) -> Option<usize> {
     cut.sides.iter().position(|side| side.nodes.iter().any(|other| other == node))
 }
 
-struct Telling<'t, 'a> {
+struct StoryBuilder<'t, 'a> {
     trace: &'t Trace<'a>,
     scene: &'t Scene<'a>,
     nodes: Vec<&'a str>,
 }
 
-impl<'a> Telling<'_, 'a> {
+impl<'a> StoryBuilder<'_, 'a> {
     /// The start of a fault, and its end if that was recorded.
     fn fault(&self, period: &Period) -> Vec<Event> {
         let (began, ended, what, over) = match period.sides.as_slice() {

@@ -67,7 +67,7 @@ fn cut() -> Json {
     json!({ "kind": "partition", "groups": [["b", "c"], ["a"]] })
 }
 
-fn told(records: &[Json], fault: Option<Json>, led: &[Lane], audit: Option<&WriteAudit>) -> Option<Story> {
+fn story_of(records: &[Json], fault: Option<Json>, led: &[Lane], audit: Option<&WriteAudit>) -> Option<Story> {
     let directory = tempfile::tempdir().unwrap();
     let mut plan = json!({ "seed": 1, "workload": driftkv_load::plan::Workload::default(), "pace": { "closed": { "until": { "ops": 5 } } } });
     if records.iter().any(|record| record["change"].is_object()) {
@@ -120,7 +120,7 @@ fn a_write_of_the_losing_leader_is_followed_from_its_acknowledgement_to_the_read
         unknown: Vec::new(),
     };
     let led = [lane("a", 0.0, 12.0), lane("b", 2.5, 10.0)];
-    let story = told(&two_leaders(), Some(cut()), &led, Some(&audit(&[3, 5], &[6]))).unwrap();
+    let story = story_of(&two_leaders(), Some(cut()), &led, Some(&audit(&[3, 5], &[6]))).unwrap();
     assert_eq!(
         steps(&story),
         [
@@ -146,7 +146,7 @@ fn without_a_final_read_the_judge_of_leaders_names_the_write() {
     let old = |record| led_by("a", 1, record);
     let records =
         [old(put(1, "a", None)), old(put(3, "a", Some(1))), old(get(4, "a", &[3])), led_by("b", 2, get(11, "a", &[1]))];
-    let story = told(&records, Some(cut()), &[], None).unwrap();
+    let story = story_of(&records, Some(cut()), &[], None).unwrap();
     assert_eq!((at(&story, "A is acknowledged"), at(&story, "a read misses A")), (Some(3.0), Some(11.0)));
     assert!(story.events.iter().all(|event| event.at.is_some()), "no final read is made up: {story:?}");
 }
@@ -157,7 +157,7 @@ fn a_read_that_shows_a_successor_of_the_write_is_not_the_one_that_misses_it() {
     let blind = op(3, "a", json!({ "op": "put", "value_id": "0.3", "ctx_in": overwrite }));
     for (successor, is_known) in [(put(3, "a", Some(1)), true), (blind, false)] {
         let records = [put(1, "a", None), put(2, "b", None), successor, get(4, "a", &[3]), get(5, "a", &[2])];
-        let story = told(&records, None, &[], Some(&audit(&[1], &[2]))).unwrap();
+        let story = story_of(&records, None, &[], Some(&audit(&[1], &[2]))).unwrap();
         assert_eq!((at(&story, "B is acknowledged"), at(&story, "a read misses A")), (Some(2.0), Some(5.0)));
         assert_eq!(steps(&story)[0].contains("One later write builds on A"), is_known);
     }
@@ -168,7 +168,7 @@ fn after_a_lost_disk_the_older_value_is_back_or_none_is_left() {
     let wipe = || Some(json!({ "kind": "wipe", "node": "a" }));
     let story = |after: &[u64]| {
         let records = [put(1, "a", None), put(3, "a", Some(1)), get(11, "a", after)];
-        steps(&told(&records, wipe(), &[], Some(&audit(&[3], after))).unwrap()).join("\n")
+        steps(&story_of(&records, wipe(), &[], Some(&audit(&[3], after))).unwrap()).join("\n")
     };
     let (older, empty) = (story(&[1]), story(&[]));
     for part in ["A replaces B.", "a fault begins: wipe a.", "No read ever shows A.", "with the older B again"] {
@@ -180,7 +180,7 @@ fn after_a_lost_disk_the_older_value_is_back_or_none_is_left() {
 #[test]
 fn if_no_client_reads_again_only_the_final_read_shows_the_loss() {
     let records = [put(3, "a", None), put(4, "b", None), get(5, "b", &[4])];
-    let story = told(&records, Some(cut()), &[], Some(&audit(&[3], &[4]))).unwrap();
+    let story = story_of(&records, Some(cut()), &[], Some(&audit(&[3], &[4]))).unwrap();
     assert_eq!(at(&story, "a read misses A"), None, "the read at 5 s was on the other side");
     let last = story.events.last().unwrap();
     assert_eq!((last.at, last.subject), (None, Some(Subject::Winner)));
@@ -204,7 +204,7 @@ fn a_lost_item_of_a_cart_loses_to_one_that_the_other_side_added_meanwhile() {
     ];
     let maps = [("k".to_owned(), Entries { members: vec!["0.4".to_owned()], ..Entries::default() })].into();
     let audit = WriteAudit { maps, lost_changes: vec![("k".to_owned(), 3)], ..WriteAudit::default() };
-    let story = told(&records, Some(cut()), &[], Some(&audit)).unwrap();
+    let story = story_of(&records, Some(cut()), &[], Some(&audit)).unwrap();
     let times =
         ["A is acknowledged", "B is acknowledged", "A is read", "a read misses A"].map(|label| at(&story, label));
     assert_eq!(times, [3.0, 4.0, 5.0, 12.0].map(Some));
@@ -220,7 +220,7 @@ fn a_lost_increment_is_recognised_by_its_digit() {
     let records = [count(1, 1), count(2, 4), count(3, 16), read(4, 21), read(5, 17)];
     let maps = [("k".to_owned(), Entries::default())].into();
     let audit = WriteAudit { maps, lost_changes: vec![("k".to_owned(), 3)], ..WriteAudit::default() };
-    let story = told(&records, None, &[], Some(&audit)).unwrap();
+    let story = story_of(&records, None, &[], Some(&audit)).unwrap();
     let times = ["A is acknowledged", "A is read", "a read misses A"].map(|label| at(&story, label));
     assert_eq!(times, [2.0, 4.0, 5.0].map(Some));
 }
@@ -228,13 +228,13 @@ fn a_lost_increment_is_recognised_by_its_digit() {
 #[test]
 fn a_run_that_lost_nothing_has_no_story() {
     let records = [put(1, "a", None), get(3, "b", &[]), get(11, "b", &[1])];
-    assert_eq!(told(&records, Some(cut()), &[], Some(&audit(&[], &[1]))), None);
-    assert_eq!(told(&records, Some(cut()), &[], None), None);
+    assert_eq!(story_of(&records, Some(cut()), &[], Some(&audit(&[], &[1]))), None);
+    assert_eq!(story_of(&records, Some(cut()), &[], None), None);
 }
 
 #[test]
-fn a_write_that_a_cut_has_lost_is_told_rather_than_one_that_lost_a_race() {
+fn a_write_that_a_cut_has_lost_is_reported_rather_than_one_that_lost_a_race() {
     let records = [put(3, "a", None), put(11, "a", None), get(12, "a", &[11]), put(13, "b", None), get(14, "a", &[13])];
-    let story = told(&records, Some(cut()), &[], Some(&audit(&[11, 3], &[13]))).unwrap();
+    let story = story_of(&records, Some(cut()), &[], Some(&audit(&[11, 3], &[13]))).unwrap();
     assert_eq!(at(&story, "A is acknowledged"), Some(3.0));
 }

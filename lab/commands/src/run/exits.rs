@@ -65,9 +65,9 @@ mod tests {
         ends.add("lab-1".to_owned(), end("it aborted, signal 6", false));
         ends.add("lab-1".to_owned(), end("killed by signal 9", true));
         ends.add("lab-2".to_owned(), end("it aborted, signal 6", false));
-        let told = ends.unasked(&spec.unwrap()).join("; ");
+        let message = ends.unasked(&spec.unwrap()).join("; ");
         assert_eq!(
-            told,
+            message,
             "lab-1 ended, and no fault of this experiment explains it: killed by signal 9; \
              lab-2 ended, and no fault of this experiment explains it: it aborted, signal 6"
         );

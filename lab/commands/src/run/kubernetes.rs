@@ -40,7 +40,7 @@ use super::folder::Folder;
 use super::place::{NAME, Place, differs};
 use ephemeral::Made;
 use job::Started;
-use lines::Told;
+use lines::PodEvent;
 use objects::Run;
 
 /// Time for healing, judging and fetching files, in addition to what the experiment asks for.
@@ -169,12 +169,12 @@ impl Running {
         };
         *self.under_way() = Some((run.name.to_owned(), number));
         let started = Started::new(&self.site, &run).await?;
-        let tell = |told: &Told| match told {
-            Told::Say(sentence) => say(sentence),
-            Told::Progress(progress) => on_progress(progress),
-            Told::Over | Told::Failed { .. } => {}
+        let on_event = |event: &PodEvent| match event {
+            PodEvent::Say(sentence) => say(sentence),
+            PodEvent::Progress(progress) => on_progress(progress),
+            PodEvent::Over | PodEvent::Failed { .. } => {}
         };
-        let is_over = match started.follow(dir.path(), stop, tell).await {
+        let is_over = match started.follow(dir.path(), stop, on_event).await {
             Ok(is_over) => is_over,
             Err(failure) => {
                 // The Job of a pod that has ended stays for a while, because its log says more. A

@@ -206,7 +206,7 @@ impl Clusters {
             #[cfg(feature = "kubectl")]
             Some((_, Running::Kubernetes(running))) => return running.stop().await,
             Some((_, Running::Known(cluster))) => {
-                cluster.tell_left(|words| cluster.command(words));
+                cluster.report_left(|words| cluster.command(words));
                 return Ok(());
             }
             None => return Ok(()),

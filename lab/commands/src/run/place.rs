@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_is_not_as_asked_is_told_by_the_field() {
+    fn a_cluster_that_is_not_as_asked_is_reported_by_the_field() {
         let actual = json!({"replicas": 3, "readQuorum": 2, "storage": {"size": "1Gi", "class": "fast"}});
         let wanted = |value: serde_json::Value| differs(value.as_object().unwrap(), &actual);
         assert_eq!(wanted(json!({"replicas": 3, "kubernetes": {"cluster": "demo"}, "name": "demo"})), None);

@@ -98,7 +98,7 @@ fn a_history_cut_anywhere_gives_the_whole_lines_before_and_says_what_was_torn() 
     }
 }
 
-/// `history.end` tells the length that the writer wrote, however the history is kept since.
+/// `history.end` records the length that the writer wrote, however the history is kept since.
 #[test]
 fn a_history_that_was_compressed_or_saved_anew_is_still_complete() {
     let dir = TempDir::new().unwrap();

@@ -24,7 +24,7 @@ use crate::judges::account::{Account, Covers, Did, Key, NEVER, Names, Odd, Opera
 #[cfg(test)]
 mod tests;
 
-/// Stands for deletes that may have happened, though no line tells of them.
+/// Stands for deletes that may have happened, though no line records them.
 const UNSEEN_DELETE: &str = "a delete of which no line tells";
 
 /// A history of ours, ready to be judged.
@@ -103,7 +103,7 @@ struct Run {
     /// Each answer, with the place of its key and of the operation there.
     answers: Vec<(Answer, usize, usize)>,
     pending: Vec<Pending>,
-    /// For each value whether a line tells of its write, even of a refused one.
+    /// For each value whether a line records its write, even of a refused one.
     written: Vec<bool>,
     refused: HashMap<Value, u64>,
     left_out: u64,
@@ -127,7 +127,7 @@ impl Writers {
         if is_unknown { !self.is_for_loads } else { value_id.contains('/') && !self.is_alone }
     }
 
-    /// Whether the value is wrong though no line tells of its write: it is damaged, or of somebody who
+    /// Whether the value is wrong though no line records its write: it is damaged, or of somebody who
     /// does not write here.
     fn forbid(self, value_id: &str) -> bool {
         let is_stranger = value_id.contains('/') || value_id.starts_with("unknown ");

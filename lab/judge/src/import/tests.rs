@@ -226,7 +226,7 @@ fn a_set_of_json_is_read_as_porcupine_writes_it() {
 
 /// An output that reports a failure is no answer, and one with an unknown field is an error.
 #[test]
-fn an_output_of_json_that_tells_of_a_failure_leaves_the_outcome_open() {
+fn an_output_of_json_that_reports_a_failure_leaves_the_outcome_open() {
     let operations = |output: &str| {
         format!(
             "{{\"ClientId\": 0, \"Input\": {{\"op\": \"put\", \"value\": \"1\"}}, \"Call\": 1, \"Output\": {output}, \"Return\": 2}}
@@ -290,7 +290,7 @@ fn equal_sets_and_maps_are_one_value_however_they_are_written() {
 }
 
 #[test]
-fn what_is_not_understood_is_told_with_its_place() {
+fn what_is_not_understood_is_reported_with_its_place() {
     let place = |text: &str, format| {
         let error = refused(text, format, Model::CasRegister);
         ((error.line, error.column), error.what)
@@ -336,9 +336,9 @@ fn what_is_not_understood_is_told_with_its_place() {
             "ends before it begins",
         ),
     ] {
-        let (place, told) = place(text, format);
-        assert!(told.contains(what), "{text}: {told}");
-        misplaced.extend((place != at).then(|| format!("{text}: {told}: {place:?} instead of {at:?}")));
+        let (place, message) = place(text, format);
+        assert!(message.contains(what), "{text}: {message}");
+        misplaced.extend((place != at).then(|| format!("{text}: {message}: {place:?} instead of {at:?}")));
     }
     assert!(misplaced.is_empty(), "{}", misplaced.join("\n"));
 }
@@ -408,19 +408,20 @@ fn a_swap_that_failed_with_an_error_says_nothing_of_what_was_there() {
 
 #[test]
 fn a_history_of_another_format_is_named() {
-    let told = |text: &str, format| refused(text, format, Model::Register).what;
+    let message = |text: &str, format| refused(text, format, Model::Register).what;
     let log = "INFO  jepsen.core - up\nINFO  jepsen.util - 1 :invoke :write 1\n";
-    assert!(told(log, Format::JepsenEdn).ends_with("(the file looks like jepsen-log)"));
-    assert!(told(JSON, Format::JepsenEdn).ends_with("(the file looks like porcupine-json)"));
-    assert!(told(JEPSEN_JSON, Format::PorcupineJson).ends_with("(the file looks like jepsen-json)"));
-    assert!(told(JSON, Format::JepsenJson).ends_with("(the file looks like porcupine-json)"));
+    assert!(message(log, Format::JepsenEdn).ends_with("(the file looks like jepsen-log)"));
+    assert!(message(JSON, Format::JepsenEdn).ends_with("(the file looks like porcupine-json)"));
+    assert!(message(JEPSEN_JSON, Format::PorcupineJson).ends_with("(the file looks like jepsen-json)"));
+    assert!(message(JSON, Format::JepsenJson).ends_with("(the file looks like porcupine-json)"));
     assert!(
-        told("{\"driftkv_history\":1}", Format::JepsenJson).contains("a history of driftkv, which needs no --format")
+        message("{\"driftkv_history\":1}", Format::JepsenJson)
+            .contains("a history of driftkv, which needs no --format")
     );
     let edn = "; of monday\n[{:process 0 :type :invoke :f :cas :value [1 2]}\n";
-    assert!(told(edn, Format::JepsenLog).ends_with("(the file looks like jepsen-edn)"));
-    assert!(!told("\u{1b}[0m{:process 0 :type :invoke}", Format::JepsenEdn).contains("looks like"));
-    assert!(told(edn, Format::JepsenEdn).ends_with("ends before the `]` that closes the history"));
+    assert!(message(edn, Format::JepsenLog).ends_with("(the file looks like jepsen-edn)"));
+    assert!(!message("\u{1b}[0m{:process 0 :type :invoke}", Format::JepsenEdn).contains("looks like"));
+    assert!(message(edn, Format::JepsenEdn).ends_with("ends before the `]` that closes the history"));
 }
 
 /// The beginning and the end of a log as Jepsen writes it today.

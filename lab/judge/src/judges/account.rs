@@ -170,7 +170,7 @@ pub struct Key {
     pub repeated: Vec<(Value, u32)>,
     /// Values that are wrong whoever wrote them, with the places of their reads in ascending order.
     pub odd: Vec<(usize, Value, Odd)>,
-    /// Whether a write carried a context whose meaning the history does not tell.
+    /// Whether a write carried a context whose meaning the history does not say.
     pub has_unknown_contexts: bool,
 }
 

@@ -43,19 +43,19 @@ impl Asked {
     }
 
     /// Adds to an operation which node was asked.
-    pub(super) fn tell(&self, shown: &mut Shown) {
+    pub(super) fn annotate(&self, shown: &mut Shown) {
         let at = usize::try_from(shown.source).ok().and_then(|line| line.checked_sub(1));
         let number = at.and_then(|at| self.lines.get(at));
         shown.asked = number.and_then(|number| self.names.get(usize::from(*number))).cloned();
     }
 
     /// Adds the nodes to all operations that `verdict` shows.
-    pub(super) fn tell_all(&self, verdict: &mut RunVerdict) {
+    pub(super) fn annotate_all(&self, verdict: &mut RunVerdict) {
         let reports = [&mut verdict.registers, &mut verdict.siblings, &mut verdict.siblings_leniently];
         for found in reports.into_iter().flat_map(|report| &mut report.findings) {
-            found.witness.iter_mut().for_each(|shown| self.tell(shown));
+            found.witness.iter_mut().for_each(|shown| self.annotate(shown));
         }
-        let told: [&mut Vec<Example>; 4] = [
+        let lists: [&mut Vec<Example>; 4] = [
             &mut verdict.value_examples,
             &mut verdict.session_examples,
             &mut verdict.stale_in_real_time.examples,
@@ -63,8 +63,8 @@ impl Asked {
         ];
         let of_leaders = verdict.leaders.as_mut().map(|leaders| &mut leaders.examples);
         let of_maps = verdict.maps.as_mut().map(|maps| &mut maps.examples);
-        for example in told.into_iter().chain(of_leaders).chain(of_maps).flatten().chain(&mut verdict.distance.worst) {
-            example.operations.iter_mut().for_each(|shown| self.tell(shown));
+        for example in lists.into_iter().chain(of_leaders).chain(of_maps).flatten().chain(&mut verdict.distance.worst) {
+            example.operations.iter_mut().for_each(|shown| self.annotate(shown));
         }
     }
 }

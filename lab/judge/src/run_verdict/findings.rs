@@ -65,12 +65,12 @@ pub(super) fn nearby(verdict: &RunVerdict, judged: &Account) -> Option<Nearby> {
     around.truncate(AROUND_MAX);
     around.extend(places(key, is_witness));
     around.sort_by_key(|place| key.operations.get(*place).map(|operation| (operation.start, operation.source)));
-    let told = |place: usize| {
+    let reported = |place: usize| {
         let operation = key.operations.get(place)?;
         let shown = shown(judged, key, &[place]).pop()?;
         Some(Neighbour { shown, is_write: !operation.did.only_observes(), is_witness: is_witness(operation) })
     };
-    let operations = around.into_iter().filter_map(told).collect();
+    let operations = around.into_iter().filter_map(reported).collect();
     Some(Nearby { key: name.to_owned(), why: why.to_owned(), operations })
 }
 
@@ -90,9 +90,9 @@ fn worst(verdict: &RunVerdict) -> Option<(&str, &str, &[Shown])> {
         &verdict.stale_by_causes.examples,
         &verdict.value_examples,
     ];
-    let told = examples.into_iter().flatten();
+    let reported = examples.into_iter().flatten();
     let far = verdict.distance.worst.iter();
-    far.map(parts).chain(unordered).chain(told.map(parts)).next()
+    far.map(parts).chain(unordered).chain(reported.map(parts)).next()
 }
 
 fn parts(Example { key, why, operations, .. }: &Example) -> (&str, &str, &[Shown]) {

@@ -165,7 +165,7 @@ fn read_and_judge(
     }
     conditions.read_mode.clone_from(&history.header.read_mode);
     let has_samples = leaders::add_samples(&mut known, &path, &history.header.run)?;
-    let leaders = leaders::told(&history.imported.account, &known, has_samples);
+    let leaders = leaders::summarise(&history.imported.account, &known, has_samples);
     let promises = quorums.promises(conditions.n, conditions.read_mode != "eventual");
     let terms = Terms { conditions, promises, expected };
     let header = &history.header;
@@ -181,9 +181,9 @@ fn read_and_judge(
         verdict =
             RunVerdict { verdict: worst, properties, operations, keys, maps: Some(maps), leaders: None, ..verdict };
     }
-    asked.tell_all(&mut verdict);
+    asked.annotate_all(&mut verdict);
     let around = findings.nearby.iter_mut().flat_map(|nearby| &mut nearby.operations);
-    around.for_each(|near| asked.tell(&mut near.shown));
+    around.for_each(|near| asked.annotate(&mut near.shown));
     Ok((verdict, findings))
 }
 
@@ -380,7 +380,9 @@ fn one_leader(terms: &Terms<'_>, leaders: Option<&Leaders>, left: &Left) -> Opti
     let property = Property::OneLeader;
     let is_expected = terms.expected.is_some_and(|expected| expected.contains(&property));
     match leaders {
-        Some(told) => Some(terms.judged(property, told.answered, [told.violations(); 2], left.keys_of_others)),
+        Some(reported) => {
+            Some(terms.judged(property, reported.answered, [reported.violations(); 2], left.keys_of_others))
+        }
         None => is_expected.then(|| Judged { is_expected: Some(true), ..Judged::untold(property) }),
     }
 }

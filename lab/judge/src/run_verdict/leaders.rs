@@ -100,7 +100,7 @@ pub(super) fn add_samples(known: &mut leaders::Leaders, history: &Path, run: &st
 }
 
 /// The verdict on the leaders; `None` if nothing is known about them.
-pub(super) fn told(account: &Account, known: &leaders::Leaders, has_samples: bool) -> Option<Leaders> {
+pub(super) fn summarise(account: &Account, known: &leaders::Leaders, has_samples: bool) -> Option<Leaders> {
     if known.answered.is_empty() && !has_samples {
         return None;
     }
@@ -117,16 +117,16 @@ pub(super) fn told(account: &Account, known: &leaders::Leaders, has_samples: boo
         stale_reads: found.overlooked.len() as u64,
         lost_writes: found.lost.len() as u64,
         harmed_writes: found.harmed_writes(),
-        examples: Telling { account, known }.examples(&found),
+        examples: ExampleBuilder { account, known }.examples(&found),
     })
 }
 
-struct Telling<'a> {
+struct ExampleBuilder<'a> {
     account: &'a Account,
     known: &'a leaders::Leaders,
 }
 
-impl Telling<'_> {
+impl ExampleBuilder<'_> {
     fn examples(&self, found: &leaders::Leadership) -> Vec<Example> {
         let rivals = found.rivals.iter().map(|(one, other)| self.example("two nodes led the same term", &[one, other]));
         let late = found.late.iter().map(|Overtaken { old, by }| {

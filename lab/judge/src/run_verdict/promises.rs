@@ -31,8 +31,8 @@ pub struct Quorums {
     has_sloppy: bool,
     /// For how many owners each write waited that replaced everything, before it wrote.
     overwrites: Option<u32>,
-    /// Whether the history does not tell this of some of them.
-    has_untold_overwrites: bool,
+    /// Whether the history does not say this of some of them.
+    has_unrecorded_overwrites: bool,
     /// Whether those writes are removes of maps. Their answers say if their read was sloppy.
     has_removes: bool,
     /// Whether a leader gave an answer.
@@ -44,7 +44,7 @@ const WRITE: u8 = 0x80;
 /// There is no request, or its quorum was sloppy.
 const NONE: u8 = 0;
 /// A quorum of unknown size.
-const UNTOLD: u8 = 0x7F;
+const UNRECORDED: u8 = 0x7F;
 
 impl Quorums {
     /// Notes for how many owners the request `source` waited. `None`: nobody knows.
@@ -54,15 +54,15 @@ impl Quorums {
             self.sizes.resize(place + 1, NONE);
         }
         self.has_sloppy |= is_sloppy;
-        let size = waited_for.map_or(UNTOLD, |size| u8::try_from(size).unwrap_or(UNTOLD).clamp(1, UNTOLD));
+        let size = waited_for.map_or(UNRECORDED, |size| u8::try_from(size).unwrap_or(UNRECORDED).clamp(1, UNRECORDED));
         let size = if is_sloppy { NONE } else { size };
         self.sizes.get_mut(place).into_iter().for_each(|noted| *noted = size | if is_write { WRITE } else { 0 });
     }
 
     /// Notes for how many owners a write waited before it replaced everything that they showed.
-    /// `None`: the history does not tell, so it was the cluster's R.
+    /// `None`: the history does not say, so it was the cluster's R.
     pub fn note_overwrite(&mut self, read_from: Option<u32>) {
-        self.has_untold_overwrites |= read_from.is_none();
+        self.has_unrecorded_overwrites |= read_from.is_none();
         self.overwrites = self.overwrites.into_iter().chain(read_from).min();
     }
 
@@ -83,20 +83,20 @@ impl Quorums {
         let read_min = n.filter(|_| is_monotonic).map_or(1, |n| n / 2 + 1);
         let majority = n.map_or(1, |n| n / 2 + 1);
         let (mut reads, mut writes) = (Counts::new(), Counts::new());
-        for noted in self.sizes.iter().filter(|noted| !matches!(*noted & !WRITE, NONE | UNTOLD)) {
+        for noted in self.sizes.iter().filter(|noted| !matches!(*noted & !WRITE, NONE | UNRECORDED)) {
             match noted & WRITE {
                 0 => *reads.entry((*noted).max(read_min)).or_default() += 1,
                 _ => *writes.entry(noted & !WRITE).or_default() += 1,
             }
         }
-        let is_told = !reads.is_empty() && !writes.is_empty();
-        let widest = n.filter(|_| is_told).map(|n| widest(n, &reads, &writes));
+        let is_recorded = !reads.is_empty() && !writes.is_empty();
+        let widest = n.filter(|_| is_recorded).map(|n| widest(n, &reads, &writes));
         let overlap = widest.map(|least| least.is_some());
         // While nobody knows what was promised, every strict answer may count.
         let least = widest.unwrap_or(Some((1, 1)));
-        // Eventual reads tell the cluster's R. Monotonic ones may have waited for more.
+        // Eventual reads reveal the cluster's R. Monotonic ones may have waited for more.
         let as_reads = reads.keys().next().filter(|_| !is_monotonic).map_or(0, |r| u32::from(*r));
-        let read_from = self.overwrites.into_iter().chain(self.has_untold_overwrites.then_some(as_reads)).min();
+        let read_from = self.overwrites.into_iter().chain(self.has_unrecorded_overwrites.then_some(as_reads)).min();
         let overwrites_overlap = match (n, least, read_from) {
             (Some(n), Some((_, w)), Some(r)) => r.saturating_add(w.into()) > n.into(),
             _ => true,
@@ -138,7 +138,7 @@ pub struct Promises {
 }
 
 impl Promises {
-    /// Whether `property` is promised; `None` if the history does not tell.
+    /// Whether `property` is promised; `None` if the history does not say.
     pub fn of(&self, property: Property) -> Option<bool> {
         match property {
             Property::Written | Property::Once => Some(true),
@@ -177,7 +177,7 @@ impl Promise for Promises {
         match size {
             NONE => false,
             // Such a request counts only while nobody knows more of the others.
-            UNTOLD => self.overlap.is_none(),
+            UNRECORDED => self.overlap.is_none(),
             _ if noted & WRITE != 0 => size >= w,
             _ => size.max(self.read_min) >= r,
         }
@@ -238,7 +238,7 @@ mod tests {
 
     /// The load client knows R only from the answers to its reads if it has nothing but endpoints.
     #[test]
-    fn an_overwrite_of_untold_quorum_has_read_like_an_eventual_read() {
+    fn an_overwrite_of_unrecorded_quorum_has_read_like_an_eventual_read() {
         let finds = |reads: &[u32], is_monotonic: bool| {
             let mut quorums = Quorums::default();
             (0..).zip(reads).for_each(|(source, size)| quorums.note(source, false, Some(*size), false));
@@ -252,27 +252,27 @@ mod tests {
 
     #[test]
     fn a_leader_promises_an_order_if_a_majority_has_each_write() {
-        let told = |sizes: &[u32], is_monotonic| {
+        let promised = |sizes: &[u32], is_monotonic| {
             let mut quorums = Quorums::default();
             quorums.note_leader();
             (0..).zip(sizes).for_each(|(source, size)| quorums.note(source, source % 2 == 1, Some(*size), false));
             let promises = quorums.promises(Some(3), is_monotonic);
             [Property::Linearizable, Property::OneLeader].map(|property| promises.of(property))
         };
-        assert_eq!(told(&[2, 2], true), [Some(true), Some(true)]);
-        assert_eq!(told(&[1, 2], false), [Some(false), Some(true)], "eventual reads");
-        assert_eq!(told(&[1, 1], true), [Some(false), Some(false)], "nobody votes");
+        assert_eq!(promised(&[2, 2], true), [Some(true), Some(true)]);
+        assert_eq!(promised(&[1, 2], false), [Some(false), Some(true)], "eventual reads");
+        assert_eq!(promised(&[1, 1], true), [Some(false), Some(false)], "nobody votes");
     }
 
     #[test]
     fn promises_follow_from_the_quorums_and_the_mode() {
-        let told = |sizes: &[u32], is_monotonic| {
+        let promised = |sizes: &[u32], is_monotonic| {
             let promises = promises(sizes, is_monotonic);
             [Property::Fresh, Property::MonotonicForAll, Property::Linearizable].map(|property| promises.of(property))
         };
-        assert_eq!(told(&[2, 2], false), [Some(true), Some(false), Some(false)]);
-        assert_eq!(told(&[1, 2], false), [Some(false), Some(false), Some(false)]);
-        assert_eq!(told(&[1, 2], true), [Some(true), Some(true), Some(false)], "a majority answers");
-        assert_eq!(told(&[0, 2], true), [None, Some(false), Some(false)], "the only read was sloppy");
+        assert_eq!(promised(&[2, 2], false), [Some(true), Some(false), Some(false)]);
+        assert_eq!(promised(&[1, 2], false), [Some(false), Some(false), Some(false)]);
+        assert_eq!(promised(&[1, 2], true), [Some(true), Some(true), Some(false)], "a majority answers");
+        assert_eq!(promised(&[0, 2], true), [None, Some(false), Some(false)], "the only read was sloppy");
     }
 }

@@ -98,7 +98,7 @@ pub struct Judged {
     /// The property.
     pub property: Property,
     /// Whether it counts for the verdict on the run, because the run promised it or somebody
-    /// expects it. `None` if the history does not tell what was promised.
+    /// expects it. `None` if the history does not say what was promised.
     pub is_expected: Option<bool>,
     /// Whether it holds, expected or not.
     pub outcome: Verdict,

@@ -141,7 +141,7 @@ fn an_honest_run_holds_and_a_stale_read_violates_what_overlapping_quorums_promis
 }
 
 #[test]
-fn what_is_not_promised_is_told_and_convicts_nobody_unless_it_is_expected() {
+fn what_is_not_promised_is_reported_and_convicts_nobody_unless_it_is_expected() {
     let weak: Vec<Json> = stale().into_iter().map(|record| with(record, json!({ "r": 1, "w": 1 }))).collect();
     let verdict = judged(&weak);
     assert_eq!((verdict.verdict, verdict.properties[1].violations), (Verdict::Holds, 1));
@@ -164,10 +164,10 @@ fn what_is_not_promised_is_told_and_convicts_nobody_unless_it_is_expected() {
     let other = with(get(9, 5, &["0.0"]), json!({ "key": "other", "degraded": true, "returned": [] }));
     assert_eq!(judged(&[stale(), vec![other]].concat()).verdict, Verdict::Violated, "this excuses no other read");
 
-    let untold: Vec<Json> = stale().into_iter().map(|record| with(record, json!({ "n": null }))).collect();
-    assert_eq!(judged(&untold).verdict, Verdict::Unknown);
-    let untold: Vec<Json> = honest().into_iter().map(|record| with(record, json!({ "n": null }))).collect();
-    assert_eq!(judged(&untold).verdict, Verdict::Holds, "whatever was promised was kept");
+    let unrecorded: Vec<Json> = stale().into_iter().map(|record| with(record, json!({ "n": null }))).collect();
+    assert_eq!(judged(&unrecorded).verdict, Verdict::Unknown);
+    let unrecorded: Vec<Json> = honest().into_iter().map(|record| with(record, json!({ "n": null }))).collect();
+    assert_eq!(judged(&unrecorded).verdict, Verdict::Holds, "whatever was promised was kept");
 }
 
 #[test]
@@ -349,9 +349,10 @@ fn a_delete_without_an_answer_takes_effect_once() {
 fn what_a_read_no_longer_returned_is_not_back_later() {
     let other = with(get(9, 0, &[]), json!({ "key": "other", "degraded": true }));
     let gone = with(deleted_at(1, json!({ "status": "ok", "error": null })), json!({ "recv_ns": 15 }));
-    let told = |last: &[&str]| judged(&[put(0, None), gone.clone(), get(2, 1, &[]), get(3, 2, last), other.clone()]);
-    assert_eq!(told(&[]).verdict, Verdict::Holds);
-    let verdict = told(&["0.0"]);
+    let reported =
+        |last: &[&str]| judged(&[put(0, None), gone.clone(), get(2, 1, &[]), get(3, 2, last), other.clone()]);
+    assert_eq!(reported(&[]).verdict, Verdict::Holds);
+    let verdict = reported(&["0.0"]);
     assert_eq!((verdict.verdict, verdict.values.revived_broken), (Verdict::Violated, 1), "{verdict}");
     assert_eq!(verdict.value_examples[0].operations.len(), 4, "the put, the delete, the read without it, and the last");
 }
@@ -362,11 +363,11 @@ fn a_retried_overwrite_may_explain_why_a_value_was_gone_for_one_read() {
     let overwrite = json!({ "ctx_in": { "intent": "overwrite_all", "seq": null, "ctx": "" } });
     let first = |attempts: u64| with(with(put(0, None), overwrite.clone()), json!({ "attempts": attempts }));
     let (slow, beside) = (with(put(1, None), json!({ "recv_ns": 25 })), with(put(2, None), overwrite.clone()));
-    let told = |attempts: u64| {
+    let reported = |attempts: u64| {
         let reads = [get(3, 1, &["0.0"]), get(4, 1, &["0.1", "0.2"])];
         judged(&[&[first(attempts), slow.clone(), beside.clone()], &reads[..]].concat()).verdict
     };
-    assert_eq!([told(1), told(2)], [Verdict::Violated, Verdict::Holds]);
+    assert_eq!([reported(1), reported(2)], [Verdict::Violated, Verdict::Holds]);
 }
 
 /// A monotonic read leaves on most owners that the value was replaced, whoever had replaced it.
@@ -389,16 +390,16 @@ fn monotonic_reads_return_nothing_again_that_was_gone() {
 fn a_delete_that_was_sent_twice_explains_losses_at_two_moments() {
     let delete = deleted_at(0, json!({ "status": "ok", "error": null, "attempts": 2 }));
     let lost = |count: u64| (0..count).flat_map(|number| [put(1 + 2 * number, None), get(2 + 2 * number, 1, &[])]);
-    let told = |count| judged(&[delete.clone()].into_iter().chain(lost(count)).collect::<Vec<_>>()).verdict;
-    assert_eq!([told(1), told(2), told(3)], [Verdict::Holds, Verdict::Holds, Verdict::Violated]);
+    let reported = |count| judged(&[delete.clone()].into_iter().chain(lost(count)).collect::<Vec<_>>()).verdict;
+    assert_eq!([reported(1), reported(2), reported(3)], [Verdict::Holds, Verdict::Holds, Verdict::Violated]);
 }
 
 /// A load through endpoints alone has no R on the lines of its writes.
 #[test]
-fn a_deleted_value_that_is_back_is_found_though_no_write_tells_r() {
-    let untold = json!({ "r": null });
-    let delete = with(deleted_at(1, json!({ "status": "ok", "error": null })), untold.clone());
-    let records = [with(put(0, None), untold), delete, get(2, 1, &["0.0"])];
+fn a_deleted_value_that_is_back_is_found_though_no_write_reports_r() {
+    let unrecorded = json!({ "r": null });
+    let delete = with(deleted_at(1, json!({ "status": "ok", "error": null })), unrecorded.clone());
+    let records = [with(put(0, None), unrecorded), delete, get(2, 1, &["0.0"])];
     let verdict = judged(&records);
     assert_eq!((verdict.verdict, verdict.values.revived_broken), (Verdict::Violated, 1), "{verdict}");
 }
@@ -460,13 +461,14 @@ fn a_value_that_is_there_twice_or_with_the_name_of_another_request_was_not_writt
 fn a_value_that_should_not_be_there_is_named_with_its_write() {
     let other = with(put(7, None), json!({ "key": "other" }));
     let refused = with(put(8, None), json!({ "status": "fail", "error": "overloaded" }));
-    let told = |value: &str| judged(&[put(0, None), other.clone(), refused.clone(), get(9, 0, &[value])]).to_string();
+    let reported =
+        |value: &str| judged(&[put(0, None), other.clone(), refused.clone(), get(9, 0, &[value])]).to_string();
     for (value, words) in [
         ("0.7", "the read returned 0.7, which was written to another key, other"),
         ("0.8", "the read returned 0.8, though the write of it was refused (line 4)"),
         ("0.99", "the read returned 0.99, which nobody wrote"),
         ("damaged 0.0", "the read returned the value of 0.0 damaged"),
     ] {
-        assert!(told(value).contains(words), "{}", told(value));
+        assert!(reported(value).contains(words), "{}", reported(value));
     }
 }

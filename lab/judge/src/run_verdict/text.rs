@@ -40,7 +40,7 @@ impl fmt::Display for RunVerdict {
         report(out, "siblings or deletes, by search", &self.siblings)?;
         report(out, "  leniently (a read need only show the newest)", &self.siblings_leniently)?;
         distance(out, &self.distance)?;
-        self.leaders.iter().try_for_each(|told| leaders(out, told))?;
+        self.leaders.iter().try_for_each(|reported| leaders(out, reported))?;
         self.witnesses(out)
     }
 }
@@ -97,26 +97,27 @@ impl RunVerdict {
         // Most reads that are stale by one definition are also stale by the other.
         let kinds = [&self.stale_in_real_time.examples, &self.stale_by_causes.examples];
         let stale = kinds.into_iter().find(|examples| !examples.is_empty()).into_iter().flatten();
-        let told = self.value_examples.iter().chain(stale).chain(&self.session_examples);
-        let told = told.chain(self.leaders.iter().flat_map(|told| &told.examples)).chain(&self.distance.worst);
-        let told = told.chain(self.maps.iter().flat_map(|maps| &maps.examples));
-        let told = told.map(|shown| (shown.property, example(shown)));
+        let reported = self.value_examples.iter().chain(stale).chain(&self.session_examples);
+        let reported =
+            reported.chain(self.leaders.iter().flat_map(|reported| &reported.examples)).chain(&self.distance.worst);
+        let reported = reported.chain(self.maps.iter().flat_map(|maps| &maps.examples));
+        let reported = reported.map(|shown| (shown.property, example(shown)));
         let findings = [&self.registers, &self.siblings].into_iter().flat_map(|report| &report.findings);
         let findings = findings.map(|found| (Property::Linearizable, finding(found)));
-        told.chain(findings).collect()
+        reported.chain(findings).collect()
     }
 
     fn asked(&self) -> String {
-        let told = |count: Option<u32>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
+        let reported = |count: Option<u32>| count.map_or_else(|| "?".to_owned(), |count| count.to_string());
         let conditions = &self.conditions;
         let mut text = format!(
             "{} operations of {} keys; {} reads, N={} R={} W={}",
             self.operations,
             self.keys,
             conditions.read_mode,
-            told(conditions.n),
-            told(conditions.r),
-            told(conditions.w),
+            reported(conditions.n),
+            reported(conditions.r),
+            reported(conditions.w),
         );
         if conditions.sloppy_answers > 0 {
             // Writing to a string does not fail.
@@ -147,7 +148,7 @@ impl RunVerdict {
                 "the history has no end (the loader was killed): its last requests are unknown and violate nothing"
             )?;
         }
-        let told = [
+        let reported = [
             (left.operations, "operations that say nothing (not done, or reads without an answer)"),
             (
                 left.keys_of_others - left.keys_without_lines.min(left.keys_of_others),
@@ -161,7 +162,8 @@ impl RunVerdict {
             (left.keys_too_large, "keys with too many writes to judge causes and sessions"),
             (left.torn_bytes, "bytes of a last line that is cut off"),
         ];
-        told.iter()
+        reported
+            .iter()
             .filter(|(count, _)| *count > 0)
             .try_for_each(|(count, what)| writeln!(out, "left out: {count} {what}"))
     }
@@ -169,17 +171,17 @@ impl RunVerdict {
 
 fn line(judged: &Judged, has_maps: bool) -> String {
     let outcome = judged.outcome.word();
-    let is_untold = judged.outcome == Verdict::Unknown && judged.unknown_keys == 0;
+    let is_undecided = judged.outcome == Verdict::Unknown && judged.unknown_keys == 0;
     let unknown = |why: &str| format!("{:<20} unknown   {why}", judged.property.name());
     let what = match judged.property {
         Property::Revived | Property::Once if !has_maps => return unknown("the history has no maps"),
-        Property::Once if is_untold => return unknown("the run has no final read of counters"),
-        _ if has_maps && is_untold => return unknown("these maps have nothing to judge it by"),
+        Property::Once if is_undecided => return unknown("the run has no final read of counters"),
+        _ if has_maps && is_undecided => return unknown("these maps have nothing to judge it by"),
         Property::Once => "increments",
         Property::Linearizable if has_maps => "counters",
         Property::Linearizable => "keys",
         Property::MonotonicWrites | Property::WritesFollowReads => "chances",
-        Property::OneLeader if is_untold => return unknown("the history has no terms"),
+        Property::OneLeader if is_undecided => return unknown("the history has no terms"),
         Property::OneLeader => "answers",
         _ => "reads",
     };
@@ -278,13 +280,13 @@ fn maps(out: &mut fmt::Formatter<'_>, found: &MapVerdict) -> fmt::Result {
     }
 }
 
-fn leaders(out: &mut fmt::Formatter<'_>, told: &Leaders) -> fmt::Result {
-    let by = match told.is_client_only {
+fn leaders(out: &mut fmt::Formatter<'_>, reported: &Leaders) -> fmt::Result {
+    let by = match reported.is_client_only {
         true => "judged by the answers to clients alone, without samples of the nodes".to_owned(),
-        false if told.together_ns > 0 => format!("two nodes led at once for at least {}", ms(told.together_ns)),
+        false if reported.together_ns > 0 => format!("two nodes led at once for at least {}", ms(reported.together_ns)),
         false => "judged by the answers to clients and samples of the nodes".to_owned(),
     };
-    writeln!(out, "leaders: {}; {} terms; {by}", told.sentence(), told.terms)
+    writeln!(out, "leaders: {}; {} terms; {by}", reported.sentence(), reported.terms)
 }
 
 fn example(example: &Example) -> String {

@@ -21,11 +21,11 @@ impl Run {
         let achieved = answer.and_then(|answer| answer.achieved);
         let replicas = achieved.map(|got| Replicas { primaries: got.primaries, fallbacks: got.fallbacks });
         let returned = answer.into_iter().flat_map(|answer| &answer.siblings);
-        let told = achieved.unwrap_or_default();
-        let (r, w) = if is_write { (0, told.needed) } else { (told.needed, 0) };
+        let quorum = achieved.unwrap_or_default();
+        let (r, w) = if is_write { (0, quorum.needed) } else { (quorum.needed, 0) };
         // An eventual answer speaks only for the node that gave it, also if that node leads.
         let by = answer.and_then(|answer| answer.by.as_ref());
-        let leader = by.filter(|by| by.is_leader && told.strict);
+        let leader = by.filter(|by| by.is_leader && quorum.strict);
         Record {
             run: format!("{:016x}", self.options.run),
             worker: op.id.worker,
@@ -36,7 +36,7 @@ impl Run {
             value_id: is_write.then(|| op.id.to_string()),
             ctx_in: step.basis.as_ref().map(|basis| self.context_in(basis)),
             target: self.targets.get(op.target).cloned().unwrap_or_default(),
-            n: known(told.replicas).or(known(self.options.cluster.n)),
+            n: known(quorum.replicas).or(known(self.options.cluster.n)),
             r: known(r).or(known(self.plan.request.r)).or(known(self.options.cluster.r)),
             w: known(w).or(known(self.plan.request.w)).or(known(self.options.cluster.w)),
             intended_ns: due.map(|due| self.ns(due.intended)),
@@ -47,7 +47,7 @@ impl Run {
             error: failed.map(|failed| failed.name.to_owned()),
             coordinator: leader.map(|by| by.node.clone()),
             term: leader.map(|by| by.term),
-            age_ms: by.filter(|_| !told.strict).and_then(|by| by.age_ms),
+            age_ms: by.filter(|_| !quorum.strict).and_then(|by| by.age_ms),
             replicas: replicas.or(failed.and_then(|failed| failed.replicas)),
             returned: returned.map(|sibling| self.returned(sibling)).collect(),
             change: op.change.map(Into::into),

@@ -105,7 +105,7 @@ async fn operations_that_are_never_sent_are_counted_with_what_they_waited_as_a_l
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failures_that_come_at_once_are_told_with_their_words_and_are_no_backlog() {
+async fn failures_that_come_at_once_are_reported_with_their_message_and_are_no_backlog() {
     let fake = Fake::start().await;
     fake.refuse(ErrorCode::TooLarge, "it holds\nat most 3");
     let outcome = stopped_after(100, &unhurried(), &fake).await;
@@ -251,14 +251,14 @@ async fn contexts_are_handed_on_to_the_next_run() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_stale_share_that_is_told_meanwhile_is_the_one_that_is_judged_afterwards() {
+async fn the_stale_share_that_is_reported_meanwhile_is_the_one_that_is_judged_afterwards() {
     let (fake, home) = (Fake::start_stale().await, tempfile::TempDir::new().unwrap());
     let dir = RunDir::create(&home.path().join("run")).unwrap();
     let mut plan = plan(Pace::Closed { until: Until::Ops(8_000) });
     plan.workload.mix = Mix { get: 5, put: 4, delete: 0, rmw: 1, ..Mix::default() };
     plan.workload.writes = Writes::Overwrite;
-    let told = Arc::new(Mutex::new((0, 0)));
-    let sum = Arc::clone(&told);
+    let reported = Arc::new(Mutex::new((0, 0)));
+    let sum = Arc::clone(&reported);
     let on_progress = move |progress: &Progress| {
         let mut sum = sum.lock().unwrap();
         *sum = (sum.0 + progress.stale.0, sum.1 + progress.stale.1);
@@ -266,7 +266,7 @@ async fn the_stale_share_that_is_told_meanwhile_is_the_one_that_is_judged_afterw
     let options = Options { out: Some(dir.clone()), on_progress: Some(Box::new(on_progress)), ..Options::default() };
     let outcome = load(&plan, &fake, options).await;
     let (stale, reads) = outcome.stats.stale();
-    assert_eq!(*told.lock().unwrap(), (stale, reads), "each look tells what is new");
+    assert_eq!(*reported.lock().unwrap(), (stale, reads), "each look tells what is new");
     let verdict = run_verdict::judge(dir.path(), None, &Budget::default(), Choice::Fastest).unwrap();
     let judged = verdict.stale_in_real_time;
     assert!(judged.stale > 300, "{judged:?}");

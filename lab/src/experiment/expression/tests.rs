@@ -102,7 +102,7 @@ fn what_cannot_be_read_says_where() {
 }
 
 #[test]
-fn names_are_told_once() {
+fn names_are_reported_once() {
     let read = Expression::parse("x < 5 and latency.all.p99_ms / x > n").unwrap();
     assert_eq!(read.names(), ["x", "latency.all.p99_ms", "n"]);
 }

@@ -24,8 +24,8 @@ pub(super) async fn begin<T: Target>(target: &T) -> Result<(), String> {
     let Some(first) = target.nodes().first().map(|node| node.name.clone()) else { return Ok(()) };
     let began = Instant::now();
     loop {
-        let told = target.glance(PATIENCE).await;
-        let newest = told.iter().filter_map(|(_, status)| status.as_ref().ok()?.leadership.as_ref());
+        let reported = target.glance(PATIENCE).await;
+        let newest = reported.iter().filter_map(|(_, status)| status.as_ref().ok()?.leadership.as_ref());
         match newest.max_by_key(|leadership| leadership.term) {
             Some(led) if led.mode() == Mode::Leader && led.name != first => {}
             _ => return Ok(()),
@@ -43,13 +43,13 @@ pub(super) async fn watch<T: Target>(target: &T, started: Instant, is_over: impl
     let mut answers = Vec::new();
     while !is_over() {
         let sent_ns = nanos(started.elapsed());
-        let told = target.glance(PATIENCE).await;
+        let reported = target.glance(PATIENCE).await;
         let recv_ns = nanos(started.elapsed());
-        let is_leaderless = told.iter().any(|(_, status)| status.as_ref().is_ok_and(|s| s.leadership.is_none()));
+        let is_leaderless = reported.iter().any(|(_, status)| status.as_ref().is_ok_and(|s| s.leadership.is_none()));
         if is_leaderless {
             return Vec::new();
         }
-        let known = told.iter().filter_map(|(node, status)| Some((node, status.as_ref().ok()?)));
+        let known = reported.iter().filter_map(|(node, status)| Some((node, status.as_ref().ok()?)));
         answers.extend(known.filter_map(|(node, status)| answer(node, status, sent_ns, recv_ns)));
         tokio::time::sleep(ASK).await;
     }
@@ -57,9 +57,9 @@ pub(super) async fn watch<T: Target>(target: &T, started: Instant, is_over: impl
 }
 
 fn answer(node: &str, status: &StatusReply, sent_ns: u64, recv_ns: u64) -> Option<Answer> {
-    let told = status.leadership.as_ref()?;
-    let role = if told.leads { Role::Leader } else { Role::Follower };
-    Some(Answer { node: node.to_owned(), sent_ns, recv_ns, role, term: told.term, commit: status.synced_commit })
+    let reported = status.leadership.as_ref()?;
+    let role = if reported.leads { Role::Leader } else { Role::Follower };
+    Some(Answer { node: node.to_owned(), sent_ns, recv_ns, role, term: reported.term, commit: status.synced_commit })
 }
 
 /// Writes the answers beside the history of `run`. Without any, there is no file.

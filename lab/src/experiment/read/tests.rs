@@ -70,7 +70,7 @@ fn the_grid_of_the_course_project_has_about_as_many_cells_as_its_charts() {
 }
 
 #[test]
-fn what_is_wrong_is_told_with_its_place() {
+fn what_is_wrong_is_reported_with_its_place() {
     for (from, to, place, part) in [
         ("replicas: 3}", "replicas: 3}\nrepetition: 5", Some((4, 1)), "repetition"),
         ("for: 2s", "for: 2", Some((5, 21)), "`2`"),
@@ -217,7 +217,7 @@ fn a_cell_that_cannot_be_run_is_named_before_anything_starts() {
 /// The host refuses a field. The error points to where the file sets it, also for cells of a grid
 /// and for `quick`.
 #[test]
-fn a_field_that_makes_no_cluster_is_told_where_it_was_set() {
+fn a_field_that_makes_no_cluster_is_reported_where_it_was_set() {
     let four = |fields: &Map<String, Value>| match fields.get("replicas").and_then(Value::as_u64) {
         Some(4) => Err(Refused::at("replicas", "four is not taken")),
         _ => Ok(()),

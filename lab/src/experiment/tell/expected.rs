@@ -111,7 +111,7 @@ fn of_one(expect: &ExpectSpec, pooled: &Pooled<'_>) -> Expectation {
     let names = expect.that.names();
     let measured: Vec<(&str, &Metric)> =
         names.iter().filter_map(|name| Some((*name, pooled.metrics.get(*name)?))).collect();
-    let told = |text: &dyn Fn(&str, &Metric) -> String| {
+    let describe = |text: &dyn Fn(&str, &Metric) -> String| {
         let texts: Vec<String> = measured.iter().map(|(name, metric)| text(name, metric)).collect();
         texts.join(", ")
     };
@@ -119,8 +119,8 @@ fn of_one(expect: &ExpectSpec, pooled: &Pooled<'_>) -> Expectation {
     let why = if missing.is_empty() { String::new() } else { format!("not measured: {}", missing.join(", ")) };
     Expectation {
         cell: pooled.cell.name.clone(),
-        measured: told(&|name, metric| metric.text(name)),
-        interval: told(&|name, metric| metric.interval_text(name)),
+        measured: describe(&|name, metric| metric.text(name)),
+        interval: describe(&|name, metric| metric.interval_text(name)),
         outcome: judge(&expect.that, pooled),
         why,
         ..empty(expect)

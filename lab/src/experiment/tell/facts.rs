@@ -10,13 +10,13 @@ use crate::experiment::record::About;
 use crate::experiment::schedule;
 use crate::experiment::spec::Spec;
 
-/// Of more different values, only the number is told.
+/// Of more different values, only the number is shown.
 const VALUES_MAX: usize = 8;
 
 /// Facts about the experiment and where it ran, as pairs of name and value.
 pub(super) fn facts(experiment: &Experiment, pooled: &[Pooled<'_>], about: &About) -> Vec<(String, String)> {
     let spec = &experiment.spec;
-    let each = |told: &dyn Fn(&Spec) -> String| of_each(pooled, told);
+    let each = |describe: &dyn Fn(&Spec) -> String| of_each(pooled, describe);
     let slices = experiment.grid.slices.iter();
     let varied = slices.map(|slice| ("varied".to_owned(), format!("{}: {}", slice.spec.title, axes(slice))));
     let nodes =
@@ -37,10 +37,10 @@ pub(super) fn facts(experiment: &Experiment, pooled: &[Pooled<'_>], about: &Abou
     varied.chain(settings.map(owned)).chain(phases).chain(runs.map(owned)).chain(about.environment.clone()).collect()
 }
 
-fn of_each(pooled: &[Pooled<'_>], told: &dyn Fn(&Spec) -> String) -> String {
+fn of_each(pooled: &[Pooled<'_>], describe: &dyn Fn(&Spec) -> String) -> String {
     let mut values: Vec<(String, Vec<&str>)> = Vec::new();
     for cell in pooled {
-        let value = told(&cell.cell.spec);
+        let value = describe(&cell.cell.spec);
         match values.iter_mut().find(|(known, _)| *known == value) {
             Some((_, titles)) => titles.push(&cell.title),
             None => values.push((value, vec![&cell.title])),

@@ -116,8 +116,8 @@ pub(super) fn side_by_side(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Ve
 /// The first row of a table: what each point of the axis stands for, if the file says so.
 fn about(slice: &Slice) -> Option<Vec<String>> {
     let points = &slice.spec.axes.first()?.points;
-    let is_told = points.iter().any(|point| !point.about.is_empty());
-    is_told.then(|| std::iter::once(String::new()).chain(points.iter().map(|point| point.about.clone())).collect())
+    let is_described = points.iter().any(|point| !point.about.is_empty());
+    is_described.then(|| std::iter::once(String::new()).chain(points.iter().map(|point| point.about.clone())).collect())
 }
 
 /// Describes the only cell: each headline, also by phase and by side of a partition.
@@ -164,12 +164,12 @@ fn extremes(pooled: &[Pooled<'_>]) -> Vec<String> {
             pooled.iter().filter_map(|pooled| Some((pooled.metrics.get(*name)?, &pooled.title))).collect();
         measured.sort_by(|(a, _), (b, _)| a.value.total_cmp(&b.value));
         let ((least, at_least), (most, at_most)) = (measured.first()?, measured.last()?);
-        let told = |metric: &Metric| match metric.interval_text(name) {
+        let describe = |metric: &Metric| match metric.interval_text(name) {
             interval if interval.is_empty() => metric.counted_text(name),
             interval => format!("{} (95 %: {interval})", metric.counted_text(name)),
         };
         (measured.len() > 1 && least.value < most.value).then(|| {
-            let (words, least, most) = (capital(words), told(least), told(most));
+            let (words, least, most) = (capital(words), describe(least), describe(most));
             format!("{words}: least {least} with {at_least}; most {most} with {at_most}.")
         })
     };
@@ -191,12 +191,12 @@ pub(super) fn warnings<'a>(
             places.entry(sentence).or_default().push(format!("{}, seed {}", named(cell), record.seed));
         }
     }
-    let told = |((_, sentence), places): ((bool, &str), Vec<String>)| match places.as_slice() {
+    let describe = |((_, sentence), places): ((bool, &str), Vec<String>)| match places.as_slice() {
         [only] => format!("{sentence} ({only})"),
         [first, ..] => format!("{sentence} ({} runs, first {first})", places.len()),
         [] => sentence.to_owned(),
     };
-    let mut warnings: Vec<String> = places.into_iter().map(told).collect();
+    let mut warnings: Vec<String> = places.into_iter().map(describe).collect();
     let missing: u64 = pooled
         .iter()
         .map(|pooled| {

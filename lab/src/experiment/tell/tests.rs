@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 use driftkv_judge::Verdict;
 
-use super::{About, Told, tell};
+use super::{About, FullReport, tell};
 use crate::experiment::Host;
 use crate::experiment::read::{Changes, Experiment};
 use crate::experiment::record::{Promise, RunRecord};
@@ -64,25 +64,25 @@ fn records(stale_at_three: u64) -> Vec<RunRecord> {
     cells.into_iter().flat_map(|(cell, stale)| [record(cell, 1, stale), record(cell, 2, stale)]).collect()
 }
 
-fn told(records: &[RunRecord]) -> Told {
+fn reported(records: &[RunRecord]) -> FullReport {
     tell(&experiment(), records, &About { file: "grid.yaml".to_owned(), ..About::default() })
 }
 
 #[test]
 fn what_holds_everywhere_is_one_row_and_runs_of_a_cell_are_pooled() {
-    let told = told(&records(0));
-    assert_eq!(told.report.outcome, Verdict::Holds, "{:?}", told.report.expectations);
-    let [fresh, quick, kept] = told.report.expectations.as_slice() else {
-        unreachable!("{:?}", told.report.expectations)
+    let reported = reported(&records(0));
+    assert_eq!(reported.report.outcome, Verdict::Holds, "{:?}", reported.report.expectations);
+    let [fresh, quick, kept] = reported.report.expectations.as_slice() else {
+        unreachable!("{:?}", reported.report.expectations)
     };
     assert_eq!((fresh.cell.as_str(), fresh.outcome), ("reads_r=3", Verdict::Holds), "only R=3 overlaps W=1");
     assert_eq!(quick.cell, "all: each of 4");
-    assert_eq!(told.results.expectations, told.report.expectations, "programs get the names");
-    let worded = told.report.worded.first().unwrap();
+    assert_eq!(reported.results.expectations, reported.report.expectations, "programs get the names");
+    let worded = reported.report.worded.first().unwrap();
     assert_eq!((worded.expression.as_str(), worded.cell.as_str()), ("Stale reads: none", "R = 3 (Reads)"));
     assert_eq!(worded.measured, "0 % (0 of 2000)", "an upper limit would seem to contradict “none”");
     assert_eq!((kept.measured.as_str(), kept.cell.as_str()), ("broken 0 of 80 times", "8 of 8 runs"));
-    let three = told.results.cells.iter().find(|cell| cell.name == "reads_r=1").unwrap();
+    let three = reported.results.cells.iter().find(|cell| cell.name == "reads_r=1").unwrap();
     assert_eq!(three.metrics.get("staleness.rate").unwrap().share, Some((60, 2_000)));
     assert_eq!(three.runs.len(), 2);
 }
@@ -104,7 +104,7 @@ fn the_command_that_does_it_again_goes_to_the_same_place() {
 }
 
 #[test]
-fn page_one_tells_of_each_phase_and_side_and_what_nobody_promised() {
+fn page_one_reports_each_phase_and_side_and_what_nobody_promised() {
     let text = "name: cut\nquestion: Does each side answer?\ncluster: {replicas: 3}\nphases:\n- {name: calm, for: 2s}\n\
                 - {name: away, for: 2s, faults: [{kind: partition, groups: [[lab-0], [\"*\"]]}]}\n";
     let experiment = Experiment::read(text, "cut.yaml", Changes::default(), HOST).unwrap();
@@ -132,9 +132,9 @@ fn page_one_tells_of_each_phase_and_side_and_what_nobody_promised() {
 
 #[test]
 fn what_does_not_hold_names_its_cell() {
-    let told = told(&records(1));
-    assert_eq!(told.report.outcome, Verdict::Violated);
-    let row = told.report.expectations.first().unwrap();
+    let reported = reported(&records(1));
+    assert_eq!(reported.report.outcome, Verdict::Violated);
+    let row = reported.report.expectations.first().unwrap();
     assert_eq!((row.cell.as_str(), row.outcome), ("reads_r=3", Verdict::Violated));
 }
 
@@ -143,7 +143,7 @@ fn a_lower_bound_a_trouble_and_a_missing_run_leave_it_open() {
     let bound = |outcome_of: fn(&mut Vec<RunRecord>)| {
         let mut records = records(0);
         outcome_of(&mut records);
-        told(&records).report
+        reported(&records).report
     };
     let mute = |records: &mut Vec<RunRecord>| records.first_mut().unwrap().trouble.push("nobody saw it".to_owned());
     let report = bound(mute);
@@ -166,7 +166,7 @@ fn a_lower_bound_a_trouble_and_a_missing_run_leave_it_open() {
 }
 
 #[test]
-fn a_grid_tells_what_its_charts_show_what_was_varied_and_how_sure_it_is() {
+fn a_grid_reports_what_its_charts_show_what_was_varied_and_how_sure_it_is() {
     let text = GRID.replace("charts: [staleness.rate, ", "charts: [latency.all.p999_ms, latency.all.p99_ms, ");
     let experiment = Experiment::read(&text, "grid.yaml", Changes::default(), HOST).unwrap();
     let report = tell(&experiment, &records(0), &About::default()).report;
@@ -183,7 +183,7 @@ fn a_grid_tells_what_its_charts_show_what_was_varied_and_how_sure_it_is() {
 
 #[test]
 fn slices_are_drawn_as_lines_over_one_axis_and_shades_over_two() {
-    let figures = told(&records(0)).report.figures;
+    let figures = reported(&records(0)).report.figures;
     let [line, heat] = figures.as_slice() else { unreachable!("a metric that nobody measured is not drawn") };
     let Kind::Lines { series } = &line.kind else { unreachable!() };
     let points = &series.first().unwrap().points;

@@ -35,12 +35,12 @@ fn by_percentile(latencies: &Latencies) -> Vec<Point> {
     ];
     let count = latencies.count() as f64;
     let shares = SHARES.into_iter().filter(|share| (1.0 - share) * count >= 1.0 - 1e-9);
-    let told = |share: f64| {
+    let point_at = |share: f64| {
         let reading = latencies.quantile(share)?;
         let (lo, hi) = latencies.interval(share).unzip();
         Some(Point { lo, hi, is_at_least: reading.is_at_least, ..point(share, reading.ms()) })
     };
-    shares.filter_map(told).collect()
+    shares.filter_map(point_at).collect()
 }
 
 /// The share of operations that were answered within a time, by kind.

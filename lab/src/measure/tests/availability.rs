@@ -38,7 +38,7 @@ fn an_answer_after_the_deadline_is_none() {
 }
 
 #[test]
-fn errors_are_split_by_how_they_were_told() {
+fn errors_are_split_by_how_they_were_reported() {
     let errors = [
         "overloaded",
         "quorum_not_reached",

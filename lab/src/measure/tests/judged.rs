@@ -52,7 +52,7 @@ fn stale_reads_are_counted_in_the_phase_in_which_they_began() {
 }
 
 #[test]
-fn sessions_linearizability_and_gamma_are_told_with_their_opportunities() {
+fn sessions_linearizability_and_gamma_are_reported_with_their_opportunities() {
     let run = measured(&[stale(0), vec![get(91, 9 * S + 100 * MS, "k", 2, &["0.0"])]].concat());
     assert_eq!(run.metric("sessions.monotonic_reads.per_million").share, Some((1, 1)));
     assert_eq!(run.value("sessions.monotonic_reads.violations"), 1.0);

@@ -27,7 +27,7 @@ fn percentiles_are_of_the_response_and_the_service_beside_it() {
 }
 
 #[test]
-fn a_closed_loop_tells_service_times_and_says_so() {
+fn a_closed_loop_reports_service_times_and_says_so() {
     let records: Vec<Json> = hundred()
         .into_iter()
         .map(|mut record| {

@@ -28,7 +28,7 @@ fn every_metric_has_words_of_its_own() {
 }
 
 #[test]
-fn what_can_be_measured_is_known_and_all_else_is_told_with_what_may_be_meant() {
+fn what_can_be_measured_is_known_and_all_else_is_reported_with_what_may_be_meant() {
     for name in [
         "staleness.rate",
         "latency.get.p999_ms",

@@ -13,10 +13,10 @@ pub(super) fn details(figure: &Figure, most: usize) -> String {
         Kind::Bars { categories, series } => (points_head(figure), points(series, Some(categories))),
         Kind::Heat { columns, rows, cells } => {
             let name = |names: &[String], index: usize| names.get(index).cloned().unwrap_or_else(|| index.to_string());
-            let told = |cell: &HeatCell| {
+            let described = |cell: &HeatCell| {
                 vec![name(columns, cell.column), name(rows, cell.row), number(cell.value), cell.text.join(", ")]
             };
-            (head([&figure.x.label, &figure.y.label, "value", "label"]), cells.iter().map(told).collect())
+            (head([&figure.x.label, &figure.y.label, "value", "label"]), cells.iter().map(described).collect())
         }
         Kind::Strip { lanes, .. } => (head(["lane", "from", "to", "share", "out of"]), spans(lanes)),
         Kind::Timeline { lanes } => (head(["lane", "node", "from", "to", "operation", "kind"]), operations(lanes)),
@@ -36,8 +36,9 @@ fn bands(figure: &Figure, most: usize) -> String {
         return String::new();
     }
     let verified = |is: bool| if is { "yes" } else { "no" }.to_owned();
-    let told = |band: &Band| vec![band.label.clone(), number(band.from), number(band.to), verified(band.is_verified)];
-    let rows: Vec<Vec<String>> = figure.bands.iter().map(told).collect();
+    let described =
+        |band: &Band| vec![band.label.clone(), number(band.from), number(band.to), verified(band.is_verified)];
+    let rows: Vec<Vec<String>> = figure.bands.iter().map(described).collect();
     Rows { caption: "Faults", head: &head(["fault", "from", "to", "verified"]), rows: &rows, most }.html()
 }
 
@@ -54,31 +55,31 @@ fn points(series: &[Series], categories: Option<&[String]>) -> Vec<Vec<String>> 
         Some(name) => name.clone(),
         None => number(x),
     };
-    let told = |of: &Series, Point { x, y, lo, hi, is_at_least }: &Point| {
+    let described = |of: &Series, Point { x, y, lo, hi, is_at_least }: &Point| {
         let or_not = |value: &Option<f64>| value.map(number).unwrap_or_default();
         let sign = if *is_at_least { "≥ " } else { "" };
         let y = y.map_or("not measured".to_owned(), |y| format!("{sign}{}", number(y)));
         vec![of.name.clone(), place(*x), y, or_not(lo), or_not(hi)]
     };
-    series.iter().flat_map(|of| of.points.iter().map(move |point| told(of, point))).collect()
+    series.iter().flat_map(|of| of.points.iter().map(move |point| described(of, point))).collect()
 }
 
 fn spans(lanes: &[Lane]) -> Vec<Vec<String>> {
-    let told = |lane: &Lane, span: &Span| {
+    let described = |lane: &Lane, span: &Span| {
         vec![lane.name.clone(), number(span.from), number(span.to), number(span.share), span.of.to_string()]
     };
     let unknown = |lane: &Lane, span: &Span| {
         vec![lane.name.clone(), number(span.from), number(span.to), "not known".to_owned(), String::new()]
     };
     let of = |lane: &Lane| -> Vec<Vec<String>> {
-        let known = lane.spans.iter().map(|span| told(lane, span));
+        let known = lane.spans.iter().map(|span| described(lane, span));
         known.chain(lane.unknown.iter().map(|span| unknown(lane, span))).collect()
     };
     lanes.iter().flat_map(of).collect()
 }
 
 fn events(story: &Story) -> Vec<Vec<String>> {
-    let told = |event: &Event| {
+    let described = |event: &Event| {
         let node = event.lane.and_then(|lane| story.lanes.get(lane)).map(|lane| lane.name.clone());
         let what = match (event.act, event.subject) {
             (Act::Read, Some(subject)) => format!("a read shows {}", subject.letter()),
@@ -87,22 +88,22 @@ fn events(story: &Story) -> Vec<Vec<String>> {
         };
         vec![event.at.map_or("after the run".to_owned(), |at| format!("{at:.3}")), node.unwrap_or_default(), what]
     };
-    story.events.iter().map(told).collect()
+    story.events.iter().map(described).collect()
 }
 
 fn operations(lanes: &[OpLane]) -> Vec<Vec<String>> {
-    let told = |lane: &OpLane, op: &OpBar| {
+    let described = |lane: &OpLane, op: &OpBar| {
         let kind = if op.is_write { "write" } else { "read" };
         let kind = if op.is_witness { format!("{kind}, part of the violation") } else { kind.to_owned() };
         let to = op.to.map_or("not known".to_owned(), number);
         let asked = op.asked.clone().unwrap_or_default();
         vec![lane.name.clone(), asked, number(op.from), to, op.label.clone(), kind]
     };
-    let mut told: Vec<(bool, Vec<String>)> =
-        lanes.iter().flat_map(|lane| lane.ops.iter().map(move |op| (!op.is_witness, told(lane, op)))).collect();
+    let mut described: Vec<(bool, Vec<String>)> =
+        lanes.iter().flat_map(|lane| lane.ops.iter().map(move |op| (!op.is_witness, described(lane, op)))).collect();
     // The violation comes first, because rows at the end may be left out.
-    told.sort_by_key(|(comes_later, _)| *comes_later);
-    told.into_iter().map(|(_, row)| row).collect()
+    described.sort_by_key(|(comes_later, _)| *comes_later);
+    described.into_iter().map(|(_, row)| row).collect()
 }
 
 #[cfg(test)]
@@ -110,7 +111,7 @@ mod tests {
     use super::shown;
 
     #[test]
-    fn the_label_of_a_table_tells_how_many_of_its_rows_are_shown() {
+    fn the_label_of_a_table_reports_how_many_of_its_rows_are_shown() {
         assert_eq!(shown(3506, 200), "200 of 3506 rows");
         assert_eq!(shown(200, 200), "200 rows");
     }

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 
 use super::table::measured;
-use super::{told, words};
+use super::{badge, words};
 use crate::report::model::{Expectation, Kept, Promises};
 
 /// A table of at most `most` expectations. `are_code` if they are written as in the file.
@@ -24,7 +24,7 @@ pub(super) fn expectations(expectations: &[Expectation], are_code: bool, most: u
     }
     let class = if are_code { " class=\"code\"" } else { "" };
     for Expectation { expression, cell, measured: value, interval, outcome, why } in shown {
-        let (sign, word) = told(*outcome);
+        let (sign, word) = badge(*outcome);
         let cell = if has_cells { format!("<td>{}</td>", words(cell)) } else { String::new() };
         let value = if value.is_empty() { "not measured".to_owned() } else { measured(value) };
         let interval = if interval.is_empty() {
@@ -64,7 +64,7 @@ fn cell(kept: Option<&Kept>) -> String {
         None => "–".to_owned(),
         Some(Kept { outcome: None, word, says }) => words(word) + &small(says),
         Some(Kept { outcome: Some(outcome), word, says }) => {
-            let (sign, class) = told(*outcome);
+            let (sign, class) = badge(*outcome);
             format!("<strong class=\"{class}\">{sign} {}</strong>{}", words(word), small(says))
         }
     }

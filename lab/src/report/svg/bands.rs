@@ -70,11 +70,11 @@ fn draw_lane(
     top: f64,
 ) -> f64 {
     let placed: Vec<(&Band, f64, f64)> = bands.iter().filter_map(|band| place(band, ruler)).collect();
-    let fits = |(band, from, to): &(&Band, f64, f64)| to - from >= width_of(&told(band)) + 10.0;
+    let fits = |(band, from, to): &(&Band, f64, f64)| to - from >= width_of(&describe(band)) + 10.0;
     let all_fit = placed.iter().all(fits);
     let mut y = top;
     if !all_fit {
-        let words = told_of_all(label, bands);
+        let words = describe_all(label, bands);
         let width = width_of(&words).min(right - left);
         let first = placed.first().map_or(left, |(_, from, _)| *from);
         y += LINE - 1.0;
@@ -84,9 +84,9 @@ fn draw_lane(
     for (band, from, to) in &placed {
         let class = if band.is_verified { "bd" } else { "bd un" };
         let place = Place { x: *from, y, width: (to - from).max(2.0), height: HEIGHT - 3.0 };
-        canvas.rect(class, place, &told(band));
+        canvas.rect(class, place, &describe(band));
         if all_fit {
-            canvas.text("bt", Anchor::Middle, (f64::midpoint(*from, *to), y + 11.0), &told(band), to - from);
+            canvas.text("bt", Anchor::Middle, (f64::midpoint(*from, *to), y + 11.0), &describe(band), to - from);
         }
     }
     y + HEIGHT
@@ -97,11 +97,11 @@ fn place<'a>(band: &'a Band, ruler: &Ruler) -> Option<(&'a Band, f64, f64)> {
     Some((band, from.min(to), from.max(to)))
 }
 
-fn told(band: &Band) -> String {
+fn describe(band: &Band) -> String {
     if band.is_verified { band.label.clone() } else { format!("{} (not verified)", band.label) }
 }
 
-fn told_of_all(label: &str, bands: &[&Band]) -> String {
+fn describe_all(label: &str, bands: &[&Band]) -> String {
     let unverified = bands.iter().filter(|band| !band.is_verified).count();
     let times = if bands.len() > 1 { format!(" ×{}", bands.len()) } else { String::new() };
     match unverified {

@@ -235,8 +235,11 @@ fn ticks_are_round_numbers_decades_and_nines() {
 
 #[test]
 fn numbers_keep_four_digits_and_have_spaces_between_thousands() {
-    let told = [0.0, 1.0, 0.031_249, 12_345.6, 999.96, -1_234_567.0, 1e-7, 3.2e9, f64::NAN].map(number);
-    assert_eq!(told, ["0", "1", "0.03125", "12\u{202f}346", "1000", "-1\u{202f}234\u{202f}567", "1e-7", "3.2e9", "-"]);
+    let printed = [0.0, 1.0, 0.031_249, 12_345.6, 999.96, -1_234_567.0, 1e-7, 3.2e9, f64::NAN].map(number);
+    assert_eq!(
+        printed,
+        ["0", "1", "0.03125", "12\u{202f}346", "1000", "-1\u{202f}234\u{202f}567", "1e-7", "3.2e9", "-"]
+    );
 }
 
 #[test]

@@ -34,7 +34,7 @@ use flate2::write::GzEncoder;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::lines::Told;
+use super::lines::PodEvent;
 use crate::args::{JobArgs, PackArgs};
 use crate::run::folder;
 use crate::target::KnownCluster;
@@ -56,7 +56,7 @@ pub async fn job(args: &JobArgs) -> Result<(), Failure> {
         }
     };
     if let Err(Failure { message, hint, .. }) = &outcome {
-        Told::Failed { message: message.clone(), hint: hint.clone() }.print()?;
+        PodEvent::Failed { message: message.clone(), hint: hint.clone() }.print()?;
         return outcome;
     }
     if !stop.load(Ordering::Relaxed) {
@@ -70,7 +70,7 @@ pub async fn job(args: &JobArgs) -> Result<(), Failure> {
 async fn over(signals: &mut Signals) {
     loop {
         // If nobody can hear it now, somebody may the next time.
-        drop(Told::Over.print());
+        drop(PodEvent::Over.print());
         if timeout(AGAIN, signals.next()).await.is_ok() {
             return;
         }
@@ -85,13 +85,13 @@ async fn run(args: &JobArgs, stop: &Arc<AtomicBool>) -> Result<(), Failure> {
     let target = InPod::find(connector, &args.cluster, schedule::quorums(&cell.spec)).await?;
     let dir = RunDir::create(&args.out).map_err(|error| Failure::failed(error.to_string()))?;
     // If nobody follows the output any more, the run still goes on.
-    let say = |sentence: &str| drop(Told::Say(sentence.to_owned()).print());
+    let say = |sentence: &str| drop(PodEvent::Say(sentence.to_owned()).print());
     let setting = Setting {
         dir: &dir,
         seed: args.seed,
         run: args.run,
         stop: Arc::clone(stop),
-        on_progress: Some(Box::new(|progress| drop(Told::Progress(progress.clone()).print()))),
+        on_progress: Some(Box::new(|progress| drop(PodEvent::Progress(progress.clone()).print()))),
         say: &say,
     };
     let performed = perform(&cell.spec, &target, setting).await;

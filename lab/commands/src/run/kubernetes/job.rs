@@ -26,7 +26,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
-use super::lines::Told;
+use super::lines::PodEvent;
 use super::objects::{CONTAINER, KEPT_S, OUT, PROGRAM, Run};
 
 /// How long a pod may take until it runs. Its image may have to be fetched first.
@@ -99,8 +99,13 @@ impl<'a> Started<'a> {
     }
 
     /// Follows the run to its end, and puts its files into `dir`. Returns `false` if the run was
-    /// stopped. `tell` gets everything that the pod reports on the way.
-    pub async fn follow(&self, dir: &Path, stop: &AtomicBool, mut tell: impl FnMut(&Told)) -> Result<bool, Failure> {
+    /// stopped. `on_event` gets everything that the pod reports on the way.
+    pub async fn follow(
+        &self,
+        dir: &Path,
+        stop: &AtomicBool,
+        mut on_event: impl FnMut(&PodEvent),
+    ) -> Result<bool, Failure> {
         let Some(pod) = self.running(stop).await? else { return Ok(false) };
         let (sender, mut lines) = mpsc::channel(LINES_MAX);
         // While the pod runs, nobody needs to know why its log was requested again.
@@ -114,10 +119,10 @@ impl<'a> Started<'a> {
                 break Ok(false);
             }
             match timeout(LOOK_EVERY, lines.recv()).await {
-                Ok(Some((_, line))) => match Told::parse(&line.text) {
-                    Told::Over => break self.fetch(&pod, dir).await.map(|()| true),
-                    Told::Failed { message, hint } => break Err(Failure::failed(message).hint(hint)),
-                    told => tell(&told),
+                Ok(Some((_, line))) => match PodEvent::parse(&line.text) {
+                    PodEvent::Over => break self.fetch(&pod, dir).await.map(|()| true),
+                    PodEvent::Failed { message, hint } => break Err(Failure::failed(message).hint(hint)),
+                    reported => on_event(&reported),
                 },
                 _ if looked.elapsed() > POD_EVERY => {
                     looked = Instant::now();
@@ -186,7 +191,7 @@ impl<'a> Started<'a> {
             // The API server may be unavailable for a while. The run goes on.
             Err(_) => return None,
         };
-        let told = match found {
+        let reported = match found {
             None => format!("{pod} was deleted"),
             Some(pod) => {
                 let status = pod.status.clone().unwrap_or_default();
@@ -196,7 +201,7 @@ impl<'a> Started<'a> {
                 format!("{} ended: {} {}", pod.name_any(), state(&pod), status.message.unwrap_or_default())
             }
         };
-        Some(Failure::failed(format!("the run did not finish: {}", told.trim_end())).hint(self.look()))
+        Some(Failure::failed(format!("the run did not finish: {}", reported.trim_end())).hint(self.look()))
     }
 
     fn look(&self) -> String {

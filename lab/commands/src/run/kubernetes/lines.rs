@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// One line of the pod's output.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Told {
+pub enum PodEvent {
     /// A sentence for a person.
     Say(String),
     /// How the load is doing.
@@ -26,7 +26,7 @@ pub enum Told {
     },
 }
 
-impl Told {
+impl PodEvent {
     /// Reads a line. A line that is no JSON of ours becomes a sentence.
     pub fn parse(line: &str) -> Self {
         serde_json::from_str(line).unwrap_or_else(|_| Self::Say(style::one_line(line)))
@@ -42,14 +42,14 @@ impl Told {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::Told;
+    use super::PodEvent;
 
     #[test]
     fn lines_are_read_as_written_and_what_is_no_line_of_ours_is_passed_on() {
-        let failed = Told::Failed { message: "no".to_owned(), hint: String::new() };
+        let failed = PodEvent::Failed { message: "no".to_owned(), hint: String::new() };
         let line = serde_json::to_string(&failed).unwrap();
-        assert!(matches!(Told::parse(&line), Told::Failed { message, .. } if message == "no"));
-        assert!(matches!(Told::parse(&serde_json::to_string(&Told::Over).unwrap()), Told::Over));
-        assert!(matches!(Told::parse("thread panicked\x1b[2J"), Told::Say(text) if !text.contains('\x1b')));
+        assert!(matches!(PodEvent::parse(&line), PodEvent::Failed { message, .. } if message == "no"));
+        assert!(matches!(PodEvent::parse(&serde_json::to_string(&PodEvent::Over).unwrap()), PodEvent::Over));
+        assert!(matches!(PodEvent::parse("thread panicked\x1b[2J"), PodEvent::Say(text) if !text.contains('\x1b')));
     }
 }

@@ -46,11 +46,11 @@ pub(super) fn did(account: &Account, key: &Key, did: &Did) -> String {
         false => short(names.name(*value)),
     };
     let set = |values: &[Value]| {
-        let mut told: Vec<_> = values.iter().take(VALUES_MAX).map(name).collect();
+        let mut listed: Vec<_> = values.iter().take(VALUES_MAX).map(name).collect();
         if values.len() > VALUES_MAX {
-            told.push(format!("and {} more", values.len() - VALUES_MAX));
+            listed.push(format!("and {} more", values.len() - VALUES_MAX));
         }
-        format!("{{{}}}", told.join(" "))
+        format!("{{{}}}", listed.join(" "))
     };
     match did {
         Did::Read(Seen::Anything) => "read".to_owned(),

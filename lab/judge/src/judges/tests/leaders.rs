@@ -99,8 +99,8 @@ fn a_leader_is_stale_iff_no_order_of_all_answers_has_terms_that_never_fall() {
         let rivals =
             pairs.filter(|(one, other)| one.0 == other.0 && one.1.is_some() && other.1.is_some() && one.1 != other.1);
         let rivals: BTreeSet<u64> = rivals.map(|(one, _)| one.0).collect();
-        let told: BTreeSet<u64> = found.rivals.iter().map(|(one, _)| one.led.term).collect();
-        assert_eq!(told, rivals, "seed {seed}: {leaders:#?}");
+        let reported: BTreeSet<u64> = found.rivals.iter().map(|(one, _)| one.led.term).collect();
+        assert_eq!(reported, rivals, "seed {seed}: {leaders:#?}");
         counts[0] += u64::from(!found.stale.is_empty());
         counts[1] += u64::from(!found.late.is_empty());
         counts[2] += u64::from(!rivals.is_empty());
@@ -147,10 +147,10 @@ fn reads_that_miss_and_writes_that_are_lost_are_those_of_the_definitions() {
             }
         }
         let source = |key: usize, place: usize| (key, account.keys[key].operations[place].source);
-        let told: BTreeSet<_> = found.overlooked.iter().map(|one| source(one.key, one.read)).collect();
-        assert_eq!(told, overlooked, "seed {seed}: {account:#?} {leaders:#?}");
-        let told: BTreeSet<_> = found.lost.iter().map(|one| source(one.key, one.write)).collect();
-        assert_eq!(told, lost, "seed {seed}: {account:#?} {leaders:#?}");
+        let reported: BTreeSet<_> = found.overlooked.iter().map(|one| source(one.key, one.read)).collect();
+        assert_eq!(reported, overlooked, "seed {seed}: {account:#?} {leaders:#?}");
+        let reported: BTreeSet<_> = found.lost.iter().map(|one| source(one.key, one.write)).collect();
+        assert_eq!(reported, lost, "seed {seed}: {account:#?} {leaders:#?}");
         for one in &found.overlooked {
             let operations = &account.keys[one.key].operations;
             let (write, read) = (&operations[one.write], &operations[one.read]);

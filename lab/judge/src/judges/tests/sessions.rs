@@ -163,7 +163,7 @@ fn by_definition(key: &Key) -> ([u64; 4], u64) {
     ([own, seen, across[0], across[1]], by_all)
 }
 
-fn told(sessions: &Sessions) -> [u64; 4] {
+fn violation_counts(sessions: &Sessions) -> [u64; 4] {
     let Sessions { read_your_writes, monotonic_reads, monotonic_writes, writes_follow_reads, .. } = sessions;
     [read_your_writes, monotonic_reads, monotonic_writes, writes_follow_reads].map(|guarantee| guarantee.violations)
 }
@@ -179,7 +179,11 @@ fn violations_are_those_of_the_definitions() {
         repeat_some(&mut random, &mut key);
         let (expected, by_all) = by_definition(&key);
         let found = check(&key);
-        assert_eq!((told(&found), found.monotonic_for_all.violations), (expected, by_all), "seed {seed}: {key:#?}");
+        assert_eq!(
+            (violation_counts(&found), found.monotonic_for_all.violations),
+            (expected, by_all),
+            "seed {seed}: {key:#?}"
+        );
         broken.iter_mut().zip(expected).for_each(|(sum, count)| *sum += count);
     }
     assert!(broken.iter().all(|count| *count > 20), "{broken:?}");
@@ -202,7 +206,7 @@ fn read(process: u32, values: &[u32], start: i64) -> Operation {
 }
 
 fn found(operations: &[Operation]) -> [u64; 4] {
-    told(&check(&Key { operations: operations.to_vec(), ..Key::default() }))
+    violation_counts(&check(&Key { operations: operations.to_vec(), ..Key::default() }))
 }
 
 #[test]
@@ -263,7 +267,7 @@ fn what_is_missed_for_a_write_that_was_sent_again_is_missed_for_a_reason() {
     };
     let operations = [everything(0, 1, 0), everything(1, 2, 10), read(1, &[1], 20)];
     let judged = |repeated: Vec<(Value, u32)>| {
-        told(&check(&Key { operations: operations.to_vec(), repeated, ..Key::default() }))
+        violation_counts(&check(&Key { operations: operations.to_vec(), repeated, ..Key::default() }))
     };
     assert_eq!(judged(Vec::new()), [1, 0, 0, 0]);
     assert_eq!(judged(vec![(Value(1), 2)]), [0; 4]);
@@ -279,7 +283,7 @@ fn a_retried_overwrite_hides_nothing_from_those_who_replaced_it_before() {
     };
     let after = |second: Operation, third: Operation| {
         let operations = vec![first.clone(), second, third, put(1, 4, &[2], 30), read(2, &[4], 40)];
-        told(&check(&Key { operations, repeated: vec![(Value(1), 2)], ..Key::default() }))
+        violation_counts(&check(&Key { operations, repeated: vec![(Value(1), 2)], ..Key::default() }))
     };
     assert_eq!(after(put(1, 2, &[1], 10), put(2, 3, &[], 20)), [1, 0, 0, 0]);
     assert_eq!(after(put(1, 2, &[1], 20), put(2, 3, &[], 10)), [0; 4], "2 may have read 1 after that had hidden 3");

@@ -99,8 +99,8 @@ fn a_read_is_stale_in_real_time_iff_a_newer_write_had_ended_before_it() {
             }
         }
         assert_eq!(found.stale, expected.len() as u64, "seed {seed}: {key:#?}");
-        let told: BTreeSet<_> = found.shown.iter().map(|shown| (shown.read, shown.behind)).collect();
-        assert_eq!(told, expected, "seed {seed}: {key:#?}");
+        let reported: BTreeSet<_> = found.shown.iter().map(|shown| (shown.read, shown.behind)).collect();
+        assert_eq!(reported, expected, "seed {seed}: {key:#?}");
         assert!(found.behind.iter().all(|(least, most)| least <= most), "seed {seed}: {key:#?}");
         stale += found.stale;
         behind = behind.max(found.behind.iter().map(|(least, _)| *least).max().unwrap_or_default());

@@ -37,7 +37,7 @@ fn elected() -> Vec<Json> {
     honest().into_iter().zip(terms).map(|(record, (term, node))| by(term, node, record)).collect()
 }
 
-fn told(verdict: &RunVerdict) -> &Leaders {
+fn leaders_of(verdict: &RunVerdict) -> &Leaders {
     verdict.leaders.as_ref().unwrap()
 }
 
@@ -47,7 +47,7 @@ fn of_leaders(verdict: &RunVerdict) -> Option<(Verdict, u64, u64)> {
 }
 
 #[test]
-fn a_history_without_terms_is_told_nothing_of_leaders() {
+fn a_history_without_terms_reports_nothing_of_leaders() {
     let verdict = judged(&honest());
     assert_eq!((of_leaders(&verdict), &verdict.leaders), (None, &None));
     assert!(!verdict.to_string().contains("leader"), "{verdict}");
@@ -61,14 +61,18 @@ fn a_history_without_terms_is_told_nothing_of_leaders() {
 fn terms_that_follow_each_other_hold_and_without_samples_that_is_said_by_clients_alone() {
     let verdict = judged(&elected());
     assert_eq!((verdict.verdict, of_leaders(&verdict)), (Verdict::Holds, Some((Verdict::Holds, 0, 4))), "{verdict}");
-    assert_eq!((told(&verdict).verdict, told(&verdict).is_client_only), (SplitBrain::None, true));
+    assert_eq!((leaders_of(&verdict).verdict, leaders_of(&verdict).is_client_only), (SplitBrain::None, true));
     assert!(
         verdict.to_string().contains("leaders: no split-brain; 2 terms; judged by the answers to clients alone"),
         "{verdict}"
     );
 
     let verdict = sampled(&elected(), &[sample("a", 1, "leader", 1), sample("b", 20, "leader", 2)]).unwrap();
-    assert_eq!((told(&verdict).verdict, told(&verdict).is_client_only), (SplitBrain::None, false), "{verdict}");
+    assert_eq!(
+        (leaders_of(&verdict).verdict, leaders_of(&verdict).is_client_only),
+        (SplitBrain::None, false),
+        "{verdict}"
+    );
 }
 
 #[test]
@@ -80,8 +84,8 @@ fn an_old_leader_that_only_answers_samples_is_stale_and_harms_nobody() {
         sample("b", 43, "leader", 2),
     ];
     let verdict = sampled(&elected(), &samples).unwrap();
-    assert_eq!((verdict.verdict, told(&verdict).verdict), (Verdict::Holds, SplitBrain::StaleLeader), "{verdict}");
-    assert_eq!((told(&verdict).stale_answers, told(&verdict).together_ns), (1, 20));
+    assert_eq!((verdict.verdict, leaders_of(&verdict).verdict), (Verdict::Holds, SplitBrain::StaleLeader), "{verdict}");
+    assert_eq!((leaders_of(&verdict).stale_answers, leaders_of(&verdict).together_ns), (1, 20));
     let text = verdict.to_string();
     assert!(
         text.contains("leaders: a stale leader (1 answers after a newer term had a leader), without harm"),
@@ -95,8 +99,12 @@ fn what_an_old_leader_acknowledges_and_what_is_lost_is_a_split_brain_with_its_op
     // The old leader acknowledges another write, which the new one never gets.
     let after = [by(1, "a", put(4, Some(1))), by(2, "b", get(5, 1, &["0.2"]))];
     let verdict = judged(&[elected(), after.to_vec()].concat());
-    assert_eq!((verdict.verdict, told(&verdict).verdict), (Verdict::Violated, SplitBrain::SplitBrain), "{verdict}");
-    let leaders = told(&verdict);
+    assert_eq!(
+        (verdict.verdict, leaders_of(&verdict).verdict),
+        (Verdict::Violated, SplitBrain::SplitBrain),
+        "{verdict}"
+    );
+    let leaders = leaders_of(&verdict);
     assert_eq!((leaders.late_writes, leaders.lost_writes, leaders.stale_reads, leaders.harmed_writes), (1, 1, 0, 1));
     assert_eq!(of_leaders(&verdict), Some((Verdict::Violated, 2, 6)));
     let lines = |example: &crate::run_verdict::Example| -> Vec<u64> {
@@ -111,7 +119,11 @@ fn what_an_old_leader_acknowledges_and_what_is_lost_is_a_split_brain_with_its_op
 
     let stale = [elected(), vec![by(1, "a", get(4, 1, &["0.0"]))]].concat();
     let verdict = judged(&stale);
-    assert_eq!((told(&verdict).stale_reads, told(&verdict).verdict), (1, SplitBrain::SplitBrain), "{verdict}");
+    assert_eq!(
+        (leaders_of(&verdict).stale_reads, leaders_of(&verdict).verdict),
+        (1, SplitBrain::SplitBrain),
+        "{verdict}"
+    );
 }
 
 #[test]
@@ -120,15 +132,15 @@ fn two_leaders_of_one_term_are_a_safety_violation_whoever_says_so() {
     rivals[3] = by(2, "c", rivals[3].clone());
     let verdict = judged(&rivals);
     assert_eq!(
-        (verdict.verdict, told(&verdict).verdict),
+        (verdict.verdict, leaders_of(&verdict).verdict),
         (Verdict::Violated, SplitBrain::SafetyViolation),
         "{verdict}"
     );
     assert!(verdict.to_string().contains("safety violation: 1 terms had two leaders"), "{verdict}");
     let verdict = sampled(&elected(), &[sample("c", 90, "leader", 2)]).unwrap();
-    assert_eq!(told(&verdict).rival_terms, 1, "{verdict}");
+    assert_eq!(leaders_of(&verdict).rival_terms, 1, "{verdict}");
     let verdict = sampled(&elected(), &[sample("c", 90, "follower", 2)]).unwrap();
-    assert_eq!(told(&verdict).verdict, SplitBrain::None, "a follower leads nothing");
+    assert_eq!(leaders_of(&verdict).verdict, SplitBrain::None, "a follower leads nothing");
 }
 
 #[test]

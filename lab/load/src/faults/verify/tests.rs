@@ -64,10 +64,10 @@ fn a_fault_of_links_is_verified_by_those_who_send_over_them() {
     assert!(!holds(drop, vec![lost("a", 2), lost("b", 0)]));
     assert!(holds(drop, vec![lost("a", 2), lost("b", 1)]));
     let with_one_that_forgot = vec![lost("a", 2), Evidence::without_counters("b", State::Forgotten), lost("c", 1)];
-    let told = verification("{kind: partition, groups: [[a, b], [c]]}", with_one_that_forgot);
+    let reported = verification("{kind: partition, groups: [[a, b], [c]]}", with_one_that_forgot);
     assert!(
-        told.is_verified && told.why == "a b: 2 messages lost (but b has restarted since); c: 1 messages lost",
-        "{told}"
+        reported.is_verified && reported.why == "a b: 2 messages lost (but b has restarted since); c: 1 messages lost",
+        "{reported}"
     );
 }
 
@@ -109,7 +109,7 @@ fn what_did_not_begin_or_has_no_end_is_not_verified() {
 
 /// A node that crashed cannot be reached either, whether or not there is a partition.
 #[test]
-fn a_probe_stands_in_for_what_nobody_told_and_not_against_what_was_counted() {
+fn a_probe_stands_in_for_what_nobody_reported_and_not_against_what_was_counted() {
     let cut = "{kind: partition, groups: [[a], [b, c]]}";
     let probed = |evidence: Vec<Evidence>| {
         let mut records = records(cut, evidence);

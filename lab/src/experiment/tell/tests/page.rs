@@ -9,7 +9,7 @@ use driftkv_judge::run_verdict::Property;
 use super::{HOST, record};
 use crate::experiment::read::{Changes, Experiment};
 use crate::experiment::record::{About, Promise, RunRecord};
-use crate::experiment::tell::{Told, tell};
+use crate::experiment::tell::{FullReport, tell};
 use crate::metrics::{Metric, every_name};
 use crate::report::model::{Lane, Span, Story};
 use crate::report::{Axis, Figure, Kind, Scale, html, summary_md};
@@ -26,7 +26,7 @@ fn fresh(outcome: Verdict, broken: u64, excused: u64, of: u64) -> Promise {
 }
 
 /// Runs that go as the file expects, after `change` has seen them: leaderless, leader and unsafe.
-fn split_brain(change: impl Fn(&mut [RunRecord])) -> Told {
+fn split_brain(change: impl Fn(&mut [RunRecord])) -> FullReport {
     let experiment = read(SPLIT_BRAIN);
     let run = |(cell, lost): (&crate::experiment::Cell, u64)| {
         let counts = [("values.phantom", 0), ("leaders.harmed.count", 0), ("lost.count", lost)];
@@ -47,7 +47,7 @@ fn text(html: &str) -> String {
 
 #[test]
 fn stale_reads_that_break_no_promise_are_counted_beside_the_promise_and_named_on_the_first_screen() {
-    let told = split_brain(|runs| {
+    let reported = split_brain(|runs| {
         runs[0].promises = vec![fresh(Verdict::Holds, 0, 2306, 8841)];
         for run in runs.iter_mut().step_by(2) {
             run.metrics.insert("staleness.rate".to_owned(), Metric::share(2306, 8841).unwrap());
@@ -55,7 +55,7 @@ fn stale_reads_that_break_no_promise_are_counted_beside_the_promise_and_named_on
         runs[1].promises = vec![fresh(Verdict::Holds, 0, 0, 5770)];
         runs[2].unpromised = vec![fresh(Verdict::Violated, 2400, 0, 8000)];
     });
-    let promises = told.report.promises.as_ref().unwrap();
+    let promises = reported.report.promises.as_ref().unwrap();
     assert_eq!(promises.places, ["leaderless", "leader", "unsafe"]);
     let kept: Vec<String> =
         promises.rows[0].kept.iter().flatten().map(|of| format!("{}: {}", of.word, of.says)).collect();
@@ -63,10 +63,10 @@ fn stale_reads_that_break_no_promise_are_counted_beside_the_promise_and_named_on
     assert!(!kept[0].contains("Only"), "{kept:?}");
     assert_eq!(kept[1], "kept: in all 5770 reads");
     assert!(kept[2].starts_with("not promised: It failed in 2400 of 8000 reads. Only 2306 of these count as stale"));
-    assert!(told.report.answers.last().unwrap().starts_with("2306 stale reads (leaderless) broke no promise"));
-    let page = html(&told.report);
+    assert!(reported.report.answers.last().unwrap().starts_with("2306 stale reads (leaderless) broke no promise"));
+    let page = html(&reported.report);
     assert!(!text(page.split_once("<section id=\"names\">").unwrap().0).contains("14611"));
-    let row = told.results.expectations.last().unwrap();
+    let row = reported.results.expectations.last().unwrap();
     assert_eq!(
         (row.measured.as_str(), row.outcome),
         ("broken 0 of 14611 times", Verdict::Holds),
@@ -76,15 +76,17 @@ fn stale_reads_that_break_no_promise_are_counted_beside_the_promise_and_named_on
 
 #[test]
 fn lost_writes_stand_beside_the_title_and_the_verdict_is_green_only_without_harm() {
-    let header = |told: &Told| {
-        html(&told.report).split_once("<header>").unwrap().1.split_once("</header>").unwrap().0.to_owned()
+    let header = |reported: &FullReport| {
+        html(&reported.report).split_once("<header>").unwrap().1.split_once("</header>").unwrap().0.to_owned()
     };
-    let told = split_brain(|_| {});
-    assert_eq!((told.report.outcome, told.results.outcome), (Verdict::Holds, Verdict::Holds));
-    assert_eq!(text(&header(&told)).trim(), "split-brain\n! 1469 acknowledged writes lost\n✓ expectations met");
-    assert!(!header(&told).contains("holds"), "neither the word nor its colour");
-    assert!(summary_md(&told.report).starts_with("# ✓ split-brain: 1469 acknowledged writes lost, expectations met\n"));
-    let harmless = super::told(&super::records(0));
+    let reported = split_brain(|_| {});
+    assert_eq!((reported.report.outcome, reported.results.outcome), (Verdict::Holds, Verdict::Holds));
+    assert_eq!(text(&header(&reported)).trim(), "split-brain\n! 1469 acknowledged writes lost\n✓ expectations met");
+    assert!(!header(&reported).contains("holds"), "neither the word nor its colour");
+    assert!(
+        summary_md(&reported.report).starts_with("# ✓ split-brain: 1469 acknowledged writes lost, expectations met\n")
+    );
+    let harmless = super::reported(&super::records(0));
     assert!(header(&harmless).contains("\"verdict holds\"") && !header(&harmless).contains("harm"));
 }
 
@@ -107,9 +109,9 @@ fn the_story_is_that_of_a_loss_which_the_settings_do_not_allow_if_there_is_one()
     let (id, title, says, kind) = (String::new(), String::new(), "Look.".to_owned(), Kind::Story(Story::default()));
     let figure = Figure { id, title, says, x: axis(), y: axis(), bands: Vec::new(), kind };
     let says = |cells: &[usize]| {
-        let told = split_brain(|runs| cells.iter().for_each(|cell| runs[*cell].lost_write = Some(figure.clone())));
-        assert_eq!(html(&told.report).contains("<section id=\"lost\">"), !cells.is_empty());
-        told.report.lost_write.map(|figure| figure.says).unwrap_or_default()
+        let reported = split_brain(|runs| cells.iter().for_each(|cell| runs[*cell].lost_write = Some(figure.clone())));
+        assert_eq!(html(&reported.report).contains("<section id=\"lost\">"), !cells.is_empty());
+        reported.report.lost_write.map(|figure| figure.says).unwrap_or_default()
     };
     assert!(says(&[2]).starts_with("This is one of the 1469 writes that “unsafe” lost. Its leaders need no votes"));
     assert!(says(&[1, 2]).contains("that “leader” lost. These settings do not allow that."));

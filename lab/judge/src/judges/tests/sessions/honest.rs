@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::told;
+use super::violation_counts;
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
 use crate::judges::promise::Always;
 use crate::judges::sessions;
@@ -90,7 +90,7 @@ fn one_copy_breaks_no_guarantee_though_writes_replace_everything_and_get_no_answ
     for seed in 0..histories() {
         let keys = run(&mut Random(seed));
         let found = sessions::check(&Account { keys: keys.clone(), ..Account::default() }, &Always);
-        assert_eq!(told(&found), [0; 4], "seed {seed}: {found:#?} {keys:#?}");
+        assert_eq!(violation_counts(&found), [0; 4], "seed {seed}: {found:#?} {keys:#?}");
         assert_eq!(found.monotonic_for_all.violations, 0, "seed {seed}: {found:#?} {keys:#?}");
         opportunities += found.monotonic_writes.opportunities + found.writes_follow_reads.opportunities;
     }
