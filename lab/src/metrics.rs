@@ -20,7 +20,7 @@ mod names;
 mod pool;
 mod text;
 
-pub use labels::words;
+pub use labels::label;
 pub use names::unknown;
 #[cfg(test)]
 pub(crate) use names::{NAMES, tests::every_name};

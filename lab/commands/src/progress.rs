@@ -33,20 +33,20 @@ impl Display {
             Pace::Closed { until: Until::After(duration) } | Pace::Open { duration, .. } => Goal::Time(*duration),
         };
         let nodes = count(targets as u64, "node");
-        note(&format!("seed {}, {nodes}, {}", plan.seed, goal.words()));
+        note(&format!("seed {}, {nodes}, {}", plan.seed, goal.describe()));
         Self { bar: new_bar(goal.length()), goal }
     }
 
     /// The callback that a run calls every second.
     pub fn watch(&self) -> OnProgress {
-        let (display, mut said) = (self.clone(), Duration::ZERO);
+        let (display, mut last_printed) = (self.clone(), Duration::ZERO);
         Box::new(move |progress| match &display.bar {
             Some(bar) => {
                 bar.set_position(display.goal.position(progress));
                 bar.set_message(message(progress));
             }
-            None if progress.elapsed >= said + LINE_INTERVAL => {
-                said = progress.elapsed;
+            None if progress.elapsed >= last_printed + LINE_INTERVAL => {
+                last_printed = progress.elapsed;
                 note(&format!("{:6.1} s: {}", progress.elapsed.as_secs_f64(), message(progress)));
             }
             None => {}
@@ -70,7 +70,7 @@ impl Display {
 }
 
 impl Goal {
-    fn words(self) -> String {
+    fn describe(self) -> String {
         match self {
             Self::Ops(ops) => driftkv_commands::style::count(ops, "operation"),
             Self::Time(time) => format!("for {:.1} s", time.as_secs_f64()),
@@ -108,16 +108,16 @@ pub fn new_bar(length: u64) -> Option<ProgressBar> {
 /// loads and of experiments.
 pub fn message(progress: &Progress) -> String {
     let errors = driftkv_commands::style::count(progress.errors, "error");
-    let mut words = match progress.p99 {
+    let mut parts = match progress.p99 {
         None => vec!["nothing was answered".to_owned()],
         Some(p99) => vec![format!("{:.0}/s", progress.rate), format!("p99 {p99}")],
     };
-    words.extend(progress.stale_share().map(|share| format!("stale {:.2} %", share * 1e2)));
-    words.push(errors);
+    parts.extend(progress.stale_share().map(|share| format!("stale {:.2} %", share * 1e2)));
+    parts.push(errors);
     if !progress.faults.is_empty() {
-        words.push(format!("open: {}", progress.faults.join("; ")));
+        parts.push(format!("open: {}", progress.faults.join("; ")));
     }
-    one_line(&words.join(", "))
+    one_line(&parts.join(", "))
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ const PLAIN: [(&str, &str); 49] = [
 ];
 
 /// The metric `name` in words. A name that no metric has is returned as it is.
-pub fn words(name: &str) -> String {
+pub fn label(name: &str) -> String {
     let plain = PLAIN.iter().find(|(known, _)| *known == name).map(|(_, words)| (*words).to_owned());
     let parts: Vec<&str> = name.split('.').collect();
     plain.or_else(|| of_requests(&parts)).or_else(|| of_consistency(&parts)).unwrap_or_else(|| name.to_owned())
@@ -64,7 +64,7 @@ pub fn words(name: &str) -> String {
 
 fn of_requests(parts: &[&str]) -> Option<String> {
     Some(match parts {
-        ["phase", phase, inner @ ..] => format!("{}, in the phase “{phase}”", words(&inner.join("."))),
+        ["phase", phase, inner @ ..] => format!("{}, in the phase “{phase}”", label(&inner.join("."))),
         ["latency", op, which] => spread(&format!("response time of {}", operations(op)), which),
         ["service", op, which] => spread(&format!("service time of {}", operations(op)), which),
         ["availability", "side", side @ .., "ratio"] => {

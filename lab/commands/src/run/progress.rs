@@ -100,7 +100,7 @@ impl Progress {
             let state = self.state();
             (state.label.clone(), state.over, state.time_left().unwrap_or(state.left))
         };
-        let (bar, mut said) = (self.bar.clone(), Duration::ZERO);
+        let (bar, mut last_printed) = (self.bar.clone(), Duration::ZERO);
         Box::new(move |progress| {
             let left = left.saturating_sub(progress.elapsed);
             let message = format!("{label}: {}, {}", message(progress), time_left(left));
@@ -109,8 +109,8 @@ impl Progress {
                     bar.set_position(over * 1_000);
                     bar.set_message(message);
                 }
-                None if progress.elapsed >= said + LINE_INTERVAL => {
-                    said = progress.elapsed;
+                None if progress.elapsed >= last_printed + LINE_INTERVAL => {
+                    last_printed = progress.elapsed;
                     note(&format!("{:6.1} s of {message}", progress.elapsed.as_secs_f64()));
                 }
                 None => {}

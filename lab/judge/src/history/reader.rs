@@ -283,7 +283,7 @@ fn record(line: &[u8]) -> Result<Record, String> {
 fn why(path: &Path, error: io::Error) -> io::Error {
     let directory = path.parent().unwrap_or(path);
     let has = |name: &str| directory.join(name).exists();
-    let words = match error.kind() {
+    let message = match error.kind() {
         io::ErrorKind::NotFound if has("spec.yaml") && has("cells") => {
             let runs = directory.join("cells/CELL/seed-N");
             format!("{error}; this is the folder of an experiment, so name its runs: {}", runs.display())
@@ -295,7 +295,7 @@ fn why(path: &Path, error: io::Error) -> io::Error {
         }
         _ => return error,
     };
-    io::Error::new(error.kind(), words)
+    io::Error::new(error.kind(), message)
 }
 
 /// Parses `line` as JSON, or says why it is none.
@@ -305,17 +305,17 @@ pub(crate) fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, String> {
         Ok(text) => serde_json::from_str(text),
         Err(_) => serde_json::from_slice(line),
     };
-    parsed.map_err(|error| words(&error))
+    parsed.map_err(|error| message(&error))
 }
 
 /// The message of serde without its line, because `parse` gets only one line of a file.
-fn words(error: &serde_json::Error) -> String {
+fn message(error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "its JSON value is cut off, or goes on in the next line".to_owned();
     }
-    let words = error.to_string();
-    match words.rsplit_once(" at line ") {
-        Some((words, _)) => format!("{words} in column {}", error.column()),
-        None => words,
+    let message = error.to_string();
+    match message.rsplit_once(" at line ") {
+        Some((message, _)) => format!("{message} in column {}", error.column()),
+        None => message,
     }
 }

@@ -140,8 +140,8 @@ fn empty_lines_say_nothing_and_lines_may_end_as_on_old_machines() {
         assert_eq!(seqs(&path), ((0..3).collect(), None));
     }
     fs::write(&path, spaced.replacen("\"seq\":1,", "\"seq\":x,", 1)).unwrap();
-    let said = Reader::open(&path).unwrap().find_map(Result::err).unwrap().to_string();
-    assert!(said.contains("history.jsonl:7: no record of an operation: expected value in column "), "{said}");
+    let message = Reader::open(&path).unwrap().find_map(Result::err).unwrap().to_string();
+    assert!(message.contains("history.jsonl:7: no record of an operation: expected value in column "), "{message}");
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn a_history_that_another_program_compressed_names_that_program() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("history.jsonl.zst");
     fs::write(&path, b"\x28\xB5\x2F\xFD rest").unwrap();
-    let said = Reader::open(&path).unwrap_err().to_string();
-    assert!(said.ends_with(": is compressed by zstd: unpack it, or compress it by gzip"), "{said}");
+    let message = Reader::open(&path).unwrap_err().to_string();
+    assert!(message.ends_with(": is compressed by zstd: unpack it, or compress it by gzip"), "{message}");
 }
 
 fn gzip(text: &str) -> Vec<u8> {
@@ -170,8 +170,8 @@ fn a_history_of_another_tool_is_named_with_its_format() {
         ("INFO  jepsen.core - up\n\nINFO  jepsen.util - 1 :invoke :read nil\n", "jepsen-log"),
     ] {
         fs::write(&path, text).unwrap();
-        let said = Reader::open(&path).unwrap_err().to_string();
-        assert!(said.ends_with(&format!("(the file looks like --format {format})")), "{said}");
+        let message = Reader::open(&path).unwrap_err().to_string();
+        assert!(message.ends_with(&format!("(the file looks like --format {format})")), "{message}");
     }
 }
 
@@ -208,8 +208,8 @@ fn a_history_that_is_not_as_long_as_its_end_says_is_refused_with_both() {
     fs::remove_file(&path).unwrap();
     let without_last = |text: &str| text.lines().take(3).map(|line| format!("{line}\n")).collect::<String>();
     let refused = refused(&dir, without_last);
-    let said = format!("history.end says 3 records in {bytes} bytes");
-    assert!(refused.contains("with 2 records in ") && refused.contains(&said), "{refused}");
+    let message = format!("history.end says 3 records in {bytes} bytes");
+    assert!(refused.contains("with 2 records in ") && refused.contains(&message), "{refused}");
     let cut = self::refused(&dir, |text| text[..text.len() - 2].to_owned());
     assert!(cut.contains("with 2 records in "), "{cut}");
 }
@@ -237,11 +237,11 @@ fn lines_of_another_run_or_twice_there_or_answered_before_they_were_sent_are_ref
 #[test]
 fn where_there_is_no_history_it_is_said_what_to_name_or_why() {
     let dir = TempDir::new().unwrap();
-    let said = || Reader::open(&dir.path().join("history.jsonl")).unwrap_err().to_string();
-    assert!(!said().contains("; "), "{}", said());
+    let message = || Reader::open(&dir.path().join("history.jsonl")).unwrap_err().to_string();
+    assert!(!message().contains("; "), "{}", message());
     fs::write(dir.path().join("run.json"), "{}").unwrap();
-    assert!(said().contains("was not kept"), "{}", said());
+    assert!(message().contains("was not kept"), "{}", message());
     fs::write(dir.path().join("spec.yaml"), "").unwrap();
     fs::create_dir(dir.path().join("cells")).unwrap();
-    assert!(said().contains("cells/CELL/seed-N"), "{}", said());
+    assert!(message().contains("cells/CELL/seed-N"), "{}", message());
 }

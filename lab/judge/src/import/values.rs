@@ -49,7 +49,7 @@ impl<'a> Values<'a> {
         let at = self.at;
         let mut values = serde_json::Deserializer::from_str(self.rest).into_iter::<Json>();
         let value = values.next().ok_or_else(|| ImportError::at(at, "ends where an operation is expected"))?;
-        let value = value.map_err(|error| ImportError::at(place(at, &error), words(&error)))?;
+        let value = value.map_err(|error| ImportError::at(place(at, &error), message(&error)))?;
         self.skip(values.byte_offset());
         Ok((at, value))
     }
@@ -86,7 +86,7 @@ fn place((line, column): (u64, u64), error: &serde_json::Error) -> (u64, u64) {
 }
 
 /// The message of serde without the place, which is reported separately.
-fn words(error: &serde_json::Error) -> String {
-    let words = error.to_string();
-    words.split(" at line ").next().unwrap_or(&words).to_owned()
+fn message(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    message.split(" at line ").next().unwrap_or(&message).to_owned()
 }

@@ -188,7 +188,7 @@ impl Fault {
     }
 
     /// Says what is wrong. `name` gives the names of elements.
-    pub(super) fn words(&self, name: &dyn Fn(Value) -> String) -> String {
+    pub(super) fn describe(&self, name: &dyn Fn(Value) -> String) -> String {
         match self {
             Self::Phantom { element, .. } => format!("a read returned {}, which was never added", name(*element)),
             Self::Initial { element, .. } => {

@@ -170,7 +170,7 @@ fn check_key(account: &Account, key: &Key, model: Model, bounds: Bounds, choice:
         && let Ok(fault) = inclusion::check(key)
     {
         let of = |fault: inclusion::Fault| {
-            finding(account, key, Method::Inclusion, Verdict::Violated, fault.words(&name), &fault.witness())
+            finding(account, key, Method::Inclusion, Verdict::Violated, fault.describe(&name), &fault.witness())
         };
         return (Method::Inclusion, fault.map(of));
     }

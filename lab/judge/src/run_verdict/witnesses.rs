@@ -135,14 +135,14 @@ impl Witnesses<'_> {
                 &sessions.writes_follow_reads,
             ),
         ];
-        let of = |(property, words, guarantee): &(Property, &str, &Guarantee)| {
+        let of = |(property, message, guarantee): &(Property, &str, &Guarantee)| {
             let some = guarantee.shown.iter().take(EXAMPLES_MAX);
-            some.filter_map(|violation| self.violation(*property, words, violation)).collect::<Vec<_>>()
+            some.filter_map(|violation| self.violation(*property, message, violation)).collect::<Vec<_>>()
         };
         kinds.iter().flat_map(of).collect()
     }
 
-    fn violation(&self, property: Property, words: &str, violation: &Violation) -> Option<Example> {
+    fn violation(&self, property: Property, message: &str, violation: &Violation) -> Option<Example> {
         let Violation { key, read, missed, is_back, seen, beside } = violation;
         let key = self.key(key)?;
         let name = self.name(key, *missed);
@@ -157,9 +157,10 @@ impl Witnesses<'_> {
         let Some((other, there)) = beside else {
             let earlier = self.earlier_read(property, key, *read, *missed);
             let places: Vec<usize> = [Some(*missed), *seen, earlier, Some(*read)].into_iter().flatten().collect();
-            return Some(self.example(property, key, format!("{words}. The read misses {name}"), &places));
+            return Some(self.example(property, key, format!("{message}. The read misses {name}"), &places));
         };
-        let why = format!("{words}. The read misses {name}, though its session had seen the last one, of key {other}");
+        let why =
+            format!("{message}. The read misses {name}, though its session had seen the last one, of key {other}");
         let mut of_both = self.example(property, key, why, &[*missed, *read]);
         of_both.operations.extend(shown(self.account, self.key(other)?, &[*there]));
         Some(of_both)

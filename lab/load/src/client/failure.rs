@@ -41,7 +41,7 @@ impl Failed {
     pub(super) fn without_stream(why: &KvError) -> Self {
         match is_shut_out(why) {
             true => Self::from_error(why, false),
-            false => Self { message: words(why), is_retriable: true, ..Self::unsent("not_connected") },
+            false => Self { message: message_of(why), is_retriable: true, ..Self::unsent("not_connected") },
         }
     }
 
@@ -89,14 +89,14 @@ impl Failed {
             is_censored: !is_refusal || status == Status::Info,
             is_retriable: error.is_retriable(),
             is_overdue: matches!(name, "timeout" | "deadline_exceeded" | "overloaded"),
-            message: words(error),
+            message: message_of(error),
             replicas,
         }
     }
 }
 
 /// The message of `error` on one line of limited length, because a server can send any text.
-fn words(error: &KvError) -> String {
+fn message_of(error: &KvError) -> String {
     let plain = |c: char| if c.is_control() { ' ' } else { c };
     error.to_string().chars().take(MESSAGE_CHARS_MAX).map(plain).collect()
 }

@@ -6,25 +6,25 @@ use crate::metrics::{self, Metric, unit_word};
 
 impl Expression {
     /// The expectation for people: `lost.count == 0` is `acknowledged writes that were lost: none`.
-    pub fn words(&self) -> String {
-        self.root.words()
+    pub fn describe(&self) -> String {
+        self.root.describe()
     }
 }
 
 impl Node {
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Self::Or(a, b) => format!("{}, or {}", a.within(self), b.within(self)),
             Self::And(a, b) => format!("{}, and {}", a.within(self), b.within(self)),
-            Self::Not(inner) => format!("not ({})", inner.words()),
+            Self::Not(inner) => format!("not ({})", inner.describe()),
             Self::Compare(a, comparison, b) => compared(a, *comparison, b),
         }
     }
 
     fn within(&self, outer: &Self) -> String {
         match (self, outer) {
-            (Self::Or(..), Self::And(..)) | (Self::And(..), Self::Or(..)) => format!("({})", self.words()),
-            _ => self.words(),
+            (Self::Or(..), Self::And(..)) | (Self::And(..), Self::Or(..)) => format!("({})", self.describe()),
+            _ => self.describe(),
         }
     }
 }
@@ -44,7 +44,7 @@ fn compared(a: &Term, comparison: Comparison, b: &Term) -> String {
         Comparison::NotEqual => "not ",
     };
     let is_zero = *b == Term::Number(0.0) && matches!(unit_word(unit), "" | "%");
-    let (a, b) = (a.words(unit), b.words(unit));
+    let (a, b) = (a.describe(unit), b.describe(unit));
     match (is_measured, comparison) {
         (true, Comparison::Equal) if is_zero => format!("{a}: none"),
         (true, Comparison::Greater) if is_zero => format!("{a}: some"),
@@ -55,18 +55,18 @@ fn compared(a: &Term, comparison: Comparison, b: &Term) -> String {
 
 impl Term {
     /// Numbers get the unit of the metric `unit`, unless they are factors.
-    fn words(&self, unit: &str) -> String {
+    fn describe(&self, unit: &str) -> String {
         match self {
             Self::Number(value) if unit_word(unit).is_empty() => value.to_string(),
             Self::Number(value) => Metric::new(*value).value_text(unit),
             Self::Time { text, .. } => text.clone(),
             Self::Name(name) if matches!(name.as_str(), "n" | "r" | "w") => name.to_uppercase(),
-            Self::Name(name) => metrics::words(name),
+            Self::Name(name) => metrics::label(name),
             Self::Operation(a, operator, b) => {
                 let unit = if matches!(operator, '+' | '-') { unit } else { "" };
                 let part = |term: &Self| match term {
-                    Self::Operation(..) => format!("({})", term.words(unit)),
-                    _ => term.words(unit),
+                    Self::Operation(..) => format!("({})", term.describe(unit)),
+                    _ => term.describe(unit),
                 };
                 format!("{} {} {}", part(a), if *operator == '*' { '×' } else { *operator }, part(b))
             }
@@ -99,7 +99,7 @@ mod tests {
             ("r + w > n", "R + W is more than N"),
             ("r == 1 and (w == 1 or not cluster != leader)", "R is 1, and (W is 1, or not (cluster is not leader))"),
         ] {
-            assert_eq!(Expression::parse(text).unwrap().words(), words);
+            assert_eq!(Expression::parse(text).unwrap().describe(), words);
         }
     }
 }

@@ -56,7 +56,7 @@ fn chart(slice: &Slice, metric: &str, pooled: &[Pooled<'_>]) -> Option<Figure> {
     };
     Some(Figure {
         id: format!("{}-{}", slice.spec.name, metric.replace(['.', '_'], "-")),
-        title: format!("{}: {}", slice.spec.title, metrics::words(metric)),
+        title: format!("{}: {}", slice.spec.title, metrics::label(metric)),
         says: says(metric, slice.labels.len(), measured.iter().any(|(_, value)| value.interval.is_some())),
         x: Axis { label: axis(0), scale: Scale::Linear },
         y,
@@ -97,7 +97,7 @@ fn meaning(metric: &str) -> String {
             let from = if *from == "latency" { "due" } else { "sent" };
             format!("Time of each {kind} from when it was {from} to its end ({})", percentile(which))
         }
-        _ => capital(&metrics::words(metric)),
+        _ => capital(&metrics::label(metric)),
     }
 }
 
@@ -148,7 +148,7 @@ fn scale(metric: &str) -> f64 {
 
 /// The metric in words, with its unit.
 fn label(metric: &str) -> String {
-    match (metrics::words(metric), unit_word(metric)) {
+    match (metrics::label(metric), unit_word(metric)) {
         (words, "") => words,
         (words, "/s") => format!("{words} (1/s)"),
         (words, unit) => format!("{words} ({unit})"),

@@ -50,7 +50,7 @@ fn of_some(expect: &ExpectSpec, mut cells: Vec<&Pooled<'_>>, place: &str, cell_c
 
 /// `row` for people. It is about `cells`.
 fn worded(expect: &ExpectSpec, row: Expectation, cells: &[&Pooled<'_>], cell_count: usize) -> Expectation {
-    let condition = expect.when.as_ref().map_or_else(String::new, |when| format!(" where {}", when.words()));
+    let condition = expect.when.as_ref().map_or_else(String::new, |when| format!(" where {}", when.describe()));
     let cell = match cells.len() {
         0 => format!("no setting{condition}"),
         _ if cell_count == 1 => String::new(),
@@ -59,7 +59,7 @@ fn worded(expect: &ExpectSpec, row: Expectation, cells: &[&Pooled<'_>], cell_cou
         count => format!("{count} settings{condition}"),
     };
     let missing = cells.first().map(|cell| missing(expect, cell)).unwrap_or_default();
-    let missing: Vec<String> = missing.into_iter().map(metrics::words).collect();
+    let missing: Vec<String> = missing.into_iter().map(metrics::label).collect();
     let why = if missing.is_empty() { String::new() } else { format!("Not measured: {}", missing.join("; ")) };
     let measured = match cells {
         [only] => {
@@ -68,7 +68,7 @@ fn worded(expect: &ExpectSpec, row: Expectation, cells: &[&Pooled<'_>], cell_cou
         }
         _ => worst(expect, cells, Metric::value_text),
     };
-    Expectation { expression: capital(&expect.that.words()), cell, measured, why, ..row }
+    Expectation { expression: capital(&expect.that.describe()), cell, measured, why, ..row }
 }
 
 /// The names in the expectation that the cell has no value for.

@@ -32,7 +32,7 @@ fn of_one(only: &Pooled<'_>) -> Table {
         let each =
             only.runs.iter().map(|run| run.metrics.get(name).map_or("–".to_owned(), |one| one.value_text(name)));
         let each = has_many.then(|| each.collect::<Vec<_>>().join(", "));
-        [capital(&metrics::words(name)), metric.text(name), metric.interval_text(name)]
+        [capital(&metrics::label(name)), metric.text(name), metric.interval_text(name)]
             .into_iter()
             .chain(each)
             .collect()
@@ -55,7 +55,7 @@ fn of_many(pooled: &[Pooled<'_>]) -> Table {
     Table {
         title: "All settings".to_owned(),
         says: "Over all repetitions. “>=” marks a lower bound, because some requests got no answer. cells.csv has every measurement of every setting.".to_owned(),
-        head: ["Setting".to_owned()].into_iter().chain(columns(pooled).map(|name| capital(&metrics::words(name)))).collect(),
+        head: ["Setting".to_owned()].into_iter().chain(columns(pooled).map(|name| capital(&metrics::label(name)))).collect(),
         rows: pooled.iter().map(row).collect(),
     }
 }
@@ -69,7 +69,7 @@ pub(super) fn names(experiment: &Experiment, pooled: &[Pooled<'_>]) -> Vec<(Stri
     let rows = experiment.grid.slices.iter().flat_map(|slice| &slice.spec.table);
     let asked = rows.map(|row| (row.ask.clone(), row.show.clone()));
     let measured: BTreeSet<&String> = pooled.iter().flat_map(|cell| cell.metrics.keys()).collect();
-    let measured = measured.into_iter().map(|name| (capital(&metrics::words(name)), name.clone()));
+    let measured = measured.into_iter().map(|name| (capital(&metrics::label(name)), name.clone()));
     let folders =
         pooled.iter().map(|cell| (format!("The runs of “{}”", cell.title), format!("cells/{}", cell.cell.name)));
     asked.chain(measured).chain(folders).collect()

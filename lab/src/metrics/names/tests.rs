@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::{NAMES, expanded, one_of_each, unknown};
-use crate::metrics::words;
+use crate::metrics::label;
 
 /// Every name that a run with these phases and two sides can measure.
 pub(crate) fn every_name(phases: &[&str]) -> Vec<String> {
@@ -16,15 +16,15 @@ pub(crate) fn every_name(phases: &[&str]) -> Vec<String> {
 fn every_metric_has_words_of_its_own() {
     let mut seen = BTreeSet::new();
     for name in every_name(&["cut"]) {
-        let said = words(&name);
+        let said = label(&name);
         assert!(!said.replace("99.9", "").contains(['.', '_']), "{name}: {said}");
         assert!(seen.insert(said.clone()), "{name} is also called {said}");
     }
     assert_eq!(
-        words("phase.cut.latency.all.p999_ms"),
+        label("phase.cut.latency.all.p999_ms"),
         "response time of all operations, 99.9th percentile, in the phase “cut”"
     );
-    assert_eq!(words("convergence.live.by.read_repair.share"), "repairs by read repair under load");
+    assert_eq!(label("convergence.live.by.read_repair.share"), "repairs by read repair under load");
 }
 
 #[test]

@@ -80,9 +80,9 @@ impl Canvas {
         }
     }
 
-    /// Writes `words` with the baseline at `at`, cut to `room` pixels.
-    pub(super) fn text(&mut self, class: &str, anchor: Anchor, at: (f64, f64), words: &str, room: f64) {
-        self.text_with(class, anchor, at, words, room, "");
+    /// Writes `content` with the baseline at `at`, cut to `room` pixels.
+    pub(super) fn text(&mut self, class: &str, anchor: Anchor, at: (f64, f64), content: &str, room: f64) {
+        self.text_with(class, anchor, at, content, room, "");
     }
 
     pub(super) fn text_with(
@@ -90,13 +90,13 @@ impl Canvas {
         class: &str,
         anchor: Anchor,
         at: (f64, f64),
-        words: &str,
+        content: &str,
         room: f64,
         attributes: &str,
     ) {
         // Widths are estimated for 12 pixels, and small text has 11.
         let is_small = class.split(' ').any(|of| matches!(of, "sm" | "bt" | "note"));
-        let short = shortened(words, if is_small { room / 0.92 } else { room });
+        let short = shortened(content, if is_small { room / 0.92 } else { room });
         if short.is_empty() {
             return;
         }
@@ -105,7 +105,7 @@ impl Canvas {
             Anchor::Middle => " text-anchor=\"middle\"",
             Anchor::End => " text-anchor=\"end\"",
         };
-        let title = if short == words { String::new() } else { format!("<title>{}</title>", escape(words)) };
+        let title = if short == content { String::new() } else { format!("<title>{}</title>", escape(content)) };
         let _ = write!(
             self.body,
             "<text class=\"{class}\" x=\"{}\" y=\"{}\"{anchor}{attributes}>{title}{}</text>",
@@ -116,9 +116,9 @@ impl Canvas {
     }
 
     /// Adds a sentence below the plot, unless it is already there.
-    pub(super) fn note(&mut self, words: String) {
-        if !self.notes.contains(&words) {
-            self.notes.push(words);
+    pub(super) fn note(&mut self, content: String) {
+        if !self.notes.contains(&content) {
+            self.notes.push(content);
         }
     }
 
@@ -152,9 +152,9 @@ pub(super) fn n(number: f64) -> String {
     if text == "-0" { "0".to_owned() } else { text.to_owned() }
 }
 
-/// The estimated width of `words` at 12 pixels, rather too large than too small.
-pub(super) fn width_of(words: &str) -> f64 {
-    words.chars().map(width_of_letter).sum()
+/// The estimated width of `content` at 12 pixels, rather too large than too small.
+pub(super) fn width_of(content: &str) -> f64 {
+    content.chars().map(width_of_letter).sum()
 }
 
 fn width_of_letter(letter: char) -> f64 {
@@ -171,14 +171,14 @@ fn width_of_letter(letter: char) -> f64 {
     }
 }
 
-/// `words`, or as many of its first letters as fit into `room` together with `…`. Empty if not even
+/// `content`, or as many of its first letters as fit into `room` together with `…`. Empty if not even
 /// one fits.
-pub(super) fn shortened(words: &str, room: f64) -> String {
-    if width_of(words) <= room {
-        return words.to_owned();
+pub(super) fn shortened(content: &str, room: f64) -> String {
+    if width_of(content) <= room {
+        return content.to_owned();
     }
     let (mut short, mut width) = (String::new(), width_of_letter('…'));
-    for letter in words.chars() {
+    for letter in content.chars() {
         width += width_of_letter(letter);
         if width > room {
             break;

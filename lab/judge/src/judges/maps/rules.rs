@@ -147,7 +147,7 @@ impl Finding<'_> {
         let remove = self.remove.map(|remove| name.show_remove(remove));
         let is_final = read.line == FINAL_LINE;
         let operations = [change, remove, (!is_final).then(|| name.show_read(read, *count))];
-        let why = format!("{} {}", if is_final { "the final read" } else { "the read" }, self.words());
+        let why = format!("{} {}", if is_final { "the final read" } else { "the read" }, self.describe());
         Witness {
             key: key.to_owned(),
             name: name.text.clone(),
@@ -156,7 +156,7 @@ impl Finding<'_> {
         }
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         let Self { name, count, .. } = self;
         let Some(change) = self.change else {
             return match name.is_counter {

@@ -77,11 +77,11 @@ fn ended(records: &[Json], last: Json) -> RunVerdict {
 
 /// Asserts that `property` alone is violated, once, and that these lines prove it. Operation 0 is in line 2.
 #[track_caller]
-fn assert_violated(verdict: &RunVerdict, property: Property, words: &str, lines: &[u64]) {
+fn assert_violated(verdict: &RunVerdict, property: Property, message: &str, lines: &[u64]) {
     assert_eq!((verdict.verdict, violations(verdict)), (Verdict::Violated, vec![(property, 1)]), "{verdict}");
     let example = verdict.maps.as_ref().unwrap().examples.iter().find(|one| one.property == property).unwrap();
     assert_eq!(example.operations.iter().map(|shown| shown.source).collect::<Vec<_>>(), lines, "{verdict}");
-    assert!(example.why.contains(words) && verdict.to_string().contains(words), "{verdict}");
+    assert!(example.why.contains(message) && verdict.to_string().contains(message), "{verdict}");
 }
 
 #[track_caller]
@@ -113,7 +113,7 @@ fn an_honest_map_holds_and_once_needs_a_final_read() {
 #[test]
 fn a_read_holds_only_what_was_sent_and_no_more_often() {
     let wrong =
-        |records: &[Json], words, lines: &[u64]| assert_violated(&judged(records), Property::Written, words, lines);
+        |records: &[Json], message, lines: &[u64]| assert_violated(&judged(records), Property::Written, message, lines);
     wrong(&[add(0, "a"), get(1, &["a", "b"], 0)], "shows b, which nobody sent", &[3]);
     wrong(&[count(0, 0), get(1, &[], 5)], "no sum of the increments", &[3]);
     wrong(&[count(0, 0), get(1, &[], -1)], "no sum of the increments", &[3]);
@@ -270,13 +270,13 @@ fn random_runs_of_a_correct_leader_hold_and_none_does_if_an_increment_misses_its
 
 #[test]
 fn a_change_that_no_read_could_show_is_a_damaged_history() {
-    for (record, words) in [
+    for (record, message) in [
         (record(0, "count", json!({ "change": { "name": "c", "amount": 2 } })), "power of 4"),
         (record(0, "add", json!({})), "must have a change"),
     ] {
         let directory = tempfile::tempdir().unwrap();
         keep(directory.path(), &[record], &json!({ "count": 1 }), "eventual");
         let error = judge(directory.path(), None, &Budget::default(), Choice::Fastest).unwrap_err().to_string();
-        assert!(error.contains("history.jsonl:2: ") && error.contains(words), "{error}");
+        assert!(error.contains("history.jsonl:2: ") && error.contains(message), "{error}");
     }
 }
