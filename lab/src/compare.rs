@@ -224,8 +224,8 @@ pub fn compare_only(a: &ResultsDocument, b: &ResultsDocument, chosen: impl Fn(&s
     comparison
         .only_in_one
         .extend(b.cells.iter().filter(is_new).map(|cell| format!("cell {:?} is only in the second", cell.name)));
-    let is_doubt = |of: &OutcomeChange| of.before == Verdict::Holds && of.after == Verdict::Unknown;
-    comparison.is_incomplete |= comparison.outcomes.iter().any(is_doubt);
+    let became_unknown = |of: &OutcomeChange| of.before == Verdict::Holds && of.after == Verdict::Unknown;
+    comparison.is_incomplete |= comparison.outcomes.iter().any(became_unknown);
     tested.extend(of_all_cells(over_all));
     comparison.judge(tested);
     comparison

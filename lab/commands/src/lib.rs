@@ -57,7 +57,7 @@ use target::KnownCluster;
 /// The number of nodes in a printed plan when there is no cluster.
 const PRINT_NODES: usize = 3;
 /// How the lines of the summary begin that make its numbers doubtful.
-const DOUBTS: [&str; 3] = ["saturated", "failures", "loader-limited"];
+const WARNINGS: [&str; 3] = ["saturated", "failures", "loader-limited"];
 
 /// Runs the command.
 pub async fn run(command: &LabCommand) -> Result<(), Failure> {
@@ -186,7 +186,7 @@ fn verdict(results: &Results, injection: Injection) -> Result<(), Failure> {
 fn painted(text: &str, paint: Paint) -> String {
     let paint_line = |line: &str| match line {
         _ if line.contains("COUNT") => paint.bold(line),
-        _ if DOUBTS.iter().any(|doubt| line.starts_with(doubt)) => paint.yellow(line),
+        _ if WARNINGS.iter().any(|warning| line.starts_with(warning)) => paint.yellow(line),
         _ if line.starts_with("no evidence") || line.contains(" did not begin: ") => paint.yellow(line),
         _ if line.starts_with("errors") => paint.red(line),
         _ => line.to_owned(),

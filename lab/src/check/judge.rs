@@ -378,7 +378,7 @@ mod tests {
     /// `lab run` gives each run a bucket of its own. If a value there has no line, the store made
     /// it up or took it from another key.
     #[test]
-    fn in_a_bucket_of_the_runs_own_a_stranger_is_wrong_and_excuses_nothing() {
+    fn in_a_bucket_of_the_runs_own_a_foreign_value_is_wrong_and_excuses_nothing() {
         let writes = [write("r/1", &[], Status::Ok, 0)];
         let alone = |is_unfinished, there: &[&str]| {
             let mut verdict = WriteAudit::default();
@@ -387,9 +387,9 @@ mod tests {
             judge_key(&mut verdict, "k", &writes, (&there, &BTreeSet::new()), known);
             [verdict.wrong_count, verdict.lost_count, verdict.unjudged_count, verdict.foreign]
         };
-        for stranger in ["other/1", "unknown 77", "r/9"] {
-            assert_eq!(alone(false, &[stranger]), [1, 1, 0, 0], "{stranger}");
-            assert_eq!(alone(false, &[stranger, "r/1"]), [1, 0, 0, 0], "{stranger}");
+        for foreign_value in ["other/1", "unknown 77", "r/9"] {
+            assert_eq!(alone(false, &[foreign_value]), [1, 1, 0, 0], "{foreign_value}");
+            assert_eq!(alone(false, &[foreign_value, "r/1"]), [1, 0, 0, 0], "{foreign_value}");
         }
         assert_eq!(alone(false, &[DELETED]), [0, 1, 0, 0], "nobody deleted it");
         assert_eq!(alone(true, &["r/9"]), [0, 0, 1, 1], "it may be of a line that is missing");

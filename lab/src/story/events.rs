@@ -111,7 +111,7 @@ impl<'a> StoryBuilder<'_, 'a> {
                 ("the network is cut".to_owned(), "the cut heals".to_owned(), what, over)
             }
         };
-        let doubt = if period.is_verified { "" } else { " There is no evidence that this took effect." };
+        let caveat = if period.is_verified { "" } else { " There is no evidence that this took effect." };
         let event = |at_ns: u64, label: String, says: String| Event {
             at: Some(seconds(at_ns)),
             lane: None,
@@ -121,7 +121,7 @@ impl<'a> StoryBuilder<'_, 'a> {
             says: format!("At {}, {says}", time(at_ns)),
         };
         let end = period.to_ns.map(|to_ns| event(to_ns, ended, format!("{over}.")));
-        [event(period.from_ns, began, format!("{what}.{doubt}"))].into_iter().chain(end).collect()
+        [event(period.from_ns, began, format!("{what}.{caveat}"))].into_iter().chain(end).collect()
     }
 
     fn walls(&self, cut: &Period, band: &Band) -> Vec<Wall> {

@@ -130,8 +130,8 @@ impl Writers {
     /// Whether the value is wrong though no line records its write: it is damaged, or of somebody who
     /// does not write here.
     fn forbid(self, value_id: &str) -> bool {
-        let is_stranger = value_id.contains('/') || value_id.starts_with("unknown ");
-        value_id.starts_with("damaged ") || (is_stranger && !self.has_others_for(value_id))
+        let is_foreign = value_id.contains('/') || value_id.starts_with("unknown ");
+        value_id.starts_with("damaged ") || (is_foreign && !self.has_others_for(value_id))
     }
 }
 
@@ -299,7 +299,7 @@ impl Run {
 
     /// Whether somebody else wrote while this run did: a read returned a value of theirs that the
     /// key had not held before. They may also have deleted any key, which leaves no trace.
-    fn has_company(&self) -> bool {
+    fn has_concurrent_deletes(&self) -> bool {
         let has = |operation: &Operation, value: Value| match &operation.did {
             Did::Read(Seen::Many(values)) => Some(values.binary_search(&value).is_ok()),
             // Nothing older is left.
@@ -328,7 +328,7 @@ impl Run {
             let these = |shown: Vec<Value>| shown.into_iter().filter(|value| value != id).collect();
             *covers = shown.map_or(Covers::Everything, |shown| Covers::These(these(shown)));
         }
-        let unseen_delete = self.has_company().then(|| self.names.value(UNSEEN_DELETE));
+        let unseen_delete = self.has_concurrent_deletes().then(|| self.names.value(UNSEEN_DELETE));
         for (key, mut foreign) in self.keys.iter_mut().zip(self.foreign) {
             foreign.extend(unseen_delete);
             key.foreign = foreign.into_iter().collect();

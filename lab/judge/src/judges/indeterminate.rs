@@ -22,15 +22,15 @@ pub(super) struct Miss<T> {
 
 /// Returns the misses that not all of `deletes` together can excuse. `deletes` has their starts in
 /// ascending order.
-pub(super) fn convicted<T>(misses: Vec<Miss<T>>, deletes: &[i64]) -> Vec<Miss<T>> {
+pub(super) fn unexplained<T>(misses: Vec<Miss<T>>, deletes: &[i64]) -> Vec<Miss<T>> {
     if deletes.is_empty() {
         return misses;
     }
     // What nobody promised may have another cause, so it takes no delete from the others.
     let (promised, others): (Vec<_>, Vec<_>) = misses.into_iter().partition(|miss| miss.is_promised);
-    let mut convicted = left_over(promised, deletes);
-    convicted.extend(left_over(others, deletes));
-    convicted
+    let mut unexplained = left_over(promised, deletes);
+    unexplained.extend(left_over(others, deletes));
+    unexplained
 }
 
 fn left_over<T>(mut misses: Vec<Miss<T>>, deletes: &[i64]) -> Vec<Miss<T>> {
@@ -53,12 +53,12 @@ fn left_over<T>(mut misses: Vec<Miss<T>>, deletes: &[i64]) -> Vec<Miss<T>> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::indexing_slicing)]
-    use super::{Miss, convicted};
+    use super::{Miss, unexplained};
     use crate::judges::tests::random::Random;
 
     fn left(misses: &[(i64, i64)], deletes: &[i64]) -> Vec<i64> {
         let miss = |(since, until): &(i64, i64)| Miss { since: *since, until: *until, is_promised: true, what: () };
-        convicted(misses.iter().map(miss).collect(), deletes).iter().map(|miss| miss.until).collect()
+        unexplained(misses.iter().map(miss).collect(), deletes).iter().map(|miss| miss.until).collect()
     }
 
     #[test]
@@ -75,7 +75,7 @@ mod tests {
     fn what_nobody_promised_takes_no_delete_from_the_others() {
         let miss = |since, until, is_promised| Miss { since, until, is_promised, what: () };
         let misses = vec![miss(0, 10, false), miss(11, 20, true)];
-        assert!(convicted(misses, &[1]).is_empty());
+        assert!(unexplained(misses, &[1]).is_empty());
     }
 
     /// Whether each miss contains the moment of a delete that had begun, for some choice of moments.

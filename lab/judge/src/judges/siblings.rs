@@ -9,9 +9,9 @@ use foldhash::{HashMap, HashSet};
 
 use super::account::{Covers, Did, Key, Operation, Seen, Value};
 
-/// How many reads of `key` returned false siblings. `is_doubtful` tells by the source of a write
+/// How many reads of `key` returned false siblings. `is_uncertain` tells by the source of a write
 /// whether it may have been applied twice.
-pub fn false_siblings(key: &Key, is_doubtful: &impl Fn(u64) -> bool) -> u64 {
+pub fn false_siblings(key: &Key, is_uncertain: &impl Fn(u64) -> bool) -> u64 {
     let reads = key.operations.iter().filter_map(|operation| match &operation.did {
         Did::Read(Seen::Many(values)) if values.len() > 1 => Some(values.as_ref()),
         _ => None,
@@ -21,7 +21,7 @@ pub fn false_siblings(key: &Key, is_doubtful: &impl Fn(u64) -> bool) -> u64 {
         return 0;
     }
     let writes: HashMap<Value, &Operation> = key.operations.iter().filter_map(written).collect();
-    let is_known = |value: &&Value| writes.get(*value).is_some_and(|write| !is_doubtful(write.source));
+    let is_known = |value: &&Value| writes.get(*value).is_some_and(|write| !is_uncertain(write.source));
     let has_false = |values: &&[Value]| {
         let known: HashSet<Value> = values.iter().filter(is_known).copied().collect();
         known.len() > 1 && values.iter().any(|value| covers_one(&writes, *value, &known))

@@ -31,7 +31,7 @@ use serde::Serialize;
 
 use super::account::{Account, BEFORE_ALL, Did, Key, NIL, Operation, Seen};
 use super::causal::{Causes, Read};
-use super::indeterminate::{Miss, convicted};
+use super::indeterminate::{Miss, unexplained};
 use super::promise::Promise;
 use super::unknown::values;
 
@@ -40,7 +40,7 @@ mod reappeared;
 mod revived;
 mod versions;
 
-pub use anomalies::{Strange, Wrong};
+pub use anomalies::{Anomaly, Wrong};
 pub use revived::Revived;
 use versions::{Acknowledged, Version, Versions};
 
@@ -106,7 +106,7 @@ pub struct Staleness {
     /// another request.
     pub odd: u64,
     /// Some of the phantom, future and odd reads.
-    pub strange: Vec<Strange>,
+    pub strange: Vec<Anomaly>,
     /// Reads that returned a value that an acknowledged write had already replaced.
     pub revived: u64,
     /// The revived reads that the quorums forbid, of values that were written once.
@@ -164,8 +164,8 @@ impl Staleness {
             self.reads += 1;
             self.conflicts += u64::from(brought.len() > 1);
             // A phantom has no version, and nothing is newer than a value from the future.
-            let is_strange = self.strange(key, &versions, (place, operation), brought);
-            if is_strange || versions.acknowledged.first_end_after(BEFORE_ALL) >= operation.start {
+            let is_anomalous = self.strange(key, &versions, (place, operation), brought);
+            if is_anomalous || versions.acknowledged.first_end_after(BEFORE_ALL) >= operation.start {
                 continue;
             }
             self.real_time.judged(operation.start);
@@ -180,7 +180,7 @@ impl Staleness {
             let certain = deleted.map_or(version.end, |delete| delete.end.max(version.end));
             misses.extend(missed(&versions, promise, (place, operation), Version { end: certain, ..version }));
         }
-        let stale = convicted(misses, &versions.late);
+        let stale = unexplained(misses, &versions.late);
         let is_something = |miss: &&Miss<Found>| match key.operations.get(miss.what.read).map(|read| &read.did) {
             Some(Did::Read(seen)) => !matches!(values(seen), [] | [NIL]),
             _ => false,
@@ -211,7 +211,7 @@ impl Staleness {
             self.causal.judged(read.start);
             misses.extend(missed_by_causes(causes, &before, read, promise));
         }
-        convicted(misses, &causes.late).into_iter().for_each(|miss| self.causal.add(key, miss, &causes.late));
+        unexplained(misses, &causes.late).into_iter().for_each(|miss| self.causal.add(key, miss, &causes.late));
     }
 }
 

@@ -145,12 +145,12 @@ fn read_and_judge(
 ) -> Result<(RunVerdict, Findings), ReadError> {
     let path = history_of(directory);
     let mut conditions = Conditions::default();
-    let (mut doubtful, mut known) = (HashSet::new(), judges::leaders::Leaders::default());
+    let (mut uncertain, mut known) = (HashSet::new(), judges::leaders::Leaders::default());
     let (mut asked, mut quorums, mut maps) = (Asked::default(), Quorums::default(), Maps::default());
     let mut history = import::read_run(&path, |line, record| {
         conditions.add(line, record, &mut quorums);
         if record.attempts > 1 {
-            doubtful.insert(line);
+            uncertain.insert(line);
         }
         leaders::note(&mut known, line, record);
         if record.term.is_some() {
@@ -174,7 +174,7 @@ fn read_and_judge(
         true => Some(maps::judge(&maps, header, gaps, final_read(&path)?.as_ref(), &terms, budget)),
         false => None,
     };
-    let (mut verdict, mut findings) = judged(history, terms, &doubtful, leaders, budget, choice);
+    let (mut verdict, mut findings) = judged(history, terms, &uncertain, leaders, budget, choice);
     if let Some(OfMaps { verdict: maps, properties, operations, keys }) = of_maps {
         let worst = properties.iter().map(Judged::verdict).max().unwrap_or_default();
         // The harm that an old leader does is judged by values, of which this run has none.
@@ -190,7 +190,7 @@ fn read_and_judge(
 fn judged(
     history: RunHistory,
     terms: Terms<'_>,
-    doubtful: &HashSet<u64>,
+    uncertain: &HashSet<u64>,
     leaders: Option<Leaders>,
     budget: &Budget,
     choice: Choice,
@@ -201,7 +201,7 @@ fn judged(
     let (own, others): (Vec<Key>, Vec<Key>) = keys.into_iter().partition(|key| key.foreign.is_empty());
     let shared = Account { keys: others, ..Account::default() };
     let values_of_shared = staleness::check(&shared, terms.promise());
-    let keys_with_strangers = shared.keys.iter().filter(|key| shows_strangers(key)).count() as u64;
+    let keys_with_foreign_values = shared.keys.iter().filter(|key| shows_foreign_values(key)).count() as u64;
     let account = Account { keys: own, names };
     let (staleness, sessions) = staleness_and_sessions(&account, terms.promise());
     let left_out = Left {
@@ -218,12 +218,12 @@ fn judged(
     let stale_by_causes = StaleReads::new(&staleness.causal, witnesses.of_stale(&staleness.causal));
     let value_examples = [witnesses.of_values(&staleness), witnesses.of_values(&values_of_shared)].concat();
     let session_examples = witnesses.of_sessions(&sessions);
-    let of_key = |key: &Key| siblings::false_siblings(key, &|source| doubtful.contains(&source));
+    let of_key = |key: &Key| siblings::false_siblings(key, &|source| uncertain.contains(&source));
     let false_siblings = account.keys.iter().chain(&shared.keys).map(of_key).sum();
     drop(shared.keys);
     let linearizability = Linearizability::judge(account, budget, choice);
     let mut properties =
-        properties(&terms, &staleness, (&values, keys_with_strangers), &sessions, &linearizability, &left_out);
+        properties(&terms, &staleness, (&values, keys_with_foreign_values), &sessions, &linearizability, &left_out);
     properties.extend(one_leader(&terms, leaders.as_ref(), &left_out));
     properties.extend(of_maps_alone(&terms));
     if operations == 0 {
@@ -302,9 +302,9 @@ impl Linearizability {
 fn leniently(judged: &mut Account, strictly: &Report, budget: &Budget, choice: Choice) -> Report {
     let names: HashSet<&str> = strictly.findings.iter().map(|found| found.key.as_str()).collect();
     let is_all = names.len() == strictly.invalid + strictly.unknown;
-    let (doubtful, valid): (Vec<Key>, Vec<Key>) =
+    let (uncertain, valid): (Vec<Key>, Vec<Key>) =
         std::mem::take(&mut judged.keys).into_iter().partition(|key| !is_all || names.contains(key.name.as_str()));
-    judged.keys = doubtful;
+    judged.keys = uncertain;
     let found = linearizable::check(judged, Model::AnySibling, budget, choice);
     let more = if is_all { strictly.valid } else { 0 };
     judged.keys.extend(valid);
@@ -314,7 +314,7 @@ fn leniently(judged: &mut Account, strictly: &Report, budget: &Budget, choice: C
 fn properties(
     terms: &Terms<'_>,
     staleness: &Staleness,
-    (values, keys_with_strangers): (&Values, u64),
+    (values, keys_with_foreign_values): (&Values, u64),
     sessions: &Sessions,
     linearizability: &Linearizability,
     left: &Left,
@@ -326,7 +326,9 @@ fn properties(
     let across = |of: &Guarantee| (of.opportunities, [of.violations; 2], unjudged + sessions.undecided_across);
     let of = |property| {
         Some(match property {
-            Property::Written => (values.reads, [values.phantom + values.future + values.odd; 2], keys_with_strangers),
+            Property::Written => {
+                (values.reads, [values.phantom + values.future + values.odd; 2], keys_with_foreign_values)
+            }
             Property::Fresh => {
                 // One read may be wrong by several definitions. The definition that finds most of
                 // them counts.
@@ -360,10 +362,10 @@ fn properties(
 }
 
 /// Whether a read returned a value that another run, or nobody, wrote.
-fn shows_strangers(key: &Key) -> bool {
-    let is_strange = |value: &Value| key.foreign.binary_search(value).is_ok();
+fn shows_foreign_values(key: &Key) -> bool {
+    let is_foreign = |value: &Value| key.foreign.binary_search(value).is_ok();
     key.operations.iter().any(|operation| match &operation.did {
-        Did::Read(Seen::Many(values)) => values.iter().any(is_strange),
+        Did::Read(Seen::Many(values)) => values.iter().any(is_foreign),
         _ => false,
     })
 }

@@ -141,7 +141,7 @@ fn an_honest_run_holds_and_a_stale_read_violates_what_overlapping_quorums_promis
 }
 
 #[test]
-fn what_is_not_promised_is_reported_and_convicts_nobody_unless_it_is_expected() {
+fn what_is_not_promised_is_reported_and_is_no_violation_unless_it_is_expected() {
     let weak: Vec<Json> = stale().into_iter().map(|record| with(record, json!({ "r": 1, "w": 1 }))).collect();
     let verdict = judged(&weak);
     assert_eq!((verdict.verdict, verdict.properties[1].violations), (Verdict::Holds, 1));
@@ -247,7 +247,7 @@ fn spreads_and_intervals_are_those_of_the_textbook() {
 /// If a load client is killed, the last half second of its history is missing, though other
 /// sessions may have read what was written in it.
 #[test]
-fn what_has_no_line_in_a_history_without_its_end_is_unknown_and_convicts_nobody() {
+fn what_has_no_line_in_a_history_without_its_end_is_unknown_and_is_no_violation() {
     let unwritten = [honest(), vec![get(4, 1, &["0.9"])]].concat();
     assert_eq!(judged(&unwritten).verdict, Verdict::Violated, "of a run that came to its end it is a phantom");
     let verdict = judged_unfinished(&unwritten, &json!({}));
@@ -267,7 +267,7 @@ fn what_has_no_line_in_a_history_without_its_end_is_unknown_and_convicts_nobody(
 
 /// `lab run` gives each run a bucket named after it. People name buckets for their loads.
 #[test]
-fn a_stranger_in_a_bucket_of_the_runs_own_is_a_phantom_and_elsewhere_leaves_it_open() {
+fn a_foreign_value_in_a_bucket_of_the_runs_own_is_a_phantom_and_elsewhere_leaves_it_open() {
     let judged = |bucket: &str, brought: &str| {
         let directory = tempfile::tempdir().unwrap();
         let at_one = |record: Json| with(record, json!({ "r": 1, "w": 1 }));
@@ -283,12 +283,12 @@ fn a_stranger_in_a_bucket_of_the_runs_own_is_a_phantom_and_elsewhere_leaves_it_o
     };
     assert_eq!(judged("lab-ab", "0.1").verdict, Verdict::Holds);
     let (other_run, nobody) = ("00cd/0.1", "unknown 0123456789abcdef");
-    for (bucket, stranger) in [("lab-ab", other_run), ("lab-ab", nobody), ("shop", nobody)] {
-        let own = judged(bucket, stranger);
+    for (bucket, foreign_value) in [("lab-ab", other_run), ("lab-ab", nobody), ("shop", nobody)] {
+        let own = judged(bucket, foreign_value);
         assert_eq!((own.verdict, own.values.phantom, own.value_examples.len()), (Verdict::Violated, 1, 1), "{own}");
     }
-    for (bucket, stranger) in [("shop", other_run), ("lab", other_run), ("lab", nobody)] {
-        let shared = judged(bucket, stranger);
+    for (bucket, foreign_value) in [("shop", other_run), ("lab", other_run), ("lab", nobody)] {
+        let shared = judged(bucket, foreign_value);
         assert_eq!((shared.verdict, shared.values.phantom), (Verdict::Unknown, 0), "{shared}");
     }
 }
@@ -301,7 +301,7 @@ fn a_history_in_which_nothing_was_done_keeps_nothing() {
 }
 
 #[test]
-fn a_phantom_beside_a_stranger_is_shown() {
+fn a_phantom_beside_a_foreign_value_is_shown() {
     let verdict = judged_as(&[put(1, None), get(2, 0, &["0.99", "00cd/0.1"])], "eventual", None);
     assert_eq!((verdict.verdict, verdict.value_examples.len()), (Verdict::Violated, 1), "{verdict}");
 }

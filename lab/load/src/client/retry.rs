@@ -26,14 +26,14 @@ impl Run {
     pub(super) async fn request(&self, planned: &PlannedOp, op: Op, basis: Option<Basis>, call: &Call<'_>) -> Step {
         let asked = Instant::now();
         let (mut sent, mut retried, mut attempts) = (None, None, 0);
-        let mut is_in_doubt = false;
+        let mut is_outcome_unknown = false;
         loop {
-            let one = self.attempt(planned, attempts, is_in_doubt, call).await;
+            let one = self.attempt(planned, attempts, is_outcome_unknown, call).await;
             attempts += 1;
             sent = sent.or(one.sent);
-            is_in_doubt |= one.result.as_ref().is_err_and(|failed| failed.status == Status::Info);
+            is_outcome_unknown |= one.result.as_ref().is_err_and(|failed| failed.status == Status::Info);
             let wait = pause(attempts, self.targets.len());
-            let (result, ended) = (one.result.map_err(|failed| doubted(failed, is_in_doubt)), Instant::now());
+            let (result, ended) = (one.result.map_err(|failed| combined(failed, is_outcome_unknown)), Instant::now());
             match result {
                 Err(failed) if failed.is_retriable && ended + wait < asked + self.plan.request.retry => {
                     retried.get_or_insert(failed);
@@ -45,7 +45,7 @@ impl Run {
     }
 
     /// Makes one attempt, after `earlier` others.
-    async fn attempt(&self, planned: &PlannedOp, earlier: u32, is_in_doubt: bool, call: &Call<'_>) -> Attempt {
+    async fn attempt(&self, planned: &PlannedOp, earlier: u32, is_outcome_unknown: bool, call: &Call<'_>) -> Attempt {
         let request = &self.plan.request;
         // A request that may go to another node does not wait for a connection.
         let patience = if request.retry.is_zero() { request.timeout } else { Duration::ZERO };
@@ -54,7 +54,7 @@ impl Run {
             Err(error) => return Attempt { sent: None, result: Err(Failed::without_stream(&error)) },
         };
         let sent = Instant::now();
-        let result = call.send(&session, is_in_doubt).await;
+        let result = call.send(&session, is_outcome_unknown).await;
         let result = result.map_err(|error| {
             link.look_after(&session);
             Failed::from_error(&error, matches!(call, Call::Write { .. } | Call::Update { .. }))
@@ -138,8 +138,8 @@ fn pause(attempts: u32, nodes: usize) -> Duration {
 
 /// The combined failure of all attempts. If an earlier attempt may have been applied, a later
 /// refusal does not change that. The outcome then stays unknown, and the latency is a lower bound.
-fn doubted(failed: Failed, is_in_doubt: bool) -> Failed {
-    if is_in_doubt { Failed { status: Status::Info, is_censored: true, ..failed } } else { failed }
+fn combined(failed: Failed, is_outcome_unknown: bool) -> Failed {
+    if is_outcome_unknown { Failed { status: Status::Info, is_censored: true, ..failed } } else { failed }
 }
 
 async fn connected(link: Option<&Link>, patience: Duration) -> Result<(&Link, Session), KvError> {

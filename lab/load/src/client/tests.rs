@@ -189,8 +189,8 @@ async fn a_run_that_cannot_begin_sends_nothing() {
         async move { run(&plan, &endpoints, options).await.unwrap_err() }
     };
     assert!(matches!(refused(vec![], Options::default()).await, LoadError::Options(_)));
-    let strange = Options { sessions: Some(Sessions::new(3)), ..Options::default() };
-    assert!(matches!(refused(vec![fake.address()], strange).await, LoadError::Options(_)));
+    let mismatched = Options { sessions: Some(Sessions::new(3)), ..Options::default() };
+    assert!(matches!(refused(vec![fake.address()], mismatched).await, LoadError::Options(_)));
     let mut impatient = plan.clone();
     impatient.request.timeout = Duration::ZERO;
     let refused = run(&impatient, &[fake.address()], Options::default()).await;

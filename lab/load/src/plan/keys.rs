@@ -157,7 +157,7 @@ impl Chooser {
             }
             Rule::Recency { ranks, stack, depth, reuse } => {
                 let distance = if random.unit() < *reuse { ranks.draw(random) as usize } else { usize::MAX };
-                let key = stack.remove(distance).unwrap_or_else(|| stranger(stack, keys, random));
+                let key = stack.remove(distance).unwrap_or_else(|| cold_key(stack, keys, random));
                 stack.push_front(key);
                 stack.truncate(*depth);
                 key
@@ -181,7 +181,7 @@ impl Chooser {
 }
 
 /// A random key that is not in the stack. The stack holds at most half of the keys.
-fn stranger(stack: &VecDeque<u64>, keys: u64, random: &mut Random) -> u64 {
+fn cold_key(stack: &VecDeque<u64>, keys: u64, random: &mut Random) -> u64 {
     loop {
         let key = random.below(keys);
         if !stack.contains(&key) {

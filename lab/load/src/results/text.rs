@@ -110,7 +110,7 @@ impl Results {
             remarks.push(format!(">= is a lower bound. No good answer in time, or never sent: {censored}."));
         }
         match &self.open_loop {
-            Some(open) => remarks.extend(open.doubts()),
+            Some(open) => remarks.extend(open.warnings()),
             None => remarks.push(
                 "Service time only: a closed loop sends nothing while the store is slow, so it\n\
                  cannot show how long users would have waited. Use --rate to measure that."
@@ -122,7 +122,7 @@ impl Results {
 }
 
 impl OpenLoop {
-    fn doubts(&self) -> Vec<String> {
+    fn warnings(&self) -> Vec<String> {
         let saturated = self.is_saturated.then(|| {
             wrapped(&format!(
                 "saturated: {} of {} operations were not sent in time, not answered in time or refused \

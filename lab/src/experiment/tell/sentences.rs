@@ -186,8 +186,8 @@ pub(super) fn warnings<'a>(
     let mut places: BTreeMap<(bool, &str), Vec<String>> = BTreeMap::new();
     for (cell, record) in pooled.iter().flat_map(|cell| cell.runs.iter().map(move |run| (cell, run))) {
         let trouble = record.trouble.iter().map(|sentence| (false, sentence.as_str()));
-        let doubts = record.warnings.iter().map(|sentence| (true, sentence.as_str()));
-        for sentence in trouble.chain(doubts) {
+        let of_numbers = record.warnings.iter().map(|sentence| (true, sentence.as_str()));
+        for sentence in trouble.chain(of_numbers) {
             places.entry(sentence).or_default().push(format!("{}, seed {}", named(cell), record.seed));
         }
     }

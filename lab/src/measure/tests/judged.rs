@@ -68,7 +68,7 @@ fn sessions_linearizability_and_gamma_are_reported_with_their_opportunities() {
 }
 
 #[test]
-fn values_that_are_strange_and_siblings_are_counted_apart() {
+fn values_that_are_anomalous_and_siblings_are_counted_apart() {
     let beside = [put(0, 0, "k", None), put(1, 100 * MS, "k", None), get(2, 200 * MS, "k", 1, &["0.0", "0.1"])];
     let run = measured(&beside);
     assert_eq!(

@@ -155,8 +155,8 @@ impl Ending {
             match map.places.get(text) {
                 Some(place) => shown.push((*place, count)),
                 None => {
-                    let stranger = Name { text: text.to_owned(), ..Name::default() };
-                    Rules::new(&stranger, promise, gaps).judge(FINAL, count, &mut report);
+                    let unknown_name = Name { text: text.to_owned(), ..Name::default() };
+                    Rules::new(&unknown_name, promise, gaps).judge(FINAL, count, &mut report);
                 }
             }
         }

@@ -5,7 +5,7 @@ use super::{ByProcess, Guarantee, Seen, Session, Sessions, Violation, Writes};
 use crate::judges::account::Key;
 use crate::judges::bits::Bits;
 use crate::judges::causal::{Causes, Read};
-use crate::judges::indeterminate::{Miss, convicted};
+use crate::judges::indeterminate::{Miss, unexplained};
 use crate::judges::promise::Promise;
 
 /// An operation that obliges later reads.
@@ -42,9 +42,9 @@ impl Sessions {
         let owed = read_before(&everyone, promise);
         let by_all = self.monotonic_for_all.misses(causes, owed, &everyone, is_by_owners);
         self.monotonic_for_all.back(key, causes, &everyone, &by_all, promise);
-        self.read_your_writes.convict(key, causes, written);
-        self.monotonic_reads.convict(key, causes, seen);
-        self.monotonic_for_all.convict(key, causes, by_all);
+        self.read_your_writes.add_unexplained(key, causes, written);
+        self.monotonic_reads.add_unexplained(key, causes, seen);
+        self.monotonic_for_all.add_unexplained(key, causes, by_all);
     }
 }
 
@@ -127,8 +127,8 @@ impl Guarantee {
         }
     }
 
-    fn convict(&mut self, key: &Key, causes: &Causes, misses: Vec<Missed<'_>>) {
-        for Miss { is_promised, what: (read, missed), .. } in convicted(misses, &causes.late) {
+    fn add_unexplained(&mut self, key: &Key, causes: &Causes, misses: Vec<Missed<'_>>) {
+        for Miss { is_promised, what: (read, missed), .. } in unexplained(misses, &causes.late) {
             self.violated(key, causes, read, (missed, None), is_promised);
         }
     }

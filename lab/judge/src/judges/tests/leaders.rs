@@ -239,7 +239,7 @@ fn plant(kind: &str, account: &mut Account, leaders: &mut Leaders, end: i64) {
 }
 
 #[test]
-fn an_honest_store_convicts_nobody_and_what_is_planted_is_found() {
+fn an_honest_store_has_no_violation_and_what_is_planted_is_found() {
     for seed in 0..histories() / 10 {
         let (account, leaders, end) = honest(&mut Random(seed));
         let found = check(&account, &leaders);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::random::{Random, histories, key};
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
-use crate::judges::indeterminate::{Miss, convicted};
+use crate::judges::indeterminate::{Miss, unexplained};
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
 use crate::judges::sessions::{self, Sessions};
@@ -159,7 +159,7 @@ fn by_definition(key: &Key) -> ([u64; 4], u64) {
             across[1] += u64::from(due.iter().any(|value| written(key, *value) && !down.contains(value)));
         }
     }
-    let [own, seen, by_all] = [own, seen, by_all].map(|misses| convicted(misses, &late(key)).len() as u64);
+    let [own, seen, by_all] = [own, seen, by_all].map(|misses| unexplained(misses, &late(key)).len() as u64);
     ([own, seen, across[0], across[1]], by_all)
 }
 

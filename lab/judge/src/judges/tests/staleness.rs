@@ -7,7 +7,7 @@ use super::brute;
 use super::random::{Random, histories, key};
 use super::sessions::{closure, cover_what_began_before, late, miss, repeat_some};
 use crate::judges::account::{Account, Covers, Did, Key, NEVER, Operation, Seen, Value};
-use crate::judges::indeterminate::convicted;
+use crate::judges::indeterminate::unexplained;
 use crate::judges::linearizable::Model;
 use crate::judges::promise::Always;
 use crate::judges::staleness::{self, Staleness};
@@ -34,7 +34,7 @@ fn a_read_is_causally_stale_iff_an_acknowledged_write_is_not_below_what_it_broug
             before.filter_map(|write| if let Did::Replace { id, .. } = &write.did { Some(*id) } else { None }).collect()
         };
         let misses = reads.filter_map(|(read, values)| miss(&key, read, values, &acknowledged(read)));
-        let expected = convicted(misses.collect(), &late(&key)).len() as u64;
+        let expected = unexplained(misses.collect(), &late(&key)).len() as u64;
         assert_eq!(found.stale, expected, "seed {seed}: {key:#?}");
         stale += expected;
     }
