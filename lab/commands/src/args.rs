@@ -95,7 +95,7 @@ pub struct RunArgs {
     /// Seed for everything random, instead of the file's
     #[arg(long, conflicts_with = "resume")]
     pub seed: Option<u64>,
-    /// The administrator's folder, if the file names the `endpoints` of a closed cluster [default:
+    /// The administrator's folder, if the file names the `endpoints` of a secured cluster [default:
     /// DRIFTKV_CREDENTIALS]
     #[arg(long, value_name = "DIR", conflicts_with = "kubernetes")]
     pub credentials: Option<PathBuf>,

@@ -86,7 +86,7 @@ pub async fn alongside(
     };
     // Order: wait for both. A load that ends meanwhile must not interrupt the calls that bring the
     // experiment to the nodes.
-    let (outcome, ()) = tokio::join!(load, injection.strike(&chaos, started, target, display));
+    let (outcome, ()) = tokio::join!(load, injection.begin(&chaos, started, target, display));
     if injection.failure.is_none() {
         let id = &chaos.experiment.id;
         let on_unknown = |node: &str, why: &str| {
@@ -135,7 +135,7 @@ impl Injection {
         self.add(FaultRecord::Refused { id, requested_ns: None, why });
     }
 
-    async fn strike(
+    async fn begin(
         &mut self,
         chaos: &Chaos,
         started: Instant,

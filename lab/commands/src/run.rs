@@ -37,7 +37,7 @@ use serde_json::{Map, Value};
 
 use super::target::KnownCluster;
 use crate::args::{ExplainArgs, PlaceArgs, ReportArgs, RunArgs};
-use exits::Ends;
+use exits::Exits;
 use folder::Folder;
 use local::{Clusters, Reached};
 use progress::Progress;
@@ -213,7 +213,7 @@ async fn one(
         #[cfg(feature = "kubectl")]
         Reached::Kubernetes(running) => {
             let on_progress = progress.watch();
-            let asked = kubernetes::Asked { cell, seed, folder, dir: &dir, stop, say: &say, on_progress };
+            let asked = kubernetes::RunRequest { cell, seed, folder, dir: &dir, stop, say: &say, on_progress };
             running.run(asked).await?
         }
     };
@@ -229,7 +229,7 @@ async fn here(
     cell: &Cell,
     target: &KnownCluster,
     setting: Setting<'_>,
-    ends: &Ends,
+    ends: &Exits,
 ) -> Result<Option<RunRecord>, Failure> {
     let (dir, seed, stop) = (setting.dir, setting.seed, Arc::clone(&setting.stop));
     ends.forget();

@@ -168,10 +168,10 @@ impl Target for KnownCluster {
         by_node(admin::statuses(&self.admin()).await)
     }
 
-    async fn glance(&self, patience: Duration) -> Answers<v1::StatusReply> {
+    async fn statuses_within(&self, time_limit: Duration) -> Answers<v1::StatusReply> {
         let question = move |mut client: admin::AdminClient| async move {
-            let silent = |_| Err(Status::deadline_exceeded(format!("no answer in {} ms", patience.as_millis())));
-            tokio::time::timeout(patience, client.status(v1::StatusRequest {})).await.unwrap_or_else(silent)
+            let silent = |_| Err(Status::deadline_exceeded(format!("no answer in {} ms", time_limit.as_millis())));
+            tokio::time::timeout(time_limit, client.status(v1::StatusRequest {})).await.unwrap_or_else(silent)
         };
         by_node(admin::ask_all(&self.admin(), question).await)
     }

@@ -55,9 +55,9 @@ pub trait Target: Sync {
     /// The status that each node reports, including its view of its peers.
     fn statuses(&self) -> impl Future<Output = Answers<v1::StatusReply>> + Send;
 
-    /// Like `statuses`, but a node that has not answered within `patience` counts as silent. Use
+    /// Like `statuses`, but a node that has not answered within `time_limit` counts as silent. Use
     /// this when a node may be paused, because `statuses` waits for it.
-    fn glance(&self, patience: Duration) -> impl Future<Output = Answers<v1::StatusReply>> + Send;
+    fn statuses_within(&self, time_limit: Duration) -> impl Future<Output = Answers<v1::StatusReply>> + Send;
 
     /// Has the node of this name lead, in a cluster with a leader.
     fn lead(&self, node: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;

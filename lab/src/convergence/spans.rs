@@ -23,7 +23,7 @@ pub enum Span {
 
 /// What one poll shows about one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(super) enum Observation {
     Agrees,
     Differs,
     Unknown,
@@ -38,15 +38,15 @@ pub fn spans(convergence: &Convergence) -> BTreeMap<u32, Span> {
         for (partition, sight) in sights(poll, convergence.replicas) {
             let span = spans.entry(partition).or_insert(Span::Unknown);
             match (sight, *span) {
-                (Sight::Differs, _) => {
+                (Observation::Differs, _) => {
                     differed.insert(partition, poll.at_ns);
                     *span = Span::Differs;
                 }
-                (Sight::Agrees, Span::Differs | Span::Unknown) => {
+                (Observation::Agrees, Span::Differs | Span::Unknown) => {
                     let after_ns = differed.get(&partition).copied().unwrap_or(convergence.heal_ns);
                     *span = Span::Converged { after_ns, by_ns: poll.at_ns };
                 }
-                (Sight::Agrees, Span::Converged { .. }) | (Sight::Unknown, _) => {}
+                (Observation::Agrees, Span::Converged { .. }) | (Observation::Unknown, _) => {}
             }
         }
     }
@@ -56,11 +56,11 @@ pub fn spans(convergence: &Convergence) -> BTreeMap<u32, Span> {
 /// Whether `poll` saw at least one partition, and all owners agree on each that it saw.
 pub(crate) fn agrees(poll: &Poll, replicas: usize) -> bool {
     let sights = sights(poll, replicas);
-    !sights.is_empty() && sights.values().all(|sight| *sight == Sight::Agrees)
+    !sights.is_empty() && sights.values().all(|sight| *sight == Observation::Agrees)
 }
 
 /// What `poll` shows about each partition that some node reported.
-pub(super) fn sights(poll: &Poll, replicas: usize) -> BTreeMap<u32, Sight> {
+pub(super) fn sights(poll: &Poll, replicas: usize) -> BTreeMap<u32, Observation> {
     let mut reported: BTreeMap<u32, Vec<PartitionDigest>> = BTreeMap::new();
     for digest in poll.per_replica_digest.iter().flat_map(|(_, digests)| digests) {
         reported.entry(digest.partition).or_default().push(*digest);
@@ -68,7 +68,7 @@ pub(super) fn sights(poll: &Poll, replicas: usize) -> BTreeMap<u32, Sight> {
     reported.into_iter().map(|(partition, digests)| (partition, sight(&digests, replicas))).collect()
 }
 
-fn sight(digests: &[PartitionDigest], replicas: usize) -> Sight {
+fn sight(digests: &[PartitionDigest], replicas: usize) -> Observation {
     let built: Vec<&PartitionDigest> = digests.iter().filter(|digest| digest.is_built).collect();
     let is_alike = built.windows(2).all(|pair| match pair {
         [one, other] => (one.root, one.keys) == (other.root, other.keys),
@@ -76,8 +76,8 @@ fn sight(digests: &[PartitionDigest], replicas: usize) -> Sight {
     });
     match is_alike {
         // Two different digests are enough, even if others are missing.
-        false => Sight::Differs,
-        true if built.len() >= replicas && built.len() == digests.len() => Sight::Agrees,
-        true => Sight::Unknown,
+        false => Observation::Differs,
+        true if built.len() >= replicas && built.len() == digests.len() => Observation::Agrees,
+        true => Observation::Unknown,
     }
 }

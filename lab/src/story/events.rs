@@ -131,7 +131,7 @@ impl<'a> StoryBuilder<'_, 'a> {
     }
 
     fn acknowledged(&self) -> Event {
-        let Trace { lost, seen, heirs, .. } = self.trace;
+        let Trace { lost, seen, descendants, .. } = self.trace;
         let node = self.scene.answerer(lost);
         let mut says = format!("At {}, {node} tells a client that write A{} is safe.", time(lost.recv_ns), what(lost));
         if let (Some(replicas), Some(n)) = (lost.replicas, lost.n) {
@@ -139,7 +139,7 @@ impl<'a> StoryBuilder<'_, 'a> {
         }
         says += &self.leaders(lost);
         says += &self.beside(lost);
-        says += match (seen.is_empty(), heirs) {
+        says += match (seen.is_empty(), descendants) {
             (true, 0) => " No read ever shows A.",
             (_, 0) => "",
             (_, 1) => " One later write builds on A, and is lost with it.",

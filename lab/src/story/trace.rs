@@ -26,7 +26,7 @@ pub(super) struct Trace<'a> {
     /// The reads that showed it, in the order of their ends.
     pub(super) seen: Vec<&'a Record>,
     /// How many acknowledged writes had seen it, directly or through others.
-    pub(super) heirs: usize,
+    pub(super) descendants: usize,
     /// The first read that should have shown it and did not. If there is none, only the final read tells.
     pub(super) gone: Option<&'a Record>,
     /// What the final read showed, if there was one.
@@ -76,15 +76,15 @@ impl<'a> Trace<'a> {
         };
         let winner = writes.iter().copied().rfind(|write| instead.has(write) && is_rival(write)).map(|write| Winner {
             write,
-            is_older: family.forebears.contains(name(write)),
+            is_older: family.ancestors.contains(name(write)),
             seen: showing(write).filter(|read| gone.is_none_or(|gone| read.recv_ns < gone.recv_ns)).collect(),
         });
-        let is_heir = |write: &&&Record| write.status == Status::Ok && family.heirs.contains(name(write));
+        let is_descendant = |write: &&&Record| write.status == Status::Ok && family.descendants.contains(name(write));
         Some(Self {
             lost,
             is_during_cut: cut.is_some(),
             seen,
-            heirs: writes.iter().filter(is_heir).count(),
+            descendants: writes.iter().filter(is_descendant).count(),
             gone,
             at_the_end,
             winner,
@@ -100,7 +100,7 @@ impl<'a> Trace<'a> {
             self.is_during_cut,
             parts.into_iter().filter(|is_there| *is_there).count(),
             is_rival,
-            self.heirs == 0,
+            self.descendants == 0,
             self.seen.len(),
         )
     }
@@ -110,11 +110,11 @@ impl<'a> Trace<'a> {
 struct Family<'a> {
     lost: &'a Record,
     /// The writes that it had seen.
-    forebears: HashSet<&'a str>,
+    ancestors: HashSet<&'a str>,
     /// The writes that had seen it.
-    heirs: HashSet<&'a str>,
+    descendants: HashSet<&'a str>,
     /// The writes that may have seen it, because the history does not say what they replaced.
-    possible_heirs: HashSet<&'a str>,
+    possible_descendants: HashSet<&'a str>,
 }
 
 impl<'a> Family<'a> {
@@ -134,20 +134,20 @@ impl<'a> Family<'a> {
         };
         let mut writes: Vec<&Record> = records.iter().copied().filter(|record| !is_read(record)).collect();
         writes.sort_by_key(|write| write.sent_ns);
-        let [forebears, heirs, possible_heirs] = [(); 3].map(|()| HashSet::new());
-        let mut family = Self { lost, forebears, heirs, possible_heirs };
+        let [ancestors, descendants, possible_descendants] = [(); 3].map(|()| HashSet::new());
+        let mut family = Self { lost, ancestors, descendants, possible_descendants };
         for write in writes.iter().filter(|write| name(write) != name(lost)) {
             let any = |names: &HashSet<&str>| had_seen(write).into_iter().flatten().any(|seen| names.contains(seen));
             let may_be_later = write.status == Status::Info || Some(write.recv_ns) >= lost.sent_ns;
-            if any(&family.heirs) || had_seen(write).is_some_and(|seen| seen.contains(&name(lost))) {
-                family.heirs.insert(name(write));
-            } else if any(&family.possible_heirs) || (had_seen(write).is_none() && may_be_later) {
-                family.possible_heirs.insert(name(write));
+            if any(&family.descendants) || had_seen(write).is_some_and(|seen| seen.contains(&name(lost))) {
+                family.descendants.insert(name(write));
+            } else if any(&family.possible_descendants) || (had_seen(write).is_none() && may_be_later) {
+                family.possible_descendants.insert(name(write));
             }
         }
         for write in writes.iter().rev() {
-            if name(write) == name(lost) || family.forebears.contains(name(write)) {
-                family.forebears.extend(had_seen(write).unwrap_or_default());
+            if name(write) == name(lost) || family.ancestors.contains(name(write)) {
+                family.ancestors.extend(had_seen(write).unwrap_or_default());
             }
         }
         family
@@ -155,8 +155,8 @@ impl<'a> Family<'a> {
 
     /// Whether a read shows the lost write, or one that may have replaced it.
     fn lives_in(&self, shown: &Shown<'_>) -> bool {
-        let is_heir = |name: &&str| self.heirs.contains(name) || self.possible_heirs.contains(name);
-        shown.has(self.lost) || matches!(shown, Shown::Values(names) if names.iter().any(is_heir))
+        let is_descendant = |name: &&str| self.descendants.contains(name) || self.possible_descendants.contains(name);
+        shown.has(self.lost) || matches!(shown, Shown::Values(names) if names.iter().any(is_descendant))
     }
 }
 

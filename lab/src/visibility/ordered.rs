@@ -83,7 +83,7 @@ pub(super) fn simulate(store: &Store, spec: &VisibilitySpec, others_per_s: f64) 
 
 /// An event of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum EventKind {
     /// The write arrives at the node that the client asked, or at an owner to which that node
     /// forwarded it.
     Write { at: usize },
@@ -119,7 +119,7 @@ struct World<'a> {
     probes: Vec<Probe>,
     /// The events by time in nanoseconds, then in the order in which they were caused. Each has its
     /// probe and what happens.
-    events: BinaryHeap<Reverse<(u64, u64, usize, What)>>,
+    events: BinaryHeap<Reverse<(u64, u64, usize, EventKind)>>,
     caused: u64,
     links: BTreeMap<(usize, usize), Link>,
     /// How many messages of other traffic each link carries a second.
@@ -163,14 +163,14 @@ impl<'a> World<'a> {
         }
     }
 
-    fn cause(&mut self, at: u64, place: usize, what: What) {
+    fn cause(&mut self, at: u64, place: usize, what: EventKind) {
         self.caused += 1;
         self.events.push(Reverse((at, self.caused, place, what)));
     }
 
     /// Sends a message from one node to another. It never arrives before the previous one on the
     /// same link.
-    fn send(&mut self, now: u64, (from, to): (usize, usize), delay: Option<Delay>, place: usize, what: What) {
+    fn send(&mut self, now: u64, (from, to): (usize, usize), delay: Option<Delay>, place: usize, what: EventKind) {
         let link = self.links.entry((from, to)).or_default();
         while self.others_per_s > 0.0 && link.next_other < now {
             let way = ns(self.store.legs.alone(&mut self.random, delay));
@@ -185,34 +185,34 @@ impl<'a> World<'a> {
 
     fn begin(&mut self, now: u64, place: usize) {
         let Some(planned) = self.plan.get(place).copied() else { return };
-        self.cause(now + ns(self.store.legs.client_ms), place, What::Write { at: planned.writer });
+        self.cause(now + ns(self.store.legs.client_ms), place, EventKind::Write { at: planned.writer });
     }
 
-    fn happen(&mut self, now: u64, place: usize, what: What) {
+    fn happen(&mut self, now: u64, place: usize, what: EventKind) {
         let store = self.store;
         let legs = &store.legs;
         let (w, a, r, s) = (legs.w, legs.a, legs.r, legs.s);
         let (Some(planned), Some(probe)) = (self.plan.get(place).copied(), self.probes.get_mut(place)) else { return };
         match what {
-            What::Write { at } if !probe.owners.contains(&at) => {
+            EventKind::Write { at } if !probe.owners.contains(&at) => {
                 let to = probe.owners.first().copied().unwrap_or_default();
-                self.send(now, (at, to), w, place, What::Write { at: to });
+                self.send(now, (at, to), w, place, EventKind::Write { at: to });
             }
-            What::Write { at } => {
+            EventKind::Write { at } => {
                 probe.coordinator = at;
                 let others: Vec<usize> = probe.owners.iter().copied().filter(|owner| *owner != at).collect();
                 others
                     .into_iter()
-                    .for_each(|owner| self.send(now, (at, owner), w, place, What::Replicate { at: owner }));
+                    .for_each(|owner| self.send(now, (at, owner), w, place, EventKind::Replicate { at: owner }));
                 self.hold(now, place, at);
             }
-            What::Replicate { at } => self.hold(now, place, at),
-            What::Synced { at } if at == probe.coordinator => self.cause(now, place, What::Ack),
-            What::Synced { at } => {
+            EventKind::Replicate { at } => self.hold(now, place, at),
+            EventKind::Synced { at } if at == probe.coordinator => self.cause(now, place, EventKind::Ack),
+            EventKind::Synced { at } => {
                 let to = probe.coordinator;
-                self.send(now, (at, to), a, place, What::Ack);
+                self.send(now, (at, to), a, place, EventKind::Ack);
             }
-            What::Ack => {
+            EventKind::Ack => {
                 probe.acks += 1;
                 if probe.acks == self.store.w {
                     // The answer to a forwarded write travels back to the node that the client
@@ -220,24 +220,24 @@ impl<'a> World<'a> {
                     let is_forwarded = probe.coordinator != planned.writer;
                     let back = if is_forwarded { legs.alone(&mut self.random, a) } else { 0.0 };
                     let read = now + ns(back + 2.0 * legs.client_ms + planned.planned_ms);
-                    self.cause(read, place, What::Read);
+                    self.cause(read, place, EventKind::Read);
                 }
             }
-            What::Read => {
+            EventKind::Read => {
                 let (at, owners) = (planned.reader, probe.owners.clone());
                 if owners.contains(&at) {
                     let is_fresh = probe.holds.contains(&at);
                     self.answered(now, place, is_fresh);
                 }
                 owners.into_iter().filter(|owner| *owner != at).for_each(|owner| {
-                    self.send(now, (at, owner), r, place, What::Fetch { at: owner });
+                    self.send(now, (at, owner), r, place, EventKind::Fetch { at: owner });
                 });
             }
-            What::Fetch { at } => {
+            EventKind::Fetch { at } => {
                 let is_fresh = probe.holds.contains(&at);
-                self.send(now, (at, planned.reader), s, place, What::Answer { is_fresh });
+                self.send(now, (at, planned.reader), s, place, EventKind::Answer { is_fresh });
             }
-            What::Answer { is_fresh } => self.answered(now, place, is_fresh),
+            EventKind::Answer { is_fresh } => self.answered(now, place, is_fresh),
         }
     }
 
@@ -245,7 +245,7 @@ impl<'a> World<'a> {
     fn hold(&mut self, now: u64, place: usize, at: usize) {
         self.probes.get_mut(place).into_iter().for_each(|probe| probe.holds.push(at));
         let synced = now + ns(one_of(&mut self.random, &self.store.legs.sync_ms));
-        self.cause(synced, place, What::Synced { at });
+        self.cause(synced, place, EventKind::Synced { at });
     }
 
     /// One more replica has answered a read. When R have answered, the client begins its next

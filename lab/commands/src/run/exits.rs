@@ -11,9 +11,9 @@ use driftkv_proto::faults::Fault;
 
 /// Which nodes ended, and how. Clones share the same list.
 #[derive(Clone, Debug, Default)]
-pub struct Ends(Arc<Mutex<Vec<(String, End)>>>);
+pub struct Exits(Arc<Mutex<Vec<(String, End)>>>);
 
-impl Ends {
+impl Exits {
     pub fn add(&self, node: String, end: End) {
         self.lock().push((node, end));
     }
@@ -58,7 +58,7 @@ mod tests {
         let crash = json!({"kind": "crash", "node": "lab-1"});
         let spec = settings(&json!({"name": "x", "question": "?", "cluster": {"replicas": 3},
                                     "phases": [{"name": "a", "for": "5s", "faults": [crash]}]}));
-        let ends = Ends::default();
+        let ends = Exits::default();
         let end = |how: &str, is_killed| End { how: how.to_owned(), is_final: false, is_killed };
         ends.add("lab-0".to_owned(), end("exit code 9", false));
         ends.forget();

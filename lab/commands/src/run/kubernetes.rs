@@ -38,7 +38,7 @@ use serde_json::{Map, Value};
 
 use super::folder::Folder;
 use super::place::{NAME, Place, differs};
-use ephemeral::Made;
+use ephemeral::Ephemeral;
 use job::Started;
 use lines::PodEvent;
 use objects::Run;
@@ -52,7 +52,7 @@ pub struct Running {
     name: String,
     image: Option<String>,
     /// The KVCluster if it was made here.
-    made: Option<Made>,
+    made: Option<Ephemeral>,
     /// The current run: the name of its Job, and its number.
     under_way: Mutex<Option<(String, u64)>>,
 }
@@ -125,7 +125,7 @@ impl Running {
     pub async fn start(place: &Place, fields: &Map<String, Value>, manifest: &Value) -> Result<Self, Failure> {
         let (site, image) = (open(place).await?, place.image.clone());
         let Some(name) = &place.cluster else {
-            let made = Made::new(&site, manifest).await?;
+            let made = Ephemeral::new(&site, manifest).await?;
             let name = made.name.clone();
             return Ok(Self { site, name, image, made: Some(made), under_way: Mutex::default() });
         };
@@ -143,8 +143,8 @@ impl Running {
 
     /// Does one run of `cell`, and puts its files into `dir`. Returns `None` if the run was
     /// stopped.
-    pub async fn run(&self, asked: Asked<'_>) -> Result<Option<RunRecord>, Failure> {
-        let Asked { cell, seed, folder, dir, stop, say, mut on_progress } = asked;
+    pub async fn run(&self, asked: RunRequest<'_>) -> Result<Option<RunRecord>, Failure> {
+        let RunRequest { cell, seed, folder, dir, stop, say, mut on_progress } = asked;
         if let Some(made) = &self.made
             && !made.ready(&self.site, stop).await?
         {
@@ -226,7 +226,7 @@ impl Running {
 }
 
 /// What one run needs.
-pub struct Asked<'a> {
+pub struct RunRequest<'a> {
     /// The cell to run.
     pub cell: &'a Cell,
     /// Seed of the run's plan and its faults.

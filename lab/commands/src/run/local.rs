@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::super::target::KnownCluster;
-use super::exits::Ends;
+use super::exits::Exits;
 #[cfg(feature = "kubectl")]
 use super::kubernetes;
 use super::place::{self, KUBERNETES, NAME, Place};
@@ -44,7 +44,7 @@ pub struct Clusters {
     /// What --credentials names, for nodes that already run.
     credentials: Option<PathBuf>,
     /// The exits of its nodes.
-    pub ends: Ends,
+    pub ends: Exits,
     now: Option<(Map<String, Value>, Running)>,
 }
 
@@ -259,7 +259,7 @@ async fn connect(fields: &Map<String, Value>, credentials: Option<PathBuf>) -> R
     Ok(Running::Known(cluster))
 }
 
-async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Running, Failure> {
+async fn start(manifest: &Manifest, program: &Path, ends: Exits) -> Result<Running, Failure> {
     let directory = TempDir::with_prefix(guard::LAB_PREFIX);
     let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
     let mut plan = Plan::at_free_ports(manifest, directory.path())?;
@@ -290,7 +290,7 @@ async fn start(manifest: &Manifest, program: &Path, ends: Ends) -> Result<Runnin
 
 /// Keeps the nodes running until told to stop, and restarts those that die. Returns the names of
 /// nodes that had to be killed.
-async fn keep(mut group: Group, ends: Ends, mut stopped: oneshot::Receiver<()>) -> Vec<String> {
+async fn keep(mut group: Group, ends: Exits, mut stopped: oneshot::Receiver<()>) -> Vec<String> {
     loop {
         tokio::select! {
             _ = &mut stopped => break,

@@ -35,7 +35,7 @@ pub(super) struct Act {
 
 /// What formats understand differently.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Manner {
+pub(super) struct Dialect {
     /// Whether a read of nil from a register says nothing (Knossos). Otherwise it says that the key
     /// is empty (Porcupine).
     pub(super) nil_agrees: bool,
@@ -46,7 +46,7 @@ pub(super) struct Manner {
     pub(super) empty_is_nil: bool,
 }
 
-impl Manner {
+impl Dialect {
     /// That of Knossos, which judges Jepsen's own histories.
     pub(super) const KNOSSOS: Self = Self { nil_agrees: true, failed_swap_observes: false, empty_is_nil: false };
     /// That of Porcupine.
@@ -56,7 +56,7 @@ impl Manner {
 /// Collects operations into an account.
 pub(super) struct Builder {
     model: Model,
-    manner: Manner,
+    dialect: Dialect,
     initial: Datum,
     places: HashMap<String, usize>,
     imported: Imported,
@@ -64,8 +64,8 @@ pub(super) struct Builder {
 }
 
 impl Builder {
-    pub(super) fn new(model: Model, manner: Manner, initial: Datum) -> Self {
-        Self { model, manner, initial, places: HashMap::new(), imported: Imported::default(), first: None }
+    pub(super) fn new(model: Model, dialect: Dialect, initial: Datum) -> Self {
+        Self { model, dialect, initial, places: HashMap::new(), imported: Imported::default(), first: None }
     }
 
     pub(super) fn other_line(&mut self) {
@@ -184,7 +184,7 @@ impl Builder {
         Ok(match act.how {
             End::Ok | End::Unknown => Some(Did::Swap { from, to }),
             // If an error stands in place of the pair, the swap was not tried.
-            End::Failed if self.manner.failed_swap_observes && matches!(act.answer, Datum::List(_)) => {
+            End::Failed if self.dialect.failed_swap_observes && matches!(act.answer, Datum::List(_)) => {
                 Some(Did::Differs(from))
             }
             End::Failed => None,
@@ -193,7 +193,7 @@ impl Builder {
 
     fn seen(&mut self, place: usize, answer: &Datum) -> Result<Seen, String> {
         match (self.model, answer) {
-            (Model::Register | Model::CasRegister | Model::Set, Datum::Nil) if self.manner.nil_agrees => {
+            (Model::Register | Model::CasRegister | Model::Set, Datum::Nil) if self.dialect.nil_agrees => {
                 Ok(Seen::Anything)
             }
             (Model::Set, Datum::Nil) => Ok(Seen::Many(Box::default())),
@@ -213,7 +213,7 @@ impl Builder {
         }
         match datum {
             Datum::Nil => Ok(NIL),
-            Datum::Text(text) if text.is_empty() && self.manner.empty_is_nil => Ok(NIL),
+            Datum::Text(text) if text.is_empty() && self.dialect.empty_is_nil => Ok(NIL),
             other => Ok(self.imported.account.names.value(&other.to_string())),
         }
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::datum::Datum;
 use super::edn::Reader;
-use super::effect::{Act, Builder, End, Manner};
+use super::effect::{Act, Builder, Dialect, End};
 use super::{Format, ImportError, Imported};
 use crate::judges::linearizable::Model;
 
@@ -160,13 +160,13 @@ fn act(start: i64, begun: Event, ended: Option<(i64, Event)>) -> Act {
 /// Reads the maps of Jepsen's EDN and of Porcupine's key-value lines.
 pub(super) fn read(text: &str, format: Format, model: Model, initial: Option<&str>) -> Result<Imported, ImportError> {
     let is_jepsen = format == Format::JepsenEdn;
-    let manner = if is_jepsen { Manner::KNOSSOS } else { Manner { empty_is_nil: true, ..Manner::PORCUPINE } };
+    let dialect = if is_jepsen { Dialect::KNOSSOS } else { Dialect { empty_is_nil: true, ..Dialect::PORCUPINE } };
     let initial = match initial {
         Some(words) if is_jepsen => self::initial(words)?,
         Some(words) => Datum::Text(words.to_owned()),
         None => Datum::Nil,
     };
-    let mut pairs = Pairs::new(Builder::new(model, manner, initial));
+    let mut pairs = Pairs::new(Builder::new(model, dialect, initial));
     let (mut reader, close) = opened(text);
     let mut names = Vec::new();
     loop {

@@ -5,7 +5,7 @@
 use serde_json::Value as Json;
 
 use super::datum::Datum;
-use super::effect::{Builder, Manner};
+use super::effect::{Builder, Dialect};
 use super::event::{Pairs, event};
 use super::json::{datum, exact, initial};
 use super::values::Values;
@@ -17,7 +17,7 @@ const WORDS: [&str; 3] = ["process", "type", "f"];
 
 /// Reads operations.
 pub(super) fn read(text: &str, model: Model, initial_value: Option<&str>) -> Result<Imported, ImportError> {
-    let mut pairs = Pairs::new(Builder::new(model, Manner::KNOSSOS, initial(initial_value)));
+    let mut pairs = Pairs::new(Builder::new(model, Dialect::KNOSSOS, initial(initial_value)));
     let mut names = Vec::new();
     for value in Values::new(text) {
         let (at, operation) = value?;

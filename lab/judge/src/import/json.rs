@@ -7,15 +7,15 @@
 use serde_json::Value as Json;
 
 use super::datum::Datum;
-use super::effect::{Act, Builder, End, Manner};
+use super::effect::{Act, Builder, Dialect, End};
 use super::values::Values;
 use super::{ImportError, Imported};
 use crate::judges::linearizable::Model;
 
 /// Reads operations.
 pub(super) fn read(text: &str, model: Model, initial_value: Option<&str>) -> Result<Imported, ImportError> {
-    let manner = Manner { empty_is_nil: true, ..Manner::PORCUPINE };
-    let mut builder = Builder::new(model, manner, initial(initial_value));
+    let dialect = Dialect { empty_is_nil: true, ..Dialect::PORCUPINE };
+    let mut builder = Builder::new(model, dialect, initial(initial_value));
     for value in Values::new(text) {
         let (at, operation) = value?;
         builder.add(&act(&operation, model, at).map_err(|what| ImportError::at(at, what))?)?;

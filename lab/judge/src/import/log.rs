@@ -6,7 +6,7 @@
 
 use super::datum::Datum;
 use super::edn::Reader;
-use super::effect::{Builder, Manner};
+use super::effect::{Builder, Dialect};
 use super::event::{self, Event, Kind, Pairs};
 use super::{ImportError, Imported};
 use crate::judges::linearizable::Model;
@@ -22,7 +22,7 @@ const ENDS: [&str; 3] = ["Everything looks good!", "Analysis invalid!", "Errors 
 /// Reads a log.
 pub(super) fn read(text: &str, model: Model, initial: Option<&str>) -> Result<Imported, ImportError> {
     let initial = initial.map(event::initial).transpose()?.unwrap_or(Datum::Nil);
-    let mut pairs = Pairs::new(Builder::new(model, Manner::PORCUPINE, initial));
+    let mut pairs = Pairs::new(Builder::new(model, Dialect::PORCUPINE, initial));
     let mut goes_on = false;
     for (number, text) in (1..).zip(text.lines()) {
         match (Line { number, text, words: words(text) }).read(goes_on)? {

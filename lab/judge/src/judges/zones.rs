@@ -34,7 +34,7 @@ pub struct Cluster {
 
 /// The key is not a register with unique values, so zones cannot judge it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unfit;
+pub struct NotApplicable;
 
 /// What is wrong with a history. Operations are named by their places among the key's operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub enum Fault {
 }
 
 /// Groups the operations of `key` into clusters, and reports the first phantom or future read.
-pub fn clusters(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), Unfit> {
+pub fn clusters(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), NotApplicable> {
     let mut found = vec![Cluster::initial(key.initial)];
     let mut places = HashMap::from_iter([(key.initial, 0_usize)]);
     for (place, operation) in key.operations.iter().enumerate() {
@@ -62,12 +62,12 @@ pub fn clusters(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), Unfit> {
             Did::Write(value) => {
                 // With two writes of one value, nobody knows which of them a read returned.
                 if places.insert(*value, found.len()).is_some() {
-                    return Err(Unfit);
+                    return Err(NotApplicable);
                 }
                 found.push(Cluster::from_write(*value, place, operation));
             }
             Did::Read(Seen::One(_) | Seen::Anything) => {}
-            _ => return Err(Unfit),
+            _ => return Err(NotApplicable),
         }
     }
     let mut fault = None;
@@ -86,7 +86,7 @@ pub fn clusters(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), Unfit> {
 }
 
 /// The clusters of `key`, and the first fault found. Without a fault, `key` is linearizable.
-pub fn check(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), Unfit> {
+pub fn check(key: &Key) -> Result<(Vec<Cluster>, Option<Fault>), NotApplicable> {
     let (clusters, fault) = clusters(key)?;
     let fault = fault.or_else(|| conflict(&clusters));
     Ok((clusters, fault))

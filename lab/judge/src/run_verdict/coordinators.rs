@@ -10,7 +10,7 @@ use crate::judges::linearizable::Shown;
 
 /// Nodes by the lines of a history, the first of which is 1.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct Coordinators {
     names: Vec<String>,
     numbers: HashMap<String, u16>,
     lines: Vec<u16>,
@@ -19,7 +19,7 @@ pub(super) struct Asked {
 /// The number of a line that names no node, or of a node beyond the most that can be numbered.
 const NOBODY: u16 = u16::MAX;
 
-impl Asked {
+impl Coordinators {
     /// Records the node of `line`. Lines come in order.
     pub(super) fn note(&mut self, line: u64, record: &Record) {
         let name = record.coordinator.as_ref().unwrap_or(&record.target);

@@ -10,7 +10,7 @@ use foldhash::{HashSet, HashSetExt};
 use serde::Serialize;
 
 use super::concurrent_runs::history_of;
-use super::coordinators::Asked;
+use super::coordinators::Coordinators;
 use super::findings::{self, Findings};
 use super::leaders::{self, Leaders};
 use super::maps::{self, MapVerdict, OfMaps};
@@ -146,7 +146,7 @@ fn read_and_judge(
     let path = history_of(directory);
     let mut conditions = Conditions::default();
     let (mut uncertain, mut known) = (HashSet::new(), judges::leaders::Leaders::default());
-    let (mut asked, mut quorums, mut maps) = (Asked::default(), Quorums::default(), Maps::default());
+    let (mut asked, mut quorums, mut maps) = (Coordinators::default(), Quorums::default(), Maps::default());
     let mut history = import::read_run(&path, |line, record| {
         conditions.add(line, record, &mut quorums);
         if record.attempts > 1 {

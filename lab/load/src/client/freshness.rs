@@ -71,7 +71,7 @@ impl Freshness {
             return;
         }
         let known = shard.entry(key).or_default();
-        known.make_room(now_ns);
+        known.evict(now_ns);
         known.was_deleted |= is_delete;
         known.writes.push(Write {
             id,
@@ -132,7 +132,7 @@ impl Freshness {
 impl Key {
     /// Forgets the finished write that ended first. Writes under way stay, and their number is
     /// limited by the operations in flight.
-    fn make_room(&mut self, now_ns: u64) {
+    fn evict(&mut self, now_ns: u64) {
         if self.writes.len() < WRITES_MAX {
             return;
         }

@@ -20,7 +20,7 @@ const BACK_OFF_MAX: Duration = Duration::from_millis(500);
 pub struct Link {
     shared: Arc<Shared>,
     current: watch::Receiver<Current>,
-    keeper: JoinHandle<()>,
+    reconnector: JoinHandle<()>,
 }
 
 /// The stream, or why the last attempt to connect failed. `None` while the first attempt goes on.
@@ -39,8 +39,8 @@ impl Link {
     pub fn open(connector: Connector, endpoint: String, in_flight: usize) -> Self {
         let shared = Arc::new(Shared { connector, endpoint, in_flight, lost: Notify::new() });
         let (sender, current) = watch::channel(None);
-        let keeper = tokio::spawn(keep(Arc::clone(&shared), sender));
-        Self { shared, current, keeper }
+        let reconnector = tokio::spawn(keep(Arc::clone(&shared), sender));
+        Self { shared, current, reconnector }
     }
 
     /// Returns the stream, and waits for it if there is none yet.
@@ -74,7 +74,7 @@ impl Link {
 
 impl Drop for Link {
     fn drop(&mut self) {
-        self.keeper.abort();
+        self.reconnector.abort();
     }
 }
 

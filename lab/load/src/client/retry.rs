@@ -48,8 +48,8 @@ impl Run {
     async fn attempt(&self, planned: &PlannedOp, earlier: u32, is_outcome_unknown: bool, call: &Call<'_>) -> Attempt {
         let request = &self.plan.request;
         // A request that may go to another node does not wait for a connection.
-        let patience = if request.retry.is_zero() { request.timeout } else { Duration::ZERO };
-        let (link, session) = match connected(self.link(planned, earlier as usize), patience).await {
+        let connect_timeout = if request.retry.is_zero() { request.timeout } else { Duration::ZERO };
+        let (link, session) = match connected(self.link(planned, earlier as usize), connect_timeout).await {
             Ok(both) => both,
             Err(error) => return Attempt { sent: None, result: Err(Failed::without_stream(&error)) },
         };
@@ -142,8 +142,8 @@ fn combined(failed: Failed, is_outcome_unknown: bool) -> Failed {
     if is_outcome_unknown { Failed { status: Status::Info, is_censored: true, ..failed } } else { failed }
 }
 
-async fn connected(link: Option<&Link>, patience: Duration) -> Result<(&Link, Session), KvError> {
+async fn connected(link: Option<&Link>, connect_timeout: Duration) -> Result<(&Link, Session), KvError> {
     let link = link.ok_or_else(|| KvError::invalid_argument("the plan names a node that the run does not have"))?;
-    let session = link.session((Instant::now() + patience).into()).await?;
+    let session = link.session((Instant::now() + connect_timeout).into()).await?;
     Ok((link, session))
 }

@@ -68,7 +68,7 @@ fn of_experiment(id: &str, experiment: &Experiment, records: &[FaultRecord]) -> 
     let verified = |(place, fault): (usize, &Fault)| {
         let counted = match evidence {
             Some(evidence) => counted(fault, place, evidence),
-            None => Err(Lack::Unreported("its end was not recorded, so there are no counters".to_owned())),
+            None => Err(NoEvidence::Unreported("its end was not recorded, so there are no counters".to_owned())),
         };
         let probe = probe(records, id, place);
         let (is_verified, why) = match (&probe, counted) {
@@ -76,8 +76,8 @@ fn of_experiment(id: &str, experiment: &Experiment, records: &[FaultRecord]) -> 
             (_, Ok(why)) => (true, why),
             // A node that is down for another reason looks the same to a probe. So a probe can
             // replace missing counters, but cannot contradict counters that show no effect.
-            (Some((true, saw)), Err(Lack::Unreported(_))) => (true, format!("a probe saw the effect: {saw}")),
-            (_, Err(Lack::Unreported(why) | Lack::Denied(why))) => (false, why),
+            (Some((true, saw)), Err(NoEvidence::Unreported(_))) => (true, format!("a probe saw the effect: {saw}")),
+            (_, Err(NoEvidence::Unreported(why) | NoEvidence::Denied(why))) => (false, why),
         };
         let probe = probe.map(|(is_effective, _)| is_effective);
         Verification { id: id.to_owned(), fault: fault.to_flow(), is_verified, why, probe }
@@ -97,7 +97,7 @@ fn probe(records: &[FaultRecord], id: &str, place: usize) -> Option<(bool, Strin
 }
 
 /// Why the counters do not verify a fault.
-enum Lack {
+enum NoEvidence {
     /// Some nodes that should have counted the fault did not report.
     Unreported(String),
     /// All nodes that should have counted the fault reported, and none did.
@@ -105,11 +105,11 @@ enum Lack {
 }
 
 /// The nodes that counted the fault. Each side that should have counted it must have done so.
-fn counted(fault: &Fault, place: usize, evidence: &[Evidence]) -> Result<String, Lack> {
+fn counted(fault: &Fault, place: usize, evidence: &[Evidence]) -> Result<String, NoEvidence> {
     let (mut reported, mut unreported) = (Vec::new(), None);
     let sides = sides(fault, evidence);
     if sides.is_empty() {
-        return Err(Lack::Unreported("none of the nodes that it affects reported on it".to_owned()));
+        return Err(NoEvidence::Unreported("none of the nodes that it affects reported on it".to_owned()));
     }
     for side in sides {
         let sums = side.iter().map(|node| did(fault, place, node)).collect::<Vec<_>>();
@@ -121,13 +121,13 @@ fn counted(fault: &Fault, place: usize, evidence: &[Evidence]) -> Result<String,
                 reported.push(format!("{names}: {count} {what} (but {})", silent.join(", ")));
             }
             Some((count, what)) if count > 0 => reported.push(format!("{names}: {count} {what}")),
-            _ if silent.is_empty() => return Err(Lack::Denied(format!("{names} counted no effect"))),
+            _ if silent.is_empty() => return Err(NoEvidence::Denied(format!("{names} counted no effect"))),
             // Go on, because another side may still deny the fault.
             _ => unreported = unreported.or_else(|| Some(format!("{names} counted no effect ({})", silent.join(", ")))),
         }
     }
     match unreported {
-        Some(why) => Err(Lack::Unreported(why)),
+        Some(why) => Err(NoEvidence::Unreported(why)),
         None => Ok(reported.join("; ")),
     }
 }

@@ -17,11 +17,11 @@ use driftkv_proto::v1;
 use super::super::schedule::Window;
 
 /// Pause between two looks at whether the run was stopped.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A node that needs longer than this to report its status is standing still. This must be shorter
 /// than every pause that we look for ([`PAUSE_SEEN_MS`]).
-const PATIENCE: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all faults of a run share.
 pub(super) struct Shared<'a> {
@@ -87,7 +87,7 @@ async fn sleep_until(moment: Instant, stop: &AtomicBool) -> bool {
         if now >= moment {
             return true;
         }
-        tokio::time::sleep((moment - now).min(LOOK)).await;
+        tokio::time::sleep((moment - now).min(POLL_INTERVAL)).await;
     }
 }
 
@@ -119,7 +119,7 @@ impl Injected {
         let mut left: Vec<(usize, &Fault)> = window.experiment.faults.iter().enumerate().filter(isolates).collect();
         let last = started + window.from + (window.to - window.from).mul_f64(0.9);
         while !left.is_empty() {
-            let seen = Seen::from_answers(target.glance(PATIENCE).await);
+            let seen = Seen::from_answers(target.statuses_within(STATUS_TIMEOUT).await);
             let is_over = Instant::now() >= last || shared.stop.load(Ordering::Relaxed);
             for (fault, is_effective) in left.iter().map(|(index, fault)| (*index, seen.shows(fault))) {
                 if is_effective || is_over {
@@ -128,7 +128,7 @@ impl Injected {
                 }
             }
             left.retain(|(_, fault)| !is_over && !seen.shows(fault));
-            tokio::time::sleep(LOOK * 2).await;
+            tokio::time::sleep(POLL_INTERVAL * 2).await;
         }
     }
 
@@ -207,18 +207,18 @@ mod tests {
     use driftkv_load::target::TargetNode;
 
     /// A target without nodes. It notes which faults are open at each request.
-    struct Observant {
+    struct SpyTarget {
         open: Open,
         seen: Mutex<Vec<Vec<String>>>,
     }
 
-    impl Observant {
+    impl SpyTarget {
         fn look(&self) {
             self.seen.lock().unwrap().push(self.open.now());
         }
     }
 
-    impl Target for Observant {
+    impl Target for SpyTarget {
         type Error = String;
 
         fn connector(&self) -> driftkv_client::Connector {
@@ -248,10 +248,10 @@ mod tests {
         }
 
         /// Answers like two nodes, of which the second stands still for three seconds.
-        async fn glance(&self, patience: Duration) -> Answers<v1::StatusReply> {
+        async fn statuses_within(&self, time_limit: Duration) -> Answers<v1::StatusReply> {
             let pause = Duration::from_secs(3);
-            tokio::time::sleep(patience.min(pause)).await;
-            let second = if patience < pause { Err("no answer".to_owned()) } else { Ok(v1::StatusReply::default()) };
+            tokio::time::sleep(time_limit.min(pause)).await;
+            let second = if time_limit < pause { Err("no answer".to_owned()) } else { Ok(v1::StatusReply::default()) };
             vec![("a".to_owned(), Ok(v1::StatusReply::default())), ("b".to_owned(), second)]
         }
 
@@ -293,7 +293,7 @@ mod tests {
         let (open, stop) = (Open::default(), AtomicBool::new(false));
         let shared = Shared { dir: &dir, say: &|_| {}, stop: &stop, open: &open };
         let windows = [window("first", 0, 10), window("refused", 20, 30)];
-        let target = Observant { open: open.clone(), seen: Mutex::default() };
+        let target = SpyTarget { open: open.clone(), seen: Mutex::default() };
         let injected = all(&target, Instant::now(), &windows, &shared).await;
         let fault = "slow-disk a: exponential, mean 9ms".to_owned();
         assert_eq!(*target.seen.lock().unwrap(), [vec![], vec![fault], vec![]], "applied, cleared, refused");
@@ -311,7 +311,7 @@ mod tests {
         let experiment = driftkv_proto::faults::Experiment::parse(&text).unwrap();
         let (from, to) = (Duration::ZERO, Duration::from_secs(3));
         let window = Window { phase: "sleep".to_owned(), from, to, text, experiment };
-        let target = Observant { open: open.clone(), seen: Mutex::default() };
+        let target = SpyTarget { open: open.clone(), seen: Mutex::default() };
         let mut injected = Injected::default();
         injected.probe(&target, Instant::now(), &window, &shared).await;
         let [FaultRecord::Probed { is_effective, saw, .. }] = injected.records.as_slice() else { unreachable!() };

@@ -13,7 +13,7 @@ use driftkv_proto::v1::{Mode, StatusReply};
 /// The time between two rounds of questions.
 const ASK: Duration = Duration::from_millis(50);
 /// How long a node may take to answer. A paused one must not hold up the others for long.
-const PATIENCE: Duration = Duration::from_millis(100);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How long a new leader may take to be chosen before a run begins.
 const CHOICE_MAX: Duration = Duration::from_secs(20);
@@ -24,7 +24,7 @@ pub(super) async fn begin<T: Target>(target: &T) -> Result<(), String> {
     let Some(first) = target.nodes().first().map(|node| node.name.clone()) else { return Ok(()) };
     let began = Instant::now();
     loop {
-        let reported = target.glance(PATIENCE).await;
+        let reported = target.statuses_within(STATUS_TIMEOUT).await;
         let newest = reported.iter().filter_map(|(_, status)| status.as_ref().ok()?.leadership.as_ref());
         match newest.max_by_key(|leadership| leadership.term) {
             Some(led) if led.mode() == Mode::Leader && led.name != first => {}
@@ -43,7 +43,7 @@ pub(super) async fn watch<T: Target>(target: &T, started: Instant, is_over: impl
     let mut answers = Vec::new();
     while !is_over() {
         let sent_ns = nanos(started.elapsed());
-        let reported = target.glance(PATIENCE).await;
+        let reported = target.statuses_within(STATUS_TIMEOUT).await;
         let recv_ns = nanos(started.elapsed());
         let is_leaderless = reported.iter().any(|(_, status)| status.as_ref().is_ok_and(|s| s.leadership.is_none()));
         if is_leaderless {

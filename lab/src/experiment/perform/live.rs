@@ -16,7 +16,7 @@ use crate::convergence::{Live, Look};
 
 /// Pause between two looks. Each look reads every key at all its owners, which must not slow the
 /// load.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The largest number of keys to watch. If there are more, we choose this many, evenly spread.
 const KEYS_MAX: u64 = 100;
 
@@ -56,7 +56,7 @@ pub(super) async fn watch<T: Target>(target: &T, watched: &Watched<'_>) -> Resul
             }
         }
         looks.push(look);
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     if looks.iter().all(|look| look.held.is_empty()) {
         return Err(format!("no node showed what it holds while clients went on: {why}"));

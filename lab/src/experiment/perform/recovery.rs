@@ -18,7 +18,7 @@ use crate::convergence::{Counters, PartitionDigest, Poll, agrees};
 /// Time limit for the nodes to reach each other again.
 const HEAL_MAX: Duration = Duration::from_secs(60);
 /// Pause between two looks.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const READ_MAX: Duration = Duration::from_secs(5);
 
 /// Counters of repairs: the name at the nodes, and the name in our metrics.
@@ -49,7 +49,7 @@ pub(super) async fn wait_until_healed<T: Target>(target: &T) -> Option<String> {
         if Instant::now() >= deadline {
             return Some(format!("not healed after {} s: {}", HEAL_MAX.as_secs(), ill.join("; ")));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) async fn watch<T: Target>(
         if healed.elapsed() >= deadline || (agreed >= AGREED && !owes_hints(target).await) {
             return polls;
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -27,7 +27,7 @@ const CALIBRATION_WRITERS: u32 = 4;
 /// The number of timers to measure, which takes 0.3 s in all.
 const TIMERS: u32 = 100;
 /// Pause between two looks at whether the phase is over.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The times of messages, disks and clients without faults, and how late timers fire.
 pub(super) struct Calibrated {
@@ -110,7 +110,7 @@ pub(super) async fn during(
     let over = Arc::new(AtomicBool::new(false));
     let end = async {
         while Instant::now() < started + to && !setting.stop.load(Ordering::Relaxed) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         over.store(true, Ordering::Relaxed);
     };

@@ -1,6 +1,6 @@
 //! Draws one bar of each series in every category, with its interval.
 //! Invariants: bars begin at 0. On a logarithmic axis they begin at its lower end, and a note says
-//! so. The value stands above its bar if there is room.
+//! so. The value stands above its bar if there is space.
 //! Names of categories that do not fit beside each other are turned. If there are too many, only
 //! every second or third one is shown, or fewer.
 
@@ -123,10 +123,10 @@ fn draw_names(canvas: &mut Canvas, categories: &[String], plot: Place, group: f6
     let every = (15.0 / group.max(0.01)).ceil().max(1.0) as usize;
     for (index, name) in categories.iter().enumerate().step_by(every) {
         let (x, y) = (at(index) + 4.0, bottom + 14.0);
-        // Turned names extend to the left as far as down, so the first ones have less room.
-        let room = NAME_MAX.min((x - 4.0) / 0.82);
+        // Turned names extend to the left as far as down, so the first ones have less space.
+        let space = NAME_MAX.min((x - 4.0) / 0.82);
         let turn = format!(" transform=\"rotate(-35 {} {})\"", n(x), n(y));
-        canvas.text_with("tk", Anchor::End, (x, y), name, room, &turn);
+        canvas.text_with("tk", Anchor::End, (x, y), name, space, &turn);
     }
     let deep = categories.iter().map(|name| width_of(&shortened(name, NAME_MAX))).fold(0.0, f64::max);
     bottom + 32.0 + deep * 0.58

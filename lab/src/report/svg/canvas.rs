@@ -1,4 +1,4 @@
-//! Writes SVG elements, with one decimal for numbers. Texts are escaped, and cut to the room that
+//! Writes SVG elements, with one decimal for numbers. Texts are escaped, and cut to the space that
 //! they have.
 //! Invariants: only finite numbers are written. A text that was cut has its full length in its
 //! `<title>`.
@@ -80,9 +80,9 @@ impl Canvas {
         }
     }
 
-    /// Writes `content` with the baseline at `at`, cut to `room` pixels.
-    pub(super) fn text(&mut self, class: &str, anchor: Anchor, at: (f64, f64), content: &str, room: f64) {
-        self.text_with(class, anchor, at, content, room, "");
+    /// Writes `content` with the baseline at `at`, cut to `space` pixels.
+    pub(super) fn text(&mut self, class: &str, anchor: Anchor, at: (f64, f64), content: &str, space: f64) {
+        self.text_with(class, anchor, at, content, space, "");
     }
 
     pub(super) fn text_with(
@@ -91,12 +91,12 @@ impl Canvas {
         anchor: Anchor,
         at: (f64, f64),
         content: &str,
-        room: f64,
+        space: f64,
         attributes: &str,
     ) {
         // Widths are estimated for 12 pixels, and small text has 11.
         let is_small = class.split(' ').any(|of| matches!(of, "sm" | "bt" | "note"));
-        let short = shortened(content, if is_small { room / 0.92 } else { room });
+        let short = shortened(content, if is_small { space / 0.92 } else { space });
         if short.is_empty() {
             return;
         }
@@ -171,16 +171,16 @@ fn width_of_letter(letter: char) -> f64 {
     }
 }
 
-/// `content`, or as many of its first letters as fit into `room` together with `…`. Empty if not even
+/// `content`, or as many of its first letters as fit into `space` together with `…`. Empty if not even
 /// one fits.
-pub(super) fn shortened(content: &str, room: f64) -> String {
-    if width_of(content) <= room {
+pub(super) fn shortened(content: &str, space: f64) -> String {
+    if width_of(content) <= space {
         return content.to_owned();
     }
     let (mut short, mut width) = (String::new(), width_of_letter('…'));
     for letter in content.chars() {
         width += width_of_letter(letter);
-        if width > room {
+        if width > space {
             break;
         }
         short.push(letter);

@@ -6,12 +6,12 @@
 use super::canvas::{Anchor, Canvas, LINE, Place, WIDTH, width_of};
 use super::ruler::{Ruler, Tick};
 
-/// Room to the right of the plot, for half of the last tick label.
+/// Space to the right of the plot, for half of the last tick label.
 pub(super) const RIGHT: f64 = 30.0;
 /// The least distance between the labels of ticks.
 const GAP: f64 = 10.0;
 
-/// How much room the labels of `ruler` need to the left of the plot.
+/// How much space the labels of `ruler` need to the left of the plot.
 pub(super) fn gutter(ruler: &Ruler) -> f64 {
     let widest = ruler.ticks().iter().map(|tick| width_of(&tick.label)).fold(0.0, f64::max);
     (widest + 12.0).clamp(34.0, 160.0)

@@ -82,8 +82,8 @@ fn draw_cell(canvas: &mut Canvas, shade: &Shade, cell: Option<&HeatCell>, place:
     let says = format!("{name}: {}", cell.text.join(", "));
     let fill = format!(" style=\"fill:rgb({red:.0},{green:.0},{blue:.0})\"");
     canvas.rect_with("cell", place, &fill, &says);
-    let room = (place.height / (LINE - 2.0)).floor() as usize;
-    let lines = cell.text.len().min(room);
+    let space = (place.height / (LINE - 2.0)).floor() as usize;
+    let lines = cell.text.len().min(space);
     let ink = if luminance([red, green, blue]) > 0.179 { "dark" } else { "pale" };
     for (index, words) in cell.text.iter().take(lines).enumerate() {
         let y = middle.1 + 4.0 + (index as f64 - (lines as f64 - 1.0) / 2.0) * LINE;

@@ -2,7 +2,7 @@
 //! Faults are shaded and named at the top, and the final read has a column of its own on the right.
 //! Invariants: the stem of a mark ends at its true time, even if the mark had to make room. Labels
 //! that would overlap stand in rows of their own. A mark without a label is left out if there is no
-//! room for it.
+//! space for it.
 
 use super::canvas::{Anchor, Canvas, LINE, Place, WIDTH, n, width_of};
 use super::legend::{self, Sample};
@@ -136,7 +136,7 @@ fn label_rows(marks: &[Mark<'_>]) -> f64 {
     rows.unwrap_or_default() as f64 * LINE
 }
 
-/// The room that a row of marks needs beside the bar of its lane.
+/// The space that a row of marks needs beside the bar of its lane.
 fn height(marks: &[Mark<'_>]) -> f64 {
     if marks.is_empty() { 7.0 } else { STEM + MARK + label_rows(marks) + 8.0 }
 }

@@ -2,7 +2,7 @@
 //! within a lane stand below each other.
 //! Invariants: writes are filled and square, reads are hollow and round. An operation without a
 //! known end is an arrow, and a write then fades. An operation that is part of the violation has a
-//! frame and comes first when there is little room for bars and labels.
+//! frame and comes first when there is little space for bars and labels.
 
 use std::fmt::Write;
 
@@ -88,10 +88,10 @@ impl<'a> Row<'a> {
             let Some(from) = ruler.place(op.from) else { continue };
             let to = op.to.map_or(Some(right), |to| ruler.place_within(to)).unwrap_or(from).max(from + 3.0);
             let bar = Bar { op, from, to, above: None };
-            let has_room = rows.len() < ROWS_MAX || op.is_witness;
+            let has_space = rows.len() < ROWS_MAX || op.is_witness;
             if let Some(row) = rows.iter_mut().find(|row| row.end <= from) {
                 row.push(bar);
-            } else if has_room {
+            } else if has_space {
                 let mut row = Self::new("");
                 row.push(bar);
                 rows.push(row);
@@ -171,8 +171,8 @@ impl<'a> Row<'a> {
 impl Bar<'_> {
     fn holds_label(&self) -> bool {
         // A bar without a known end fades, and its label must end before that.
-        let room = if self.op.to.is_none() { 0.6 } else { 1.0 } * (self.to - self.from);
-        room >= width_of(&self.op.label) + 8.0
+        let space = if self.op.to.is_none() { 0.6 } else { 1.0 } * (self.to - self.from);
+        space >= width_of(&self.op.label) + 8.0
     }
 
     fn draw(&self, canvas: &mut Canvas, y: f64) {

@@ -30,7 +30,7 @@ const QUIET_LOOKS: u32 = 2;
 
 /// A KVCluster that was made here.
 #[derive(Debug)]
-pub struct Made {
+pub struct Ephemeral {
     /// Its name.
     pub name: String,
     uid: String,
@@ -67,7 +67,7 @@ fn taken(namespace: &str, name: &str) -> Failure {
         ))
 }
 
-impl Made {
+impl Ephemeral {
     /// Makes the KVCluster of `manifest`.
     ///
     /// Errors: there is one of that name, or there are volumes of one. Then nothing was made.

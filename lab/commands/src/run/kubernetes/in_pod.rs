@@ -188,8 +188,8 @@ impl Target for InPod {
         self.known.statuses().await
     }
 
-    async fn glance(&self, patience: Duration) -> Answers<v1::StatusReply> {
-        self.known.glance(patience).await
+    async fn statuses_within(&self, time_limit: Duration) -> Answers<v1::StatusReply> {
+        self.known.statuses_within(time_limit).await
     }
 
     async fn lead(&self, node: &str) -> Result<(), Failure> {

@@ -76,7 +76,7 @@ pub(super) fn sampled(samples: &[Sample]) -> Vec<Moment> {
 
 /// A time during which a node certainly led.
 #[derive(Clone, Copy)]
-struct Reign {
+struct Tenure {
     node: Value,
     from: i64,
     to: i64,
@@ -85,7 +85,7 @@ struct Reign {
 /// The longest time for which two nodes certainly led at once.
 pub(super) fn together(samples: &[Sample]) -> i64 {
     let mut reigns = reigns(samples);
-    reigns.sort_by_key(|reign| reign.from);
+    reigns.sort_by_key(|tenure| tenure.from);
     let mut longest = 0;
     for (place, one) in reigns.iter().enumerate() {
         let later = reigns.iter().skip(place + 1).take_while(|other| other.from < one.to);
@@ -97,20 +97,20 @@ pub(super) fn together(samples: &[Sample]) -> i64 {
 
 /// The times during which each node certainly led. Each reaches from an answer as a leader to the
 /// last question that the node answered as a leader, without another answer in between.
-fn reigns(samples: &[Sample]) -> Vec<Reign> {
-    let mut open: BTreeMap<Value, (u64, Reign)> = BTreeMap::new();
+fn reigns(samples: &[Sample]) -> Vec<Tenure> {
+    let mut open: BTreeMap<Value, (u64, Tenure)> = BTreeMap::new();
     let mut reigns = Vec::new();
     for sample in samples {
         match open.get_mut(&sample.node) {
-            Some((term, reign)) if sample.is_leader && *term == sample.term => reign.to = sample.start,
+            Some((term, tenure)) if sample.is_leader && *term == sample.term => tenure.to = sample.start,
             _ => {
-                reigns.extend(open.remove(&sample.node).map(|(_, reign)| reign));
-                let reign = Reign { node: sample.node, from: sample.end, to: sample.start };
-                open.extend(sample.is_leader.then_some((sample.node, (sample.term, reign))));
+                reigns.extend(open.remove(&sample.node).map(|(_, tenure)| tenure));
+                let tenure = Tenure { node: sample.node, from: sample.end, to: sample.start };
+                open.extend(sample.is_leader.then_some((sample.node, (sample.term, tenure))));
             }
         }
     }
-    reigns.extend(open.into_values().map(|(_, reign)| reign));
-    reigns.retain(|reign| reign.from < reign.to);
+    reigns.extend(open.into_values().map(|(_, tenure)| tenure));
+    reigns.retain(|tenure| tenure.from < tenure.to);
     reigns
 }

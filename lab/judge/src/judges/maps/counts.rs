@@ -83,8 +83,8 @@ impl Maps {
                     Searched::Unknown => ordered.unknown += 1,
                     Searched::Stuck(config, last) => {
                         ordered.invalid += 1;
-                        let has_room = ordered.witnesses.len() < WITNESSES_MAX;
-                        ordered.witnesses.extend(has_room.then(|| witness(key, name, &steps, &config, last)));
+                        let has_space = ordered.witnesses.len() < WITNESSES_MAX;
+                        ordered.witnesses.extend(has_space.then(|| witness(key, name, &steps, &config, last)));
                     }
                 }
             }

@@ -9,7 +9,7 @@ use crate::judges::indeterminate::{Miss, unexplained};
 use crate::judges::promise::Promise;
 
 /// An operation that obliges later reads.
-struct Owed<'a> {
+struct Obligation<'a> {
     end: i64,
     /// What these reads must see.
     writes: Writes<'a>,
@@ -31,7 +31,7 @@ impl Sessions {
         let (mut written, mut seen) = (Vec::new(), Vec::new());
         for session in by_process.values() {
             let owed = session.written(causes).into_iter().zip(session.promises(causes, promise));
-            let owed = owed.map(|((end, writes), is_promised)| Owed { end, writes, is_promised }).collect();
+            let owed = owed.map(|((end, writes), is_promised)| Obligation { end, writes, is_promised }).collect();
             written.extend(self.read_your_writes.misses(causes, owed, &session.reads, overlaps));
             let owed = read_before(&session.reads, promise);
             let misses = self.monotonic_reads.misses(causes, owed, &session.reads, is_by_owners);
@@ -57,10 +57,10 @@ impl Session<'_> {
 }
 
 /// What `reads` returned.
-fn read_before<'a>(reads: &[&'a Read], promise: &dyn Promise) -> Vec<Owed<'a>> {
+fn read_before<'a>(reads: &[&'a Read], promise: &dyn Promise) -> Vec<Obligation<'a>> {
     let owed = |read: &&'a Read| {
         let is_promised = promise.is_by_owners(read.source);
-        Owed { end: read.end, writes: Writes::All(&read.shown), is_promised }
+        Obligation { end: read.end, writes: Writes::All(&read.shown), is_promised }
     };
     reads.iter().map(owed).collect()
 }
@@ -73,7 +73,7 @@ impl Guarantee {
     fn misses<'a>(
         &mut self,
         causes: &Causes,
-        owed: Vec<Owed<'_>>,
+        owed: Vec<Obligation<'_>>,
         reads: &[&'a Read],
         is_promised: impl Fn(&Read) -> bool,
     ) -> Vec<Missed<'a>> {

@@ -19,7 +19,7 @@ type Place = usize;
 
 /// What shows that a value is back.
 #[derive(Clone, Copy)]
-pub(super) struct Back {
+pub(super) struct Reappearance {
     /// The write of the value.
     pub(super) write: Place,
     /// A write that had replaced it.
@@ -29,7 +29,11 @@ pub(super) struct Back {
 }
 
 /// Returns the reads that returned such a value.
-pub(super) fn reads(key: &Key, causes: Option<(&Causes, &[Read])>, promise: &dyn Promise) -> HashMap<Place, Back> {
+pub(super) fn reads(
+    key: &Key,
+    causes: Option<(&Causes, &[Read])>,
+    promise: &dyn Promise,
+) -> HashMap<Place, Reappearance> {
     let mut found = gone_before(key, promise);
     found.extend(causes.into_iter().flat_map(|(causes, reads)| seen_by_others(causes, reads, promise)));
     found
@@ -40,7 +44,7 @@ fn seen_by_others<'a>(
     causes: &'a Causes,
     reads: &'a [Read],
     promise: &'a dyn Promise,
-) -> impl Iterator<Item = (Place, Back)> + 'a {
+) -> impl Iterator<Item = (Place, Reappearance)> + 'a {
     let is_strict = |write: &Write| write.is_acknowledged() && promise.overlaps(write.source);
     let mut ended: Vec<(usize, &Write)> =
         causes.writes.iter().enumerate().filter(|(_, write)| is_strict(write)).collect();
@@ -62,12 +66,12 @@ fn seen_by_others<'a>(
             is_before && *number != back && causes.certain(*number).is_some_and(|seen| seen.contains(back))
         };
         let (_, by) = causes.writes.iter().enumerate().find(had_seen)?;
-        Some((read.place, Back { write: causes.writes.get(back)?.place, by: by.place, gone: None }))
+        Some((read.place, Reappearance { write: causes.writes.get(back)?.place, by: by.place, gone: None }))
     })
 }
 
 /// Values that an earlier read no longer returned.
-fn gone_before(key: &Key, promise: &dyn Promise) -> HashMap<Place, Back> {
+fn gone_before(key: &Key, promise: &dyn Promise) -> HashMap<Place, Reappearance> {
     let mut found = HashMap::new();
     if !key.foreign.is_empty() {
         return found;
@@ -103,7 +107,7 @@ fn gone_before(key: &Key, promise: &dyn Promise) -> HashMap<Place, Back> {
             if back.start > gone.end
                 && let Some(by) = replaced_by(key, promise, (*id, write), (gone, back))
             {
-                found.insert(*read, Back { write: place, by, gone: Some(*gone_at) });
+                found.insert(*read, Reappearance { write: place, by, gone: Some(*gone_at) });
             }
         }
     }

@@ -16,7 +16,7 @@ use std::cell::LazyCell;
 use foldhash::{HashMap, HashMapExt};
 use serde::Serialize;
 
-use super::reappeared::{self, Back};
+use super::reappeared::{self, Reappearance};
 use super::{Staleness, show, values};
 use crate::judges::account::{Covers, Did, Key, Operation, Value};
 use crate::judges::causal::{Causes, Read};
@@ -62,9 +62,9 @@ impl Staleness {
                 continue;
             }
             let broken = any.filter(|_| promise.overlaps(operation.source)).and_then(|_| is_back(&promised));
-            let of = |(write, (_, by)): (usize, Ended)| Back { write, by, gone: None };
+            let of = |(write, (_, by)): (usize, Ended)| Reappearance { write, by, gone: None };
             let broken = broken.map(of).or(again);
-            let Some(Back { write, by, gone }) = broken.or(any.map(of)) else { continue };
+            let Some(Reappearance { write, by, gone }) = broken.or(any.map(of)) else { continue };
             self.revived += 1;
             let found = || Revived { key: key.name.clone(), write, by, gone, read };
             show(&mut self.revived_shown, self.revived_broken, broken.is_some(), found);

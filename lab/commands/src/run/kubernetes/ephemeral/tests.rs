@@ -5,7 +5,7 @@ use driftkv_commands::error::Exit;
 use driftkv_kubectl::fake::{Fake, Objects, path};
 use serde_json::{Value, json};
 
-use super::{Made, check_free};
+use super::{Ephemeral, check_free};
 
 const CLUSTERS: &str = "apis/driftkv.io/v1alpha1";
 
@@ -42,7 +42,7 @@ async fn on_volumes_that_an_earlier_cluster_left_nothing_is_made() {
     let fake = Fake::default();
     // A StatefulSet would take it over by its name, even without labels.
     fake.put(&volume("data-lab-2"), named("data-lab-2", "old"));
-    let failure = Made::new(&fake.site(), &manifest()).await.unwrap_err();
+    let failure = Ephemeral::new(&fake.site(), &manifest()).await.unwrap_err();
     assert_eq!(failure.exit, Exit::Conflict);
     assert!(failure.message.contains("data-lab-2") && failure.hint.contains("cluster.name"), "{failure:?}");
     assert!(fake.writes().is_empty(), "{:?}", fake.writes());
@@ -66,13 +66,13 @@ async fn volumes_that_are_being_deleted_are_waited_for() {
     fake.put(&volume("data-lab-0"), going);
     assert_eq!(check_free(&fake.site(), "lab").await, Ok(1));
     fake.after_read(volume("").trim_end_matches('/'), |objects| drop(objects.remove(&volume("data-lab-0"))));
-    assert_eq!(Made::new(&fake.site(), &manifest()).await.unwrap().name, "lab");
+    assert_eq!(Ephemeral::new(&fake.site(), &manifest()).await.unwrap().name, "lab");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_goes_with_all_its_volumes_also_the_late_ones() {
     let fake = Fake::default();
-    let made = Made::new(&fake.site(), &manifest()).await.unwrap();
+    let made = Ephemeral::new(&fake.site(), &manifest()).await.unwrap();
     grow(&fake);
     fake.put(&volume("data-shop-0"), named("data-shop-0", "other"));
     // The StatefulSet makes one more before the garbage collector finds it.
@@ -88,7 +88,7 @@ async fn a_cluster_goes_with_all_its_volumes_also_the_late_ones() {
 #[tokio::test(start_paused = true)]
 async fn without_the_right_to_see_the_stateful_set_the_volumes_go_too() {
     let fake = Fake::default();
-    let made = Made::new(&fake.site(), &manifest()).await.unwrap();
+    let made = Ephemeral::new(&fake.site(), &manifest()).await.unwrap();
     grow(&fake);
     fake.forbid("statefulsets");
     made.remove(&fake.site()).await.unwrap();
@@ -98,14 +98,14 @@ async fn without_the_right_to_see_the_stateful_set_the_volumes_go_too() {
 #[tokio::test(start_paused = true)]
 async fn what_somebody_else_made_in_the_meantime_stays() {
     let fake = Fake::default();
-    let made = Made::new(&fake.site(), &manifest()).await.unwrap();
+    let made = Ephemeral::new(&fake.site(), &manifest()).await.unwrap();
     grow(&fake);
     fake.put(&cluster(), named("lab", "theirs"));
     made.remove(&fake.site()).await.unwrap();
     assert_eq!((fake.names("kvclusters").len(), fake.names("persistentvolumeclaims").len()), (1, 2));
 
     let fake = Fake::default();
-    let made = Made::new(&fake.site(), &manifest()).await.unwrap();
+    let made = Ephemeral::new(&fake.site(), &manifest()).await.unwrap();
     grow(&fake);
     fake.after_read(&set(), |objects: &mut Objects| drop(objects.insert(cluster(), named("lab", "theirs"))));
     made.remove(&fake.site()).await.unwrap();
