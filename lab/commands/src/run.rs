@@ -5,8 +5,18 @@
 //! A finished run leaves `run.json`, and `--resume` skips it.
 //! Ctrl-C ends the current run, stops the nodes and keeps all files. Another Ctrl-C ends the command
 //! at once.
-//! Not here: one run (`driftkv_lab::experiment::perform`), the text of the report
-//! (`driftkv_lab::experiment::tell`).
+//!
+//! The life of an experiment, with paths from `lab/`:
+//! 1. `src/experiment/read.rs` reads the file, and `grid.rs` beside it makes the cells.
+//! 2. `commands/src/run/local.rs` starts the cluster as processes. On Kubernetes, `kubernetes.rs`
+//!    beside it makes a Job, whose pod performs the run.
+//! 3. `src/experiment/perform.rs` runs the load (`load/`) and the faults side by side. Then it heals
+//!    all faults, waits until the replicas agree, and reads every key.
+//! 4. `judge/src/run_verdict.rs` judges the history, and `src/measure.rs` computes the numbers. Each
+//!    change of a map has a name or a digit of its own (`load/src/plan/names.rs`), which the judges
+//!    look for.
+//! 5. `src/experiment/tell.rs` compares the results with the expectations, and `src/report.rs` writes
+//!    the report. If a write was lost, `src/story.rs` follows it through the history.
 
 mod exits;
 mod folder;
