@@ -40,7 +40,7 @@ mod reappeared;
 mod revived;
 mod versions;
 
-pub use anomalies::{Anomaly, Wrong};
+pub use anomalies::{Strange, Wrong};
 pub use revived::Revived;
 use versions::{Acknowledged, Version, Versions};
 
@@ -106,7 +106,7 @@ pub struct Staleness {
     /// another request.
     pub odd: u64,
     /// Some of the phantom, future and odd reads.
-    pub strange: Vec<Anomaly>,
+    pub strange: Vec<Strange>,
     /// Reads that returned a value that an acknowledged write had already replaced.
     pub revived: u64,
     /// The revived reads that the quorums forbid, of values that were written once.

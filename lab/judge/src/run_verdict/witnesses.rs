@@ -8,7 +8,7 @@ use super::measures::Example;
 use crate::judges::account::{Account, Did, Key, Operation, Seen, Value};
 use crate::judges::linearizable::{Shown, shown};
 use crate::judges::sessions::{Guarantee, Sessions, Violation};
-use crate::judges::staleness::{Anomaly, Revived, Stale, StaleRead, Staleness, Wrong};
+use crate::judges::staleness::{Revived, Stale, StaleRead, Staleness, Strange, Wrong};
 
 /// How many examples of each kind are kept.
 const EXAMPLES_MAX: usize = 3;
@@ -32,7 +32,7 @@ impl Witnesses<'_> {
         strange.chain(staleness.revived_shown.iter().take(EXAMPLES_MAX).filter_map(|back| self.revived(back))).collect()
     }
 
-    fn strange(&self, Anomaly { key, read, value, why }: &Anomaly) -> Option<Example> {
+    fn strange(&self, Strange { key, read, value, why }: &Strange) -> Option<Example> {
         let (key, name) = (self.key(key)?, self.account.names.name(*value));
         let damaged = name.strip_prefix("damaged ");
         let (written_to, write) =

@@ -9,7 +9,7 @@ use crate::judges::account::{Key, NIL, Odd, Operation, Value};
 
 /// A read that returned what it never should.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Anomaly {
+pub struct Strange {
     /// The name of the key.
     pub key: String,
     /// The place of the read among the key's operations.
@@ -58,7 +58,7 @@ impl Staleness {
         let found = [phantom.map(|value| (*value, Wrong::Unwritten)), future.map(|value| (*value, Wrong::Early)), odd];
         for (value, why) in found.into_iter().flatten() {
             if self.strange.len() < SHOWN_MAX {
-                self.strange.push(Anomaly { key: key.name.clone(), read: place, value, why });
+                self.strange.push(Strange { key: key.name.clone(), read: place, value, why });
             }
         }
         phantom.is_some() || future.is_some()
