@@ -207,7 +207,7 @@ async fn one(
 ) -> Result<Option<RunRecord>, Failure> {
     let dir = folder.begin(&cell.name, seed)?;
     let say = |sentence: &str| progress.say(sentence);
-    let ends = clusters.ends.clone();
+    let exits = clusters.exits.clone();
     let record = match clusters.reach(&cell.spec).await? {
         Reached::Here(target) => {
             let setting = Setting {
@@ -218,7 +218,7 @@ async fn one(
                 on_progress: Some(progress.watch()),
                 say: &say,
             };
-            here(experiment, cell, target, setting, &ends).await?
+            here(experiment, cell, target, setting, &exits).await?
         }
         #[cfg(feature = "kubectl")]
         Reached::Kubernetes(running) => {
@@ -239,15 +239,15 @@ async fn here(
     cell: &Cell,
     target: &KnownCluster,
     setting: Setting<'_>,
-    ends: &Exits,
+    exits: &Exits,
 ) -> Result<Option<RunRecord>, Failure> {
     let (dir, seed, stop) = (setting.dir, setting.seed, Arc::clone(&setting.stop));
-    ends.forget();
+    exits.forget();
     let mut performed = perform(&cell.spec, target, setting).await.map_err(|error| failure(&error, cell))?;
     if stop.load(Ordering::Relaxed) {
         return Ok(None);
     }
-    performed.trouble.extend(ends.unasked(&cell.spec));
+    performed.trouble.extend(exits.unasked(&cell.spec));
     let with_figures = experiment.grid.cells.len() == 1;
     let nodes = target.client_addresses();
     let record = tokio::task::block_in_place(|| RunRecord::measure(cell, seed, dir, &nodes, &performed, with_figures));

@@ -1,16 +1,16 @@
 //! Draws the curve of convergence: the share of partitions that agree at each poll.
 
 use super::Convergence;
-use super::spans::{Observation, sights};
+use super::spans::{Observation, observations};
 use crate::report::Figure;
 use crate::report::model::{Axis, Kind, Point, Scale, Series, Style};
 
 /// Returns `None` if there were no polls or no partitions.
 pub(super) fn curve(convergence: &Convergence) -> Option<Figure> {
     let point = |poll| {
-        let sights = sights(poll, convergence.replicas);
-        let all = sights.len().max(convergence.partitions as usize);
-        let agreed = sights.values().filter(|sight| **sight == Observation::Agrees).count();
+        let observations = observations(poll, convergence.replicas);
+        let all = observations.len().max(convergence.partitions as usize);
+        let agreed = observations.values().filter(|observation| **observation == Observation::Agrees).count();
         let y = (all > 0).then(|| agreed as f64 / all as f64)?;
         Some(Point { x: convergence.since_heal(poll.at_ns), y: Some(y), ..Point::default() })
     };

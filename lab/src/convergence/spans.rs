@@ -35,9 +35,9 @@ pub fn spans(convergence: &Convergence) -> BTreeMap<u32, Span> {
         (0..convergence.partitions).map(|partition| (partition, Span::Unknown)).collect();
     let mut differed: BTreeMap<u32, u64> = BTreeMap::new();
     for poll in convergence.after_heal() {
-        for (partition, sight) in sights(poll, convergence.replicas) {
+        for (partition, observation) in observations(poll, convergence.replicas) {
             let span = spans.entry(partition).or_insert(Span::Unknown);
-            match (sight, *span) {
+            match (observation, *span) {
                 (Observation::Differs, _) => {
                     differed.insert(partition, poll.at_ns);
                     *span = Span::Differs;
@@ -55,20 +55,20 @@ pub fn spans(convergence: &Convergence) -> BTreeMap<u32, Span> {
 
 /// Whether `poll` saw at least one partition, and all owners agree on each that it saw.
 pub(crate) fn agrees(poll: &Poll, replicas: usize) -> bool {
-    let sights = sights(poll, replicas);
-    !sights.is_empty() && sights.values().all(|sight| *sight == Observation::Agrees)
+    let observations = observations(poll, replicas);
+    !observations.is_empty() && observations.values().all(|observation| *observation == Observation::Agrees)
 }
 
 /// What `poll` shows about each partition that some node reported.
-pub(super) fn sights(poll: &Poll, replicas: usize) -> BTreeMap<u32, Observation> {
+pub(super) fn observations(poll: &Poll, replicas: usize) -> BTreeMap<u32, Observation> {
     let mut reported: BTreeMap<u32, Vec<PartitionDigest>> = BTreeMap::new();
     for digest in poll.per_replica_digest.iter().flat_map(|(_, digests)| digests) {
         reported.entry(digest.partition).or_default().push(*digest);
     }
-    reported.into_iter().map(|(partition, digests)| (partition, sight(&digests, replicas))).collect()
+    reported.into_iter().map(|(partition, digests)| (partition, observation(&digests, replicas))).collect()
 }
 
-fn sight(digests: &[PartitionDigest], replicas: usize) -> Observation {
+fn observation(digests: &[PartitionDigest], replicas: usize) -> Observation {
     let built: Vec<&PartitionDigest> = digests.iter().filter(|digest| digest.is_built).collect();
     let is_alike = built.windows(2).all(|pair| match pair {
         [one, other] => (one.root, one.keys) == (other.root, other.keys),

@@ -3,10 +3,10 @@
 //! it may stand in an element or in an attribute.
 //! Not here: Markdown (`summary`), CSV (`cells`).
 
-/// `words`, safe to write into an element or between quotes.
-pub(super) fn escape(words: &str) -> String {
-    let mut text = String::with_capacity(words.len());
-    for letter in words.chars() {
+/// `raw`, safe to write into an element or between quotes.
+pub(super) fn escape(raw: &str) -> String {
+    let mut text = String::with_capacity(raw.len());
+    for letter in raw.chars() {
         match letter {
             '&' => text.push_str("&amp;"),
             '<' => text.push_str("&lt;"),

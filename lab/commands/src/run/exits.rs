@@ -33,8 +33,8 @@ impl Exits {
                 _ => false,
             })
         };
-        let ends = self.lock();
-        let unasked = ends.iter().filter(|(node, end)| end.is_killed || !is_asked(node));
+        let exits = self.lock();
+        let unasked = exits.iter().filter(|(node, end)| end.is_killed || !is_asked(node));
         unasked
             .map(|(node, end)| format!("{node} ended, and no fault of this experiment explains it: {}", end.how))
             .collect()
@@ -58,14 +58,14 @@ mod tests {
         let crash = json!({"kind": "crash", "node": "lab-1"});
         let spec = settings(&json!({"name": "x", "question": "?", "cluster": {"replicas": 3},
                                     "phases": [{"name": "a", "for": "5s", "faults": [crash]}]}));
-        let ends = Exits::default();
+        let exits = Exits::default();
         let end = |how: &str, is_killed| End { how: how.to_owned(), is_final: false, is_killed };
-        ends.add("lab-0".to_owned(), end("exit code 9", false));
-        ends.forget();
-        ends.add("lab-1".to_owned(), end("it aborted, signal 6", false));
-        ends.add("lab-1".to_owned(), end("killed by signal 9", true));
-        ends.add("lab-2".to_owned(), end("it aborted, signal 6", false));
-        let message = ends.unasked(&spec.unwrap()).join("; ");
+        exits.add("lab-0".to_owned(), end("exit code 9", false));
+        exits.forget();
+        exits.add("lab-1".to_owned(), end("it aborted, signal 6", false));
+        exits.add("lab-1".to_owned(), end("killed by signal 9", true));
+        exits.add("lab-2".to_owned(), end("it aborted, signal 6", false));
+        let message = exits.unasked(&spec.unwrap()).join("; ");
         assert_eq!(
             message,
             "lab-1 ended, and no fault of this experiment explains it: killed by signal 9; \

@@ -44,7 +44,7 @@ pub struct Clusters {
     /// What --credentials names, for nodes that already run.
     credentials: Option<PathBuf>,
     /// The exits of its nodes.
-    pub ends: Exits,
+    pub exits: Exits,
     now: Option<(Map<String, Value>, Running)>,
 }
 
@@ -243,7 +243,7 @@ impl Clusters {
                     self.program = Some(find_program()?);
                 }
                 let program = self.program.clone().unwrap_or_default();
-                start(&manifest, &program, self.ends.clone()).await
+                start(&manifest, &program, self.exits.clone()).await
             }
         }
     }
@@ -259,7 +259,7 @@ async fn connect(fields: &Map<String, Value>, credentials: Option<PathBuf>) -> R
     Ok(Running::Known(cluster))
 }
 
-async fn start(manifest: &Manifest, program: &Path, ends: Exits) -> Result<Running, Failure> {
+async fn start(manifest: &Manifest, program: &Path, exits: Exits) -> Result<Running, Failure> {
     let directory = TempDir::with_prefix(guard::LAB_PREFIX);
     let directory = directory.map_err(|error| Failure::failed(format!("no temporary directory: {error}")))?;
     let mut plan = Plan::at_free_ports(manifest, directory.path())?;
@@ -273,7 +273,7 @@ async fn start(manifest: &Manifest, program: &Path, ends: Exits) -> Result<Runni
         (_, failure) = group.next_death(&plan, |_| true) => Err(failure),
     };
     let (stop, stopped) = oneshot::channel();
-    let task = tokio::spawn(keep(group, ends, stopped));
+    let task = tokio::spawn(keep(group, exits, stopped));
     let own = Own { stop, task, directory, guard };
     match settled {
         Ok(()) => Ok(Running::Own(KnownCluster::from_plan(&plan), own)),
@@ -290,13 +290,13 @@ async fn start(manifest: &Manifest, program: &Path, ends: Exits) -> Result<Runni
 
 /// Keeps the nodes running until told to stop, and restarts those that die. Returns the names of
 /// nodes that had to be killed.
-async fn keep(mut group: Group, ends: Exits, mut stopped: oneshot::Receiver<()>) -> Vec<String> {
+async fn keep(mut group: Group, exits: Exits, mut stopped: oneshot::Receiver<()>) -> Vec<String> {
     loop {
         tokio::select! {
             _ = &mut stopped => break,
             event = group.next() => match event {
                 Event::Started { .. } => {}
-                Event::Ended { name, end, .. } => ends.add(name, end),
+                Event::Ended { name, end, .. } => exits.add(name, end),
                 Event::NotStarted { name, failure } => style::note(&format!("{name} cannot be started: {failure}")),
             },
         }

@@ -228,8 +228,9 @@ fn judged(
     properties.extend(of_maps_alone(&terms));
     if operations == 0 {
         // Nothing was done, so no promise was kept.
-        let untold = |judged: &Judged| Judged { is_expected: judged.is_expected, ..Judged::untold(judged.property) };
-        properties = properties.iter().map(untold).collect();
+        let not_judged =
+            |judged: &Judged| Judged { is_expected: judged.is_expected, ..Judged::not_judged(judged.property) };
+        properties = properties.iter().map(not_judged).collect();
     }
     let Linearizability { registers, siblings, siblings_leniently, distance, judged } = linearizability;
     let verdict = RunVerdict {
@@ -374,7 +375,7 @@ fn shows_foreign_values(key: &Key) -> bool {
 fn of_maps_alone(terms: &Terms<'_>) -> Vec<Judged> {
     let expected = [Property::Revived, Property::Once].into_iter();
     let expected = expected.filter(|property| terms.expected.is_some_and(|expected| expected.contains(property)));
-    expected.map(|property| Judged { is_expected: Some(true), ..Judged::untold(property) }).collect()
+    expected.map(|property| Judged { is_expected: Some(true), ..Judged::not_judged(property) }).collect()
 }
 
 /// The verdict on leaders. `None` if nothing is known about leaders and nobody expects a verdict.
@@ -385,6 +386,6 @@ fn one_leader(terms: &Terms<'_>, leaders: Option<&Leaders>, left: &Left) -> Opti
         Some(reported) => {
             Some(terms.judged(property, reported.answered, [reported.violations(); 2], left.keys_of_others))
         }
-        None => is_expected.then(|| Judged { is_expected: Some(true), ..Judged::untold(property) }),
+        None => is_expected.then(|| Judged { is_expected: Some(true), ..Judged::not_judged(property) }),
     }
 }

@@ -154,15 +154,15 @@ pub(super) fn judge(
             let is_promised = terms.expected.is_none() && terms.promises.of(Property::OneLeader) == Some(true);
             Some(Judged { is_expected: Some(wants_all || is_promised), ..judged })
         }
-        _ if is_named(property) => Some(Judged { is_expected: Some(true), ..Judged::untold(property) }),
-        (Property::Once, ..) => maps.has_counters().then(|| Judged::untold(property)),
+        _ if is_named(property) => Some(Judged { is_expected: Some(true), ..Judged::not_judged(property) }),
+        (Property::Once, ..) => maps.has_counters().then(|| Judged::not_judged(property)),
         _ => None,
     };
     let operations = (found.reads + maps.writes(Status::Ok) + maps.writes(Status::Info)) as usize;
-    let untold = |judged: Judged| Judged { is_expected: judged.is_expected, ..Judged::untold(judged.property) };
+    let not_judged = |judged: Judged| Judged { is_expected: judged.is_expected, ..Judged::not_judged(judged.property) };
     let properties = Property::ALL.into_iter().filter_map(of);
     // If nothing was done, no promise was kept.
-    let properties = properties.map(|judged| if operations == 0 { untold(judged) } else { judged }).collect();
+    let properties = properties.map(|judged| if operations == 0 { not_judged(judged) } else { judged }).collect();
     let mut verdict = MapVerdict::new(maps, found, ending.as_ref());
     let unordered = ordered.iter().filter(|_| !gaps.has_changes).flat_map(|order| &order.witnesses);
     verdict.examples.extend(unordered.map(|witness| example(Property::Linearizable, witness)));

@@ -124,7 +124,7 @@ impl Judged {
     }
 
     /// A verdict for a history that has nothing to judge the property by.
-    pub(super) fn untold(property: Property) -> Self {
+    pub(super) fn not_judged(property: Property) -> Self {
         Self { outcome: Verdict::Unknown, ..Self::new(property, 0, 0, 0) }
     }
 

@@ -17,13 +17,12 @@ const KINDS: [(&[&str], &str, &str); 4] = [
 
 /// Each kind of harm that the runs did, in a few words.
 pub(super) fn counts(pooled: &[Pooled<'_>]) -> Vec<String> {
-    let describe = |(names, one, many): (&[&str], &str, &str)| match pooled.iter().map(|cell| count(cell, names)).sum()
-    {
+    let phrase = |(names, one, many): (&[&str], &str, &str)| match pooled.iter().map(|cell| count(cell, names)).sum() {
         0 => None,
         1 => Some(format!("1 {one}")),
         count => Some(format!("{count} {many}")),
     };
-    KINDS.into_iter().filter_map(describe).collect()
+    KINDS.into_iter().filter_map(phrase).collect()
 }
 
 /// A sentence for the first screen, if settings may lose writes and no final read looks for them.

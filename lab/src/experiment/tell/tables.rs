@@ -55,7 +55,10 @@ fn of_many(pooled: &[Pooled<'_>]) -> Table {
     Table {
         title: "All settings".to_owned(),
         says: "Over all repetitions. “>=” marks a lower bound, because some requests got no answer. cells.csv has every measurement of every setting.".to_owned(),
-        head: ["Setting".to_owned()].into_iter().chain(columns(pooled).map(|name| capital(&metrics::label(name)))).collect(),
+        head: ["Setting".to_owned()]
+            .into_iter()
+            .chain(columns(pooled).map(|name| capital(&metrics::label(name))))
+            .collect(),
         rows: pooled.iter().map(row).collect(),
     }
 }

@@ -13,10 +13,10 @@ pub(super) fn details(figure: &Figure, most: usize) -> String {
         Kind::Bars { categories, series } => (points_head(figure), points(series, Some(categories))),
         Kind::Heat { columns, rows, cells } => {
             let name = |names: &[String], index: usize| names.get(index).cloned().unwrap_or_else(|| index.to_string());
-            let described = |cell: &HeatCell| {
+            let row_of = |cell: &HeatCell| {
                 vec![name(columns, cell.column), name(rows, cell.row), number(cell.value), cell.text.join(", ")]
             };
-            (head([&figure.x.label, &figure.y.label, "value", "label"]), cells.iter().map(described).collect())
+            (head([&figure.x.label, &figure.y.label, "value", "label"]), cells.iter().map(row_of).collect())
         }
         Kind::Strip { lanes, .. } => (head(["lane", "from", "to", "share", "out of"]), spans(lanes)),
         Kind::Timeline { lanes } => (head(["lane", "node", "from", "to", "operation", "kind"]), operations(lanes)),
@@ -36,9 +36,8 @@ fn bands(figure: &Figure, most: usize) -> String {
         return String::new();
     }
     let verified = |is: bool| if is { "yes" } else { "no" }.to_owned();
-    let described =
-        |band: &Band| vec![band.label.clone(), number(band.from), number(band.to), verified(band.is_verified)];
-    let rows: Vec<Vec<String>> = figure.bands.iter().map(described).collect();
+    let row_of = |band: &Band| vec![band.label.clone(), number(band.from), number(band.to), verified(band.is_verified)];
+    let rows: Vec<Vec<String>> = figure.bands.iter().map(row_of).collect();
     Rows { caption: "Faults", head: &head(["fault", "from", "to", "verified"]), rows: &rows, most }.html()
 }
 
@@ -55,31 +54,31 @@ fn points(series: &[Series], categories: Option<&[String]>) -> Vec<Vec<String>> 
         Some(name) => name.clone(),
         None => number(x),
     };
-    let described = |of: &Series, Point { x, y, lo, hi, is_at_least }: &Point| {
+    let row_of = |of: &Series, Point { x, y, lo, hi, is_at_least }: &Point| {
         let or_not = |value: &Option<f64>| value.map(number).unwrap_or_default();
         let sign = if *is_at_least { "≥ " } else { "" };
         let y = y.map_or("not measured".to_owned(), |y| format!("{sign}{}", number(y)));
         vec![of.name.clone(), place(*x), y, or_not(lo), or_not(hi)]
     };
-    series.iter().flat_map(|of| of.points.iter().map(move |point| described(of, point))).collect()
+    series.iter().flat_map(|of| of.points.iter().map(move |point| row_of(of, point))).collect()
 }
 
 fn spans(lanes: &[Lane]) -> Vec<Vec<String>> {
-    let described = |lane: &Lane, span: &Span| {
+    let row_of = |lane: &Lane, span: &Span| {
         vec![lane.name.clone(), number(span.from), number(span.to), number(span.share), span.of.to_string()]
     };
     let unknown = |lane: &Lane, span: &Span| {
         vec![lane.name.clone(), number(span.from), number(span.to), "not known".to_owned(), String::new()]
     };
     let of = |lane: &Lane| -> Vec<Vec<String>> {
-        let known = lane.spans.iter().map(|span| described(lane, span));
+        let known = lane.spans.iter().map(|span| row_of(lane, span));
         known.chain(lane.unknown.iter().map(|span| unknown(lane, span))).collect()
     };
     lanes.iter().flat_map(of).collect()
 }
 
 fn events(story: &Story) -> Vec<Vec<String>> {
-    let described = |event: &Event| {
+    let row_of = |event: &Event| {
         let node = event.lane.and_then(|lane| story.lanes.get(lane)).map(|lane| lane.name.clone());
         let what = match (event.act, event.subject) {
             (Act::Read, Some(subject)) => format!("a read shows {}", subject.letter()),
@@ -88,22 +87,22 @@ fn events(story: &Story) -> Vec<Vec<String>> {
         };
         vec![event.at.map_or("after the run".to_owned(), |at| format!("{at:.3}")), node.unwrap_or_default(), what]
     };
-    story.events.iter().map(described).collect()
+    story.events.iter().map(row_of).collect()
 }
 
 fn operations(lanes: &[OpLane]) -> Vec<Vec<String>> {
-    let described = |lane: &OpLane, op: &OpBar| {
+    let row_of = |lane: &OpLane, op: &OpBar| {
         let kind = if op.is_write { "write" } else { "read" };
         let kind = if op.is_witness { format!("{kind}, part of the violation") } else { kind.to_owned() };
         let to = op.to.map_or("not known".to_owned(), number);
         let asked = op.asked.clone().unwrap_or_default();
         vec![lane.name.clone(), asked, number(op.from), to, op.label.clone(), kind]
     };
-    let mut described: Vec<(bool, Vec<String>)> =
-        lanes.iter().flat_map(|lane| lane.ops.iter().map(move |op| (!op.is_witness, described(lane, op)))).collect();
+    let mut rows: Vec<(bool, Vec<String>)> =
+        lanes.iter().flat_map(|lane| lane.ops.iter().map(move |op| (!op.is_witness, row_of(lane, op)))).collect();
     // The violation comes first, because rows at the end may be left out.
-    described.sort_by_key(|(comes_later, _)| *comes_later);
-    described.into_iter().map(|(_, row)| row).collect()
+    rows.sort_by_key(|(comes_later, _)| *comes_later);
+    rows.into_iter().map(|(_, row)| row).collect()
 }
 
 #[cfg(test)]

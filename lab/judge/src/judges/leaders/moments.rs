@@ -84,11 +84,11 @@ struct Tenure {
 
 /// The longest time for which two nodes certainly led at once.
 pub(super) fn together(samples: &[Sample]) -> i64 {
-    let mut reigns = reigns(samples);
-    reigns.sort_by_key(|tenure| tenure.from);
+    let mut tenures = tenures(samples);
+    tenures.sort_by_key(|tenure| tenure.from);
     let mut longest = 0;
-    for (place, one) in reigns.iter().enumerate() {
-        let later = reigns.iter().skip(place + 1).take_while(|other| other.from < one.to);
+    for (place, one) in tenures.iter().enumerate() {
+        let later = tenures.iter().skip(place + 1).take_while(|other| other.from < one.to);
         let shared = later.filter(|other| other.node != one.node).map(|other| one.to.min(other.to) - other.from);
         longest = shared.fold(longest, i64::max);
     }
@@ -97,20 +97,20 @@ pub(super) fn together(samples: &[Sample]) -> i64 {
 
 /// The times during which each node certainly led. Each reaches from an answer as a leader to the
 /// last question that the node answered as a leader, without another answer in between.
-fn reigns(samples: &[Sample]) -> Vec<Tenure> {
+fn tenures(samples: &[Sample]) -> Vec<Tenure> {
     let mut open: BTreeMap<Value, (u64, Tenure)> = BTreeMap::new();
-    let mut reigns = Vec::new();
+    let mut tenures = Vec::new();
     for sample in samples {
         match open.get_mut(&sample.node) {
             Some((term, tenure)) if sample.is_leader && *term == sample.term => tenure.to = sample.start,
             _ => {
-                reigns.extend(open.remove(&sample.node).map(|(_, tenure)| tenure));
+                tenures.extend(open.remove(&sample.node).map(|(_, tenure)| tenure));
                 let tenure = Tenure { node: sample.node, from: sample.end, to: sample.start };
                 open.extend(sample.is_leader.then_some((sample.node, (sample.term, tenure))));
             }
         }
     }
-    reigns.extend(open.into_values().map(|(_, tenure)| tenure));
-    reigns.retain(|tenure| tenure.from < tenure.to);
-    reigns
+    tenures.extend(open.into_values().map(|(_, tenure)| tenure));
+    tenures.retain(|tenure| tenure.from < tenure.to);
+    tenures
 }
