@@ -12,7 +12,7 @@
 //! - `explain`: the experiment in words.
 //! - `perform`: runs one cell once.
 //! - `record`: the judged results of one run.
-//! - `tell`: the report of all runs.
+//! - `reporting`: the report of all runs.
 //!
 //! Not here: starting clusters (the command does that) and measuring (`measure`).
 
@@ -22,9 +22,9 @@ pub mod perform;
 pub mod read;
 pub mod record;
 pub mod refused;
+pub mod reporting;
 pub mod schedule;
 pub mod spec;
-pub mod tell;
 
 mod explain;
 mod location;

@@ -15,7 +15,7 @@
 //! 4. `judge/src/run_verdict.rs` judges the history, and `src/measure.rs` computes the numbers. Each
 //!    change of a map has a name or a digit of its own (`load/src/plan/names.rs`), which the judges
 //!    look for.
-//! 5. `src/experiment/tell.rs` compares the results with the expectations, and `src/report.rs` writes
+//! 5. `src/experiment/reporting.rs` compares the results with the expectations, and `src/report.rs` writes
 //!    the report. If a write was lost, `src/story.rs` follows it through the history.
 
 mod exits;
@@ -39,7 +39,7 @@ use driftkv_judge::Verdict;
 use driftkv_lab::experiment::perform::{PerformError, Setting, perform};
 use driftkv_lab::experiment::read::{Changes, Source};
 use driftkv_lab::experiment::record::RunRecord;
-use driftkv_lab::experiment::{Cell, Experiment, Host, explain, tell};
+use driftkv_lab::experiment::{Cell, Experiment, Host, explain, reporting};
 use driftkv_lab::report;
 use driftkv_lab::report::model::Expectation;
 use driftkv_load::client::LoadError;
@@ -291,7 +291,7 @@ fn conclude(
     if records.is_empty() {
         return Err(Failure::failed("stopped before the first run was over").hint(format!("Continue with: {again}")));
     }
-    let reported = tell::tell(experiment, records, &folder.about());
+    let reported = reporting::build(experiment, records, &folder.about());
     let written = reported.write(path);
     written.map_err(|error| Failure::failed(error.to_string()))?;
     style::print(summary(&reported, path))?;
@@ -303,7 +303,7 @@ fn conclude(
     Ok(reported.report.outcome)
 }
 
-fn summary(reported: &tell::FullReport, path: &Path) -> String {
+fn summary(reported: &reporting::FullReport, path: &Path) -> String {
     let paint = Paint::stdout();
     let report = &reported.report;
     let mut out = format!("\n{}\n", paint.bold(&one_line(&report.title)));

@@ -10,7 +10,7 @@ use driftkv_judge::Verdict;
 use driftkv_judge::run_verdict::Property;
 use driftkv_lab::experiment::read::Changes;
 use driftkv_lab::experiment::record::{About, Promise, RunRecord};
-use driftkv_lab::experiment::{Cell, Experiment, Host, tell};
+use driftkv_lab::experiment::{Cell, Experiment, Host, reporting};
 use driftkv_lab::metrics::Metric;
 
 #[path = "../../../../lab/examples/demo/mod.rs"]
@@ -199,7 +199,7 @@ fn widest_page(text: &str, repetitions: u32) -> String {
     };
     let runs = experiment.grid.cells.iter().flat_map(|cell| (1..=repetitions).map(move |seed| (cell, seed)));
     let records: Vec<RunRecord> = runs.map(|(cell, seed)| run(cell, seed)).collect();
-    driftkv_lab::report::html(&tell::tell(&experiment, &records, &About::default()).report)
+    driftkv_lab::report::html(&reporting::build(&experiment, &records, &About::default()).report)
 }
 
 #[test]

@@ -5,12 +5,12 @@
 //!
 //! Reading order:
 //! - this file: the whole report.
-//! - `tell/expected.rs`: expectations and promises, and their verdicts.
-//! - `tell/promises.rs`: the promises in words, cell by cell.
-//! - `tell/harm.rs`: lost data, and the story of one lost write.
-//! - `tell/charts.rs`: the charts of slices.
-//! - `tell/leaders.rs`: who led in each cell, and when.
-//! - `tell/sentences.rs`, `facts.rs` and `tables.rs`: sentences, settings and numbers.
+//! - `reporting/expected.rs`: expectations and promises, and their verdicts.
+//! - `reporting/promises.rs`: the promises in words, cell by cell.
+//! - `reporting/harm.rs`: lost data, and the story of one lost write.
+//! - `reporting/charts.rs`: the charts of slices.
+//! - `reporting/leaders.rs`: who led in each cell, and when.
+//! - `reporting/sentences.rs`, `facts.rs` and `tables.rs`: sentences, settings and numbers.
 
 use std::path::Path;
 
@@ -60,7 +60,7 @@ struct Pooled<'a> {
 }
 
 /// Builds the report of `experiment` from `records`. If runs are missing, a warning says so.
-pub fn tell(experiment: &Experiment, records: &[RunRecord], about: &About) -> FullReport {
+pub fn build(experiment: &Experiment, records: &[RunRecord], about: &About) -> FullReport {
     let pooled: Vec<Pooled<'_>> =
         experiment.grid.cells.iter().map(|cell| Pooled::new(experiment, cell, records)).collect();
     let (mut expectations, worded): (Vec<_>, Vec<_>) = expected::of_cells(experiment, &pooled).into_iter().unzip();

@@ -9,7 +9,7 @@ use driftkv_judge::run_verdict::Property;
 use super::{HOST, record};
 use crate::experiment::read::{Changes, Experiment};
 use crate::experiment::record::{About, Promise, RunRecord};
-use crate::experiment::tell::{FullReport, tell};
+use crate::experiment::reporting::{FullReport, build};
 use crate::metrics::{Metric, every_name};
 use crate::report::model::{Lane, Span, Story};
 use crate::report::{Axis, Figure, Kind, Scale, html, summary_md};
@@ -37,7 +37,7 @@ fn split_brain(change: impl Fn(&mut [RunRecord])) -> FullReport {
     };
     let mut records: Vec<RunRecord> = experiment.grid.cells.iter().zip([0, 0, 1469]).map(run).collect();
     change(&mut records);
-    tell(&experiment, &records, &About::default())
+    build(&experiment, &records, &About::default())
 }
 
 /// The text of `html` without its tags.
@@ -143,7 +143,7 @@ fn the_page_of_every_example_keeps_the_names_of_files_for_its_last_section() {
             ..record(&cell.name, 1, 0)
         };
         let records: Vec<RunRecord> = (0..).zip(&experiment.grid.cells).map(run).collect();
-        let page = html(&tell(&experiment, &records, &About::default()).report);
+        let page = html(&build(&experiment, &records, &About::default()).report);
         let (said, listed) = page.split_once("<body>").unwrap().1.split_once("<section id=\"names\">").unwrap();
         let (said, listed) = (text(said), text(listed));
         let cells = experiment.grid.cells.iter().map(|cell| &cell.name).filter(|name| name.contains('='));
@@ -161,7 +161,7 @@ fn the_page_of_every_example_keeps_the_names_of_files_for_its_last_section() {
 fn a_report_that_has_not_looked_for_lost_writes_says_how_to_if_the_settings_can_lose_them() {
     let file = "name: x\nquestion: Q\ncluster: {replicas: 3, mode: Leader, unsafeLeadership: true}\nphases: [{name: a, for: 1s}]\n";
     let advice = |file: &str| {
-        let answers = tell(&read(file), &[record("x", 1, 0)], &About::default()).report.answers.join("\n");
+        let answers = build(&read(file), &[record("x", 1, 0)], &About::default()).report.answers.join("\n");
         Some(answers.split_once("add “")?.1.split_once('”')?.0.to_owned())
     };
     let followed = format!("{file}{}", advice(file).unwrap());

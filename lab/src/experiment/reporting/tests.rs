@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 use driftkv_judge::Verdict;
 
-use super::{About, FullReport, tell};
+use super::{About, FullReport, build};
 use crate::experiment::Host;
 use crate::experiment::read::{Changes, Experiment};
 use crate::experiment::record::{Promise, RunRecord};
@@ -65,7 +65,7 @@ fn records(stale_at_three: u64) -> Vec<RunRecord> {
 }
 
 fn reported(records: &[RunRecord]) -> FullReport {
-    tell(&experiment(), records, &About { file: "grid.yaml".to_owned(), ..About::default() })
+    build(&experiment(), records, &About { file: "grid.yaml".to_owned(), ..About::default() })
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn the_command_that_does_it_again_goes_to_the_same_place() {
         let text = GRID.replace("{replicas: 3}", cluster);
         let experiment = Experiment::read(&text, "grid.yaml", Changes::default(), HOST).unwrap();
         let about = About { file: "grid.yaml".to_owned(), is_quick: true, ..About::default() };
-        tell(&experiment, &[], &about).report.reproduce
+        build(&experiment, &[], &about).report.reproduce
     };
     let here = "driftkv lab run grid.yaml --quick --seed 1 --repetitions 2";
     assert_eq!(of("{replicas: 3}"), here);
@@ -118,7 +118,7 @@ fn page_one_reports_each_phase_and_side_and_what_nobody_promised() {
         record.metrics.insert(name.to_owned(), metric);
     }
     let about = About { file: "my cut.yaml".to_owned(), ..About::default() };
-    let report = tell(&experiment, &[record], &about).report;
+    let report = build(&experiment, &[record], &about).report;
     let answers = report.answers.join("\n");
     for part in [
         "Stale reads in phase away: 30 % (30 of 100)",
@@ -169,7 +169,7 @@ fn a_lower_bound_a_trouble_and_a_missing_run_leave_it_open() {
 fn a_grid_reports_what_its_charts_show_what_was_varied_and_how_sure_it_is() {
     let text = GRID.replace("charts: [staleness.rate, ", "charts: [latency.all.p999_ms, latency.all.p99_ms, ");
     let experiment = Experiment::read(&text, "grid.yaml", Changes::default(), HOST).unwrap();
-    let report = tell(&experiment, &records(0), &About::default()).report;
+    let report = build(&experiment, &records(0), &About::default()).report;
     let says = &report.figures.first().unwrap().says;
     assert!(says.starts_with("Time of each operation from when it was due to its end (99 % took no longer)"), "{says}");
     let varied = ("varied".to_owned(), "Both: R = 1; W = 1, 2".to_owned());
