@@ -1,12 +1,12 @@
 //! The services of a node: `Kv` for clients, `Peer` for other nodes, `Admin` for operators, health
 //! and reflection beside `Kv` and `Admin`, the HTTP door to `Kv`, and metrics.
 //! A request is converted (`driftkv_wire`) and handed to the engine (`driver`). The answer goes back as
-//! a reply, or as an error with all its numbers.
+//! a reply, or as an error with all its numbers. The protocols for clients share one way to do that (`entry`).
 //! Not here: what a request does, which core decides, and which port has which service (`server`).
 
 pub mod admin;
 pub mod arriving;
-mod deadline;
+pub mod entry;
 pub mod guard;
 pub mod health;
 pub mod http_api;
@@ -14,9 +14,11 @@ pub mod kv;
 pub mod late;
 #[cfg(test)]
 pub(crate) mod loopback;
+mod metadata;
 pub mod peer;
 pub mod port;
 pub mod reflection;
+pub mod refusal;
 pub mod replies;
 mod status;
 pub mod web;

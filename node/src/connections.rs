@@ -282,7 +282,7 @@ mod tests {
     use tonic::{Code, Status};
 
     use super::*;
-    use crate::api::kv::KvApi;
+    use crate::api::entry::KvApi;
     use crate::api::loopback::soon;
     use crate::driver::Handle;
 

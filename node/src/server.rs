@@ -31,9 +31,10 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use crate::api::admin::{AdminApi, Gate, Guarded};
 use crate::api::arriving::Bounded;
+use crate::api::entry::KvApi;
 use crate::api::health::Health;
 use crate::api::http_api::Door;
-use crate::api::kv::{KvApi, KvService};
+use crate::api::kv::KvService;
 use crate::api::late::Late;
 use crate::api::peer::PeerApi;
 use crate::api::port::Port;

@@ -27,9 +27,10 @@ use axum::routing::{MethodFilter, on};
 use driftkv_core::config::{ClusterConfig, Mode};
 
 use super::arriving::Uploads;
+use super::guard;
 use super::kv::KvService;
 use super::late::Late;
-use super::{guard, status};
+use super::refusal::Refusal;
 use crate::config::Config;
 use crate::connections::ConnectInfo;
 use crate::driver::Handle;
@@ -124,7 +125,7 @@ impl Shared {
             Some(security) => {
                 let token = guard::token(&head.headers);
                 let pass = Pass::new(security, Arc::clone(&connection.visitor), PortKind::Client, call, token)?;
-                connection.seat(&pass).map_err(status::overloaded)?;
+                connection.seat(&pass).map_err(Refusal::overloaded)?;
                 head.extensions.insert(pass);
                 if token.is_some() {
                     return Ok(());

@@ -16,7 +16,7 @@ use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::NamedService;
 
-use super::status;
+use super::refusal::Refusal;
 
 /// For how long after the start calls wait for the service.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -39,12 +39,12 @@ impl<S> Late<S> {
 
 impl<S: Clone> Late<S> {
     /// The service, or the refusal of a call that comes too early.
-    pub async fn service(&self) -> Result<S, Status> {
+    pub async fn service(&self) -> Result<S, Refusal> {
         if self.service.borrow().is_none() {
             let _ = timeout_at(self.waits_until, self.service.clone().wait_for(Option::is_some)).await;
         }
         let service = self.service.borrow().clone();
-        service.ok_or_else(|| status::failed(&Failure::NotReady(self.opening.borrow().to_string())))
+        service.ok_or_else(|| Refusal::from(Failure::NotReady(self.opening.borrow().to_string())))
     }
 }
 
@@ -78,7 +78,7 @@ where
         Box::pin(async move {
             match late.service().await {
                 Ok(mut service) => service.call(request).await,
-                Err(refusal) => Ok(refusal.into_http()),
+                Err(refusal) => Ok(Status::from(refusal).into_http()),
             }
         })
     }
@@ -95,7 +95,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::Late;
-    use crate::api::kv::KvApi;
+    use crate::api::entry::KvApi;
     use crate::api::loopback::{connect, serve, soon};
     use crate::driver::Handle;
 

@@ -145,8 +145,8 @@ mod tests {
     use tonic_health::pb::health_client::HealthClient;
 
     use super::{Port, STREAMS_MAX};
+    use crate::api::entry::KvApi;
     use crate::api::health::Health;
-    use crate::api::kv::KvApi;
     use crate::api::loopback::{connect, serve, soon};
     use crate::api::reflection::reflection;
     use crate::driver::{Handle, Turning};

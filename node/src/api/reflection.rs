@@ -44,8 +44,8 @@ mod tests {
     use tonic_reflection::pb;
 
     use super::reflection;
+    use crate::api::entry::KvApi;
     use crate::api::health::Health;
-    use crate::api::kv::KvApi;
     use crate::api::loopback::{connect, serve, soon};
     use crate::api::port::Port;
     use crate::driver::{Handle, Turning};

@@ -14,36 +14,32 @@ use driftkv_proto::v1::{self, ErrorCode};
 use tonic::Status;
 use tonic_types::{ErrorDetails, StatusExt};
 
-use driftkv_wire::answer;
-use driftkv_wire::client::Invalid;
+use super::refusal::Refusal;
 
 /// The domain of our reasons in ErrorInfo.
 const DOMAIN: &str = "driftkv.io";
 /// How long a client should wait before it asks an overloaded node again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The answer to a request that could not be read.
-pub fn invalid(invalid: Invalid) -> Status {
-    let field = Some((invalid.field, invalid.why.clone()));
-    status(&answer::error(&Failure::from(invalid)), field)
+impl From<Refusal> for Status {
+    fn from(refusal: Refusal) -> Status {
+        match refusal {
+            Refusal::Failed { error, field } => status(&error, field),
+            Refusal::WrongReply => {
+                Status::internal("the engine's reply does not match the request; this is a bug in driftkv")
+            }
+        }
+    }
 }
 
 /// The answer to a request that failed.
-pub fn failed(failure: &Failure) -> Status {
-    let field = match failure.cause() {
-        Failure::BadContext(why) => Some(("context", why.clone())),
-        Failure::TooLarge { what, .. } => {
-            let field = ["key", "bucket", "value"].into_iter().find(|field| what.ends_with(field));
-            field.map(|field| (field, failure.to_string()))
-        }
-        _ => None,
-    };
-    status(&answer::error(failure), field)
+pub fn failed(failure: Failure) -> Status {
+    Refusal::from(failure).into()
 }
 
-/// The answer to a call that was refused for lack of room, and has had no effect.
+/// The answer to a call that was refused for lack of capacity, and has had no effect.
 pub fn overloaded(message: String) -> Status {
-    status(&v1::Error { code: ErrorCode::Overloaded.into(), message, ..v1::Error::default() }, None)
+    Refusal::overloaded(message).into()
 }
 
 /// The answer for `error`. If a field of the request is wrong, `field` has its name and what is
@@ -89,13 +85,13 @@ mod tests {
     use tonic::Code;
     use tonic_types::StatusExt;
 
-    use super::{RETRY_DELAY, failed, invalid};
+    use super::{RETRY_DELAY, Refusal, failed};
     use driftkv_wire::client;
 
     #[test]
     fn a_failed_quorum_is_told_to_our_client_and_to_every_other() {
         let failure = Failure::QuorumNotReached { needed: 3, primaries: 1, fallbacks: 1, maybe_applied: true };
-        let status = failed(&failure);
+        let status = failed(failure);
         assert_eq!(status.code(), Code::Unavailable);
         let ours = from_status(&status, true);
         assert_eq!((ours.code, ours.needed, ours.got), (ErrorCode::QuorumNotReached, 3, 2));
@@ -114,16 +110,16 @@ mod tests {
             let violations = status.get_details_bad_request().unwrap().field_violations;
             violations.first().unwrap().field.clone()
         };
-        assert_eq!(field(&invalid(client::get(wrong).unwrap_err())), "mode");
-        assert_eq!(field(&failed(&Failure::BadContext("damaged".to_owned()))), "context");
+        assert_eq!(field(&tonic::Status::from(Refusal::from(client::get(wrong).unwrap_err()))), "mode");
+        assert_eq!(field(&failed(Failure::BadContext("damaged".to_owned()))), "context");
         let large = Failure::TooLarge { what: "the value".to_owned(), bytes: 9, bytes_max: 8 };
-        assert_eq!(field(&failed(&large)), "value");
+        assert_eq!(field(&failed(large)), "value");
     }
 
     #[test]
     fn an_overloaded_node_says_when_to_try_again() {
-        let info = failed(&Failure::Overloaded { in_flight: 5 }).get_details_retry_info().unwrap();
+        let info = failed(Failure::Overloaded { in_flight: 5 }).get_details_retry_info().unwrap();
         assert_eq!(info.retry_delay, Some(RETRY_DELAY));
-        assert!(failed(&Failure::NotResponsible).get_details_retry_info().is_none());
+        assert!(failed(Failure::NotResponsible).get_details_retry_info().is_none());
     }
 }

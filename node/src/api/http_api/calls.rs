@@ -1,4 +1,4 @@
-//! Turns each admitted request into a call of `Kv`, and its reply into a response.
+//! Turns each admitted request into a call of `KvApi`, and its reply into a response.
 
 use axum::body::Body;
 use axum::http::header::VARY;
@@ -7,16 +7,16 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use driftkv_json::{self as json, words};
-use driftkv_proto::v1::{self, kv_server::Kv};
+use driftkv_proto::v1;
 use tonic::Code;
-use tonic::metadata::MetadataMap;
 
 use super::conditions::{self, Tags};
 use super::headers::{self, Condition, Write};
 use super::target::Target;
 use super::{Call, Header, Operation, Problem, Shared, reply};
-use crate::api::kv::{KvApi, too_large};
-use crate::api::status::overloaded;
+use crate::api::entry::{CallInfo, KvApi};
+use crate::api::metadata::call_info;
+use crate::api::refusal::Refusal;
 use crate::connections::ConnectInfo;
 use crate::security::Pass;
 
@@ -66,23 +66,22 @@ impl Asked<'_> {
         let wanted = Tags::read(Header::IfMatch, &self.head.headers)?;
         // The whole value is never a wrong answer, so a malformed list matches nothing.
         let unwanted = Tags::read(Header::IfNoneMatch, &self.head.headers).unwrap_or_default();
-        let request = call(self.head, reading(&self.target));
-        let mut read = self.kv.get(request).await?;
-        let context = words::of_read_context(&read.get_ref().context);
-        let status = match read.get_ref().siblings.len() {
+        let read = self.kv.get(info(self.head), reading(&self.target)).await?;
+        let context = words::of_read_context(&read.reply.context);
+        let status = match read.reply.siblings.len() {
             0 => StatusCode::NOT_FOUND,
             1 => StatusCode::OK,
             _ => StatusCode::MULTIPLE_CHOICES,
         };
         let tag = Some(context.as_str()).filter(|_| self.shared.has_leader());
         // Conditions count only if the answer would be a success (RFC 9110, 13.2.1).
-        let mut response = match read.get_ref().siblings.as_slice() {
+        let mut response = match read.reply.siblings.as_slice() {
             [_] if wanted.as_ref().is_some_and(|tags| !tags.matches(tag)) => {
                 return Err(conditions::failed(Header::IfMatch));
             }
             [_] if unwanted.as_ref().is_some_and(|tags| tags.matches(tag)) => reply::not_modified(),
             [] if !self.wants_json => Problem::new(status, "NOT_FOUND", "the key has no value").into_response(),
-            [only] if !self.wants_json => reply::value(only.value.clone(), read.extensions_mut().remove()),
+            [only] if !self.wants_json => reply::value(only.value.clone(), read.held),
             _ => {
                 let key = key(&self.target);
                 reply::json(status, read, &self.reader, |read| json::Read::new(key, read)).await?
@@ -129,10 +128,10 @@ impl Asked<'_> {
         header: Header,
         tags: &Tags,
     ) -> Result<v1::PutReply, Problem> {
-        let refused = |status| Problem::from(status).of_match(write.is_retry);
+        let refused = |refusal: Refusal| Problem::from(refusal).of_match(write.is_retry);
         for _ in 0..READS_MAX {
             let get = v1::GetRequest { mode: v1::ReadMode::Linearizable.into(), ..reading(&self.target) };
-            let read = self.kv.get(call(self.head.clone(), get)).await.map_err(refused)?.into_inner();
+            let read = self.kv.get(info(self.head.clone()), get).await.map_err(refused)?.reply;
             let matches = !read.siblings.is_empty() && tags.matches(Some(&words::of_read_context(&read.context)));
             if matches != (header == Header::IfMatch) {
                 return Err(conditions::failed(header).of_match(write.is_retry));
@@ -142,7 +141,8 @@ impl Asked<'_> {
                 outcome => return outcome,
             }
         }
-        Err(refused(overloaded(format!("other writes have changed the key {READS_MAX} times in between; try again"))))
+        let why = format!("other writes have changed the key {READS_MAX} times in between; try again");
+        Err(refused(Refusal::overloaded(why)))
     }
 
     async fn send(
@@ -168,19 +168,19 @@ impl Asked<'_> {
                 ttl_ms,
                 is_import: false,
             };
-            self.kv.put(call(head, put)).await
+            self.kv.put(info(head), put).await
         } else {
             let delete = v1::DeleteRequest { bucket, key, context, intent, request_id, is_retry, options };
-            self.kv.delete(call(head, delete)).await
+            self.kv.delete(info(head), delete).await
         };
-        Ok(written?.into_inner())
+        written.map_err(Problem::from)
     }
 
     /// The whole body of a write.
     async fn upload(&self, body: Body) -> Result<Bytes, Problem> {
         let bytes = self.shared.uploads.collect(&self.head, tonic::body::Body::new(body)).await;
         let bytes = bytes.map_err(|status| match status.code() {
-            Code::OutOfRange => Problem::from(too_large(self.shared.cluster.limits)),
+            Code::OutOfRange => Problem::from(Refusal::too_large(self.shared.cluster.limits)),
             Code::ResourceExhausted => Problem::from(status),
             Code::FailedPrecondition => Problem::new(StatusCode::EXPECTATION_FAILED, "INVALID_ARGUMENT", NO_CONTINUE),
             _ => Problem::invalid("the body broke off or is malformed"),
@@ -203,12 +203,12 @@ impl Asked<'_> {
             with_maps: true,
             ..Default::default()
         };
-        let page = self.kv.list(call(self.head, list)).await?;
+        let page = self.kv.list(info(self.head), list).await?;
         reply::json(StatusCode::OK, page, &self.reader, json::Page::new).await
     }
 
     async fn get_map(self) -> Result<Response, Problem> {
-        let (read, key) = (self.kv.get_map(call(self.head, reading(&self.target))).await?, key(&self.target));
+        let (read, key) = (self.kv.get_map(info(self.head), reading(&self.target)).await?, key(&self.target));
         reply::json(StatusCode::OK, read, &self.reader, |read| json::MapRead::new(key, read)).await
     }
 
@@ -222,7 +222,7 @@ impl Asked<'_> {
         let Target { bucket, key, options, ttl_ms, .. } = self.target;
         let options = Some(options);
         let update = v1::UpdateRequest { bucket, key, changes, clear, request_id, is_retry, options, ttl_ms };
-        let written = self.kv.update(call(self.head, update)).await?.into_inner();
+        let written = self.kv.update(info(self.head), update).await?;
         Ok(match clear && !self.wants_json {
             true => StatusCode::NO_CONTENT.into_response(),
             false => reply::written(&json::MapWritten::new(name, &written)),
@@ -234,9 +234,8 @@ impl Asked<'_> {
     }
 }
 
-/// The call with the pass, the connection and the trace of the request.
-fn call<T>(head: Parts, message: T) -> tonic::Request<T> {
-    tonic::Request::from_parts(MetadataMap::from_headers(head.headers), head.extensions, message)
+fn info(head: Parts) -> CallInfo {
+    call_info(&head.headers, head.extensions)
 }
 
 fn reading(target: &Target) -> v1::GetRequest {

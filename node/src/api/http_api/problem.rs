@@ -1,5 +1,5 @@
 //! A refusal as `application/problem+json` (RFC 9457).
-//! Invariant: an error of gRPC keeps its code, its numbers and `maybe_applied`. It gets `Retry-After` exactly if our
+//! Invariant: a refusal keeps its code, its numbers and `maybe_applied`. It gets `Retry-After` exactly if our
 //! own clients would try again.
 
 use axum::http::header::{RETRY_AFTER, WWW_AUTHENTICATE};
@@ -10,6 +10,7 @@ use driftkv_proto::v1::{self, ErrorCode};
 use tonic::Status;
 
 use super::reply;
+use crate::api::refusal::Refusal;
 use crate::api::status;
 
 /// The words of gRPC in the sentences of core, and what the same thing is called here.
@@ -77,7 +78,7 @@ impl Problem {
 impl From<KvError> for Problem {
     fn from(error: KvError) -> Problem {
         Problem {
-            status: http_status(&error),
+            status: http_status(error.code),
             code: if error.code == ErrorCode::Unspecified { "INTERNAL" } else { status::reason(error.code) },
             detail: WORDS.iter().fold(error.to_string(), |detail, (theirs, ours)| detail.replace(theirs, ours)),
             maybe_applied: error.maybe_applied,
@@ -90,6 +91,20 @@ impl From<KvError> for Problem {
 impl From<v1::Error> for Problem {
     fn from(error: v1::Error) -> Problem {
         KvError::from(error).into()
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Problem {
+        match refusal {
+            // These two fields are part of the path.
+            Refusal::Failed { error, field: Some(("key" | "bucket", _)) } if error.code() == ErrorCode::TooLarge => {
+                Problem { status: StatusCode::URI_TOO_LONG, ..Problem::from(error) }
+            }
+            Refusal::Failed { error, .. } => error.into(),
+            // The contract has no code for a bug, so it reads as it does in gRPC.
+            Refusal::WrongReply => Status::from(Refusal::WrongReply).into(),
+        }
     }
 }
 
@@ -112,15 +127,13 @@ impl IntoResponse for Problem {
     }
 }
 
-fn http_status(error: &KvError) -> StatusCode {
-    let is_in_path = || ["the key has", "the bucket has"].iter().any(|start| error.message.starts_with(start));
-    match error.code {
+fn http_status(code: ErrorCode) -> StatusCode {
+    match code {
         ErrorCode::InvalidArgument | ErrorCode::BadContext => StatusCode::BAD_REQUEST,
         ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
         ErrorCode::PermissionDenied => StatusCode::FORBIDDEN,
         ErrorCode::Conflict | ErrorCode::TooManySiblings => StatusCode::CONFLICT,
         ErrorCode::AlreadyExists => StatusCode::PRECONDITION_FAILED,
-        ErrorCode::TooLarge if is_in_path() => StatusCode::URI_TOO_LONG,
         ErrorCode::TooLarge | ErrorCode::ReplyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         ErrorCode::RequestIdReused => StatusCode::UNPROCESSABLE_ENTITY,
         ErrorCode::Unspecified => StatusCode::INTERNAL_SERVER_ERROR,

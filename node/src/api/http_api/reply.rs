@@ -11,7 +11,8 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::Problem;
-use crate::api::status::overloaded;
+use crate::api::entry::Reserved;
+use crate::api::refusal::Refusal;
 use crate::fairness::{Client, Held, Turns, UserName};
 
 pub const JSON: &str = "application/json";
@@ -62,7 +63,7 @@ pub fn written(document: &impl Serialize) -> Response {
 /// The JSON of what was `read`. It takes the place of the reply among the unread ones.
 pub async fn json<T, D>(
     status: StatusCode,
-    read: tonic::Response<T>,
+    read: Reserved<T>,
     reader: &Reader,
     document: impl FnOnce(&T) -> D + Send + 'static,
 ) -> Result<Response, Problem>
@@ -70,10 +71,11 @@ where
     T: prost::Message + 'static,
     D: Serialize,
 {
-    let is_small = read.get_ref().encoded_len() <= INLINE_BYTES_MAX;
-    let turn = if is_small { None } else { Some(reader.encodings.take(&reader.user).await.map_err(overloaded)?) };
+    let is_small = read.reply.encoded_len() <= INLINE_BYTES_MAX;
+    let turn =
+        if is_small { None } else { Some(reader.encodings.take(&reader.user).await.map_err(Refusal::overloaded)?) };
     let write = move || {
-        let bytes = text(&document(read.get_ref()));
+        let bytes = text(&document(&read.reply));
         drop((read, turn));
         bytes
     };
@@ -84,7 +86,7 @@ where
             .map_err(|error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL", error.to_string()))?,
     };
     let held = reader.client.as_ref().map(|client| client.reserve_unary(bytes.len()).map(Arc::new));
-    Ok(with_room(with_body(status, JSON, bytes), held.transpose().map_err(overloaded)?))
+    Ok(with_room(with_body(status, JSON, bytes), held.transpose().map_err(Refusal::overloaded)?))
 }
 
 /// Adds the header `Driftkv-Context` unless `context` is empty. If `is_tag`, it is the `ETag` too.

@@ -71,5 +71,5 @@ fn check(changes: usize) -> Result<(), Status> {
         return Ok(());
     }
     let why = format!("changes: there are {changes}; allowed is at most {CHANGES_MAX}");
-    Err(status::failed(&Failure::InvalidArgument(why)))
+    Err(status::failed(Failure::InvalidArgument(why)))
 }

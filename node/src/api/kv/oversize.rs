@@ -8,12 +8,11 @@ use std::task::{Context, Poll};
 
 use driftkv_core::config::Limits;
 use driftkv_proto::error::ERROR_TRAILER;
-use driftkv_proto::v1::{self, ErrorCode};
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::{Code, Status};
 
-use crate::api::status;
+use crate::api::refusal::Refusal;
 
 /// A service whose refusals of large messages name the limits of the cluster.
 #[derive(Clone, Debug)]
@@ -55,16 +54,7 @@ where
 
 /// The same refusal, in our words if it is gRPC's for a message above its limit.
 pub fn explained(refusal: Status, limits: Limits) -> Status {
-    if is_from_grpc(&refusal) { too_large(limits) } else { refusal }
-}
-
-/// The refusal of a request that is too large to be read.
-pub fn too_large(limits: Limits) -> Status {
-    let Limits { key_bytes_max, value_bytes_max, .. } = limits;
-    let message = format!(
-        "the request is far above the limits: this cluster takes values of at most {value_bytes_max} bytes, and keys of at most {key_bytes_max}; a whole map counts as a value"
-    );
-    status::status(&v1::Error { code: ErrorCode::TooLarge.into(), message, ..v1::Error::default() }, None)
+    if is_from_grpc(&refusal) { Refusal::too_large(limits).into() } else { refusal }
 }
 
 fn is_from_grpc(refusal: &Status) -> bool {

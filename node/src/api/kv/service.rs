@@ -12,10 +12,12 @@ use tonic::codegen::{BoxFuture, Service, http};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic::server::NamedService;
 
-use super::KvApi;
+use super::Unary;
 use super::changes::Counted;
 use super::oversize::Explained;
 use super::session::{Replies, Requests, Session};
+use crate::api::entry::KvApi;
+use crate::api::metadata::take_pass;
 use crate::connections::ConnectInfo;
 
 const SESSION_PATH: &str = "/driftkv.v1.Kv/Session";
@@ -25,12 +27,12 @@ const UPDATE_PATH: &str = "/driftkv.v1.Kv/Update";
 #[derive(Clone, Debug)]
 pub struct KvService {
     api: KvApi,
-    generated: Explained<KvServer<KvApi>>,
+    generated: Explained<KvServer<Unary>>,
 }
 
 impl KvService {
     pub(super) fn new(api: KvApi) -> KvService {
-        let generated = KvServer::new(api.clone())
+        let generated = KvServer::new(Unary(api.clone()))
             .max_decoding_message_size(api.request_bytes_max())
             .max_encoding_message_size(REPLY_BYTES_MAX);
         KvService { generated: Explained::new(generated, api.cluster.limits), api }
@@ -42,7 +44,7 @@ impl KvService {
     }
 
     fn session(&self, mut request: http::Request<Body>) -> http::Response<Body> {
-        let pass = super::pass(request.extensions_mut());
+        let pass = take_pass(request.extensions_mut());
         let client = request.extensions().get::<ConnectInfo>().map(|connection| connection.client.clone());
         let requests = Requests::new(request.into_body(), self.api.request_bytes_max());
         let session = Session::new(requests, &self.api, pass, client);

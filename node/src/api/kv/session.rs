@@ -28,7 +28,9 @@ use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tonic::Status;
 
-use super::{KvApi, oversize, refused};
+use super::oversize;
+use crate::api::entry::KvApi;
+use crate::api::status;
 use crate::driver::{Answer, Handle, Outcome, ReplyTo};
 use crate::fairness::{Client, Unread};
 use crate::security::Pass;
@@ -118,7 +120,7 @@ impl Session {
     }
 
     fn shut_out(&mut self, error: v1::Error) {
-        (self.requests, self.rights, self.end) = (None, None, Some(refused(error)));
+        (self.requests, self.rights, self.end) = (None, None, Some(status::status(&error, None)));
     }
 
     /// Reads requests while there is room for them. It is ready if one of them is answered at once.

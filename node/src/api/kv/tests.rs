@@ -20,8 +20,8 @@ use tonic::Code;
 use tonic::transport::Channel;
 use tonic_types::StatusExt;
 
-use super::KvApi;
 use crate::api::arriving::Bounded;
+use crate::api::entry::KvApi;
 use crate::api::loopback::{connect, next, serve, soon};
 use crate::driver::{Handle, Inbox, Job, Outcome, ReplyTo};
 

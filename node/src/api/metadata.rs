@@ -1,24 +1,38 @@
-//! Reads the deadline that a unary call has in its `grpc-timeout` header.
-//! The header has at most 8 digits and a unit, as the specification of gRPC over HTTP/2 says.
+//! Reads the pass, the connection, the trace and the deadline from the head of a request of gRPC or plain HTTP.
+//! The header `grpc-timeout` has at most 8 digits and a unit, as the specification of gRPC over HTTP/2 says.
 
-use tonic::metadata::MetadataMap;
+use axum::http::{Extensions, HeaderMap};
+use driftkv_wire::traceparent;
 
-const HEADER: &str = "grpc-timeout";
+use super::entry::CallInfo;
+use crate::connections::ConnectInfo;
+use crate::security::Pass;
+
+const TIMEOUT_HEADER: &str = "grpc-timeout";
 const DIGITS_MAX: usize = 8;
 /// We answer a little before the client's deadline, so that our report of what was missing still
 /// arrives. This is a tenth of the time, but at most this long.
 const GRACE_MS_MAX: u64 = 50;
 
-/// The timeout of a request. It is the shorter one of the request's options, where 0 means none,
-/// and of the call's header.
-///
-/// A header that cannot be read is ignored, as gRPC demands.
-pub fn timeout_ms(options_ms: u32, metadata: &MetadataMap) -> u32 {
-    let header = metadata.get(HEADER).and_then(|value| value.to_str().ok()).and_then(milliseconds);
-    let Some(header_ms) = header else { return options_ms };
+/// Describes the call with this head. A header that cannot be read is ignored, as gRPC demands.
+pub fn call_info(headers: &HeaderMap, mut extensions: Extensions) -> CallInfo {
+    let text = |name: &'static str| headers.get(name).and_then(|value| value.to_str().ok());
+    CallInfo {
+        pass: take_pass(&mut extensions),
+        client: extensions.remove::<ConnectInfo>().map(|connection| connection.client),
+        trace: text(traceparent::HEADER).map(traceparent::parse).unwrap_or_default(),
+        left_ms: text(TIMEOUT_HEADER).and_then(milliseconds).map(without_grace),
+    }
+}
+
+/// The pass that the guard has given to a call. An open node has no guard.
+pub fn take_pass(extensions: &mut Extensions) -> Pass {
+    extensions.remove().unwrap_or_default()
+}
+
+fn without_grace(header_ms: u64) -> u32 {
     let left_ms = header_ms.saturating_sub((header_ms / 10).min(GRACE_MS_MAX)).max(1);
-    let left_ms = u32::try_from(left_ms).unwrap_or(u32::MAX);
-    if options_ms == 0 { left_ms } else { options_ms.min(left_ms) }
+    u32::try_from(left_ms).unwrap_or(u32::MAX)
 }
 
 fn milliseconds(text: &str) -> Option<u64> {
@@ -41,18 +55,23 @@ fn milliseconds(text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::timeout_ms;
-    use tonic::metadata::MetadataMap;
+    use axum::http::{Extensions, HeaderMap, HeaderValue};
+
+    use super::call_info;
+
+    fn timeout_ms(options_ms: u32, metadata: &HeaderMap) -> u32 {
+        call_info(metadata, Extensions::new()).timeout_ms(options_ms)
+    }
 
     fn with_header(options_ms: u32, header: &str) -> u32 {
-        let mut metadata = MetadataMap::new();
+        let mut metadata = HeaderMap::new();
         metadata.insert("grpc-timeout", header.parse().unwrap());
         timeout_ms(options_ms, &metadata)
     }
 
     #[test]
     fn the_shorter_of_options_and_header_counts() {
-        assert_eq!(timeout_ms(70, &MetadataMap::new()), 70);
+        assert_eq!(timeout_ms(70, &HeaderMap::new()), 70);
         assert_eq!(with_header(70, "1S"), 70);
         assert_eq!(with_header(5_000, "1S"), 950);
         assert_eq!(with_header(0, "1S"), 950);
@@ -69,8 +88,8 @@ mod tests {
     #[test]
     fn a_header_that_cannot_be_read_counts_as_none() {
         for header in ["", "S", "10", "1.5S", "-1S", "123456789m", "5s", "5é"] {
-            let mut metadata = MetadataMap::new();
-            let Ok(value) = tonic::metadata::MetadataValue::try_from(header) else { continue };
+            let mut metadata = HeaderMap::new();
+            let Ok(value) = HeaderValue::try_from(header) else { continue };
             metadata.insert("grpc-timeout", value);
             assert_eq!(timeout_ms(70, &metadata), 70, "{header:?}");
         }

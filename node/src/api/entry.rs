@@ -1,0 +1,205 @@
+//! The way into the store for every client protocol. gRPC (`kv`) and HTTP (`http_api`) both call [`KvApi`].
+//!
+//! A protocol authenticates its caller, describes the call in a [`CallInfo`], and passes a message of `kv.proto`. It
+//! gets the reply or a [`Refusal`]. So rights, limits, metrics and traces are the same for all protocols.
+//! Invariants: no type of a transport appears here. If a client goes away, core still finishes its request, and the
+//! answer is dropped.
+//! Not here: decisions about a request, which core makes, and the pipelining of a session (`kv/session`).
+
+mod ring;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use driftkv_core::buckets::{Buckets, Conflicts};
+use driftkv_core::config::ClusterConfig;
+use driftkv_core::effect::{AdminReply, AdminRequest, Failure, Request};
+use driftkv_proto::v1;
+use driftkv_proto::v1::session_reply::Reply as Wire;
+use driftkv_wire::answer::{self, Quorum};
+use driftkv_wire::client;
+use driftkv_wire::page::Page;
+use driftkv_wire::traceparent::Caller;
+use prost::Message;
+
+use super::refusal::Refusal;
+use crate::driver::Handle;
+use crate::fairness::{Client, Held, Turns};
+use crate::security::Pass;
+
+/// After this time a page of a listing ends, however few keys it has.
+const PAGE_TIME: Duration = Duration::from_secs(1);
+
+/// How many pages are made at a time. Each of them takes turns with the requests of all other clients.
+const PAGES_MAX: usize = 8;
+/// How many more of each user may wait.
+const PAGES_WAITING_MAX: usize = 256;
+
+/// Serves the requests of clients.
+#[derive(Clone, Debug)]
+pub struct KvApi {
+    pub(super) handle: Handle,
+    pub(super) cluster: ClusterConfig,
+    pub(super) buckets: Buckets,
+    name: Arc<str>,
+    pages: Turns,
+}
+
+/// What a protocol knows about a call besides its request.
+pub struct CallInfo {
+    /// Who calls, and with which rights.
+    pub pass: Pass,
+    /// The connection for which the reply counts until it has left.
+    pub client: Option<Client>,
+    /// What the caller says about its trace.
+    pub trace: Caller,
+    /// How much time the call has, if the protocol has a deadline of its own.
+    pub left_ms: Option<u32>,
+}
+
+/// The reply to a read, with the memory that its connection has reserved for it.
+pub struct Reserved<T> {
+    /// What was read.
+    pub reply: T,
+    /// The reservation, which the protocol keeps for as long as it holds the reply.
+    pub held: Option<Arc<Held>>,
+}
+
+impl KvApi {
+    /// Hands requests to the engine behind `handle`.
+    pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
+        let pages = Turns::new(PAGES_MAX, PAGES_WAITING_MAX, "listings");
+        KvApi { handle, cluster, buckets: Buckets::default(), name: Arc::default(), pages }
+    }
+
+    /// The same service on a node with these buckets. Replies and listings need their quorums.
+    pub fn with_buckets(self, buckets: Buckets) -> KvApi {
+        KvApi { buckets, ..self }
+    }
+
+    /// The same service on the node with this name, by which clients tell whom an address has reached.
+    pub fn with_name(self, name: &str) -> KvApi {
+        KvApi { name: name.into(), ..self }
+    }
+
+    /// Reads the siblings of a key.
+    pub async fn get(&self, mut call: CallInfo, get: v1::GetRequest) -> Result<Reserved<v1::GetReply>, Refusal> {
+        let reply_bytes_max = get.reply_bytes_max;
+        let get = Request::Get(client::get(get)?);
+        match self.ask("Get", &mut call, get).await? {
+            Wire::Get(reply) => call.reserve_within(reply, reply_bytes_max),
+            _ => Err(Refusal::WrongReply),
+        }
+    }
+
+    /// Writes a value.
+    pub async fn put(&self, mut call: CallInfo, put: v1::PutRequest) -> Result<v1::PutReply, Refusal> {
+        let put = Request::Put(client::put(put)?);
+        written(self.ask("Put", &mut call, put).await?)
+    }
+
+    /// Writes a tombstone.
+    pub async fn delete(&self, mut call: CallInfo, delete: v1::DeleteRequest) -> Result<v1::PutReply, Refusal> {
+        let delete = Request::Put(client::delete(delete)?);
+        written(self.ask("Delete", &mut call, delete).await?)
+    }
+
+    /// Changes a map.
+    pub async fn update(&self, mut call: CallInfo, update: v1::UpdateRequest) -> Result<v1::MapReply, Refusal> {
+        let update = Request::Put(client::update(update)?);
+        match self.ask("Update", &mut call, update).await? {
+            // The update is applied, so its reply is never refused. It is hardly larger than the request.
+            Wire::Map(reply) => Ok(reply),
+            _ => Err(Refusal::WrongReply),
+        }
+    }
+
+    /// Reads a map.
+    pub async fn get_map(&self, mut call: CallInfo, get: v1::GetRequest) -> Result<Reserved<v1::MapReply>, Refusal> {
+        let reply_bytes_max = get.reply_bytes_max;
+        let get = Request::Get(client::get_map(get)?);
+        match self.ask("GetMap", &mut call, get).await? {
+            Wire::Map(reply) => call.reserve_within(reply, reply_bytes_max),
+            _ => Err(Refusal::WrongReply),
+        }
+    }
+
+    /// Returns the ring, by which clients find the owners of a key.
+    pub async fn get_ring(&self, call: CallInfo) -> Result<v1::RingReply, Refusal> {
+        let pass = call.pass;
+        let timed =
+            self.buckets.iter().filter(|it| it.conflicts == Conflicts::LastWriteWins && pass.may_read(&it.name));
+        let timed = timed.map(|bucket| bucket.name.clone()).collect();
+        match self.handle.admin(AdminRequest::GetLayout).await {
+            Some(AdminReply::Layout(Some(layout))) => Ok(ring::ring(&layout, &self.name, timed)),
+            Some(AdminReply::Layout(None)) => {
+                Err(Refusal::new(v1::ErrorCode::NotReady, "this node has no layout yet".to_owned()))
+            }
+            Some(_) => Err(Refusal::WrongReply),
+            None => Err(Failure::ShuttingDown { maybe_applied: false }.into()),
+        }
+    }
+
+    /// Returns one page of keys.
+    pub async fn list(&self, mut call: CallInfo, list: v1::ListRequest) -> Result<Reserved<v1::ListReply>, Refusal> {
+        let mut page = Page::new(call.pass.permit_listing(list)?, &self.buckets)?;
+        let (_turn, began) = (self.pages.take(&call.pass.user()).await.map_err(Refusal::overloaded)?, Instant::now());
+        while let Some(step) = page.next_step() {
+            match self.handle.admin(AdminRequest::List(step)).await {
+                Some(AdminReply::Listed(listed)) => page.add(listed?)?,
+                Some(_) => return Err(Refusal::WrongReply),
+                None => return Err(Failure::ShuttingDown { maybe_applied: false }.into()),
+            }
+            if began.elapsed() > PAGE_TIME {
+                break;
+            }
+        }
+        let reply = page.finish()?;
+        call.reserve(v1::ListReply { next_page_token: call.pass.sign(reply.next_page_token), ..reply })
+    }
+
+    /// Serves a request for one key. `name` is what the audit log calls it.
+    async fn ask(&self, name: &str, call: &mut CallInfo, mut request: Request) -> Result<Wire, Refusal> {
+        let (timeout_ms, id) = match &mut request {
+            Request::Get(get) => (&mut get.timeout_ms, None),
+            Request::Put(put) => (&mut put.timeout_ms, Some(put.request)),
+        };
+        *timeout_ms = call.timeout_ms(*timeout_ms);
+        let quorum = Quorum::of(&request, &self.cluster, &self.buckets);
+        let request = call.pass.permit(name, request)?;
+        let reply = self.handle.client(request, call.trace).await?;
+        match answer::reply(reply, id, quorum, self.handle.layout_version()) {
+            Wire::Error(error) => Err(error.into()),
+            reply => Ok(reply),
+        }
+    }
+}
+
+impl CallInfo {
+    /// The shorter one of the call's time and of the timeout in the request's options, where 0 means none.
+    pub(super) fn timeout_ms(&self, options_ms: u32) -> u32 {
+        let Some(left_ms) = self.left_ms else { return options_ms };
+        if options_ms == 0 { left_ms } else { options_ms.min(left_ms) }
+    }
+
+    /// Reserves memory for `reply`, unless its client takes fewer bytes.
+    fn reserve_within<T: Message>(&self, reply: T, reply_bytes_max: u32) -> Result<Reserved<T>, Refusal> {
+        match answer::exceeds(reply.encoded_len(), reply_bytes_max) {
+            None => self.reserve(reply),
+            Some(error) => Err(error.into()),
+        }
+    }
+
+    /// Reserves memory for `reply` in the budget of the connection.
+    fn reserve<T: Message>(&self, reply: T) -> Result<Reserved<T>, Refusal> {
+        let held = self.client.as_ref().map(|client| client.reserve_unary(reply.encoded_len()).map(Arc::new));
+        Ok(Reserved { reply, held: held.transpose().map_err(Refusal::overloaded)? })
+    }
+}
+
+fn written(reply: Wire) -> Result<v1::PutReply, Refusal> {
+    match reply {
+        Wire::Put(reply) => Ok(reply),
+        _ => Err(Refusal::WrongReply),
+    }
+}
