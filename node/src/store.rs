@@ -1,6 +1,7 @@
 //! The node's disk.
 //! - `dir`: the data directory with its lock and its incarnation; `anew`: empties it for a new member
 //! - `identity`: stores that twice; `restore`: the new incarnation of a restored directory
+//! - `files`: the names of the files in that directory
 //! - `disk`: the store that core reads and writes, which is a log; `syncer`: its half that writes
 //! - `uncached`: reads that another thread does for the engine
 //! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
@@ -12,6 +13,7 @@ pub mod buckets;
 pub mod convert;
 pub mod dir;
 pub mod disk;
+mod files;
 mod identity;
 pub mod monitor;
 mod old;

@@ -10,7 +10,7 @@ use std::path::Path;
 use driftkv_core::store::StoreError;
 use rustix::io::Errno;
 
-use super::dir::{CONTENT, make, write_whole};
+use super::files::{CONTENT, make, write_whole};
 use crate::security::CLOSED;
 
 const ORDER: &str = "start-anew";

@@ -14,13 +14,12 @@ use driftkv_core::store::Space;
 use driftkv_log::{BYTES_PER_KEY, Disk, Error, Folder, Pass, Visit, stored_bytes};
 
 use super::dir::{self, DataDir};
-use super::disk::{LOG, Limits, OpenError, options, shelf, unopened, unseen};
+use super::disk::{Limits, OpenError, options, shelf, unopened, unseen};
+use super::files::{self, CONVERTED, DB, LOG};
 use super::old::{self, Old};
 use super::progress::{Phase, Progress};
 use super::volume;
 
-/// The old data has this name while it is deleted.
-pub(super) const CONVERTED: &str = "db.converted";
 /// Besides its records, a log has a head, spares, ballast and the ends of its segments.
 const SPARE_SEGMENTS: u64 = 5;
 const OVERHEAD_SHARE: u64 = 8;
@@ -40,7 +39,7 @@ struct Size {
 /// Converts the old data in `dir`, or finishes that. Does nothing if there is none.
 pub(super) fn if_old(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(), OpenError> {
     let (data, unseen) = (dir.path(), unseen(dir.path()));
-    let (db, log) = (data.join(old::DB), data.join(LOG));
+    let (db, log) = (data.join(DB), data.join(LOG));
     if old::exists(&db).map_err(&unseen)? {
         if log.exists() && !log.is_dir() {
             return Err(refusal(data, "The name `log` is needed for that", "Move that file out of the directory"));
@@ -65,7 +64,7 @@ pub(super) fn if_old(dir: &DataDir, limits: Limits, progress: &Progress) -> Resu
 /// The layout in data that is still to be converted, so that a start can be refused before that. Whatever keeps it
 /// from being read is left for the opening to report.
 pub fn layout_of_old_data(dir: &DataDir) -> Option<Layout> {
-    let is_old = !dir::is_shut(dir.path()) && old::exists(&dir.path().join(old::DB)).ok()?;
+    let is_old = !dir::is_shut(dir.path()) && old::exists(&dir.path().join(DB)).ok()?;
     is_old.then(|| Old::open(dir).ok()??.layout())?
 }
 
@@ -111,7 +110,7 @@ fn convert(
     let log_bytes = size.bytes + size.bytes / OVERHEAD_SHARE + SPARE_SEGMENTS * segment_bytes;
     let free = || volume::size(data).map_or(u64::MAX, |(_, free)| free);
     let reserved = volume::size(data).map_or(0, |(total, _)| volume::limit_of(total, limits.disk_bytes_reserved));
-    let needed = free_bytes_needed(log_bytes, volume::bytes_in(&data.join(old::DB)), free(), reserved);
+    let needed = free_bytes_needed(log_bytes, volume::bytes_in(&data.join(DB)), free(), reserved);
     let lacks_space = |free: u64| {
         refusal(data, &format!("That needs {} of free space, and {} are free", amount(needed), amount(free)), FOR_SPACE)
     };
@@ -119,7 +118,7 @@ fn convert(
         return Err(lacks_space(free()));
     }
     tracing::info!(keys = size.keys, bytes = size.bytes, "converting the data of an earlier release");
-    dir::make(&data.join(LOG)).map_err(unseen(data))?;
+    files::make(&data.join(LOG)).map_err(unseen(data))?;
     match driftkv_log::convert(disk, options, old.commit(), &mut |pass, visit| {
         visit_all(old, size, pass, visit, progress)
     }) {

@@ -5,9 +5,8 @@
 //! without an incarnation, or if its database is gone. Otherwise one incarnation could mint the
 //! same dots twice.
 
-use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::fs::{self, File, TryLockError};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
@@ -15,24 +14,14 @@ use std::time::{Duration, Instant};
 use driftkv_core::id::Incarnation;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::convert::CONVERTED;
-use super::disk::LOG;
-use super::old::DB;
-use super::{LOST, identity, restore};
+use super::files::{DB, INCARNATION, LOG, WRITTEN, make, write_whole};
+use super::{LOST, identity};
 
 /// Whoever uses the directory locks this. It begins as a file, and becomes a folder with the log.
 const LOCK: &str = "LOCK";
 /// A file in that folder, because some tools do not copy an empty one. It is locked too, because network file
 /// systems keep the lock of a folder on one machine.
 const FORMAT: &str = "format-3";
-pub(super) const INCARNATION: &str = "incarnation";
-/// A file that exists once the first commit is durable. With it, an empty `log` means lost data and
-/// not a new node.
-const WRITTEN: &str = "written";
-/// Everything that belongs to one incarnation.
-pub(super) const CONTENT: [&str; 7] = [LOG, DB, CONVERTED, WRITTEN, restore::DONE, restore::BEGUN, INCARNATION];
-/// Other accounts may not read the values. The group may, as backups and Kubernetes' `fsGroup` need.
-const MODE: u32 = 0o750;
 /// How long to wait for the lock. `driftkv` takes it for a moment to see whether a node runs.
 const LOCK_PATIENCE: Duration = Duration::from_millis(250);
 
@@ -188,17 +177,6 @@ fn take(path: &Path) -> Result<File, TryLockError> {
     }
 }
 
-/// Makes the directory `path` and its parents, unless they exist. A power failure must not take away
-/// their names, and with them all that was acknowledged.
-pub(super) fn make(path: &Path) -> std::io::Result<()> {
-    let is_absent = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
-    let absent: Vec<&Path> = path.ancestors().take_while(is_absent).collect();
-    DirBuilder::new().recursive(true).mode(MODE).create(path)?;
-    // A parent that we may write but not read cannot be synced.
-    let mut parents = absent.into_iter().filter_map(|made| File::open(made.join("..")).ok());
-    parents.try_for_each(|parent| parent.sync_all())
-}
-
 /// Records durably that the database in `path` has a commit.
 pub(super) fn mark_written(path: &Path) -> std::io::Result<()> {
     File::create(path.join(WRITTEN))?.sync_all()?;
@@ -220,16 +198,4 @@ fn create(path: &Path) -> std::io::Result<Incarnation> {
     let incarnation = fresh();
     write_whole(path, INCARNATION, &incarnation.to_string())?;
     Ok(incarnation)
-}
-
-/// Writes one line to the file `name` in the directory `path`.
-///
-/// Order: write, sync, rename, sync the directory. After a crash, the file is either as before or whole.
-pub(super) fn write_whole(path: &Path, name: &str, line: &str) -> std::io::Result<()> {
-    let draft = path.join(format!("{name}.new"));
-    let mut file = File::create(&draft)?;
-    writeln!(file, "{line}")?;
-    file.sync_all()?;
-    fs::rename(&draft, path.join(name))?;
-    File::open(path)?.sync_all()
 }

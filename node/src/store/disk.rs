@@ -16,13 +16,12 @@ use driftkv_log::{Disk, Extent, Folder, Id, Log, OnDamage, Options, Reader, Shel
 pub use driftkv_log::{Fetched, Room, Written};
 
 use super::dir::{self, DataDir};
+use super::files::{self, LOG};
 use super::progress::{Phase, Progress};
 pub use super::syncer::Syncer;
 use super::uncached::Uncached;
 use super::{LOST, NOT_LOST, anew, convert, volume};
 
-/// The folder of the log in the data directory.
-pub const LOG: &str = "log";
 /// The shelves of `Meta`, `Data` and `Hints`. The keys of `Data` begin with their hash. Hints begin with their target,
 /// and `Meta` with a word.
 const SHELVES: [Shelf; 3] = [
@@ -196,7 +195,7 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
     if is_written && (!path.try_exists().map_err(&unseen)? || folder.list().map_err(&unseen)?.is_empty()) {
         return Err(gone(data).into());
     }
-    dir.shut_out_earlier_releases().and_then(|()| dir::make(&path)).map_err(&unseen)?;
+    dir.shut_out_earlier_releases().and_then(|()| files::make(&path)).map_err(&unseen)?;
     let read = |done, total| progress.set(Phase::Reading, done, total);
     let options = Options { checks_all: limits.checks_all, refuses_damage: limits.refuses_damage, ..options(data) };
     let (log, writer) = driftkv_log::open(Arc::new(folder), options, &read).map_err(|e| unopened(data, e))?;

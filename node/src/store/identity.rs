@@ -11,9 +11,7 @@ use std::{fs, io};
 
 use twox_hash::XxHash3_64;
 
-use super::dir::{INCARNATION, write_whole};
-use super::disk::LOG;
-use super::restore::DONE;
+use super::files::{DONE, INCARNATION, LOG, write_whole};
 
 const FILES: [&str; 2] = [INCARNATION, DONE];
 

@@ -20,9 +20,8 @@ use fjall::{CompressionType, Database, Keyspace, KeyspaceCreateOptions};
 
 use super::dir::DataDir;
 use super::disk::{gone, unopened, unseen};
+use super::files::DB;
 
-/// The folder of the database in the data directory.
-pub(super) const DB: &str = "db";
 /// Its value is the range of commits in the newest fjall batch of a space. Each batch wrote it to the space `Meta`
 /// and to every other space that it changed. So we notice a space whose tables are ahead of a damaged journal.
 const LAST_COMMIT: &[u8] = b"\0last_commit";

@@ -13,13 +13,9 @@ use std::path::{Path, PathBuf};
 use driftkv_core::id::Incarnation;
 use driftkv_core::layout::Layout;
 
-use super::dir::{DataDir, INCARNATION, fresh, parse, write_whole};
+use super::dir::{DataDir, fresh, parse};
+use super::files::{BEGUN, DONE, INCARNATION, write_whole};
 use super::{COPY_LOST, LOST, identity};
-
-/// A file with the incarnations that the data had before its restores, and the name of the last restore.
-pub(super) const DONE: &str = "restored";
-/// A file with the incarnation that is on trial, and the name of its restore.
-pub(super) const BEGUN: &str = "restoring";
 
 /// Who a node is in this start.
 #[derive(Clone, Debug)]

@@ -14,7 +14,8 @@ use driftkv_core::store::{Found, RecordId, Store, StoreError};
 use driftkv_log::Folder;
 
 use super::dir::share;
-use super::disk::{DiskStore, LOG, options};
+use super::disk::{DiskStore, options};
+use super::files::LOG;
 
 /// How many entries are taken from the index at once.
 const STEP_ENTRIES: usize = 4_096;
