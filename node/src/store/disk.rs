@@ -19,6 +19,7 @@ use super::dir::{self, DataDir};
 use super::files::{self, LOG};
 use super::progress::{Phase, Progress};
 pub use super::syncer::Syncer;
+use super::syncer::failed;
 use super::uncached::Uncached;
 use super::{LOST, NOT_LOST, anew, convert, volume};
 
@@ -179,10 +180,6 @@ pub(super) fn gone(path: &Path) -> StoreError {
 pub(super) fn unopened(path: &Path, error: impl std::fmt::Display) -> StoreError {
     let advice = if anew::is_damage(&StoreError(error.to_string())) { LOST } else { NOT_LOST };
     StoreError(format!("the database in {} cannot be opened: {error}. {advice}", path.display()))
-}
-
-pub(super) fn failed(what: &'static str) -> impl Fn(driftkv_log::Error) -> StoreError {
-    move |error| StoreError(format!("{what}: {error}"))
 }
 
 /// Opens the log in `dir`. Data of an earlier release is converted first. The process may be killed at any moment.

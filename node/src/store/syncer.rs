@@ -7,7 +7,6 @@ use driftkv_core::id::CommitNo;
 use driftkv_core::store::StoreError;
 use driftkv_log::{Error, Writer, Written};
 
-use super::disk::failed;
 use super::monitor::Monitor;
 use super::{dir, identity};
 
@@ -108,4 +107,8 @@ impl Syncer {
     pub fn close(self) -> Result<(), StoreError> {
         self.writer.close().map_err(failed("closing"))
     }
+}
+
+pub(super) fn failed(what: &'static str) -> impl Fn(driftkv_log::Error) -> StoreError {
+    move |error| StoreError(format!("{what}: {error}"))
 }
