@@ -3,7 +3,7 @@
 //! - `identity`: stores that twice; `restore`: the new incarnation of a restored directory
 //! - `files`: the names of the files in that directory
 //! - `disk`: the store that core reads and writes, which is a log; `syncer`: its half that writes
-//! - `uncached`: reads that another thread does for the engine
+//! - `uncached`: reads that another thread does for the engine; `ids`: core's ids as those of the log
 //! - `convert`: turns the data of earlier releases into a log; `old`: reads that data
 //! - `progress`: how far the opening is
 //! - `volume`: how much space is left; `monitor`: the figures of the log; `buckets`: the sizes of buckets
@@ -15,6 +15,7 @@ pub mod dir;
 pub mod disk;
 mod files;
 mod identity;
+mod ids;
 pub mod monitor;
 mod old;
 pub mod progress;

@@ -7,7 +7,8 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use driftkv_log::{Entry, Extent, Found, Id, Reader};
 
-use super::disk::{DATA, HAS_VALUE, bucket_in};
+use super::disk::{HAS_VALUE, bucket_in};
+use super::ids::DATA;
 
 /// So many buckets are counted apart.
 const BUCKETS_MAX: usize = 65_536;

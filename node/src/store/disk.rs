@@ -17,6 +17,7 @@ pub use driftkv_log::{Fetched, Room, Written};
 
 use super::dir::{self, DataDir};
 use super::files::{self, LOG};
+use super::ids::{DATA, log_id, record_id};
 use super::progress::{Phase, Progress};
 pub use super::syncer::Syncer;
 use super::syncer::failed;
@@ -30,7 +31,6 @@ const SHELVES: [Shelf; 3] = [
     Shelf { is_grouped: false, describe: tag_and_flags, labelled: Some(bucket_in), on_damage: |_| OnDamage::Report },
     Shelf { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
 ];
-pub(super) const DATA: u8 = 1;
 /// The flags of a record.
 pub(super) const HAS_VALUE: u8 = 1;
 const MAY_NEED_REAPING: u8 = 2;
@@ -113,14 +113,6 @@ pub(super) fn bucket_in(key: &[u8]) -> &[u8] {
 
 fn bucket_name(bucket: &[u8]) -> &[u8] {
     bucket.strip_prefix(&[0xFF]).unwrap_or(bucket)
-}
-
-pub(super) fn log_id(RecordId { position, label, print }: RecordId) -> Id {
-    Id { shelf: DATA, group: 0, prefix: position, print: u64::from(label) << 32 | u64::from(print) }
-}
-
-fn record_id(id: Id) -> RecordId {
-    RecordId { position: id.prefix, label: (id.print >> 32) as u32, print: id.print as u32 }
 }
 
 fn entry(driftkv_log::Entry { id, tag, flags, bytes, is_damaged }: driftkv_log::Entry) -> Entry {

@@ -5,7 +5,7 @@ use driftkv_core::node::Wanted;
 use driftkv_core::record::Record;
 use driftkv_log::{Extent, Fetched, Found, Id, Reader};
 
-use super::disk::log_id;
+use super::ids::log_id;
 
 /// What one input needs from the disk.
 #[derive(Debug)]
