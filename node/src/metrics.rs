@@ -27,6 +27,7 @@ pub mod scrape;
 pub mod store;
 #[cfg(test)]
 mod tests;
+mod values;
 
 /// From 50 microseconds to 10 seconds.
 const SECONDS: [f64; 17] = [

@@ -11,13 +11,13 @@ use driftkv_core::effect::{AdminReply, AdminRequest, IndexStatus, Status};
 use driftkv_proto::faults::kinds;
 use driftkv_proto::v1::SecurityStatus;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
-use prometheus_client::metrics::counter::{ConstCounter, Counter};
-use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 
 use super::store::Figures;
+use super::values::{counters, family, gauge};
 use crate::driver::Handle;
 use crate::fairness::Clients;
 use crate::faults::Faults;
@@ -26,8 +26,6 @@ use crate::store::volume::Space;
 
 /// How long the engine may take to answer. This is less than scrapers usually wait.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-
-type Labels = [(&'static str, String); 1];
 
 /// The values at the time of one page.
 #[derive(Debug)]
@@ -240,33 +238,6 @@ fn tell_reaping(registry: &mut Registry, Status { reaping, peers, .. }: &Status)
         "Dead writers that it has dropped from keys that live",
         ConstCounter::new(reaping.writers_dropped),
     );
-}
-
-pub(super) fn gauge(value: u64) -> Gauge {
-    let gauge = Gauge::default();
-    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
-    gauge
-}
-
-pub(super) fn counters(label: &'static str, counts: &[(&str, u64)]) -> Family<Labels, Counter> {
-    let family = Family::<Labels, Counter>::default();
-    for &(value, count) in counts {
-        family.get_or_create(&[(label, value.to_owned())]).inc_by(count);
-    }
-    family
-}
-
-pub(super) fn family(label: &'static str, values: impl IntoIterator<Item = (String, u64)>) -> Family<Labels, Gauge> {
-    let family = Family::<Labels, Gauge>::default();
-    for (value, count) in values {
-        family.get_or_create(&[(label, escaped(&value))]).set(i64::try_from(count).unwrap_or(i64::MAX));
-    }
-    family
-}
-
-/// Escapes what would end a label's value, because the library writes values as they are.
-fn escaped(value: &str) -> String {
-    value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
 }
 
 impl super::Metrics {

@@ -8,7 +8,7 @@ use driftkv_log::Stats;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::{Registry, Unit};
 
-use super::scrape::{counters, family, gauge};
+use super::values::{counters, family, gauge};
 use crate::store::disk::Forgotten;
 use crate::store::monitor::Monitor;
 

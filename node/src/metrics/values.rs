@@ -1,0 +1,34 @@
+//! Makes gauges and counters of numbers that are read for one scrape.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+
+type Labels = [(&'static str, String); 1];
+
+pub(super) fn gauge(value: u64) -> Gauge {
+    let gauge = Gauge::default();
+    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+    gauge
+}
+
+pub(super) fn counters(label: &'static str, counts: &[(&str, u64)]) -> Family<Labels, Counter> {
+    let family = Family::<Labels, Counter>::default();
+    for &(value, count) in counts {
+        family.get_or_create(&[(label, value.to_owned())]).inc_by(count);
+    }
+    family
+}
+
+pub(super) fn family(label: &'static str, values: impl IntoIterator<Item = (String, u64)>) -> Family<Labels, Gauge> {
+    let family = Family::<Labels, Gauge>::default();
+    for (value, count) in values {
+        family.get_or_create(&[(label, escaped(&value))]).set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+    family
+}
+
+/// Escapes what would end a label's value, because the library writes values as they are.
+fn escaped(value: &str) -> String {
+    value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
+}
