@@ -49,6 +49,9 @@ pub use error::FaultError;
 pub use fate::{Copy, Fate};
 use register::Register;
 
+/// How many experiments may be active at once.
+const ACTIVE_MAX: usize = 8;
+
 /// The faults of one node. Clones share them.
 #[derive(Debug, Clone)]
 pub struct Faults(Arc<Shared>);

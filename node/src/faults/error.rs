@@ -2,7 +2,7 @@
 
 use driftkv_proto::faults::{ParseError, Refusal};
 
-use super::register::ACTIVE_MAX;
+use super::ACTIVE_MAX;
 
 /// Why an experiment was not started or not ended. The active experiments go on unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -15,10 +15,7 @@ use driftkv_proto::{
 };
 use tokio::time::Instant;
 
-use super::{Copy, Fate, FaultError, disk::Held, injected::Injected};
-
-/// How many experiments may be active at once.
-pub(super) const ACTIVE_MAX: usize = 8;
+use super::{ACTIVE_MAX, Copy, Fate, FaultError, disk::Held, injected::Injected};
 
 /// How many ended experiments the status still has.
 const ENDED_MAX: usize = 16;
