@@ -9,7 +9,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use super::Credentials;
+use super::credentials::{Credentials, bearer};
 use crate::error::KvError;
 
 /// The name of the metadata that carries the term of an operator.
@@ -40,17 +40,6 @@ impl Caller {
     pub(super) fn backed_by(self, credentials: Option<Credentials>) -> Self {
         Self { credentials, ..self }
     }
-}
-
-/// The value of the header `authorization`.
-pub(super) fn bearer(token: &str) -> Result<MetadataValue<Ascii>, KvError> {
-    let wrong = || KvError::invalid_argument("a token is one line of visible ASCII characters");
-    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(wrong());
-    }
-    let mut bearer: MetadataValue<Ascii> = format!("Bearer {token}").parse().map_err(|_| wrong())?;
-    bearer.set_sensitive(true);
-    Ok(bearer)
 }
 
 impl fmt::Debug for Caller {

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use tonic::metadata::{Ascii, MetadataValue};
 
-use super::caller::bearer;
 use crate::error::KvError;
 use crate::security::folder::{CA, Files, HOST, PORT, TOKEN};
 use crate::security::tls::{self, Tls};
@@ -136,4 +135,15 @@ impl fmt::Debug for Credentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Credentials").field("folder", &self.source.folder).finish_non_exhaustive()
     }
+}
+
+/// The value of the header `authorization`.
+pub(super) fn bearer(token: &str) -> Result<MetadataValue<Ascii>, KvError> {
+    let wrong = || KvError::invalid_argument("a token is one line of visible ASCII characters");
+    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(wrong());
+    }
+    let mut bearer: MetadataValue<Ascii> = format!("Bearer {token}").parse().map_err(|_| wrong())?;
+    bearer.set_sensitive(true);
+    Ok(bearer)
 }
