@@ -119,7 +119,7 @@ impl Security {
 
     /// Counts and logs a handshake that failed.
     pub fn refuse_handshake(&self, visitor: &Visitor, why: &str) {
-        self.0.audit.refused(Reason::Handshake, &Line::of(visitor, "handshake"), why);
+        self.0.audit.refused(Reason::Handshake, &Line::of(visitor.address, "handshake"), why);
     }
 
     /// How many callers were refused, for each reason.

@@ -8,8 +8,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use super::lock;
 use super::rules::Holder;
-use super::{Visitor, lock};
 
 const LINES_MAX: u32 = 10;
 const QUOTED_BYTES_MAX: usize = 128;
@@ -47,8 +47,8 @@ pub(super) struct Line<'a> {
 }
 
 impl<'a> Line<'a> {
-    pub(super) fn of(visitor: &Visitor, call: &'a str) -> Line<'a> {
-        Line { address: visitor.address, call, holder: None, bucket: None }
+    pub(super) fn of(address: SocketAddr, call: &'a str) -> Line<'a> {
+        Line { address, call, holder: None, bucket: None }
     }
 
     pub(super) fn allowed(&self) {

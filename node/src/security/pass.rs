@@ -310,7 +310,7 @@ impl Checked {
     }
 
     fn line<'a>(&'a self, call: &'a str) -> Line<'a> {
-        let mut line = Line::of(&self.visitor, call);
+        let mut line = Line::of(self.visitor.address, call);
         line.holder = self.holder.as_ref();
         line
     }
