@@ -7,8 +7,8 @@ use bytes::{Buf, BufMut};
 use twox_hash::XxHash3_64;
 
 use crate::Error;
-use crate::disk::{ANCHOR, Disk};
-use crate::format::{PAGE, SECTOR};
+use crate::disk::{ANCHOR, Disk, PAGE};
+use crate::format::SECTOR;
 use crate::planted::{Bug, planted};
 
 const FORMAT: u32 = 4;

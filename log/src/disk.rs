@@ -13,7 +13,6 @@ use rustix::io::Errno;
 pub use folder::{Folder, open_files_max};
 
 use crate::Error;
-use crate::format::PAGE;
 use crate::planted::{Bug, planted};
 
 /// The number of a file. 0 is the anchor, and the segments follow it. Then come their summaries, and then the ballast.
@@ -24,6 +23,8 @@ pub(crate) const ANCHOR: FileId = 0;
 pub(crate) const SUMMARIES: FileId = 1 << 16;
 pub(crate) const BALLAST: FileId = 2 << 16;
 
+/// The system writes whole pages, and many disks do too.
+pub(crate) const PAGE: u64 = 4_096;
 /// A file system with so many free bytes is not full, whatever a write says.
 const ROOMY: u64 = 64 << 20;
 

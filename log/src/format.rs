@@ -7,13 +7,11 @@
 use bytes::{Buf, BufMut};
 use twox_hash::XxHash3_64;
 
-use crate::disk::FileId;
+use crate::disk::{FileId, PAGE};
 use crate::index::Id;
 use crate::planted::{Bug, planted};
 
 pub(crate) const SECTOR: u64 = 512;
-/// The system writes whole pages, and many disks do too.
-pub(crate) const PAGE: u64 = 4_096;
 /// `checksum (8) | commit (8) | length of the records (4) | retired file (4) | fold of their checksums (8)`
 pub(crate) const FRAME_HEADER: u64 = 32;
 /// `checksum (8) | kind (1) | shelf (1) | key length (2) | value length (4)`. Key and value follow.

@@ -5,8 +5,8 @@ use bytes::{Buf, BufMut};
 
 use crate::Error;
 use crate::anchor::Anchor;
-use crate::disk::{Disk, FileId};
-use crate::format::{PAGE, SECTOR, Salt};
+use crate::disk::{Disk, FileId, PAGE};
+use crate::format::{SECTOR, Salt};
 use crate::index::FILE_MAX;
 
 /// `checksum (8) | sequence (8) | commit (8) | size (8) | file (4) | number of entries (4)`. The ledger follows.

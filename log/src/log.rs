@@ -9,7 +9,8 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
-use crate::format::{GRAVE_BYTES, PAGE};
+use crate::disk::PAGE;
+use crate::format::GRAVE_BYTES;
 use crate::index::Id;
 use crate::reader::{Extent, Fetched, Reader};
 use crate::shared::{Commit, Shared, lock};

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::anchor::Anchor;
-use crate::disk::FileId;
-use crate::format::{GRAVE_BYTES, PAGE, Salt};
+use crate::disk::{FileId, PAGE};
+use crate::format::{GRAVE_BYTES, Salt};
 use crate::header::Header;
 use crate::index::{Item, Kind, Place};
 use crate::planted::{Bug, planted};

@@ -1,7 +1,7 @@
 //! The records of a frame that is not written yet.
 
-use crate::disk::FileId;
-use crate::format::{FRAME_HEADER, Frame, PAGE, Record};
+use crate::disk::{FileId, PAGE};
+use crate::format::{FRAME_HEADER, Frame, Record};
 use crate::index::{Id, Item, Kind, Place};
 use crate::planted::{Bug, planted};
 use crate::segments::Segment;

@@ -12,8 +12,8 @@ use rustix::io::Errno;
 
 use super::Writer;
 use crate::Error;
-use crate::disk::{BALLAST, FileId};
-use crate::format::{FRAME_HEADER, PAGE};
+use crate::disk::{BALLAST, FileId, PAGE};
+use crate::format::FRAME_HEADER;
 use crate::header::Header;
 use crate::index::FILE_MAX;
 use crate::planted::{Bug, planted};

@@ -3,8 +3,7 @@
 use super::Writer;
 use super::room::Spare;
 use crate::Error;
-use crate::disk::SUMMARIES;
-use crate::format::PAGE;
+use crate::disk::{PAGE, SUMMARIES};
 use crate::header::{Header, Sealed};
 use crate::planted::{Bug, planted};
 use crate::segments::Segment;
