@@ -86,21 +86,21 @@ pub fn accept(
 }
 
 async fn accept_all(listener: TcpListener, connections_max: usize, greeter: Greeter) {
-    let mut door = Door::new(connections_max, greeter);
+    let mut acceptor = Acceptor::new(connections_max, greeter);
     let mut sweeps = tokio::time::interval(SWEEP_EVERY);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let stream = tokio::select! {
             accepted = listener.accept() => accepted,
-            _ = sweeps.tick(), if door.greeter.port == PortKind::Client => {
-                let Greeter { security, clients, .. } = &door.greeter;
+            _ = sweeps.tick(), if acceptor.greeter.port == PortKind::Client => {
+                let Greeter { security, clients, .. } = &acceptor.greeter;
                 clients.sweep(|visitor| security.as_ref().is_some_and(|security| visitor.is_revoked(security)));
                 continue;
             }
-            () = door.greeter.to.closed() => return,
+            () = acceptor.greeter.to.closed() => return,
         };
         match stream {
-            Ok((stream, address)) => door.admit(stream, address).await,
+            Ok((stream, address)) => acceptor.admit(stream, address).await,
             Err(error) => {
                 tracing::warn!(%error, "a connection could not be accepted");
                 sleep(REST).await;
@@ -110,7 +110,7 @@ async fn accept_all(listener: TcpListener, connections_max: usize, greeter: Gree
 }
 
 /// Lets connections in while there is room.
-struct Door {
+struct Acceptor {
     connections_max: usize,
     room: Arc<Semaphore>,
     refused: Arc<Semaphore>,
@@ -120,11 +120,11 @@ struct Door {
     greeter: Greeter,
 }
 
-impl Door {
-    fn new(connections_max: usize, greeter: Greeter) -> Door {
+impl Acceptor {
+    fn new(connections_max: usize, greeter: Greeter) -> Acceptor {
         let (room, refused) = (Semaphore::new(connections_max), Semaphore::new(REFUSED_MAX));
         let (room, refused) = (Arc::new(room), Arc::new(refused));
-        Door { connections_max, room, refused, silent: Silent::default(), is_full: false, greeter }
+        Acceptor { connections_max, room, refused, silent: Silent::default(), is_full: false, greeter }
     }
 
     async fn admit(&mut self, stream: TcpStream, address: SocketAddr) {

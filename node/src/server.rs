@@ -33,7 +33,7 @@ use crate::api::admin::{AdminApi, Gate, Guarded};
 use crate::api::arriving::Bounded;
 use crate::api::entry::KvApi;
 use crate::api::health::Health;
-use crate::api::http_api::Door;
+use crate::api::http_api::HttpApi;
 use crate::api::kv::KvService;
 use crate::api::late::Late;
 use crate::api::peer::PeerApi;
@@ -292,7 +292,7 @@ impl Services {
         let ((kv, late_kv), (admin, late_admin)) = (Late::new(opening.subscribe()), Late::new(opening.subscribe()));
         let clients = Port::new(late_kv.clone(), health.service(), described(kv_server::SERVICE_NAME)?);
         let clients = Bounded::new(clients, KvApi::new(handle.clone(), config.cluster).request_bytes_max());
-        let door = Door::new(config, handle.clone(), late_kv, clients.uploads(), security.clone());
+        let http_api = HttpApi::new(config, handle.clone(), late_kv, clients.uploads(), security.clone());
         // On a closed node, the guard of the port checks the admin token.
         let guarded = Guarded::new(late_admin, if security.is_some() { Gate::new(None) } else { gate });
         let operators = Port::new(guarded, health.service(), described(admin_server::SERVICE_NAME)?);
@@ -300,7 +300,7 @@ impl Services {
         tasks.spawn(listen(
             ports.client,
             ports.clients_max,
-            (clients, Some(door)),
+            (clients, Some(http_api)),
             (security.clone(), PortKind::Client),
             closed.clone(),
         ));

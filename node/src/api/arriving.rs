@@ -2,7 +2,7 @@
 //!
 //! gRPC would collect each message by itself, for as long as its sender likes. Here the bytes wait
 //! instead, and gRPC sees only whole messages. The request of a unary call is whole when its sender
-//! has ended it, and so is the body of a request to the HTTP door.
+//! has ended it, and so is the body of a request to the HTTP API.
 //! Invariants: while a request waits for more bytes, those it has belong to the port's `Room`. So
 //! they can be freed although nobody reads the call. A request that is dropped has had no effect.
 //! Not here: which request is dropped (`room`), and replies that nobody reads (`replies`).

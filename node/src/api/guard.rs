@@ -45,7 +45,7 @@ impl<S> Guard<S> {
         let Some(connection) = request.extensions().get::<ConnectInfo>() else {
             return Err(Status::internal("a call has no connection; this is a bug in driftkv"));
         };
-        // The path of a request that was meant for the HTTP door ends with a key, which no log may have.
+        // The path of a request that was meant for the HTTP API ends with a key, which no log may have.
         let path = request.uri().path();
         let call = if path.starts_with("/v1/") { "HTTP" } else { path.rsplit('/').next().unwrap_or_default() };
         let token = token(request.headers());

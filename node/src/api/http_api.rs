@@ -1,4 +1,4 @@
-//! The HTTP door: plain HTTP on the client port, beside gRPC. `docs/http.md` is its manual.
+//! The HTTP API: plain HTTP on the client port, beside gRPC. `docs/http.md` is its manual.
 //!
 //! A request becomes a call of the same `KvApi` that serves gRPC, so rights, limits, metrics and traces are shared.
 //! Invariants: foreign web pages and callers without a pass are refused before a byte of the body is read. Every
@@ -54,7 +54,7 @@ const NO_CALL: &str = "HTTP";
 
 /// Serves HTTP. Clones share everything.
 #[derive(Clone)]
-pub struct Door {
+pub struct HttpApi {
     router: Router,
     head_bytes_max: usize,
     clients: Clients,
@@ -70,7 +70,7 @@ struct Shared {
     cluster: ClusterConfig,
 }
 
-impl Door {
+impl HttpApi {
     /// Hands requests to `kv` once that exists. Their bodies wait in `uploads`.
     pub fn new(
         config: &Config,
@@ -78,7 +78,7 @@ impl Door {
         kv: Late<KvService>,
         uploads: Uploads,
         security: Option<Security>,
-    ) -> Door {
+    ) -> HttpApi {
         let (clients, encodings) = (handle.clients().clone(), Turns::new(ENCODINGS_MAX, usize::MAX, "large replies"));
         let shared =
             Shared { kv, uploads, encodings, security, hosts: Hosts::new(config, handle), cluster: config.cluster };
@@ -90,7 +90,7 @@ impl Door {
         }
         let router = router.fallback(no_route).method_not_allowed_fallback(no_method).with_state(Arc::new(shared));
         // Each byte of a bucket and a key may take three in a path.
-        Door { router, clients, head_bytes_max: HEAD_BYTES_MORE + 6 * config.cluster.limits.key_bytes_max as usize }
+        HttpApi { router, clients, head_bytes_max: HEAD_BYTES_MORE + 6 * config.cluster.limits.key_bytes_max as usize }
     }
 
     /// The connections of its port.

@@ -1,4 +1,4 @@
-//! Serves the connections of one port: HTTP/2 through the server of gRPC, and HTTP/1 through the door.
+//! Serves the connections of one port: HTTP/2 through the server of gRPC, and HTTP/1 through the HTTP API.
 //! Not here: which connections are let in (`connections`).
 
 use std::convert::Infallible;
@@ -14,7 +14,7 @@ use tonic::transport::Server;
 
 use super::ServeError;
 use crate::api::guard::Guard;
-use crate::api::http_api::{Door, Fork};
+use crate::api::http_api::{Fork, HttpApi};
 use crate::connections;
 use crate::fairness::WINDOW_BYTES;
 use crate::security::{PortKind, Security};
@@ -30,7 +30,7 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn listen<S>(
     listener: TcpListener,
     connections_max: usize,
-    (service, door): (S, Option<Door>),
+    (service, http_api): (S, Option<HttpApi>),
     (security, port): (Option<Security>, PortKind),
     closed: watch::Receiver<bool>,
 ) -> Result<(), ServeError>
@@ -44,17 +44,17 @@ where
         .max_concurrent_streams(STREAMS_MAX)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES);
-    if let Some(door) = &door {
-        server = server.http2_max_header_list_size(u32::try_from(door.head_bytes_max()).ok());
+    if let Some(http_api) = &http_api {
+        server = server.http2_max_header_list_size(u32::try_from(http_api.head_bytes_max()).ok());
     }
-    let service = Fork::new(Guard::new(service, security.clone(), port), door.clone());
+    let service = Fork::new(Guard::new(service, security.clone(), port), http_api.clone());
     let (mut http1, mut closing) = (JoinSet::new(), closed.clone());
-    let clients = door.as_ref().map(Door::clients).unwrap_or_default();
+    let clients = http_api.as_ref().map(HttpApi::clients).unwrap_or_default();
     let http2 = connections::accept(listener, connections_max, security, port, clients).filter_map(|accepted| {
         while http1.try_join_next().is_some() {}
-        match (accepted, &door) {
-            (Ok(connection), Some(door)) if connection.is_http1() => {
-                http1.spawn(door.clone().serve_http1(connection, closed.clone()));
+        match (accepted, &http_api) {
+            (Ok(connection), Some(http_api)) if connection.is_http1() => {
+                http1.spawn(http_api.clone().serve_http1(connection, closed.clone()));
                 None
             }
             (accepted, _) => Some(accepted),

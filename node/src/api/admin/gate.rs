@@ -30,10 +30,10 @@ const HELP: &str = "send `authorization: Bearer TOKEN`; driftkv takes the token 
 
 /// Accepts or refuses calls. Clones share the tokens.
 #[derive(Clone, Debug)]
-pub struct Gate(Option<Arc<Door>>);
+pub struct Gate(Option<Arc<TokenFile>>);
 
 #[derive(Debug)]
-struct Door {
+struct TokenFile {
     file: PathBuf,
     known: Mutex<Known>,
 }
@@ -54,24 +54,24 @@ impl Gate {
     /// Reads the tokens from `file`. With `None`, anyone may call.
     pub fn new(file: Option<PathBuf>) -> Gate {
         let known = || Mutex::new(Known { read_at: None, tokens: Err("it has not been read yet".to_owned()) });
-        Gate(file.map(|file| Arc::new(Door { file, known: known() })))
+        Gate(file.map(|file| Arc::new(TokenFile { file, known: known() })))
     }
 
     /// Accepts a call or refuses it.
     ///
     /// Errors: the caller did not send a token that is valid now.
     pub fn admit(&self, headers: &http::HeaderMap) -> Result<(), Status> {
-        let Some(door) = &self.0 else { return Ok(()) };
-        door.admit(headers, Instant::now())
+        let Some(token_file) = &self.0 else { return Ok(()) };
+        token_file.admit(headers, Instant::now())
     }
 
     /// The lines that the file has now, or why it has none. `None`: there is no file.
     pub fn lines(&self) -> Option<Result<Vec<Vec<u8>>, String>> {
-        self.0.as_ref().map(|door| read(&door.file))
+        self.0.as_ref().map(|token_file| read(&token_file.file))
     }
 }
 
-impl Door {
+impl TokenFile {
     fn admit(&self, headers: &http::HeaderMap, now: Instant) -> Result<(), Status> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if known.read_at.is_none_or(|read| now.saturating_duration_since(read) >= READ_EVERY) {
@@ -209,10 +209,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("tokens");
         let gate = Gate::new(Some(file.clone()));
-        let (door, began) = (gate.0.as_ref().unwrap(), Instant::now());
+        let (token_file, began) = (gate.0.as_ref().unwrap(), Instant::now());
         let look = |nth: u32, token: &str| {
             let later = READ_EVERY * nth + Duration::from_millis(u64::from(nth));
-            door.admit(&shown(&format!("Bearer {token}")), began + later).is_ok()
+            token_file.admit(&shown(&format!("Bearer {token}")), began + later).is_ok()
         };
         assert!(!look(0, "old"), "there is no file");
         std::fs::write(&file, "old\n").unwrap();

@@ -11,7 +11,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, http};
 
-use super::Door;
+use super::HttpApi;
 use super::http1::LINGER;
 use crate::api::replies;
 use crate::connections::ConnectInfo;
@@ -20,17 +20,17 @@ use crate::fairness::{Client, Unread};
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
 
-/// The services of gRPC, and beside them the door if their port has one.
+/// The services of gRPC, and beside them the HTTP API if their port has one.
 #[derive(Clone)]
 pub struct Fork<S> {
     grpc: S,
-    door: Option<Door>,
+    http_api: Option<HttpApi>,
 }
 
 impl<S> Fork<S> {
-    /// Without a door, everything goes to `grpc`.
-    pub fn new(grpc: S, door: Option<Door>) -> Fork<S> {
-        Fork { grpc, door }
+    /// Without an HTTP API, everything goes to `grpc`.
+    pub fn new(grpc: S, http_api: Option<HttpApi>) -> Fork<S> {
+        Fork { grpc, http_api }
     }
 }
 
@@ -43,12 +43,12 @@ where
     type Future = BoxFuture<Response, Infallible>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // The door is always ready.
+        // The HTTP API is always ready.
         self.grpc.poll_ready(cx)
     }
 
     fn call(&mut self, request: Request) -> Self::Future {
-        let Some((door, connection)) = self.door.as_mut().zip(request.extensions().get::<ConnectInfo>()) else {
+        let Some((http_api, connection)) = self.http_api.as_mut().zip(request.extensions().get::<ConnectInfo>()) else {
             return self.grpc.call(request);
         };
         let client = connection.client.clone();
@@ -58,7 +58,7 @@ where
             let response = self.grpc.call(request.map(|body| if is_session { body } else { counted(body, &client) }));
             return Box::pin(async move { Ok(replies::meter(response.await?, client)) });
         }
-        let response = door.router.call(request.map(|body| Lingering(counted(body, &client))));
+        let response = http_api.router.call(request.map(|body| Lingering(counted(body, &client))));
         Box::pin(async move { Ok(replies::meter(without_false_length(response.await?.map(Body::new)), client)) })
     }
 }
@@ -137,7 +137,7 @@ impl Drop for Lingering {
     }
 }
 
-/// A foreign page cannot send this type without asking first, and the door refuses that question.
+/// A foreign page cannot send this type without asking first, and the HTTP API refuses that question.
 fn is_grpc(request: &Request) -> bool {
     let kind = request.headers().get(http::header::CONTENT_TYPE);
     request.method() == http::Method::POST && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))

@@ -1,5 +1,5 @@
 //! Serves the connections that speak HTTP/1. The server of gRPC could do so, but cannot limit the size of a head.
-//! Invariant: such a connection reaches only the door, so no web page can make a call of gRPC through it.
+//! Invariant: such a connection reaches only the HTTP API, so no web page can make a call of gRPC through it.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::transport::server::Connected;
 
-use super::{Door, Problem};
+use super::{HttpApi, Problem};
 use crate::api::replies;
 use crate::connections::Connection;
 
@@ -24,7 +24,7 @@ const HEAD_MAX: Duration = Duration::from_secs(30);
 /// How long the rest of a refused request is read and dropped.
 pub(super) const LINGER: Duration = Duration::from_secs(2);
 
-impl Door {
+impl HttpApi {
     /// Serves `connection` until it ends. Once `closed`, it ends after its current request.
     pub async fn serve_http1(self, mut connection: Connection, mut closed: watch::Receiver<bool>) {
         let info = connection.connect_info();

@@ -1,4 +1,4 @@
-//! Every route of the door. The router, the checks of requests and the OpenAPI document are made from this table.
+//! Every route of the HTTP API. The router, the checks of requests and the OpenAPI document are made from this table.
 
 use axum::http::Method;
 
