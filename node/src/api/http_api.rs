@@ -6,12 +6,12 @@
 
 mod calls;
 mod conditions;
-mod fork;
 mod headers;
 mod hosts;
 mod http1;
 mod operations;
 mod problem;
+mod protocol_detection;
 mod reply;
 mod target;
 
@@ -36,12 +36,12 @@ use crate::connections::ConnectInfo;
 use crate::driver::Handle;
 use crate::fairness::{Clients, Turns};
 use crate::security::{Pass, PortKind, Security};
-pub use fork::Fork;
 pub use headers::Header;
 use hosts::Hosts;
 pub use http1::no_room;
 pub use operations::{Call, OPERATIONS, Operation};
 use problem::Problem;
+pub use protocol_detection::ProtocolDetector;
 pub use target::Parameter;
 
 /// How large the head of a request may be besides its bucket and key. A context takes most of that.

@@ -14,7 +14,7 @@ use tonic::transport::Server;
 
 use super::ServeError;
 use crate::api::guard::Guard;
-use crate::api::http_api::{Fork, HttpApi};
+use crate::api::http_api::{HttpApi, ProtocolDetector};
 use crate::connections;
 use crate::fairness::WINDOW_BYTES;
 use crate::security::{PortKind, Security};
@@ -47,7 +47,7 @@ where
     if let Some(http_api) = &http_api {
         server = server.http2_max_header_list_size(u32::try_from(http_api.head_bytes_max()).ok());
     }
-    let service = Fork::new(Guard::new(service, security.clone(), port), http_api.clone());
+    let service = ProtocolDetector::new(Guard::new(service, security.clone(), port), http_api.clone());
     let (mut http1, mut closing) = (JoinSet::new(), closed.clone());
     let clients = http_api.as_ref().map(HttpApi::clients).unwrap_or_default();
     let http2 = connections::accept(listener, connections_max, security, port, clients).filter_map(|accepted| {

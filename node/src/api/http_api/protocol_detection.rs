@@ -22,19 +22,19 @@ type Response = http::Response<Body>;
 
 /// The services of gRPC, and beside them the HTTP API if their port has one.
 #[derive(Clone)]
-pub struct Fork<S> {
+pub struct ProtocolDetector<S> {
     grpc: S,
     http_api: Option<HttpApi>,
 }
 
-impl<S> Fork<S> {
+impl<S> ProtocolDetector<S> {
     /// Without an HTTP API, everything goes to `grpc`.
-    pub fn new(grpc: S, http_api: Option<HttpApi>) -> Fork<S> {
-        Fork { grpc, http_api }
+    pub fn new(grpc: S, http_api: Option<HttpApi>) -> ProtocolDetector<S> {
+        ProtocolDetector { grpc, http_api }
     }
 }
 
-impl<S> Service<Request> for Fork<S>
+impl<S> Service<Request> for ProtocolDetector<S>
 where
     S: Service<Request, Response = Response, Error = Infallible, Future = BoxFuture<Response, Infallible>>,
 {
