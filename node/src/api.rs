@@ -11,7 +11,6 @@ pub mod guard;
 pub mod health;
 pub mod http_api;
 pub mod kv;
-pub mod late;
 #[cfg(test)]
 pub(crate) mod loopback;
 mod metadata;
@@ -20,5 +19,6 @@ pub mod port;
 pub mod reflection;
 pub mod refusal;
 pub mod replies;
+pub mod startup_gate;
 mod status;
 pub mod web;

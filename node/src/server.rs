@@ -35,10 +35,10 @@ use crate::api::entry::KvApi;
 use crate::api::health::Health;
 use crate::api::http_api::HttpApi;
 use crate::api::kv::KvService;
-use crate::api::late::Late;
 use crate::api::peer::PeerApi;
 use crate::api::port::Port;
 use crate::api::reflection::reflection;
+use crate::api::startup_gate::StartupGate;
 use crate::api::web::Web;
 use crate::config::Config;
 use crate::connections;
@@ -289,12 +289,13 @@ impl Services {
         let health = Health::new(handle.serving(), handle.turning().clone(), handle.syncing().clone()).await;
         let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
         let opening = watch::Sender::new(opening::under_way(&Progress::default()));
-        let ((kv, late_kv), (admin, late_admin)) = (Late::new(opening.subscribe()), Late::new(opening.subscribe()));
-        let clients = Port::new(late_kv.clone(), health.service(), described(kv_server::SERVICE_NAME)?);
+        let ((kv, gated_kv), (admin, gated_admin)) =
+            (StartupGate::new(opening.subscribe()), StartupGate::new(opening.subscribe()));
+        let clients = Port::new(gated_kv.clone(), health.service(), described(kv_server::SERVICE_NAME)?);
         let clients = Bounded::new(clients, KvApi::new(handle.clone(), config.cluster).request_bytes_max());
-        let http_api = HttpApi::new(config, handle.clone(), late_kv, clients.uploads(), security.clone());
+        let http_api = HttpApi::new(config, handle.clone(), gated_kv, clients.uploads(), security.clone());
         // On a closed node, the guard of the port checks the admin token.
-        let guarded = Guarded::new(late_admin, if security.is_some() { Gate::new(None) } else { gate });
+        let guarded = Guarded::new(gated_admin, if security.is_some() { Gate::new(None) } else { gate });
         let operators = Port::new(guarded, health.service(), described(admin_server::SERVICE_NAME)?);
         let operators = Bounded::new(operators, crate::api::admin::REQUEST_BYTES_MAX);
         tasks.spawn(listen(

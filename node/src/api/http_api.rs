@@ -29,8 +29,8 @@ use driftkv_core::config::{ClusterConfig, Mode};
 use super::arriving::Uploads;
 use super::guard;
 use super::kv::KvService;
-use super::late::Late;
 use super::refusal::Refusal;
+use super::startup_gate::StartupGate;
 use crate::config::Config;
 use crate::connections::ConnectInfo;
 use crate::driver::Handle;
@@ -62,7 +62,7 @@ pub struct HttpApi {
 
 /// What all requests share.
 struct Shared {
-    kv: Late<KvService>,
+    kv: StartupGate<KvService>,
     uploads: Uploads,
     encodings: Turns,
     security: Option<Security>,
@@ -75,7 +75,7 @@ impl HttpApi {
     pub fn new(
         config: &Config,
         handle: Handle,
-        kv: Late<KvService>,
+        kv: StartupGate<KvService>,
         uploads: Uploads,
         security: Option<Security>,
     ) -> HttpApi {

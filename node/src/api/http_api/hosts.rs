@@ -15,7 +15,7 @@ use driftkv_proto::security::tls::NODE_NAME;
 
 use super::Problem;
 use crate::api::kv::KvService;
-use crate::api::late::Late;
+use crate::api::startup_gate::StartupGate;
 use crate::config::Config;
 use crate::driver::Handle;
 
@@ -37,7 +37,7 @@ impl Hosts {
     }
 
     /// Refuses a request that is addressed to a foreign name. Browsers always send one.
-    pub async fn check(&self, head: &Parts, kv: &Late<KvService>) -> Result<(), Problem> {
+    pub async fn check(&self, head: &Parts, kv: &StartupGate<KvService>) -> Result<(), Problem> {
         let said = head.headers.get_all(HOST).into_iter().map(|value| value.to_str().unwrap_or("?.?"));
         for name in head.uri.host().into_iter().chain(said).map(host) {
             if !name.contains('.') || name.parse::<IpAddr>().is_ok() || is_among(name, &self.configured) {

@@ -23,21 +23,21 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Passes calls to `S` once that exists.
 #[derive(Clone, Debug)]
-pub struct Late<S> {
+pub struct StartupGate<S> {
     service: watch::Receiver<Option<S>>,
     opening: watch::Receiver<Opening>,
     waits_until: Instant,
 }
 
-impl<S> Late<S> {
+impl<S> StartupGate<S> {
     /// Refuses calls with the words of `opening`, until the service is sent.
-    pub fn new(opening: watch::Receiver<Opening>) -> (watch::Sender<Option<S>>, Late<S>) {
+    pub fn new(opening: watch::Receiver<Opening>) -> (watch::Sender<Option<S>>, StartupGate<S>) {
         let (sender, service) = watch::channel(None);
-        (sender, Late { service, opening, waits_until: Instant::now() + PATIENCE })
+        (sender, StartupGate { service, opening, waits_until: Instant::now() + PATIENCE })
     }
 }
 
-impl<S: Clone> Late<S> {
+impl<S: Clone> StartupGate<S> {
     /// The service, or the refusal of a call that comes too early.
     pub async fn service(&self) -> Result<S, Refusal> {
         if self.service.borrow().is_none() {
@@ -48,11 +48,11 @@ impl<S: Clone> Late<S> {
     }
 }
 
-impl<S: NamedService> NamedService for Late<S> {
+impl<S: NamedService> NamedService for StartupGate<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<http::Request<Body>> for Late<S>
+impl<S> Service<http::Request<Body>> for StartupGate<S>
 where
     S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>
         + Clone
@@ -74,9 +74,9 @@ where
         if let Some(mut service) = self.service.borrow().clone() {
             return Box::pin(service.call(request));
         }
-        let late = self.clone();
+        let gate = self.clone();
         Box::pin(async move {
-            match late.service().await {
+            match gate.service().await {
                 Ok(mut service) => service.call(request).await,
                 Err(refusal) => Ok(Status::from(refusal).into_http()),
             }
@@ -94,7 +94,7 @@ mod tests {
     use driftkv_proto::v1::{ErrorCode, GetRequest};
     use tokio::sync::watch;
 
-    use super::Late;
+    use super::StartupGate;
     use crate::api::entry::KvApi;
     use crate::api::loopback::{connect, serve, soon};
     use crate::driver::Handle;
@@ -103,8 +103,8 @@ mod tests {
     async fn a_connection_hears_the_progress_and_then_reaches_the_service() {
         let progress = Opening::UnderWay("copying, 7%".to_owned());
         let (_opening, told) = watch::channel(progress.clone());
-        let (service, late) = Late::new(told);
-        let mut client = KvClient::new(connect(&serve(late).await).await);
+        let (service, gate) = StartupGate::new(told);
+        let mut client = KvClient::new(connect(&serve(gate).await).await);
         let wrong = GetRequest { mode: 9, ..GetRequest::default() };
         let early = from_status(&soon(client.get(wrong.clone())).await.unwrap_err(), true);
         assert_eq!((early.code, early.maybe_applied), (ErrorCode::NotReady, false));
