@@ -5,7 +5,6 @@
 //! Not here: what a request does, which core decides, and which port has which service (`server`).
 
 pub mod admin;
-pub mod arriving;
 pub mod entry;
 pub mod guard;
 pub mod health;
@@ -19,6 +18,7 @@ pub mod port;
 pub mod reflection;
 pub mod refusal;
 pub mod replies;
+pub mod request_budget;
 pub mod startup_gate;
 mod status;
 pub mod web;

@@ -5,7 +5,7 @@
 //! - `turns`: work that waits, such as listings
 //!
 //! Invariant: each user is sure of a share, and may have more while no other needs it.
-//! Not here: what users may store, which core limits, and half-sent requests (`api/arriving`).
+//! Not here: what users may store, which core limits, and half-sent requests (`api/request_budget`).
 
 mod clients;
 mod shares;

@@ -30,7 +30,6 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::api::admin::{AdminApi, Gate, Guarded};
-use crate::api::arriving::Bounded;
 use crate::api::entry::KvApi;
 use crate::api::health::Health;
 use crate::api::http_api::HttpApi;
@@ -38,6 +37,7 @@ use crate::api::kv::KvService;
 use crate::api::peer::PeerApi;
 use crate::api::port::Port;
 use crate::api::reflection::reflection;
+use crate::api::request_budget::Bounded;
 use crate::api::startup_gate::StartupGate;
 use crate::api::web::Web;
 use crate::config::Config;

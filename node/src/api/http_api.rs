@@ -26,10 +26,10 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, on};
 use driftkv_core::config::{ClusterConfig, Mode};
 
-use super::arriving::Uploads;
 use super::guard;
 use super::kv::KvService;
 use super::refusal::Refusal;
+use super::request_budget::Uploads;
 use super::startup_gate::StartupGate;
 use crate::config::Config;
 use crate::connections::ConnectInfo;

@@ -16,8 +16,8 @@ use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::HealthService;
 use tonic_reflection::server::{v1, v1alpha};
 
-use super::arriving::STREAMS;
 use super::reflection::Reflection;
+use super::request_budget::STREAMS;
 use super::{replies, status};
 use crate::fairness::Shares;
 use crate::security::Pass;

@@ -14,7 +14,7 @@ use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::api::arriving::PREFIX_BYTES;
+use crate::api::request_budget::PREFIX_BYTES;
 use crate::api::status;
 
 /// So many changes are decoded. They take about a megabyte.
@@ -34,7 +34,7 @@ struct InSession {
     update: Option<Update>,
 }
 
-/// The body of a unary update. It relies on `arriving`, which hands on the request as one frame.
+/// The body of a unary update. It relies on `request_budget`, which hands on the request as one frame.
 pub struct Counted(pub Body);
 
 impl hyper::body::Body for Counted {

@@ -20,9 +20,9 @@ use tonic::Code;
 use tonic::transport::Channel;
 use tonic_types::StatusExt;
 
-use crate::api::arriving::Bounded;
 use crate::api::entry::KvApi;
 use crate::api::loopback::{connect, next, serve, soon};
+use crate::api::request_budget::Bounded;
 use crate::driver::{Handle, Inbox, Job, Outcome, ReplyTo};
 
 const LIMITS: Limits =

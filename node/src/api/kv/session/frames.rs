@@ -3,7 +3,7 @@
 //! tonic could do this, but it keeps two buffers for each stream that never shrink. A session would
 //! then hold its largest request and its largest reply for as long as it is open.
 //! Invariant: a session that rests holds no bytes of earlier messages.
-//! Not here: the memory for half-sent requests, which `api/arriving` bounds.
+//! Not here: the memory for half-sent requests, which `api/request_budget` bounds.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -19,8 +19,8 @@ use tonic::codegen::http::HeaderMap;
 use tonic::{Code, Status};
 
 use super::Session;
-use crate::api::arriving::{PREFIX_BYTES, length};
 use crate::api::kv::changes;
+use crate::api::request_budget::{PREFIX_BYTES, length};
 
 /// Replies that are ready together leave together, until they have so many bytes.
 const BATCH_BYTES: usize = 32 << 10;

@@ -2,7 +2,7 @@
 //!
 //! A request keeps up if it grows by a tenth of its size in each second. Otherwise it lags more and
 //! more. So a request that stalls, or that trickles to look alive, goes before one that is being sent.
-//! Invariant: the parts cost no more than the room has, unless there is only one.
+//! Invariant: the parts cost no more than the budget has, unless there is only one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,7 +28,7 @@ pub struct Ticket {
 
 /// Where parts of requests wait. Clones share it.
 #[derive(Clone)]
-pub struct Room(Arc<Mutex<Parts>>);
+pub struct BufferBudget(Arc<Mutex<Parts>>);
 
 #[derive(Default)]
 struct OfUser {
@@ -44,10 +44,10 @@ struct Parts {
     tickets: u64,
 }
 
-impl Room {
-    /// A room for `bytes_max` bytes.
-    pub fn new(bytes_max: usize) -> Room {
-        Room(Arc::new(Mutex::new(Parts { users: BTreeMap::new(), bytes: 0, bytes_max, tickets: 0 })))
+impl BufferBudget {
+    /// A budget of `bytes_max` bytes.
+    pub fn new(bytes_max: usize) -> BufferBudget {
+        BufferBudget(Arc::new(Mutex::new(Parts { users: BTreeMap::new(), bytes: 0, bytes_max, tickets: 0 })))
     }
 
     /// Keeps `part`, which has `grown` by so many bytes since it `waited` here. If it is dropped, `reader` is woken.

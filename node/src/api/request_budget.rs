@@ -3,11 +3,11 @@
 //! gRPC would collect each message by itself, for as long as its sender likes. Here the bytes wait
 //! instead, and gRPC sees only whole messages. The request of a unary call is whole when its sender
 //! has ended it, and so is the body of a request to the HTTP API.
-//! Invariants: while a request waits for more bytes, those it has belong to the port's `Room`. So
+//! Invariants: while a request waits for more bytes, those it has belong to the port's `BufferBudget`. So
 //! they can be freed although nobody reads the call. A request that is dropped has had no effect.
-//! Not here: which request is dropped (`room`), and replies that nobody reads (`replies`).
+//! Not here: which request is dropped (`buffer_budget`), and replies that nobody reads (`replies`).
 
-mod room;
+mod buffer_budget;
 #[cfg(test)]
 mod tests;
 
@@ -26,10 +26,10 @@ use tonic::codegen::{Service, http};
 use super::{health, status};
 use crate::fairness::UserName;
 use crate::security::Pass;
-use room::{Room, Ticket};
+use buffer_budget::{BufferBudget, Ticket};
 
 /// How many bytes may wait at a port, unless two of its largest messages need more.
-const ROOM_BYTES_MIN: usize = 64 << 20;
+const BUDGET_BYTES_MIN: usize = 64 << 20;
 /// How long a request that has begun may go without another byte.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// hyper cannot send `100 Continue` over HTTP/2. Curl and Go send their body after a second all the same, so only
@@ -44,25 +44,25 @@ pub(super) const STREAMS: [&str; 4] = ["Session", "Foreground", "Background", "S
 #[derive(Clone)]
 pub struct Bounded<S> {
     service: S,
-    room: Room,
+    budget: BufferBudget,
     message_bytes_max: usize,
 }
 
 impl<S> Bounded<S> {
     /// Bounds the requests to `service`. That must itself refuse messages above `message_bytes_max`.
     pub fn new(service: S, message_bytes_max: usize) -> Bounded<S> {
-        Bounded { service, room: Room::new(ROOM_BYTES_MIN.max(2 * message_bytes_max)), message_bytes_max }
+        Bounded { service, budget: BufferBudget::new(BUDGET_BYTES_MIN.max(2 * message_bytes_max)), message_bytes_max }
     }
 
-    /// The same room and limit for plain HTTP.
+    /// The same budget and limit for plain HTTP.
     pub fn uploads(&self) -> Uploads {
-        Uploads { room: self.room.clone(), bytes_max: self.message_bytes_max }
+        Uploads { budget: self.budget.clone(), bytes_max: self.message_bytes_max }
     }
 }
 
 /// Collects the bodies of plain HTTP.
 pub struct Uploads {
-    room: Room,
+    budget: BufferBudget,
     bytes_max: usize,
 }
 
@@ -73,16 +73,16 @@ impl Uploads {
         if body.size_hint().lower() > self.bytes_max as u64 {
             return Err(too_large());
         }
-        let mut arriving = Arriving::new(body, self.room.clone(), self.bytes_max, Framing::Plain).of(head);
+        let mut buffered = BufferedBody::new(body, self.budget.clone(), self.bytes_max, Framing::Plain).of(head);
         let mut expectations = head.headers.get_all(http::header::EXPECT).iter();
-        if arriving.is_http2 && expectations.any(|said| said.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
-            match timeout(CONTINUE_PATIENCE, poll_fn(|cx| arriving.poll_whole(cx))).await {
+        if buffered.is_http2 && expectations.any(|said| said.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
+            match timeout(CONTINUE_PATIENCE, poll_fn(|cx| buffered.poll_whole(cx))).await {
                 Ok(whole) => return Ok(whole?.unwrap_or_default()),
-                Err(_) if !arriving.has_begun => return Err(Status::failed_precondition("no body has come")),
+                Err(_) if !buffered.has_begun => return Err(Status::failed_precondition("no body has come")),
                 Err(_) => {}
             }
         }
-        Ok(poll_fn(|cx| arriving.poll_whole(cx)).await?.unwrap_or_default())
+        Ok(poll_fn(|cx| buffered.poll_whole(cx)).await?.unwrap_or_default())
     }
 }
 
@@ -99,11 +99,11 @@ impl<S: Service<http::Request<Body>>> Service<http::Request<Body>> for Bounded<S
         let is_stream = request.uri().path().rsplit('/').next().is_some_and(|method| STREAMS.contains(&method));
         let is_health = health::is_health(request.uri().path());
         let message_bytes_max = if is_health { health::REQUEST_BYTES_MAX } else { self.message_bytes_max };
-        let room = self.room.clone();
+        let budget = self.budget.clone();
         let framing = if is_stream { Framing::Messages } else { Framing::OneMessage };
         let (head, body) = request.into_parts();
-        let arriving = Arriving::new(body, room, message_bytes_max, framing).of(&head);
-        self.service.call(http::Request::from_parts(head, Body::new(arriving)))
+        let buffered = BufferedBody::new(body, budget, message_bytes_max, framing).of(&head);
+        self.service.call(http::Request::from_parts(head, Body::new(buffered)))
     }
 }
 
@@ -116,10 +116,10 @@ enum Framing {
 }
 
 /// The body of one call.
-struct Arriving {
+struct BufferedBody {
     /// `None` once nothing more is read.
     body: Option<Body>,
-    room: Room,
+    budget: BufferBudget,
     message_bytes_max: usize,
     framing: Framing,
     user: UserName,
@@ -127,20 +127,20 @@ struct Arriving {
     has_begun: bool,
     /// The bytes that were not handed on yet. They begin with a message.
     part: BytesMut,
-    /// The place of `part` in the room, while it waits there.
+    /// The place of `part` in the budget, while it waits there.
     ticket: Option<Ticket>,
     silence: Option<Pin<Box<Sleep>>>,
 }
 
-impl Arriving {
-    fn new(body: Body, room: Room, message_bytes_max: usize, framing: Framing) -> Arriving {
+impl BufferedBody {
+    fn new(body: Body, budget: BufferBudget, message_bytes_max: usize, framing: Framing) -> BufferedBody {
         let (body, part) = (Some(body), BytesMut::new());
         let (user, is_http2, has_begun, ticket, silence) = Default::default();
-        Arriving { body, room, message_bytes_max, framing, user, is_http2, has_begun, part, ticket, silence }
+        BufferedBody { body, budget, message_bytes_max, framing, user, is_http2, has_begun, part, ticket, silence }
     }
 
     /// The same body, as that of the request with this head.
-    fn of(mut self, head: &http::request::Parts) -> Arriving {
+    fn of(mut self, head: &http::request::Parts) -> BufferedBody {
         self.user = head.extensions.get().map(Pass::user).unwrap_or_default();
         self.is_http2 = head.version == http::Version::HTTP_2;
         self
@@ -150,7 +150,7 @@ impl Arriving {
     fn poll_whole(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, Status>> {
         let waited = self.ticket.take();
         if let Some(ticket) = waited {
-            self.part = self.room.leave(&self.user, ticket).ok_or_else(crowded_out)?;
+            self.part = self.budget.leave(&self.user, ticket).ok_or_else(crowded_out)?;
         }
         let had = self.part.len();
         while let Some(body) = &mut self.body {
@@ -216,7 +216,7 @@ impl Arriving {
         Some(bytes.len() - rest.len())
     }
 
-    /// Leaves the part in the room until more comes. It has `grown` since it `waited` there. This is
+    /// Leaves the part in the budget until more comes. It has `grown` since it `waited` there. This is
     /// ready if the sender has been silent for too long.
     fn wait(&mut self, waited: Option<Ticket>, grown: usize, cx: &mut Context<'_>) -> Poll<Status> {
         if self.framing == Framing::Messages && self.part.is_empty() {
@@ -232,12 +232,12 @@ impl Arriving {
             let seconds = SILENCE_MAX.as_secs();
             return Poll::Ready(dropped(format!("the rest of the request did not come for {seconds} s")));
         }
-        self.ticket = Some(self.room.enter(&self.user, std::mem::take(&mut self.part), waited, grown, cx.waker()));
+        self.ticket = Some(self.budget.enter(&self.user, std::mem::take(&mut self.part), waited, grown, cx.waker()));
         Poll::Pending
     }
 }
 
-impl hyper::body::Body for Arriving {
+impl hyper::body::Body for BufferedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -250,10 +250,10 @@ impl hyper::body::Body for Arriving {
     }
 }
 
-impl Drop for Arriving {
+impl Drop for BufferedBody {
     fn drop(&mut self) {
         if let Some(ticket) = self.ticket {
-            self.room.leave(&self.user, ticket);
+            self.budget.leave(&self.user, ticket);
         }
     }
 }

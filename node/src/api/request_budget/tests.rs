@@ -33,14 +33,14 @@ impl hyper::body::Body for Sent {
 
 struct Call {
     client: Option<mpsc::UnboundedSender<Bytes>>,
-    body: Arriving,
+    body: BufferedBody,
 }
 
 impl Call {
-    fn new(room: &Room, is_stream: bool) -> Call {
+    fn new(budget: &BufferBudget, is_stream: bool) -> Call {
         let (client, sent) = mpsc::unbounded_channel();
         let framing = if is_stream { Framing::Messages } else { Framing::OneMessage };
-        let body = Arriving::new(Body::new(Sent(sent)), room.clone(), 2 * MIB, framing);
+        let body = BufferedBody::new(Body::new(Sent(sent)), budget.clone(), 2 * MIB, framing);
         Call { client: Some(client), body }
     }
 
@@ -72,7 +72,7 @@ fn message(length: usize) -> Vec<u8> {
 async fn a_stream_hands_on_each_message_once_it_is_whole_however_it_is_cut() {
     let (bytes, ends) = ([message(3), message(0), message(9)].concat(), [0, 8, 13, 27]);
     for size in 1..=bytes.len() {
-        let (mut call, mut got, mut sent) = (Call::new(&Room::new(MIB), true), Vec::new(), 0);
+        let (mut call, mut got, mut sent) = (Call::new(&BufferBudget::new(MIB), true), Vec::new(), 0);
         for piece in bytes.chunks(size) {
             got.extend(call.send(piece).unwrap());
             sent += piece.len();
@@ -83,21 +83,21 @@ async fn a_stream_hands_on_each_message_once_it_is_whole_however_it_is_cut() {
 
 #[tokio::test]
 async fn a_unary_request_is_whole_at_its_end_and_one_that_is_too_large_is_shown_at_once() {
-    let room = Room::new(MIB);
-    let mut call = Call::new(&room, false);
+    let budget = BufferBudget::new(MIB);
+    let mut call = Call::new(&budget, false);
     assert!(call.send(&message(3)).unwrap().is_empty());
     assert_eq!(call.end().unwrap(), message(3));
-    assert!(Call::new(&room, false).send(&message(3).repeat(2)).unwrap_err().message().contains("one message"));
+    assert!(Call::new(&budget, false).send(&message(3).repeat(2)).unwrap_err().message().contains("one message"));
     let large = &message(3 * MIB)[..9];
     for is_stream in [false, true] {
-        assert_eq!(Call::new(&room, is_stream).send(large).unwrap(), large);
+        assert_eq!(Call::new(&budget, is_stream).send(large).unwrap(), large);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_request_that_trickles_makes_room_for_an_older_one_that_keeps_up() {
-    let (room, bytes) = (Room::new(2 * MIB), message(MIB));
-    let (mut steady, mut trickling) = (Call::new(&room, true), Call::new(&room, false));
+    let (budget, bytes) = (BufferBudget::new(2 * MIB), message(MIB));
+    let (mut steady, mut trickling) = (Call::new(&budget, true), Call::new(&budget, false));
     let mut pieces = bytes.chunks(MIB / 8);
     steady.send(pieces.next().unwrap()).unwrap();
     advance(Duration::from_millis(1)).await;
@@ -108,7 +108,7 @@ async fn a_request_that_trickles_makes_room_for_an_older_one_that_keeps_up() {
         advance(Duration::from_millis(1)).await;
         trickling.send(&[7]).unwrap();
     }
-    let mut newcomer = Call::new(&room, false);
+    let mut newcomer = Call::new(&budget, false);
     newcomer.send(&bytes[..MIB / 2]).unwrap();
     let refusal = from_status(&trickling.send(&[7]).unwrap_err(), true);
     assert_eq!((refusal.code, refusal.maybe_applied), (ErrorCode::Overloaded, false));
@@ -119,8 +119,8 @@ async fn a_request_that_trickles_makes_room_for_an_older_one_that_keeps_up() {
 
 #[tokio::test(start_paused = true)]
 async fn silence_ends_a_request_that_has_begun_but_not_a_stream_at_rest() {
-    let room = Room::new(MIB);
-    let [mut resting, mut stalled, mut slow, mut mute] = [true, true, true, false].map(|kind| Call::new(&room, kind));
+    let budget = BufferBudget::new(MIB);
+    let [mut resting, mut stalled, mut slow, mut mute] = [true, true, true, false].map(|kind| Call::new(&budget, kind));
     resting.send(&message(1)).unwrap();
     stalled.send(&[0]).unwrap();
     mute.send(&[]).unwrap();
