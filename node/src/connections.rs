@@ -1,16 +1,16 @@
 //! Accepts connections, as many as the limit on open files allows, and tells the others why they
 //! are refused.
-//! A connection takes a place when it is accepted, and the server gets it once it has greeted.
+//! A connection takes a place when it is accepted, and the server gets it once it has finished the handshake.
 //! Invariants: clients never take the files that the store and the streams of peers need. If the
-//! system has no file left, accepting pauses and does not spin. A new connection must greet within
+//! system has no file left, accepting pauses and does not spin. A new connection must finish the handshake within
 //! 10 seconds, or it is closed. It is closed at once if another connection needs its place. A
-//! connection that has greeted may stay idle. Under `Required`, it counts as silent until a call other than health is
-//! accepted, and a port keeps at most 1,024 silent ones.
+//! connection that has finished the handshake may stay idle. Under `Required`, it counts as silent until a call other
+//! than health is accepted, and a port keeps at most 1,024 silent ones.
 //! Not here: whose a connection is (`fairness`), what it may ask (`api`), and how dead connections are found, which is
 //! HTTP/2's keepalive (`server`).
 
 mod connection;
-mod greeting;
+mod handshake;
 
 use std::collections::VecDeque;
 use std::io;
@@ -30,7 +30,7 @@ use crate::api::http_api;
 use crate::fairness::Clients;
 use crate::security::{PortKind, Security};
 pub use connection::{ConnectInfo, Connection};
-use greeting::{Greeter, Newcomer};
+use handshake::{Handshaker, Newcomer};
 
 /// How many open files are kept for the listeners and the streams of peers and operators, besides those of the log.
 const FILES_KEPT: u64 = 256;
@@ -39,7 +39,7 @@ const FILES_UNLIMITED: u64 = 1 << 20;
 /// How many connections peers may have, and how many operators may have. It is enough for both
 /// streams of every node in the largest cluster.
 pub const OTHERS_MAX: usize = 4_096;
-/// How many new connections are remembered before those that have greeted are removed from the
+/// How many new connections are remembered before those that have finished the handshake are removed from the
 /// list. Under `Required`, no more than these stay.
 const SILENT_FEW: usize = 1_024;
 /// How many refused connections may still be open.
@@ -81,23 +81,23 @@ pub fn accept(
         clients.limit(connections_max - spare);
     }
     let (to, accepted) = mpsc::channel(1);
-    tokio::spawn(accept_all(listener, connections_max, Greeter { security, port, clients, to }));
+    tokio::spawn(accept_all(listener, connections_max, Handshaker { security, port, clients, to }));
     ReceiverStream::new(accepted)
 }
 
-async fn accept_all(listener: TcpListener, connections_max: usize, greeter: Greeter) {
-    let mut acceptor = Acceptor::new(connections_max, greeter);
+async fn accept_all(listener: TcpListener, connections_max: usize, handshaker: Handshaker) {
+    let mut acceptor = Acceptor::new(connections_max, handshaker);
     let mut sweeps = tokio::time::interval(SWEEP_EVERY);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let stream = tokio::select! {
             accepted = listener.accept() => accepted,
-            _ = sweeps.tick(), if acceptor.greeter.port == PortKind::Client => {
-                let Greeter { security, clients, .. } = &acceptor.greeter;
+            _ = sweeps.tick(), if acceptor.handshaker.port == PortKind::Client => {
+                let Handshaker { security, clients, .. } = &acceptor.handshaker;
                 clients.sweep(|visitor| security.as_ref().is_some_and(|security| visitor.is_revoked(security)));
                 continue;
             }
-            () = acceptor.greeter.to.closed() => return,
+            () = acceptor.handshaker.to.closed() => return,
         };
         match stream {
             Ok((stream, address)) => acceptor.admit(stream, address).await,
@@ -117,30 +117,30 @@ struct Acceptor {
     silent: Silent,
     /// Whether a connection has been refused since there was room.
     is_full: bool,
-    greeter: Greeter,
+    handshaker: Handshaker,
 }
 
 impl Acceptor {
-    fn new(connections_max: usize, greeter: Greeter) -> Acceptor {
+    fn new(connections_max: usize, handshaker: Handshaker) -> Acceptor {
         let (room, refused) = (Semaphore::new(connections_max), Semaphore::new(REFUSED_MAX));
         let (room, refused) = (Arc::new(room), Arc::new(refused));
-        Acceptor { connections_max, room, refused, silent: Silent::default(), is_full: false, greeter }
+        Acceptor { connections_max, room, refused, silent: Silent::default(), is_full: false, handshaker }
     }
 
     async fn admit(&mut self, stream: TcpStream, address: SocketAddr) {
         // Without this, small answers wait until earlier ones are acknowledged. If it fails, the
         // first read shows it.
         let _ = stream.set_nodelay(true);
-        if self.greeter.port == PortKind::Client {
+        if self.handshaker.port == PortKind::Client {
             limit_unsent(&stream);
         }
-        if self.greeter.security.as_ref().is_some_and(Security::is_required) {
+        if self.handshaker.security.as_ref().is_some_and(Security::is_required) {
             self.silent.keep_few().await;
         }
         match self.place().await {
             Some(permit) => {
                 self.is_full = false;
-                self.silent.push(Newcomer { stream, address, permit }, self.greeter.clone());
+                self.silent.push(Newcomer { stream, address, permit }, self.handshaker.clone());
             }
             None => self.refuse(stream),
         }
@@ -164,18 +164,24 @@ impl Acceptor {
             tracing::warn!(connections_max, "no room for another connection; refusing until one closes");
         }
         self.is_full = true;
-        self.greeter.clients.refused();
+        self.handshaker.clients.refused();
         if let Ok(permit) = Arc::clone(&self.refused).try_acquire_owned() {
-            tokio::spawn(refuse(stream, connections_max, self.greeter.security.is_some(), self.greeter.port, permit));
+            tokio::spawn(refuse(
+                stream,
+                connections_max,
+                self.handshaker.security.is_some(),
+                self.handshaker.port,
+                permit,
+            ));
         }
     }
 }
 
-/// The connections that have not greeted yet, the oldest first. Each of them has a place, so their
-/// number is limited. The list may also have as many that have greeted since it was last cleaned.
+/// The connections that have not finished the handshake yet, the oldest first. Each of them has a place, so their
+/// number is limited. The list may also have as many that have finished the handshake since it was last pruned.
 struct Silent {
     waiting: VecDeque<(oneshot::Sender<()>, JoinHandle<()>)>,
-    /// The length at which the list is cleaned next.
+    /// The length at which the list is pruned next.
     prune_at: usize,
 }
 
@@ -186,14 +192,14 @@ impl Default for Silent {
 }
 
 impl Silent {
-    /// Passes `newcomer` on to the server once it has greeted.
-    fn push(&mut self, newcomer: Newcomer, greeter: Greeter) {
+    /// Passes `newcomer` on to the server once it has finished the handshake.
+    fn push(&mut self, newcomer: Newcomer, handshaker: Handshaker) {
         if self.waiting.len() >= self.prune_at {
             self.waiting.retain(|(_, task)| !task.is_finished());
             self.prune_at = SILENT_FEW.max(self.waiting.len().saturating_mul(2));
         }
         let (close, closed) = oneshot::channel();
-        self.waiting.push_back((close, tokio::spawn(greeter.hand_over(newcomer, closed))));
+        self.waiting.push_back((close, tokio::spawn(handshaker.hand_over(newcomer, closed))));
     }
 
     /// Makes room for one more among [`SILENT_FEW`].
@@ -241,12 +247,12 @@ async fn refuse(
         "no room: {connections_max} connections are open, as many as --connections-max and the limit on open files allow"
     );
     let told = async {
-        if offers_tls && greeting::speaks_tls(&stream).await? {
+        if offers_tls && handshake::speaks_tls(&stream).await? {
             // Clear text would make the caller believe that this node is open.
             return Ok(());
         }
         let is_http1 = port == PortKind::Client
-            && matches!(timeout(REFUSED_PATIENCE / 2, greeting::greeted_in_clear(&stream)).await, Ok(Ok(false)));
+            && matches!(timeout(REFUSED_PATIENCE / 2, handshake::has_clear_preface(&stream)).await, Ok(Ok(false)));
         stream.write_all(&if is_http1 { http_api::no_room(&words) } else { go_away(&words) }).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
@@ -334,7 +340,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_that_never_ends_its_greeting_gives_its_place_back() {
+    async fn a_connection_that_never_ends_its_preface_gives_its_place_back() {
         let address = serve(1).await;
         let mut slow = TcpStream::connect(&address).await.unwrap();
         slow.write_all(b"PRI * HT").await.unwrap();
@@ -353,7 +359,7 @@ mod tests {
         let (_second, served) = ask(&address).await;
         assert_eq!(served.code(), Code::InvalidArgument, "{served:?}");
         assert_eq!(soon(oldest.read(&mut [0])).await.unwrap(), 0, "closed without a word");
-        younger.write_all(greeting::GREETING).await.unwrap();
+        younger.write_all(handshake::PREFACE).await.unwrap();
         let (_third, refused) = ask(&address).await;
         assert!(format!("{refused:?}").contains("no room: 3 connections are open"), "{refused:?}");
     }

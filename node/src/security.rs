@@ -4,7 +4,7 @@
 //! - `pass`: who calls, and what they may do. `audit`: what is logged and counted.
 //!
 //! Invariant: core knows nothing of rights. The node that receives a request checks it.
-//! Not here: handshakes (`connections/greeting`), and which call needs a pass (`api/guard`).
+//! Not here: handshakes (`connections/handshake`), and which call needs a pass (`api/guard`).
 
 mod audit;
 mod pass;

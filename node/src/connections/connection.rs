@@ -81,7 +81,7 @@ impl Connection {
         (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false }, sender)
     }
 
-    /// Whether it came to the client port, and did not greet as HTTP/2 does.
+    /// Whether it came to the client port, and did not send the preface of HTTP/2.
     pub fn is_http1(&self) -> bool {
         self.is_http1
     }

@@ -105,7 +105,7 @@ impl Link {
     async fn dial(&self) -> Result<Open, String> {
         // Order: the era is taken before the settings of the dial, so that it is never newer than they are.
         let era = self.identity.security.as_ref().map(Security::era);
-        let (frames, answers, theirs) = greet(&self.identity, self.peer, &self.address(), self.class).await?;
+        let (frames, answers, theirs) = shake_hands(&self.identity, self.peer, &self.address(), self.class).await?;
         let callee = self.judge(theirs)?;
         Ok(Open { frames, answers, callee, era })
     }
@@ -186,7 +186,7 @@ impl Link {
 }
 
 /// Opens a stream to `peer` at `address`, and returns its two ends with the handshake of whoever answers.
-pub(super) async fn greet(
+pub(super) async fn shake_hands(
     identity: &Identity,
     peer: Incarnation,
     address: &str,
@@ -212,7 +212,8 @@ pub(super) async fn greet(
 
 /// The process that answers for `member` at `address`, if one does. Only handshakes are exchanged.
 pub(super) async fn process_at(identity: &Identity, member: Incarnation, address: &str) -> Option<Process> {
-    let (.., theirs) = timeout(OPEN_TIMEOUT, greet(identity, member, address, Class::Background)).await.ok()?.ok()?;
+    let (.., theirs) =
+        timeout(OPEN_TIMEOUT, shake_hands(identity, member, address, Class::Background)).await.ok()?.ok()?;
     let boot = u32::try_from(theirs.boot).ok()?;
     (theirs.incarnation == member.0).then_some(Process { boot, nonce: theirs.nonce })
 }

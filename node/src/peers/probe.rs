@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::Identity;
-use super::link::greet;
+use super::link::shake_hands;
 use super::place::check_move;
 
 /// How long a port may take to answer.
@@ -31,8 +31,8 @@ pub async fn all(identity: &Arc<Identity>, addresses: Vec<String>) -> Vec<Probed
 }
 
 async fn one(identity: Arc<Identity>, address: String) -> Probed {
-    let greeting = timeout(ANSWER_MAX, greet(&identity, Incarnation(0), &address, Class::Background)).await;
-    let incarnation = match greeting {
+    let handshake = timeout(ANSWER_MAX, shake_hands(&identity, Incarnation(0), &address, Class::Background)).await;
+    let incarnation = match handshake {
         Ok(Ok((.., theirs))) => theirs.incarnation,
         Ok(Err(why)) if why.contains("speaks no TLS") => {
             let failure = "the node there is open; it needs --security-dir with this cluster's folder".to_owned();

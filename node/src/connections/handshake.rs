@@ -1,8 +1,8 @@
-//! The life of a connection from its acceptance until it has earned its place: the TLS handshake, the greeting of
-//! HTTP/2, and on a closed node the first call that is accepted. HTTP/1 has no greeting, so there the
+//! The life of a connection from its acceptance until it has earned its place: the TLS handshake, the preface of
+//! HTTP/2, and on a closed node the first call that is accepted. HTTP/1 has no preface, so there the
 //! head of the first request earns the place.
 //!
-//! Invariants: the first byte tells TLS from clear text. Handshake and greeting together take at most 10 seconds.
+//! Invariants: the first byte tells TLS from clear text. Handshake and preface together take at most 10 seconds.
 //! A peer's connection ends 10 seconds after the node has ceased to trust it.
 
 use std::io;
@@ -21,16 +21,16 @@ use super::connection::{Connection, Stream};
 use crate::fairness::Clients;
 use crate::security::{PortKind, Security, Visitor};
 
-/// How long a new connection may take to greet if no other needs its place.
+/// How long a new connection may take for its handshake if no other needs its place.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// How an HTTP/2 client greets (RFC 9113, 3.4).
-pub(super) const GREETING: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// The connection preface of an HTTP/2 client (RFC 9113, 3.4).
+pub(super) const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The first byte of a TLS handshake (RFC 8446, 5.1).
-const HANDSHAKE: u8 = 22;
-/// How often we look for the rest of a greeting that has begun. This is seldom, because thousands
+const TLS_HANDSHAKE: u8 = 22;
+/// How often we look for the rest of a preface that has begun. This is seldom, because thousands
 /// of connections may begin one and stop there. Clients send theirs in one piece, and one that is
 /// already there needs no waiting.
-const GREETING_POLL: Duration = Duration::from_millis(250);
+const PREFACE_POLL: Duration = Duration::from_millis(250);
 /// How long a peer has to move to a new connection.
 const DISTRUST_GRACE: Duration = Duration::from_secs(10);
 /// How long the server may take to drop a connection that was cut.
@@ -38,7 +38,7 @@ const CUT_PATIENCE: Duration = Duration::from_millis(100);
 
 /// What all new connections of a port share.
 #[derive(Clone)]
-pub(super) struct Greeter {
+pub(super) struct Handshaker {
     pub(super) security: Option<Security>,
     pub(super) port: PortKind,
     pub(super) clients: Clients,
@@ -52,17 +52,17 @@ pub(super) struct Newcomer {
     pub(super) permit: OwnedSemaphorePermit,
 }
 
-impl Greeter {
-    /// Passes the connection on to the server once it has greeted. This returns when the connection has earned its
-    /// place or is closed. `evicted` completes when its place is needed.
+impl Handshaker {
+    /// Passes the connection on to the server once it has finished the handshake. This returns when the connection has
+    /// earned its place or is closed. `evicted` completes when its place is needed.
     pub(super) async fn hand_over(self, newcomer: Newcomer, mut evicted: oneshot::Receiver<()>) {
         let Newcomer { stream, address, permit } = newcomer;
-        let greeted = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            greeted = timeout(SILENCE_MAX, self.greeted(stream, address)) => greeted,
+            outcome = timeout(SILENCE_MAX, self.handshake(stream, address)) => outcome,
             _ = &mut evicted => return,
         };
-        let Ok(Ok((stream, is_http2))) = greeted else { return };
+        let Ok(Ok((stream, is_http2))) = outcome else { return };
         let is_http1 = !is_http2 && self.port == PortKind::Client;
         let (chain, visitor) = (stream.chain(), Arc::new(Visitor::new(address, stream.has_tls())));
         let (mut connection, cut) = Connection::new(stream, Arc::clone(&visitor), permit, &self.clients);
@@ -91,11 +91,11 @@ impl Greeter {
         }
     }
 
-    /// The stream, and whether it has greeted as HTTP/2 does.
-    async fn greeted(&self, stream: TcpStream, address: SocketAddr) -> io::Result<(Stream, bool)> {
+    /// The stream, and whether it has sent the preface of HTTP/2.
+    async fn handshake(&self, stream: TcpStream, address: SocketAddr) -> io::Result<(Stream, bool)> {
         let security = match &self.security {
             Some(security) if speaks_tls(&stream).await? => security,
-            _ => return greeted_in_clear(&stream).await.map(|is_http2| (Stream::Clear(stream), is_http2)),
+            _ => return has_clear_preface(&stream).await.map(|is_http2| (Stream::Clear(stream), is_http2)),
         };
         let shaken = TlsAcceptor::from(security.server_config(self.port)).accept(stream).await;
         let mut stream = shaken.inspect_err(|error| {
@@ -103,11 +103,11 @@ impl Greeter {
                 security.refuse_handshake(&Visitor::new(address, true), &why.to_string());
             }
         })?;
-        let mut said = Vec::with_capacity(GREETING.len());
-        while said.len() < GREETING.len() && GREETING.starts_with(&said) {
+        let mut said = Vec::with_capacity(PREFACE.len());
+        while said.len() < PREFACE.len() && PREFACE.starts_with(&said) {
             said.push(stream.read_u8().await?);
         }
-        let is_http2 = said == GREETING;
+        let is_http2 = said == PREFACE;
         if !is_http2 && self.port != PortKind::Client {
             return Err(io::ErrorKind::InvalidData.into());
         }
@@ -118,12 +118,12 @@ impl Greeter {
 pub(super) async fn speaks_tls(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     stream.peek(&mut first).await?;
-    Ok(first == [HANDSHAKE])
+    Ok(first == [TLS_HANDSHAKE])
 }
 
-/// Waits for a whole greeting or for anything else. Returns whether it was the greeting.
-pub(super) async fn greeted_in_clear(stream: &TcpStream) -> io::Result<bool> {
-    let mut bytes = [0; GREETING.len()];
+/// Waits for a whole preface or for anything else. Returns whether it was the preface.
+pub(super) async fn has_clear_preface(stream: &TcpStream) -> io::Result<bool> {
+    let mut bytes = [0; PREFACE.len()];
     loop {
         // The bytes are only peeked at, because the server must read them. A socket may be reported
         // as readable without any.
@@ -131,10 +131,10 @@ pub(super) async fn greeted_in_clear(stream: &TcpStream) -> io::Result<bool> {
         if count == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if count == GREETING.len() || !GREETING.starts_with(bytes.get(..count).unwrap_or_default()) {
-            return Ok(bytes == *GREETING);
+        if count == PREFACE.len() || !PREFACE.starts_with(bytes.get(..count).unwrap_or_default()) {
+            return Ok(bytes == *PREFACE);
         }
-        sleep(GREETING_POLL).await;
+        sleep(PREFACE_POLL).await;
     }
 }
 
@@ -144,10 +144,11 @@ async fn cut_when_distrusted(security: Security, chain: Option<Vec<CertificateDe
         sleep(DISTRUST_GRACE).await;
     };
     tokio::select! {
-        () = cut.closed() => {}
-        () = distrusted => {
-            tracing::warn!("a connection to the peer port is closed, because the CA or the mode that allowed it is gone");
-            let _ = cut.try_send(());
+            () = cut.closed() => {}
+            () = distrusted => {
+                // JSON logs show the target, and filters name it.
+    tracing::warn!(target: "driftkv_node::connections::greeting", "a connection to the peer port is closed, because the CA or the mode that allowed it is gone");
+                let _ = cut.try_send(());
+            }
         }
-    }
 }
