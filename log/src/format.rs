@@ -18,11 +18,11 @@ pub(crate) const FRAME_HEADER: u64 = 32;
 pub(crate) const RECORD_HEADER: u64 = 16;
 /// Records begin at multiples of this.
 pub(crate) const ALIGNMENT: u64 = 8;
-/// The size of a grave.
-pub(crate) const GRAVE_BYTES: u64 = RECORD_HEADER + 32;
+/// The size of a deletion marker.
+pub(crate) const DELETION_MARKER_BYTES: u64 = RECORD_HEADER + 32;
 const VALUE: u8 = 1;
-const KEYED_GRAVE: u8 = 2;
-const GRAVE: u8 = 3;
+const KEYED_DELETION_MARKER: u8 = 2;
+const DELETION_MARKER: u8 = 3;
 const LOST: u8 = 4;
 const FILLER: u8 = 5;
 
@@ -72,12 +72,12 @@ pub(crate) enum Record<'a> {
         value: &'a [u8],
     },
     /// The key was deleted. No segment after the sequence number `horizon` has a value that this hides.
-    Grave {
+    DeletionMarker {
         id: Id,
         horizon: u64,
     },
     /// The same in format 3.
-    KeyedGrave {
+    KeyedDeletionMarker {
         shelf: u8,
         key: &'a [u8],
         horizon: u64,
@@ -97,8 +97,8 @@ impl<'a> Record<'a> {
     pub(crate) fn bytes(&self) -> u64 {
         match self {
             Record::Value { key, value, .. } => stored_bytes(key.len(), value.len()),
-            Record::Grave { .. } => GRAVE_BYTES,
-            Record::KeyedGrave { key, .. } => stored_bytes(key.len(), 8),
+            Record::DeletionMarker { .. } => DELETION_MARKER_BYTES,
+            Record::KeyedDeletionMarker { key, .. } => stored_bytes(key.len(), 8),
             Record::Lost { key, .. } => stored_bytes(key.len(), 40),
             Record::Filler => PAGE,
         }
@@ -124,10 +124,12 @@ impl<'a> Record<'a> {
         let value = rest.get(..value_bytes)?;
         let record = match kind {
             VALUE => Record::Value { shelf, key, value },
-            KEYED_GRAVE => numbers(value).map(|[horizon]| Record::KeyedGrave { shelf, key, horizon })?,
-            GRAVE => {
+            KEYED_DELETION_MARKER => {
+                numbers(value).map(|[horizon]| Record::KeyedDeletionMarker { shelf, key, horizon })?
+            }
+            DELETION_MARKER => {
                 let [group, prefix, print, horizon] = numbers(value)?;
-                Record::Grave { id: Id { shelf, group, prefix, print }, horizon }
+                Record::DeletionMarker { id: Id { shelf, group, prefix, print }, horizon }
             }
             LOST => {
                 let [group, prefix, print, tag, flags] = numbers(value)?;
@@ -151,10 +153,12 @@ impl<'a> Record<'a> {
         };
         match *self {
             Record::Value { shelf, key, value } => put(VALUE, shelf, key, value),
-            Record::KeyedGrave { shelf, key, horizon } => put(KEYED_GRAVE, shelf, key, &horizon.to_le_bytes()),
-            Record::Grave { id, horizon } => {
+            Record::KeyedDeletionMarker { shelf, key, horizon } => {
+                put(KEYED_DELETION_MARKER, shelf, key, &horizon.to_le_bytes())
+            }
+            Record::DeletionMarker { id, horizon } => {
                 let value = [id.group, id.prefix, id.print, horizon].map(u64::to_le_bytes);
-                put(GRAVE, id.shelf, &[], value.as_flattened());
+                put(DELETION_MARKER, id.shelf, &[], value.as_flattened());
             }
             Record::Lost { id, tag, flags, key } => {
                 let value = [id.group, id.prefix, id.print, tag, flags.into()].map(u64::to_le_bytes);

@@ -109,7 +109,7 @@ pub(crate) enum Kind {
     Value,
     Lost,
     /// Its tag is the horizon.
-    Grave,
+    DeletionMarker,
     /// A frame retires the file in the tag. It has no id.
     Retirement,
 }
@@ -131,7 +131,7 @@ impl Item {
 
     /// What it changes in the index, if anything.
     fn slot(&self) -> Option<Slot> {
-        let place = if self.kind == Kind::Grave { Place::NOWHERE } else { self.place };
+        let place = if self.kind == Kind::DeletionMarker { Place::NOWHERE } else { self.place };
         (self.kind != Kind::Retirement).then_some(Slot { name: (self.id.prefix, self.id.print), tag: self.tag, place })
     }
 }
@@ -206,8 +206,10 @@ impl Namer {
         let (kind, id, (tag, flags)) = match *record {
             Record::Value { shelf, key, value } => (Kind::Value, self.id(shelf, key), self.describe(shelf, key, value)),
             Record::Lost { id, tag, flags, .. } => (Kind::Lost, id, (tag, flags)),
-            Record::Grave { id, horizon } => (Kind::Grave, id, (horizon, 0)),
-            Record::KeyedGrave { shelf, key, horizon } => (Kind::Grave, self.id(shelf, key), (horizon, 0)),
+            Record::DeletionMarker { id, horizon } => (Kind::DeletionMarker, id, (horizon, 0)),
+            Record::KeyedDeletionMarker { shelf, key, horizon } => {
+                (Kind::DeletionMarker, self.id(shelf, key), (horizon, 0))
+            }
             Record::Filler => return None,
         };
         Some(Item { kind, id, tag, place: Place::new(file, offset, record.bytes(), flags) })

@@ -138,7 +138,7 @@ pub struct Stats {
     pub scrub_passes: u64,
     /// Damaged records with [`OnDamage::Report`].
     pub damaged_live: u64,
-    /// Damaged records that were overwritten or deleted, and damaged graves.
+    /// Damaged records that were overwritten or deleted, and damaged deletion markers.
     pub damaged_dead: u64,
     /// Damaged headers, summaries, anchors and twins.
     pub damaged_metadata: u64,

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use crate::disk::PAGE;
-use crate::format::GRAVE_BYTES;
+use crate::format::DELETION_MARKER_BYTES;
 use crate::index::Id;
 use crate::reader::{Extent, Fetched, Reader};
 use crate::shared::{Commit, Shared, lock};
@@ -268,7 +268,8 @@ impl Log {
 
     /// Says whether a commit with records of so many bytes would fit, beside those that are not durable yet.
     pub fn room_for(&self, bytes: u64) -> Room {
-        let records = self.unsynced().map(|commit| commit.bytes as u64 + commit.changes.len() as u64 * GRAVE_BYTES);
+        let records =
+            self.unsynced().map(|commit| commit.bytes as u64 + commit.changes.len() as u64 * DELETION_MARKER_BYTES);
         let taken = records.sum::<u64>() + FRAMES_OVERHEAD;
         let mut reservation = lock(&self.shared().reservation);
         reservation.wanted = taken + bytes;

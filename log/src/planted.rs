@@ -38,10 +38,10 @@ pub(crate) enum Bug {
     OldContentsCount,
     /// Keys are told apart only by the bytes that the index knows.
     PrefixIsKey,
-    /// Compaction drops every grave.
-    GravesDropped,
-    /// Compaction copies graves of keys that were put again.
-    GravesOutliveTheirKey,
+    /// Compaction drops every deletion marker.
+    DeletionMarkersDropped,
+    /// Compaction copies deletion markers of keys that were put again.
+    DeletionMarkersOutliveTheirKey,
     /// Commits take the spare that is kept for compaction.
     LastSpareTaken,
     /// Records are not compared with their checksum.

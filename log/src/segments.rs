@@ -1,13 +1,14 @@
 //! The segments of a log, with how much of each is still needed. From that follows which one to compact.
 //!
-//! A grave is needed as long as an older segment may have a value that it hides. So one old segment that stays full
-//! would keep all graves for ever. When they become too many, the oldest segment is therefore compacted in any case.
+//! A deletion marker is needed as long as an older segment may have a value that it hides. So one old segment that
+//! stays full would keep all deletion markers for ever. When they become too many, the oldest segment is therefore
+//! compacted in any case.
 
 use std::collections::BTreeMap;
 
 use crate::anchor::Anchor;
 use crate::disk::{FileId, PAGE};
-use crate::format::{GRAVE_BYTES, Salt};
+use crate::format::{DELETION_MARKER_BYTES, Salt};
 use crate::header::Header;
 use crate::index::{Item, Kind, Place};
 use crate::planted::{Bug, planted};
@@ -33,13 +34,13 @@ pub(crate) struct Segment {
     pub(crate) live: u64,
     /// The size of its largest record.
     pub(crate) largest: u64,
-    /// The bytes of its graves, and the highest of their horizons.
-    pub(crate) graves: u64,
+    /// The bytes of its deletion markers, and the highest of their horizons.
+    pub(crate) marker_bytes: u64,
     pub(crate) horizon: u64,
     pub(crate) has_summary: bool,
     pub(crate) is_damaged: bool,
-    /// Whether damage has taken graves from both the segment and its summary.
-    pub(crate) has_lost_graves: bool,
+    /// Whether damage has taken deletion markers from both the segment and its summary.
+    pub(crate) has_lost_markers: bool,
 }
 
 impl Segment {
@@ -53,19 +54,19 @@ impl Segment {
     /// Notes an item. What is live is counted elsewhere.
     pub(crate) fn count(&mut self, item: &Item) {
         self.largest = self.largest.max(item.place.bytes());
-        if item.kind == Kind::Grave {
-            (self.graves, self.horizon) = (self.graves + GRAVE_BYTES, self.horizon.max(item.tag));
+        if item.kind == Kind::DeletionMarker {
+            (self.marker_bytes, self.horizon) = (self.marker_bytes + DELETION_MARKER_BYTES, self.horizon.max(item.tag));
         }
     }
 
-    /// Whether its graves may hide something, if the log begins with the sequence number `oldest`.
-    pub(crate) fn needs_graves(&self, oldest: u64) -> bool {
+    /// Whether its deletion markers may hide something, if the log begins with the sequence number `oldest`.
+    pub(crate) fn needs_markers(&self, oldest: u64) -> bool {
         oldest <= self.horizon && oldest < self.sequence
     }
 
     /// The most bytes that compaction must copy.
     pub(crate) fn needed(&self, oldest: u64) -> u64 {
-        self.live + if self.needs_graves(oldest) { self.graves } else { 0 }
+        self.live + if self.needs_markers(oldest) { self.marker_bytes } else { 0 }
     }
 
     /// Whether compaction gains more than the frames that it writes cost. Otherwise it would never end.
@@ -139,23 +140,23 @@ impl Segments {
         let oldest = self.oldest_but(0);
         let sum = |of: &dyn Fn(&Segment) -> u64| self.all().map(of).sum::<u64>();
         let (size, live) = (sum(&|segment| segment.size), sum(&|segment| segment.live));
-        // A grave that is lost cannot be copied, so all that it may hide must go first.
-        let must_wait = |segment: &Segment| segment.has_lost_graves && segment.needs_graves(oldest);
+        // A deletion marker that is lost cannot be copied, so all that it may hide must go first.
+        let must_wait = |segment: &Segment| segment.has_lost_markers && segment.needs_markers(oldest);
         let possible = self.sealed.values().filter(|segment| segment.fits(oldest, room) && !must_wait(segment));
         let damaged = possible.clone().find(|segment| segment.is_damaged && need != Need::Now);
         let share = |segment: &Segment| segment.needed(oldest) * WHOLE / segment.size.max(1);
         let worthwhile = possible.clone().filter(|segment| segment.is_worth_compacting(oldest, need));
         let best = worthwhile.min_by_key(|segment| (share(segment), segment.sequence));
         let almost_empty = best.filter(|segment| share(segment) < WHOLE / 8);
-        let has_many_graves = sum(&|segment| segment.needed(oldest) - segment.live) > live / 4 + slack;
-        let is_oldest_due = (has_many_graves || self.all().any(must_wait)) && need != Need::Now;
-        let for_graves = possible.clone().find(|segment| is_oldest_due && segment.sequence == oldest);
+        let has_many_markers = sum(&|segment| segment.needed(oldest) - segment.live) > live / 4 + slack;
+        let is_oldest_due = (has_many_markers || self.all().any(must_wait)) && need != Need::Now;
+        let for_markers = possible.clone().find(|segment| is_oldest_due && segment.sequence == oldest);
         let is_wanted = |segment: &&Segment| match need {
             Need::Now => true,
             _ if size.saturating_sub(2 * slack) > live * WHOLE / (WHOLE - GARBAGE_USUAL) => true,
             Need::Pressure(0) => false,
             Need::Pressure(pressure) => share(segment) + GARBAGE_USUAL * (WHOLE - pressure) / WHOLE <= WHOLE,
         };
-        damaged.or(almost_empty).or(for_graves).or(best.filter(is_wanted)).copied()
+        damaged.or(almost_empty).or(for_markers).or(best.filter(is_wanted)).copied()
     }
 }

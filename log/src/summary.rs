@@ -20,7 +20,7 @@ const SECTOR_HEADER: usize = 16;
 const ITEM_BYTES: usize = 32;
 const HAS_GROUP: u8 = 0x80;
 /// The kinds, numbered from 1 on.
-const KINDS: [Kind; 4] = [Kind::Value, Kind::Lost, Kind::Grave, Kind::Retirement];
+const KINDS: [Kind; 4] = [Kind::Value, Kind::Lost, Kind::DeletionMarker, Kind::Retirement];
 
 /// What is readable of a summary.
 #[derive(Debug, Default)]

@@ -139,7 +139,8 @@ impl Writer {
         }
         let mut hold = Some(hold);
         self.with_ballast(|writer| {
-            // Order: making room may move a value to a new head, and the horizon of its grave must not be lower.
+            // Order: making room may move a value to a new head, and the horizon of its deletion marker must not be
+            // lower.
             writer.make_room(bytes)?;
             for change in changes.clone() {
                 let (record, item) = record_of(change, writer.segments.head.sequence);
@@ -259,6 +260,6 @@ fn record_of(change: &Change, horizon: u64) -> (Record<'_>, Item) {
     let &Change { id, tag, flags, .. } = change;
     match &change.pair {
         Some((key, value)) => (Record::Value { shelf: id.shelf, key, value }, unplaced(Kind::Value, id, tag, flags)),
-        None => (Record::Grave { id, horizon }, unplaced(Kind::Grave, id, horizon, 0)),
+        None => (Record::DeletionMarker { id, horizon }, unplaced(Kind::DeletionMarker, id, horizon, 0)),
     }
 }

@@ -49,7 +49,7 @@ fn under_steady_overwrites_the_log_stays_below_twice_its_records_and_writes_each
 }
 
 #[test]
-fn graves_do_not_pile_up_behind_a_segment_that_stays_full() {
+fn deletion_markers_do_not_pile_up_behind_a_segment_that_stays_full() {
     let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
     write(&mut log, &mut writer, 0..200, Some(VALUE)).unwrap();
     for first in (1_000..60_000).step_by(20) {

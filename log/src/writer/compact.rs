@@ -1,17 +1,17 @@
 //! Frees the space of records that were overwritten or deleted, and of segments with damage. Compaction copies what
 //! is still needed of a segment, the *victim*, to the head. The last of these frames retires the victim.
 //!
-//! It goes by the victim's summary, so it reads no dead record, and needs no grave to be readable. It runs between
-//! two syncs, in steps that are short enough not to be felt. Only this thread changes the index, so no key changes
-//! between the look at its entry and the copy. Another thread reads the victim first, so that no commit waits for
-//! that, unless compaction falls behind or the disk fills up.
+//! It goes by the victim's summary, so it reads no dead record, and needs no deletion marker to be readable. It runs
+//! between two syncs, in steps that are short enough not to be felt. Only this thread changes the index, so no key
+//! changes between the look at its entry and the copy. Another thread reads the victim first, so that no commit waits
+//! for that, unless compaction falls behind or the disk fills up.
 
 use std::sync::Arc;
 
 use super::Writer;
 use super::room::{SPARES_MAX, SPARES_MIN};
 use crate::disk::SUMMARIES;
-use crate::format::{FRAME_HEADER, GRAVE_BYTES, Record, stored_bytes};
+use crate::format::{DELETION_MARKER_BYTES, FRAME_HEADER, Record, stored_bytes};
 use crate::index::{Id, Item, Kind};
 use crate::planted::{Bug, planted};
 use crate::segments::{Need, Room, Segment, WHOLE};
@@ -32,7 +32,7 @@ pub(super) struct Compaction {
     /// The items that are left, the next one last.
     items: Vec<Item>,
     window: Window,
-    /// The lowest sequence number of all other segments. Graves with a lower horizon hide nothing.
+    /// The lowest sequence number of all other segments. Deletion markers with a lower horizon hide nothing.
     oldest: u64,
     copy_bytes: u64,
 }
@@ -172,18 +172,20 @@ impl Writer {
         Ok(self.segments.sealed.get(&head.file).filter(|_| is_sealed).copied())
     }
 
-    /// Adds the live records that damage has taken from both a segment and its summary. Returns false if graves are
-    /// missing that are still needed.
+    /// Adds the live records that damage has taken from both a segment and its summary. Returns false if deletion
+    /// markers are missing that are still needed.
     fn complete_from_index(&mut self, victim: &Segment, items: &mut Vec<Item>) -> bool {
-        items.retain(|item| item.kind == Kind::Grave);
-        if items.len() as u64 * GRAVE_BYTES < victim.graves && victim.needs_graves(self.segments.oldest_but(0)) {
+        items.retain(|item| item.kind == Kind::DeletionMarker);
+        if items.len() as u64 * DELETION_MARKER_BYTES < victim.marker_bytes
+            && victim.needs_markers(self.segments.oldest_but(0))
+        {
             let file = self.shared.disk.path(victim.file);
             tracing::error!(
                 file,
                 "deletes are lost to damage, so this node cannot start until all older segments are rewritten"
             );
             if let Some(segment) = self.segments.get_mut(victim.file) {
-                (segment.is_damaged, segment.has_lost_graves) = (true, true);
+                (segment.is_damaged, segment.has_lost_markers) = (true, true);
             }
             return false;
         }
@@ -235,9 +237,9 @@ impl Writer {
         match item.kind {
             Kind::Retirement => false,
             // A key that was put again hides its older values by itself.
-            Kind::Grave => {
-                let is_deleted = index.get(item.id).is_none() || planted(Bug::GravesOutliveTheirKey);
-                is_deleted && compaction.oldest <= item.tag && !planted(Bug::GravesDropped)
+            Kind::DeletionMarker => {
+                let is_deleted = index.get(item.id).is_none() || planted(Bug::DeletionMarkersOutliveTheirKey);
+                is_deleted && compaction.oldest <= item.tag && !planted(Bug::DeletionMarkersDropped)
             }
             _ => index.has(item),
         }
@@ -246,7 +248,7 @@ impl Writer {
     /// The most that the copy of `item` takes.
     fn bytes_of_copy(&self, victim: &Segment, item: &Item, window: &mut Window) -> Result<u64, Error> {
         Ok(match item.kind {
-            Kind::Grave => GRAVE_BYTES,
+            Kind::DeletionMarker => DELETION_MARKER_BYTES,
             _ => match record_in(window, &*self.shared.disk, victim.salt, item.place.offset(), victim.end)? {
                 Some((record, _)) => record.bytes(),
                 // The record that stands for it has its key.
@@ -257,8 +259,8 @@ impl Writer {
 
     fn copy(&mut self, compaction: &mut Compaction, item: Item) -> Result<(), Error> {
         let (Item { id, tag, place, .. }, Segment { salt, end, .. }) = (item, compaction.victim);
-        if item.kind == Kind::Grave {
-            self.draft.add(&Record::Grave { id, horizon: tag }, item);
+        if item.kind == Kind::DeletionMarker {
+            self.draft.add(&Record::DeletionMarker { id, horizon: tag }, item);
             return Ok(());
         }
         let (reader, on_damage) = (Reader(Arc::clone(&self.shared)), self.shared.namer.on_damage(id));
@@ -299,7 +301,10 @@ impl Writer {
                 };
                 self.draft.add(&Record::Value { shelf: id.shelf, key: &key, value: &value }, item);
             }
-            _ => self.draft.add(&Record::Grave { id, horizon }, Item { kind: Kind::Grave, tag: horizon, ..item }),
+            _ => self.draft.add(
+                &Record::DeletionMarker { id, horizon },
+                Item { kind: Kind::DeletionMarker, tag: horizon, ..item },
+            ),
         }
         Ok(())
     }

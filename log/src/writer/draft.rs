@@ -71,12 +71,12 @@ impl Draft {
         records.add(record, item);
     }
 
-    /// Adds a value or a grave, and its twin.
+    /// Adds a value or a deletion marker, and its twin.
     pub(super) fn add_pair(&mut self, record: &Record, item: Item) {
         for id in [item.id, item.id.twin()] {
             let record = match *record {
                 Record::Value { key, value, .. } => Record::Value { shelf: id.shelf, key, value },
-                Record::Grave { horizon, .. } => Record::Grave { id, horizon },
+                Record::DeletionMarker { horizon, .. } => Record::DeletionMarker { id, horizon },
                 other => other,
             };
             self.add(&record, Item { id, ..item });

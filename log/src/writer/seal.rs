@@ -22,7 +22,7 @@ impl Writer {
             self.shared.disk.write_synced(file, 0, &[0; PAGE as usize])?;
         }
         let kept = self.items.get(..self.items.partition_point(|item| item.place.offset() < end)).unwrap_or_default();
-        let mut old = Segment { end, graves: 0, ..self.segments.head };
+        let mut old = Segment { end, marker_bytes: 0, ..self.segments.head };
         kept.iter().for_each(|item| old.count(item));
         let is_kept = old.end > old.start;
         old.has_summary = is_kept && Summary::write(&*self.shared.disk, &old, kept)?;
