@@ -89,7 +89,7 @@ pub(crate) enum Record<'a> {
         flags: u8,
         key: &'a [u8],
     },
-    /// A page of zeros, which keeps records apart from their twins.
+    /// A page of zeros, which keeps records apart from their mirror copies.
     Filler,
 }
 

@@ -29,8 +29,8 @@ const LENGTH_BITS: u32 = 17;
 /// From so many steps on, a length is rounded up to [`LARGE_STEP`] bytes.
 const LARGE: u64 = 1 << (LENGTH_BITS - 1);
 const LARGE_STEP: u64 = 32 << 10;
-/// The twins of a shelf lie on the shelf with this bit added.
-const TWINS: u8 = 0x80;
+/// The mirror copies of a shelf lie on the shelf with this bit added.
+const MIRRORS: u8 = 0x80;
 
 /// Where a record is, and its flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,12 +94,12 @@ impl Id {
     }
 
     /// The id of the other copy of a record that is stored twice.
-    pub(crate) fn twin(self) -> Id {
-        Id { shelf: self.shelf ^ TWINS, ..self }
+    pub(crate) fn mirror(self) -> Id {
+        Id { shelf: self.shelf ^ MIRRORS, ..self }
     }
 
-    pub(crate) fn is_twin(self) -> bool {
-        self.shelf & TWINS != 0
+    pub(crate) fn is_mirror(self) -> bool {
+        self.shelf & MIRRORS != 0
     }
 }
 
@@ -160,7 +160,7 @@ impl Namer {
     }
 
     fn shelf(&self, shelf: u8) -> Option<&Shelf> {
-        self.shelves.get(usize::from(shelf & !TWINS))
+        self.shelves.get(usize::from(shelf & !MIRRORS))
     }
 
     pub(crate) fn is_grouped(&self, shelf: u8) -> bool {
@@ -220,7 +220,7 @@ impl Namer {
 pub(crate) struct Index {
     /// The entries of each shelf and group.
     groups: BTreeMap<(u8, u64), Sorted>,
-    /// Twins count for neither of these.
+    /// Mirror copies count for neither of these.
     keys: u64,
     bytes: u64,
 }
@@ -242,7 +242,7 @@ impl Index {
         let sorted = self.groups.entry(group).or_default();
         let (bytes, is_gone) = (sorted.bytes(), slot.place == Place::NOWHERE);
         let before = if is_gone { sorted.remove(slot.name) } else { sorted.insert(slot) };
-        if !item.id.is_twin() {
+        if !item.id.is_mirror() {
             self.bytes = self.bytes + sorted.bytes() - bytes;
             self.keys = self.keys + u64::from(!is_gone) - u64::from(before.is_some());
         }

@@ -68,7 +68,7 @@ pub enum OnDamage {
     /// The key counts as deleted.
     Forget,
     /// Each record is stored twice, and the other copy is used. The loss of both is an error.
-    UseTwin,
+    UseMirror,
 }
 
 /// How a log is opened.
@@ -140,7 +140,7 @@ pub struct Stats {
     pub damaged_live: u64,
     /// Damaged records that were overwritten or deleted, and damaged deletion markers.
     pub damaged_dead: u64,
-    /// Damaged headers, summaries, anchors and twins.
+    /// Damaged headers, summaries, anchors and mirror copies.
     pub damaged_metadata: u64,
     /// Damaged records with [`OnDamage::Forget`], for each shelf.
     pub forgotten: [u64; 4],

@@ -18,7 +18,7 @@ use crate::{Change, Entry, Error, Found, Pair, stored_bytes};
 
 /// How many entries a scan takes from the index at once.
 const SCAN_ENTRIES: usize = 256;
-/// What two frames may need besides their records: their padding, and the filler before twins.
+/// What two frames may need besides their records: their padding, and the filler before mirror copies.
 const FRAMES_OVERHEAD: u64 = 4 * PAGE;
 
 /// The newest change of a key that is not durable.

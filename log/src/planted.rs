@@ -31,9 +31,9 @@ pub(crate) enum Bug {
     /// Compaction drops a damaged record without a trace.
     LossForgotten,
     /// Records that must be stored twice share a page.
-    TwinsSharePages,
+    MirrorsSharePages,
     /// They stay in one segment when that is sealed.
-    TwinsShareSegments,
+    MirrorsShareSegments,
     /// Checksums are the same in each use of a file.
     OldContentsCount,
     /// Keys are told apart only by the bytes that the index knows.

@@ -100,7 +100,7 @@ impl Reader {
         };
         match self.0.namer.on_damage(id) {
             OnDamage::Forget => Ok(Found::Absent),
-            OnDamage::UseTwin if !id.is_twin() => match self.read(id.twin(), extent)? {
+            OnDamage::UseMirror if !id.is_mirror() => match self.read(id.mirror(), extent)? {
                 Found::Whole(pair) => Ok(Found::Whole(pair)),
                 _ => Err(self.0.disk.damaged(
                     location.place.file(),

@@ -80,7 +80,7 @@ pub(crate) fn recover(
     progress: &dyn Fn(u64, u64),
 ) -> Result<(Log, Writer), Error> {
     let recovered = read(disk, options, &anchor, &mut Gaps::Refuse, progress)?;
-    check_twins(&recovered.shared)?;
+    check_mirrors(&recovered.shared)?;
     let log = Log::new(Arc::clone(&recovered.shared), anchor.origin);
     let mut writer = Writer::new(recovered, options, anchor);
     if !anchor.has_format_3() {
@@ -188,8 +188,8 @@ fn replay(
 }
 
 /// Reads both copies of all records that are stored twice, so that a node never runs without one.
-fn check_twins(shared: &Arc<Shared>) -> Result<(), Error> {
+fn check_mirrors(shared: &Arc<Shared>) -> Result<(), Error> {
     let reader = Reader(Arc::clone(shared));
-    let mut ids = shared.twinned().into_iter().flat_map(|entry| [entry.id, entry.id.twin()]);
+    let mut ids = shared.mirrored().into_iter().flat_map(|entry| [entry.id, entry.id.mirror()]);
     ids.try_for_each(|id| reader.read(id, Extent::Whole).map(drop))
 }

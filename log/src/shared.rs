@@ -98,11 +98,11 @@ impl Shared {
         lock(&self.durable).locate(id)
     }
 
-    /// The entries of all records that must have a twin.
-    pub(crate) fn twinned(&self) -> Vec<Entry> {
+    /// The entries of all records that must have a mirror copy.
+    pub(crate) fn mirrored(&self) -> Vec<Entry> {
         let durable = lock(&self.durable);
         let groups =
-            durable.index.groups().filter(|id| !id.is_twin() && self.namer.on_damage(*id) == OnDamage::UseTwin);
+            durable.index.groups().filter(|id| !id.is_mirror() && self.namer.on_damage(*id) == OnDamage::UseMirror);
         let members = |first: Id| {
             durable.index.from(first).take_while(move |(id, ..)| (id.shelf, id.group) == (first.shelf, first.group))
         };
@@ -125,7 +125,7 @@ impl Shared {
         let (count, outcome) = match self.namer.on_damage(id) {
             OnDamage::Report => (Some(&mut stats.damaged_live), "it must be replaced by a good copy"),
             OnDamage::Forget => (stats.forgotten.get_mut(usize::from(id.shelf)), "it is lost, and counts as absent"),
-            OnDamage::UseTwin => (Some(&mut stats.damaged_metadata), "it is stored twice"),
+            OnDamage::UseMirror => (Some(&mut stats.damaged_metadata), "it is stored twice"),
         };
         count.into_iter().for_each(|count| *count += 1);
         drop(stats);

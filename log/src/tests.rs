@@ -49,7 +49,7 @@ fn describe(_: &[u8], value: &[u8]) -> (u64, u8) {
 }
 
 fn by_group(group: u64) -> OnDamage {
-    if group % 8 < 2 { OnDamage::Forget } else { OnDamage::UseTwin }
+    if group % 8 < 2 { OnDamage::Forget } else { OnDamage::UseMirror }
 }
 
 fn set(log: &mut Log, shelf: u8, key: Bytes, value: Option<Bytes>) {

@@ -1,15 +1,15 @@
 //! The half of a log that writes. It appends a frame to the *head*, the newest segment, syncs it, and only then
 //! changes the index.
 //! Not here: the first writes after a start (`settle`), where the room for a frame comes from (`room`), the next
-//! segment (`seal`), second copies (`twins`), compaction (`compact`) and scrubbing (`scrub`).
+//! segment (`seal`), second copies (`mirrors`), compaction (`compact`) and scrubbing (`scrub`).
 
 mod compact;
 mod draft;
+mod mirrors;
 mod room;
 mod scrub;
 mod seal;
 mod settle;
-mod twins;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,8 +55,8 @@ pub struct Writer {
     sequence: u64,
     /// What must be done before the first write.
     unsettled: Option<Unsettled>,
-    /// Whether it is known that no twin is missing, or in one sealed segment with its record.
-    are_twins_apart: bool,
+    /// Whether it is known that no mirror copy is missing, or in one sealed segment with its record.
+    are_mirrors_apart: bool,
     space: Space,
     draft: Draft,
     compaction: Option<Compaction>,
@@ -81,7 +81,7 @@ impl Writer {
             sequence: segments.head.sequence + u64::from(options.secret as u32),
             segments,
             items,
-            are_twins_apart: false,
+            are_mirrors_apart: false,
             unsettled: Some(unsettled),
             space: Space::new(options.segment_bytes_min),
             draft: Draft::default(),
@@ -130,9 +130,9 @@ impl Writer {
     ) -> Result<(), Error> {
         self.settle()?;
         let namer = self.shared.namer;
-        let has_twin = |change: &Change| namer.on_damage(change.id) == OnDamage::UseTwin;
-        let size = |change: &Change| record_of(change, 0).0.bytes() << u8::from(has_twin(change));
-        let filler = if changes.clone().any(has_twin) { PAGE } else { 0 };
+        let has_mirror = |change: &Change| namer.on_damage(change.id) == OnDamage::UseMirror;
+        let size = |change: &Change| record_of(change, 0).0.bytes() << u8::from(has_mirror(change));
+        let filler = if changes.clone().any(has_mirror) { PAGE } else { 0 };
         let bytes = FRAME_HEADER + filler + changes.clone().map(size).sum::<u64>();
         if bytes > FRAME_BYTES_MAX {
             return Err(Error::TooLarge(bytes));
@@ -144,7 +144,7 @@ impl Writer {
             writer.make_room(bytes)?;
             for change in changes.clone() {
                 let (record, item) = record_of(change, writer.segments.head.sequence);
-                if has_twin(change) { writer.draft.add_pair(&record, item) } else { writer.draft.add(&record, item) }
+                if has_mirror(change) { writer.draft.add_pair(&record, item) } else { writer.draft.add(&record, item) }
             }
             writer.append(commit, 0, || hold.take().into_iter().for_each(|hold| hold()))
         })?;
@@ -192,7 +192,7 @@ impl Writer {
     /// then no longer pass for a torn write. On a full disk, the next start does without that.
     pub fn close(mut self) -> Result<(), Error> {
         let close = |writer: &mut Writer| {
-            writer.separate_twins()?;
+            writer.separate_mirrors()?;
             let (disk, head) = (&*writer.shared.disk, writer.segments.head);
             if head.end > head.start && Summary::write(disk, &head, &writer.items)? {
                 disk.sync_names().map_err(disk.failed(head.file))?;

@@ -51,7 +51,7 @@ impl Loader {
                 sorted.append(&mut waiting, false);
             }
             sorted.append(&mut waiting, true);
-            if !(super::Id { shelf, ..Default::default() }).is_twin() {
+            if !(super::Id { shelf, ..Default::default() }).is_mirror() {
                 (index.keys, index.bytes) = (index.keys + keys, index.bytes + sorted.bytes());
             }
             index.groups.extend((keys > 0).then_some(((shelf, 0), sorted)));

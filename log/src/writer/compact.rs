@@ -54,7 +54,7 @@ impl Writer {
     pub fn compact(&mut self, limit: u64) -> Result<bool, Error> {
         let has_more = self.when_there_is_room(|writer| {
             let has_more = writer.keep_pace(limit)? || writer.summarize()?;
-            writer.separate_twins()?;
+            writer.separate_mirrors()?;
             Ok(has_more)
         })?;
         Ok(has_more == Some(true))
@@ -265,7 +265,7 @@ impl Writer {
         }
         let (reader, on_damage) = (Reader(Arc::clone(&self.shared)), self.shared.namer.on_damage(id));
         match (record_in(&mut compaction.window, &*self.shared.disk, salt, place.offset(), end)?, on_damage) {
-            (Some((record @ Record::Value { .. }, _)), OnDamage::Report | OnDamage::UseTwin) => {
+            (Some((record @ Record::Value { .. }, _)), OnDamage::Report | OnDamage::UseMirror) => {
                 self.draft.add(&record, item)
             }
             // Whoever was told that it is absent must not see it again.
@@ -291,8 +291,8 @@ impl Writer {
                 let record = Record::Lost { id, tag: item.tag, flags: item.place.flags(), key: &key };
                 self.draft.add(&record, Item { kind: Kind::Lost, ..item });
             }
-            OnDamage::UseTwin => {
-                let Found::Whole((key, value)) = reader.read(id.twin(), Extent::Whole)? else {
+            OnDamage::UseMirror => {
+                let Found::Whole((key, value)) = reader.read(id.mirror(), Extent::Whole)? else {
                     return Err(self.shared.disk.damaged(
                         item.place.file(),
                         item.place.offset(),

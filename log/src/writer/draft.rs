@@ -20,7 +20,7 @@ struct Records {
 pub(super) struct Draft {
     records: Records,
     /// They follow the other records after a filler.
-    twins: Records,
+    mirrors: Records,
     frame: Vec<u8>,
 }
 
@@ -48,32 +48,32 @@ impl Draft {
     /// The length of the frame.
     pub(super) fn len(&self) -> u64 {
         let filler = if self.has_filler() { PAGE } else { 0 };
-        FRAME_HEADER + self.records.bytes.len() as u64 + filler + self.twins.bytes.len() as u64
+        FRAME_HEADER + self.records.bytes.len() as u64 + filler + self.mirrors.bytes.len() as u64
     }
 
     /// The length of the frame with one more record.
     pub(super) fn len_with(&self, id: Id, bytes: u64) -> u64 {
-        let others = if id.is_twin() { &self.records } else { &self.twins };
+        let others = if id.is_mirror() { &self.records } else { &self.mirrors };
         self.len() + bytes + if self.has_filler() || others.items.is_empty() { 0 } else { PAGE }
     }
 
     fn has_filler(&self) -> bool {
-        !self.records.items.is_empty() && !self.twins.items.is_empty()
+        !self.records.items.is_empty() && !self.mirrors.items.is_empty()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.records.items.is_empty() && self.twins.items.is_empty()
+        self.records.items.is_empty() && self.mirrors.items.is_empty()
     }
 
     /// Adds a record. Of the item's place, only the flags count.
     pub(super) fn add(&mut self, record: &Record, item: Item) {
-        let records = if item.id.is_twin() { &mut self.twins } else { &mut self.records };
+        let records = if item.id.is_mirror() { &mut self.mirrors } else { &mut self.records };
         records.add(record, item);
     }
 
-    /// Adds a value or a deletion marker, and its twin.
+    /// Adds a value or a deletion marker, and its mirror copy.
     pub(super) fn add_pair(&mut self, record: &Record, item: Item) {
-        for id in [item.id, item.id.twin()] {
+        for id in [item.id, item.id.mirror()] {
             let record = match *record {
                 Record::Value { key, value, .. } => Record::Value { shelf: id.shelf, key, value },
                 Record::DeletionMarker { horizon, .. } => Record::DeletionMarker { id, horizon },
@@ -91,8 +91,8 @@ impl Draft {
         self.frame.clear();
         self.frame.shrink_to(BUFFER_KEPT);
         self.frame.resize(FRAME_HEADER as usize, 0);
-        let has_filler = self.has_filler() && !planted(Bug::TwinsSharePages);
-        for (records, is_apart) in [(&mut self.records, false), (&mut self.twins, has_filler)] {
+        let has_filler = self.has_filler() && !planted(Bug::MirrorsSharePages);
+        for (records, is_apart) in [(&mut self.records, false), (&mut self.mirrors, has_filler)] {
             if is_apart {
                 Record::Filler.write(&mut self.frame);
             }
@@ -109,6 +109,6 @@ impl Draft {
 
     pub(super) fn clear(&mut self) {
         self.records.clear();
-        self.twins.clear();
+        self.mirrors.clear();
     }
 }

@@ -58,7 +58,7 @@ impl Writer {
         self.space.spares.pop();
         lock(&self.shared.durable).set_salt(file, head.salt);
         (self.segments.head, self.items, self.has_changed) = (head, Vec::new(), true);
-        self.are_twins_apart = false;
+        self.are_mirrors_apart = false;
         self.segments.sealed.extend((old.file != 0).then_some((old.file, old)));
         self.apply(items);
         if !is_kept && self.segments.sealed.remove(&old.file).is_some() {

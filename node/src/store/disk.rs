@@ -97,7 +97,7 @@ impl Forgotten {
 
 /// The notes of requests are many, and their loss only costs the recognition of retries.
 fn on_damage_to_meta(group: u64) -> OnDamage {
-    if group.to_be_bytes().starts_with(b"note") { OnDamage::Forget } else { OnDamage::UseTwin }
+    if group.to_be_bytes().starts_with(b"note") { OnDamage::Forget } else { OnDamage::UseMirror }
 }
 
 fn tag_and_flags(key: &[u8], record: &[u8]) -> (u64, u8) {
