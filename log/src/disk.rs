@@ -26,7 +26,7 @@ pub(crate) const BALLAST: FileId = 2 << 16;
 /// The system writes whole pages, and many disks do too.
 pub(crate) const PAGE: u64 = 4_096;
 /// A file system with so many free bytes is not full, whatever a write says.
-const ROOMY: u64 = 64 << 20;
+const AMPLE_BYTES: u64 = 64 << 20;
 
 /// How large a file is. Both numbers are 0 if it is absent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -79,7 +79,7 @@ pub trait Disk: Send + Sync {
     fn announce(&self, file: FileId, at: u64, bytes: u64);
     /// Brings parts of files into the system's cache, and lets the caller see when they are there.
     fn prefetch(&self, parts: Vec<(FileId, Range<u64>)>) -> Prefetch;
-    /// Drops the file from the system's cache. That makes room for live records. It also makes the next use cheaper,
+    /// Drops the file from the system's cache. That makes space for live records. It also makes the next use cheaper,
     /// because a small write to a large cached block costs as much as a large one.
     fn forget(&self, file: FileId);
     /// The name of the file for people.
@@ -103,11 +103,11 @@ impl dyn Disk + '_ {
         }
     }
 
-    /// Does the same for a write or a sync. If the file system has room, it is the device below it that has none, as
+    /// Does the same for a write or a sync. If the file system has space, it is the device below it that has none, as
     /// in a thin pool. Nothing that the log removes helps then, and each attempt may cost the file system its journal.
     pub(crate) fn failed_to_write(&self, file: FileId) -> impl Fn(io::Error) -> Error {
         move |error| match error.kind() {
-            ErrorKind::StorageFull if (ROOMY..u64::MAX).contains(&self.free()) => {
+            ErrorKind::StorageFull if (AMPLE_BYTES..u64::MAX).contains(&self.free()) => {
                 Error::Io { path: self.path(file), error }
             }
             _ => self.failed(file)(error),

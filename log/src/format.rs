@@ -197,7 +197,7 @@ impl Frame {
         Some(Frame { commit, records_bytes, retired: rest.get_u32_le(), fold: rest.get_u64_le() })
     }
 
-    /// Completes a frame for `offset`. `bytes` has room for the header, followed by records without checksums.
+    /// Completes a frame for `offset`. `bytes` has space for the header, followed by records without checksums.
     pub(crate) fn seal(salt: Salt, offset: u64, bytes: &mut [u8], commit: u64, retired: FileId) {
         let Some((header, records)) = bytes.split_at_mut_checked(FRAME_HEADER as usize) else { return };
         let (mut at, mut folded) = (0, 0);

@@ -36,7 +36,7 @@ pub use convert::{Converted, Pass, Visit, convert, discard, is_in_force};
 pub use disk::{Disk, FileId, Folder, Prefetch, Size, open_files_max};
 pub use format::stored_bytes;
 pub use index::{BYTES_PER_KEY, Id};
-pub use log::{Log, Room};
+pub use log::{Headroom, Log};
 pub use reader::{Extent, Fetched, Reader, START_BYTES};
 pub use recover::open;
 pub use salvage::{Gap, salvage};
@@ -122,9 +122,9 @@ pub enum Found<T> {
 pub struct Stats {
     /// The records that the index points to.
     pub live_bytes: u64,
-    /// The rest of the segments, without the room in the head.
+    /// The rest of the segments, without the space in the head.
     pub garbage_bytes: u64,
-    /// The room in the head, the spares and the ballast.
+    /// The space in the head, the spares and the ballast.
     pub spare_bytes: u64,
     /// How many segments there are.
     pub segments: u64,
@@ -158,7 +158,7 @@ struct Change {
 /// Why a log cannot go on. After any of these but [`Error::Full`], both halves must be dropped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The disk has no room. Nothing is lost, and the call may be repeated.
+    /// The disk has no space. Nothing is lost, and the call may be repeated.
     #[error("{path}: {error}")]
     Full {
         /// The file or folder.

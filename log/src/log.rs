@@ -32,7 +32,7 @@ struct Newest {
 
 /// Whether the disk has space for the next commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Room {
+pub enum Headroom {
     /// The space is reserved, so no other program can take it.
     Reserved,
     /// The next [`crate::Writer::sync`] tries to reserve it.
@@ -267,7 +267,7 @@ impl Log {
     }
 
     /// Says whether a commit with records of so many bytes would fit, beside those that are not durable yet.
-    pub fn room_for(&self, bytes: u64) -> Room {
+    pub fn headroom_for(&self, bytes: u64) -> Headroom {
         let records =
             self.unsynced().map(|commit| commit.bytes as u64 + commit.changes.len() as u64 * DELETION_MARKER_BYTES);
         let taken = records.sum::<u64>() + FRAMES_OVERHEAD;
@@ -275,9 +275,9 @@ impl Log {
         reservation.wanted = taken + bytes;
         let reserved = reservation.reserved.saturating_sub(taken);
         match reservation.short_at {
-            Some(free) => Room::Short { reserved, free },
-            None if reservation.wanted <= reservation.reserved => Room::Reserved,
-            None => Room::Wanted { reserved },
+            Some(free) => Headroom::Short { reserved, free },
+            None if reservation.wanted <= reservation.reserved => Headroom::Reserved,
+            None => Headroom::Wanted { reserved },
         }
     }
 

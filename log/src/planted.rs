@@ -22,7 +22,7 @@ pub(crate) enum Bug {
     ReservesTwice,
     /// No ballast is given back when a write finds the disk full.
     BallastKept,
-    /// A commit that needs room waits for a segment with as much garbage as usual.
+    /// A commit that needs space waits for a segment with as much garbage as usual.
     SmallGainsIgnored,
     /// A record that fails its check is left out, so the one before it counts.
     DamageRevealsOlder,

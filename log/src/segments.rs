@@ -15,7 +15,7 @@ use crate::planted::{Bug, planted};
 
 /// Shares are counted in so many parts.
 pub(crate) const WHOLE: u64 = 1_024;
-/// With room on the disk, so much of a log may be garbage. The log then has 1.75 times its live bytes.
+/// With space on the disk, so much of a log may be garbage. The log then has 1.75 times its live bytes.
 const GARBAGE_USUAL: u64 = WHOLE * 3 / 7;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -71,15 +71,15 @@ impl Segment {
 
     /// Whether compaction gains more than the frames that it writes cost. Otherwise it would never end.
     pub(crate) fn is_worth_compacting(&self, oldest: u64, need: Need) -> bool {
-        // Compaction leaves some room unused too, if the next record is large.
+        // Compaction leaves some space unused too, if the next record is large.
         let used = if self.end < self.size / 2 { self.size } else { self.end }.saturating_sub(self.start);
         let needed = self.needed(oldest);
         let (pages, share) = if need == Need::Now && !planted(Bug::SmallGainsIgnored) { (3, 256) } else { (4, 32) };
         used.saturating_sub(needed) >= pages * PAGE + needed / share
     }
 
-    pub(crate) fn fits(&self, oldest: u64, room: Room) -> bool {
-        self.needed(oldest) <= room.total && self.largest.min(self.live) <= room.frame
+    pub(crate) fn fits(&self, oldest: u64, free_space: FreeSpace) -> bool {
+        self.needed(oldest) <= free_space.total && self.largest.min(self.live) <= free_space.frame
     }
 }
 
@@ -88,20 +88,20 @@ impl Segment {
 pub(crate) enum Need {
     /// With 0, the log only must not grow too large for its live records. With [`WHOLE`], the disk is almost full.
     Pressure(u64),
-    /// The room for commits is running out, so every gain is worth its work.
+    /// The space for commits is running out, so every gain is worth its work.
     Now,
 }
 
 /// How many bytes of records fit into the space that the log has reserved.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Room {
+pub(crate) struct FreeSpace {
     pub(crate) total: u64,
     /// How many fit into one frame.
     pub(crate) frame: u64,
 }
 
-impl Room {
-    pub(crate) const ENDLESS: Room = Room { total: u64::MAX, frame: u64::MAX };
+impl FreeSpace {
+    pub(crate) const ENDLESS: FreeSpace = FreeSpace { total: u64::MAX, frame: u64::MAX };
 }
 
 /// The head and the sealed segments. A log that has just been created has none.
@@ -136,13 +136,13 @@ impl Segments {
     }
 
     /// The segment to compact next, if any. `slack` is the size of a segment.
-    pub(crate) fn victim(&self, need: Need, room: Room, slack: u64) -> Option<Segment> {
+    pub(crate) fn victim(&self, need: Need, free_space: FreeSpace, slack: u64) -> Option<Segment> {
         let oldest = self.oldest_but(0);
         let sum = |of: &dyn Fn(&Segment) -> u64| self.all().map(of).sum::<u64>();
         let (size, live) = (sum(&|segment| segment.size), sum(&|segment| segment.live));
         // A deletion marker that is lost cannot be copied, so all that it may hide must go first.
         let must_wait = |segment: &Segment| segment.has_lost_markers && segment.needs_markers(oldest);
-        let possible = self.sealed.values().filter(|segment| segment.fits(oldest, room) && !must_wait(segment));
+        let possible = self.sealed.values().filter(|segment| segment.fits(oldest, free_space) && !must_wait(segment));
         let damaged = possible.clone().find(|segment| segment.is_damaged && need != Need::Now);
         let share = |segment: &Segment| segment.needed(oldest) * WHOLE / segment.size.max(1);
         let worthwhile = possible.clone().filter(|segment| segment.is_worth_compacting(oldest, need));

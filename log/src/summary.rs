@@ -89,9 +89,9 @@ fn encode(segment: &Segment, items: &[Item]) -> Vec<u8> {
     let (salt, mut items) = (segment.salt.of_summary(segment.end), items.iter().peekable());
     let (mut out, mut from) = (Vec::new(), 0);
     while from < segment.end {
-        let (mut body, room) = (Vec::with_capacity(SECTOR as usize), SECTOR as usize - SECTOR_HEADER);
+        let (mut body, capacity) = (Vec::with_capacity(SECTOR as usize), SECTOR as usize - SECTOR_HEADER);
         while let Some(item) =
-            items.next_if(|item| body.len() + ITEM_BYTES + 8 * usize::from(item.id.group != 0) <= room)
+            items.next_if(|item| body.len() + ITEM_BYTES + 8 * usize::from(item.id.group != 0) <= capacity)
         {
             let code = KINDS.iter().take_while(|kind| **kind != item.kind).count() as u8 + 1;
             body.put_slice(&[if item.id.group == 0 { code } else { code | HAS_GROUP }, item.id.shelf]);

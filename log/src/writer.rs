@@ -1,24 +1,24 @@
 //! The half of a log that writes. It appends a frame to the *head*, the newest segment, syncs it, and only then
 //! changes the index.
-//! Not here: the first writes after a start (`settle`), where the room for a frame comes from (`room`), the next
+//! Not here: the first writes after a start (`settle`), where the space for a frame comes from (`spares`), the next
 //! segment (`seal`), second copies (`mirrors`), compaction (`compact`) and scrubbing (`scrub`).
 
 mod compact;
 mod draft;
 mod mirrors;
-mod room;
 mod scrub;
 mod seal;
 mod settle;
+mod spares;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use self::compact::Compaction;
 use self::draft::{Draft, unplaced};
-use self::room::Space;
 use self::scrub::Scrub;
 pub(crate) use self::settle::Unsettled;
+use self::spares::Space;
 use crate::anchor::Anchor;
 use crate::disk::{FileId, PAGE, Prefetch, unless_full};
 use crate::format::{FRAME_HEADER, Record};
@@ -117,7 +117,7 @@ impl Writer {
             commits.append(&mut queue);
             *queue = commits;
         }
-        self.publish_room();
+        self.publish_space();
         outcome.map(|()| self.synced())
     }
 
@@ -139,9 +139,9 @@ impl Writer {
         }
         let mut hold = Some(hold);
         self.with_ballast(|writer| {
-            // Order: making room may move a value to a new head, and the horizon of its deletion marker must not be
+            // Order: making space may move a value to a new head, and the horizon of its deletion marker must not be
             // lower.
-            writer.make_room(bytes)?;
+            writer.make_space(bytes)?;
             for change in changes.clone() {
                 let (record, item) = record_of(change, writer.segments.head.sequence);
                 if has_mirror(change) { writer.draft.add_pair(&record, item) } else { writer.draft.add(&record, item) }
@@ -166,7 +166,7 @@ impl Writer {
     /// times a second, because small commits may free much without ending a segment.
     pub fn review(&mut self) -> Result<(), Error> {
         (self.has_changed, self.scrub.may_summarize) = (true, true);
-        self.when_there_is_room(|writer| {
+        self.when_there_is_space(|writer| {
             writer.review_space()?;
             if writer.anchor.is_uneven {
                 writer.anchor.save_both(&*writer.shared.disk)?;
@@ -178,13 +178,13 @@ impl Writer {
     }
 
     /// Runs work that can wait if the disk is full.
-    fn when_there_is_room<T>(
+    fn when_there_is_space<T>(
         &mut self,
         work: impl FnOnce(&mut Writer) -> Result<T, Error>,
     ) -> Result<Option<T>, Error> {
         let outcome = unless_full(self.settle().and_then(|()| work(self)));
         self.draft.clear();
-        self.publish_room();
+        self.publish_space();
         outcome
     }
 
@@ -201,7 +201,7 @@ impl Writer {
             (writer.anchor.end, writer.anchor.is_closed) = (head.end, !writer.space.is_head_abandoned);
             writer.anchor.save_both(disk)
         };
-        self.when_there_is_room(close).map(drop)
+        self.when_there_is_space(close).map(drop)
     }
 
     pub(crate) fn finish_conversion(mut self) -> Result<(), Error> {
@@ -215,7 +215,7 @@ impl Writer {
         self.shared.synced.load(Ordering::Acquire)
     }
 
-    /// Writes the draft as a frame, for which the head must have room.
+    /// Writes the draft as a frame, for which the head must have space.
     fn append(&mut self, commit: u64, retired: FileId, hold: impl FnOnce()) -> Result<(), Error> {
         let (disk, head) = (&*self.shared.disk, self.segments.head);
         let (frame, items) = self.draft.seal(&head, commit, retired);

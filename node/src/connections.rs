@@ -50,7 +50,7 @@ const REST: Duration = Duration::from_millis(50);
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// Raises this process's limit on open files as far as the system allows. Returns how many clients
-/// there is room for.
+/// there is capacity for.
 pub fn raise_file_limit() -> usize {
     let mut limit = getrlimit(Resource::Nofile);
     let wanted = limit.maximum.unwrap_or(FILES_UNLIMITED);
@@ -109,22 +109,22 @@ async fn accept_all(listener: TcpListener, connections_max: usize, handshaker: H
     }
 }
 
-/// Lets connections in while there is room.
+/// Lets connections in while there is capacity.
 struct Acceptor {
     connections_max: usize,
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     refused: Arc<Semaphore>,
     silent: Silent,
-    /// Whether a connection has been refused since there was room.
+    /// Whether a connection has been refused since there was capacity.
     is_full: bool,
     handshaker: Handshaker,
 }
 
 impl Acceptor {
     fn new(connections_max: usize, handshaker: Handshaker) -> Acceptor {
-        let (room, refused) = (Semaphore::new(connections_max), Semaphore::new(REFUSED_MAX));
-        let (room, refused) = (Arc::new(room), Arc::new(refused));
-        Acceptor { connections_max, room, refused, silent: Silent::default(), is_full: false, handshaker }
+        let (permits, refused) = (Semaphore::new(connections_max), Semaphore::new(REFUSED_MAX));
+        let (permits, refused) = (Arc::new(permits), Arc::new(refused));
+        Acceptor { connections_max, permits, refused, silent: Silent::default(), is_full: false, handshaker }
     }
 
     async fn admit(&mut self, stream: TcpStream, address: SocketAddr) {
@@ -149,7 +149,7 @@ impl Acceptor {
     /// A free place, or else the place of the connection that has been silent for longest.
     async fn place(&mut self) -> Option<OwnedSemaphorePermit> {
         loop {
-            if let Ok(permit) = Arc::clone(&self.room).try_acquire_owned() {
+            if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
                 return Some(permit);
             }
             if !self.silent.close_oldest().await {
@@ -253,7 +253,7 @@ async fn refuse(
         }
         let is_http1 = port == PortKind::Client
             && matches!(timeout(REFUSED_PATIENCE / 2, handshake::has_clear_preface(&stream)).await, Ok(Ok(false)));
-        stream.write_all(&if is_http1 { http_api::no_room(&words) } else { go_away(&words) }).await?;
+        stream.write_all(&if is_http1 { http_api::overloaded(&words) } else { go_away(&words) }).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
         // message.
@@ -292,7 +292,7 @@ mod tests {
     use crate::api::loopback::soon;
     use crate::driver::Handle;
 
-    /// Serves `Kv` with room for `connections_max` connections and returns its address.
+    /// Serves `Kv` with capacity for `connections_max` connections and returns its address.
     async fn serve(connections_max: usize) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -60,7 +60,7 @@ pub type Answer = (u64, Outcome, Option<Held>);
 pub enum ReplyTo {
     /// To a unary call.
     Once(oneshot::Sender<Outcome>),
-    /// To a session. Its channel has room for every request that the session allows in flight.
+    /// To a session. Its channel has capacity for every request that the session allows in flight.
     Session {
         /// The session's own number for the request.
         id: u64,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::{Index, Item, Namer, Place, Slot, Sorted};
 
 const BIN_BITS: u32 = 10;
-/// A bin has room for at least so many more entries after it was sorted.
+/// A bin has space for at least so many more entries after it was sorted.
 const GROWTH_MIN: usize = 16;
 
 pub(crate) struct Loader {

@@ -26,7 +26,7 @@ fn live(disk: &Arc<Simulated>, history: &mut History, rounds: u64, rng: &mut Sma
     };
     match outcome {
         Err(Error::Io { error, .. }) if error.to_string() == "simulated" => Ok(()),
-        // A full disk has no room for a copy of that frame. The node ends, and its next start goes on without it.
+        // A full disk has no space for a copy of that frame. The node ends, and its next start goes on without it.
         Err(Error::Io { error, .. }) if error.to_string().contains("the next start drops it") => {
             live(disk, history, rounds, rng)
         }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::disk::simulated::WhenFull;
-use crate::{Room, stored_bytes};
+use crate::{Headroom, stored_bytes};
 
 const VALUE: usize = 200;
 
@@ -114,7 +114,7 @@ pub(super) fn spares_trial() -> Finding {
     disk.state().when_full = WhenFull::Allocations;
     for number in 0..3 {
         let (mut log, mut writer) = open(&disk).map_err(|error| error.to_string())?;
-        ensure(log.room_for(0) == Room::Reserved, || "the spares are gone".to_owned())?;
+        ensure(log.headroom_for(0) == Headroom::Reserved, || "the spares are gone".to_owned())?;
         write(&mut log, &mut writer, number..number + 1, None).map_err(|error| error.to_string())?;
         writer.close().map_err(|error| error.to_string())?;
     }
@@ -127,26 +127,26 @@ fn a_start_on_a_full_disk_keeps_its_spares() {
 }
 
 #[test]
-fn writes_that_exceed_the_reserved_room_get_it_from_the_next_sync_or_learn_that_there_is_none() {
+fn writes_that_exceed_the_reserved_space_get_it_from_the_next_sync_or_learn_that_there_is_none() {
     let (disk, log, mut writer, _) = worked(10, &mut seeded(0)).unwrap();
-    assert!(matches!(log.room_for(5 * SEGMENT), Room::Wanted { reserved } if reserved < 5 * SEGMENT));
+    assert!(matches!(log.headroom_for(5 * SEGMENT), Headroom::Wanted { reserved } if reserved < 5 * SEGMENT));
     writer.sync().unwrap();
-    assert_eq!(log.room_for(5 * SEGMENT), Room::Reserved);
+    assert_eq!(log.headroom_for(5 * SEGMENT), Headroom::Reserved);
     disk.state().capacity = Some(0);
-    assert!(matches!(log.room_for(9 * SEGMENT), Room::Wanted { .. }));
+    assert!(matches!(log.headroom_for(9 * SEGMENT), Headroom::Wanted { .. }));
     writer.sync().unwrap();
-    assert!(matches!(log.room_for(9 * SEGMENT), Room::Short { reserved, free: 0 } if reserved >= 5 * SEGMENT));
+    assert!(matches!(log.headroom_for(9 * SEGMENT), Headroom::Short { reserved, free: 0 } if reserved >= 5 * SEGMENT));
 }
 
 #[test]
-fn a_commit_for_which_there_is_no_room_waits_and_loses_nothing() {
+fn a_commit_for_which_there_is_no_space_waits_and_loses_nothing() {
     let (disk, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
     disk.state().capacity = Some(10 * SEGMENT);
     let mut outcomes = (0..).map(|round| write(&mut log, &mut writer, 8 * round..8 * round + 8, Some(VALUE)));
     let rounds = outcomes.position(|outcome| outcome.is_err_and(|error| error.to_string().contains("No space left")));
     let rounds = rounds.unwrap() as u64;
     assert_eq!(open(&Simulated::with(disk.state().clone())).unwrap().0.keys(), 8 * rounds);
-    assert!(matches!(log.room_for(0), Room::Short { .. }));
+    assert!(matches!(log.headroom_for(0), Headroom::Short { .. }));
     disk.state().capacity = None;
     assert_eq!(writer.sync().unwrap(), log.last_commit());
     assert_eq!(open(&disk).unwrap().0.keys(), 8 * rounds + 8);
@@ -164,7 +164,7 @@ fn a_log_that_has_shrunk_gives_back_its_large_spares() {
 }
 
 #[test]
-fn deleting_some_keys_makes_room_for_as_many_in_the_index() {
+fn deleting_some_keys_makes_space_for_as_many_in_the_index() {
     let (_, mut log, mut writer, _) = worked(0, &mut seeded(0)).unwrap();
     write(&mut log, &mut writer, 0..5_000, Some(8)).unwrap();
     write(&mut log, &mut writer, (0..5_000).step_by(3), None).unwrap();
@@ -181,7 +181,7 @@ pub(super) fn ballast_trial() -> Finding {
     let (mut log, mut writer) = open(&disk).map_err(|error| error.to_string())?;
     history.judge(&log)?;
     write(&mut log, &mut writer, 0..1, None).map_err(|error| error.to_string())?;
-    ensure(matches!(log.room_for(0), Room::Short { .. }), || "it promises room".to_owned())
+    ensure(matches!(log.headroom_for(0), Headroom::Short { .. }), || "it promises room".to_owned())
 }
 
 #[test]

@@ -9,12 +9,12 @@
 use std::sync::Arc;
 
 use super::Writer;
-use super::room::{SPARES_MAX, SPARES_MIN};
+use super::spares::{SPARES_MAX, SPARES_MIN};
 use crate::disk::SUMMARIES;
 use crate::format::{DELETION_MARKER_BYTES, FRAME_HEADER, Record, stored_bytes};
 use crate::index::{Id, Item, Kind};
 use crate::planted::{Bug, planted};
-use crate::segments::{Need, Room, Segment, WHOLE};
+use crate::segments::{FreeSpace, Need, Segment, WHOLE};
 use crate::shared::{Location, lock};
 use crate::survey::Contents;
 use crate::walk::{Window, record_in};
@@ -43,7 +43,7 @@ enum Outcome {
     /// It passed so many bytes of the victim, and more are left.
     Paused(u64),
     Retired,
-    /// The disk has no room for the next record. What was copied stays copied.
+    /// The disk has no space for the next record. What was copied stays copied.
     Stuck,
 }
 
@@ -52,7 +52,7 @@ impl Writer {
     /// while it returns true and no commit waits. The nearer the free space comes to `limit`, from twice as much
     /// on, the smaller are the gains that count.
     pub fn compact(&mut self, limit: u64) -> Result<bool, Error> {
-        let has_more = self.when_there_is_room(|writer| {
+        let has_more = self.when_there_is_space(|writer| {
             let has_more = writer.keep_pace(limit)? || writer.summarize()?;
             writer.separate_mirrors()?;
             Ok(has_more)
@@ -78,14 +78,14 @@ impl Writer {
                 Outcome::Stuck => return Ok(false),
             };
             owed = owed.saturating_sub(passed);
-            // Commits must not use up the room that the last spare has brought.
+            // Commits must not use up the space that the last spare has brought.
             if owed == 0 && (self.compaction.is_none() || !self.space.spares.is_empty()) {
                 return Ok(true);
             }
         }
     }
 
-    /// Compacts one victim to its end, for a commit that needs room. Returns whether there was one.
+    /// Compacts one victim to its end, for a commit that needs space. Returns whether there was one.
     pub(super) fn compact_now(&mut self) -> Result<bool, Error> {
         if self.compaction.is_none() {
             self.choose(Need::Now)?;
@@ -135,13 +135,13 @@ impl Writer {
 
     fn find_victim(&mut self, need: Need) -> Result<Option<Segment>, Error> {
         let (slack, oldest) = (self.space.segment_bytes, self.segments.oldest_but(0));
-        let best = self.segments.victim(need, Room::ENDLESS, slack);
-        if best.is_some_and(|best| !best.fits(oldest, self.room())) {
+        let best = self.segments.victim(need, FreeSpace::ENDLESS, slack);
+        if best.is_some_and(|best| !best.fits(oldest, self.free_space())) {
             self.fill_spares(SPARES_MAX)?;
         }
         // With so many spares, the disk is not full, and more can follow.
-        let room = if self.space.spares.len() < SPARES_MAX { self.room() } else { Room::ENDLESS };
-        let victim = self.segments.victim(need, room, slack);
+        let free_space = if self.space.spares.len() < SPARES_MAX { self.free_space() } else { FreeSpace::ENDLESS };
+        let victim = self.segments.victim(need, free_space, slack);
         if victim.is_none() && need == Need::Now { self.seal_wasteful_head() } else { Ok(victim) }
     }
 
@@ -160,15 +160,16 @@ impl Writer {
         Ok(())
     }
 
-    /// Small commits leave most of their pages empty. If nothing else gains room, the head may therefore be the victim.
+    /// Small commits leave most of their pages empty. If nothing else gains space, the head may therefore be the
+    /// victim.
     fn seal_wasteful_head(&mut self) -> Result<Option<Segment>, Error> {
         let (head, oldest) = (self.segments.head, self.segments.oldest_but(0));
-        let Room { total, frame } = self.room();
-        let room = Room { total: total.saturating_sub(self.rest()), frame };
-        // The room that it has left is no gain.
+        let FreeSpace { total, frame } = self.free_space();
+        let free_space = FreeSpace { total: total.saturating_sub(self.rest()), frame };
+        // The space that it has left is no gain.
         let is_wasteful = head.file != 0 && Segment { size: head.end, ..head }.is_worth_compacting(oldest, Need::Now);
         let is_sealed =
-            is_wasteful && head.fits(oldest, room) && self.roll(FRAME_HEADER + head.largest.min(head.live), 0)?;
+            is_wasteful && head.fits(oldest, free_space) && self.roll(FRAME_HEADER + head.largest.min(head.live), 0)?;
         Ok(self.segments.sealed.get(&head.file).filter(|_| is_sealed).copied())
     }
 
@@ -213,7 +214,7 @@ impl Writer {
                 if !self.draft.is_empty() && (bytes > self.rest() || self.draft.len() >= compaction.copy_bytes) {
                     break;
                 }
-                if !self.find_room(bytes, 0)? {
+                if !self.find_space(bytes, 0)? {
                     return Ok(Outcome::Stuck);
                 }
                 self.copy(&mut compaction, item)?;
@@ -311,7 +312,7 @@ impl Writer {
 
     /// Writes the draft as the last frame of this compaction.
     fn retire(&mut self, victim: Segment) -> Result<Outcome, Error> {
-        if !self.find_room(FRAME_HEADER, 0)? {
+        if !self.find_space(FRAME_HEADER, 0)? {
             return Ok(Outcome::Stuck);
         }
         self.append(self.synced(), victim.file, || {})?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::Writer;
 use super::draft::unplaced;
-use super::room::SPARES_MIN;
+use super::spares::SPARES_MIN;
 use crate::format::{FRAME_HEADER, Record};
 use crate::index::{Id, Kind};
 use crate::planted::{Bug, planted};
@@ -18,7 +18,7 @@ const FRAME_BYTES: u64 = 64 << 10;
 
 impl Writer {
     /// Writes the mirror copies that are missing, or that share a sealed segment with their record. On a full disk this
-    /// waits, because deletes need the room that is left.
+    /// waits, because deletes need the space that is left.
     pub(super) fn separate_mirrors(&mut self) -> Result<(), Error> {
         let reader = Reader(Arc::clone(&self.shared));
         while !self.are_mirrors_apart && self.space.spares.len() >= SPARES_MIN && !self.space.is_starved {
@@ -32,7 +32,7 @@ impl Writer {
                 }
             }
             self.are_mirrors_apart = mirrors.is_empty();
-            if self.are_mirrors_apart || !self.find_room(bytes, 1)? {
+            if self.are_mirrors_apart || !self.find_space(bytes, 1)? {
                 break;
             }
             for (item, (key, value)) in &mirrors {

@@ -35,7 +35,7 @@ pub(super) struct Scrub {
 impl Writer {
     /// Checks the next part of the log. Returns true when a pass has ended. The next call begins another one.
     pub fn scrub(&mut self) -> Result<bool, Error> {
-        Ok(self.when_there_is_room(Writer::scrub_step)? == Some(true))
+        Ok(self.when_there_is_space(Writer::scrub_step)? == Some(true))
     }
 
     fn scrub_step(&mut self) -> Result<bool, Error> {
@@ -153,7 +153,7 @@ impl Writer {
         segment.map(|segment| Survey::begin(disk, &self.anchor, &segment)).transpose()
     }
 
-    /// Acts on what a survey has found. Returns false if the disk has no room for a summary.
+    /// Acts on what a survey has found. Returns false if the disk has no space for a summary.
     fn conclude(&mut self, survey: Survey) -> Result<bool, Error> {
         let (shared, surveyed) = (&*self.shared, survey.segment);
         let Some(segment) = self.with_sequence(surveyed.sequence) else { return Ok(true) };

@@ -1,7 +1,7 @@
 //! Seals the head, and begins the next segment in a spare.
 
 use super::Writer;
-use super::room::Spare;
+use super::spares::Spare;
 use crate::Error;
 use crate::disk::{PAGE, SUMMARIES};
 use crate::header::{Header, Sealed};
@@ -14,7 +14,7 @@ impl Writer {
     /// Ends the head at `end`, and makes the last spare the next one, with a length of `size`. If the draft has
     /// records, they become its first frame. They are durable before the segment counts.
     pub(super) fn begin_segment(&mut self, end: u64, size: u64) -> Result<(), Error> {
-        let Some(&Spare { file, .. }) = self.space.spares.last() else { return Err(self.no_room()) };
+        let Some(&Spare { file, .. }) = self.space.spares.last() else { return Err(self.no_space()) };
         if self.space.is_head_abandoned {
             // The last attempt may have left a header, which would make this file the head without its first frame.
             // Order: the anchor must no longer demand that header when it is erased.

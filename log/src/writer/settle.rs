@@ -6,7 +6,7 @@
 use std::io;
 
 use super::Writer;
-use super::room::{SPARES_MIN, Spare};
+use super::spares::{SPARES_MIN, Spare};
 use crate::Error;
 use crate::disk::{ANCHOR, BALLAST, FileId, PAGE, SUMMARIES};
 use crate::format::Frame;
@@ -39,7 +39,7 @@ impl Writer {
             writer.draft.clear();
             let confirmed = writer.confirm_head(&found);
             writer.space.is_starved |= matches!(confirmed, Err(Error::Full { .. }));
-            // With a durable head the spares are known, and can make room for the anchor.
+            // With a durable head the spares are known, and can make space for the anchor.
             if confirmed.is_ok() || (writer.space.is_starved && writer.is_head_durable(&found)) {
                 writer.adopt(&mut found.files)?;
             }
@@ -52,7 +52,7 @@ impl Writer {
         }
         self.space.held = 0;
         self.adopt(&mut found.files)?;
-        self.publish_room();
+        self.publish_space();
         self.publish_sizes();
         Ok(())
     }
@@ -136,12 +136,12 @@ impl Writer {
         // The frames of format 3 share pages, so leaving such a head is worth the last spare.
         match self.spare_for(self.draft.len(), usize::from(head.alignment == PAGE))? {
             Some(size) => self.begin_segment(start, size),
-            None if self.space.is_head_abandoned => Err(self.no_room()),
+            None if self.space.is_head_abandoned => Err(self.no_space()),
             None => self.stay_in_head(start),
         }
     }
 
-    /// Does without a copy, for which there is no room. It reads the last frame from the device instead.
+    /// Does without a copy, for which there is no space. It reads the last frame from the device instead.
     fn stay_in_head(&mut self, start: u64) -> Result<(), Error> {
         let (disk, head) = (&*self.shared.disk, self.segments.head);
         disk.sync(head.file).map_err(disk.failed(head.file))?;

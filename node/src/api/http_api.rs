@@ -38,7 +38,7 @@ use crate::fairness::{Clients, Turns};
 use crate::security::{Pass, PortKind, Security};
 pub use headers::Header;
 use hosts::Hosts;
-pub use http1::no_room;
+pub use http1::overloaded;
 pub use operations::{Call, OPERATIONS, Operation};
 use problem::Problem;
 pub use protocol_detection::ProtocolDetector;

@@ -18,7 +18,7 @@ const PIECE_BYTES: usize = 64 << 10;
 /// What a reply costs besides its bytes: its stream, its task and the buffer of gRPC.
 const REPLY_BYTES: usize = 8 << 10;
 
-/// Counts `response` for `client`. Room that was reserved for it must be among its extensions, as an `Arc<Held>`.
+/// Counts `response` for `client`. Memory that was reserved for it must be among its extensions, as an `Arc<Held>`.
 pub fn meter(mut response: http::Response<Body>, client: Client) -> http::Response<Body> {
     let held = response.extensions_mut().remove().unwrap_or_else(|| Arc::new(client.hold(REPLY_BYTES)));
     response

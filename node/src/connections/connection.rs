@@ -26,7 +26,7 @@ pub struct ConnectInfo {
 
 impl ConnectInfo {
     /// Lets the connection keep its place, because a call with `pass` was accepted.
-    /// Errors: a sentence that says why there is no room.
+    /// Errors: a sentence that says why there is no capacity.
     pub fn seat(&self, pass: &Pass) -> Result<(), String> {
         pass.tenant().map_or(Ok(()), |tenant| self.client.seat(&tenant.user))?;
         self.visitor.accepted.notify_one();

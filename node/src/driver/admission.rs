@@ -38,7 +38,7 @@ impl Admission {
         Admission { used: Arc::default(), requests, bytes }
     }
 
-    /// Makes room for `request`. `None`: the node has none. Errors: its user has more than its share.
+    /// Makes space for `request`. `None`: the node has none. Errors: its user has more than its share.
     pub(super) fn take(&self, request: &Request, tenant: Option<Tenant>) -> Result<Option<Budget>, Failure> {
         let bytes = request_bytes(request);
         let lease = |tenant: Tenant| {

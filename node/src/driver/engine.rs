@@ -26,7 +26,7 @@ use super::{Budget, Clock, Inbox, Job, Outcome, ReplyTo, Turning};
 use crate::faults::Faults;
 use crate::metrics::{Metrics, Operation, Stage};
 use crate::peers::Peers;
-use crate::store::disk::{DiskStore, Room, Syncer};
+use crate::store::disk::{DiskStore, Headroom, Syncer};
 use crate::store::volume::{Space, Volume};
 use crate::telemetry;
 use crate::traces::Spans;
@@ -37,7 +37,7 @@ const BATCH_MAX: usize = 256;
 const UNSYNCED_BYTES_MAX: usize = 64 << 20;
 /// How often a stopping node checks whether it is idle.
 const STOP_POLL: Duration = Duration::from_millis(10);
-/// How long a stopping node waits for room on a full disk.
+/// How long a stopping node waits for space on a full disk.
 const FULL_DISK_PATIENCE: Duration = Duration::from_secs(5);
 /// How often a node with a skewed clock checks whether the skew has changed.
 const SKEW_POLL: Duration = Duration::from_millis(50);
@@ -190,7 +190,7 @@ impl Engine {
             match wake {
                 Wake::Synced(commit) => {
                     self.on_synced(commit);
-                    if self.parking.waits_for_room() {
+                    if self.parking.waits_for_space() {
                         self.step(&mut jobs);
                     }
                 }
@@ -217,12 +217,12 @@ impl Engine {
         // While a skewed clock stands still, nothing becomes due, and no job arrives when it goes
         // on. So the loop must wake by itself.
         let at = if self.clock.is_skewed() { at.min(Instant::now() + SKEW_POLL) } else { at };
-        let has_room = self.store.unsynced_bytes() + self.parking.unwritten_bytes() < UNSYNCED_BYTES_MAX;
+        let has_space = self.store.unsynced_bytes() + self.parking.unwritten_bytes() < UNSYNCED_BYTES_MAX;
         tokio::select! {
             biased;
             commit = self.sync.done() => Wake::Synced(commit),
-            taken = self.jobs.recv_many(jobs, BATCH_MAX), if has_room => if taken > 0 { Wake::Jobs } else { Wake::Closed },
-            () = self.parking.read(), if has_room => Wake::Read,
+            taken = self.jobs.recv_many(jobs, BATCH_MAX), if has_space => if taken > 0 { Wake::Jobs } else { Wake::Closed },
+            () = self.parking.read(), if has_space => Wake::Read,
             () = tokio::time::sleep_until(at.into()) => Wake::Tick,
         }
     }
@@ -239,8 +239,8 @@ impl Engine {
         self.clock.skew(self.faults.skew_ms(), at);
         let now = self.clock.time(at);
         let arrived: Vec<Input> = jobs.drain(..).filter_map(|job| self.input(job, at)).collect();
-        let (mut inputs, room) = self.parking.admit(arrived, &self.node, &mut self.store);
-        self.look_at_log(room);
+        let (mut inputs, headroom) = self.parking.admit(arrived, &self.node, &mut self.store);
+        self.look_at_log(headroom);
         let has_jobs = !inputs.is_empty();
         let is_tick = now >= self.tick_due.min(self.node.next_wake());
         if is_tick {
@@ -257,7 +257,7 @@ impl Engine {
                 }
                 self.deliver(effects);
                 self.parking.prefetch(&mut self.store);
-                if commit > self.synced || self.parking.waits_for_room() {
+                if commit > self.synced || self.parking.waits_for_space() {
                     self.sync.ask();
                 }
                 if self.node.room().is_outdated() {
@@ -294,8 +294,8 @@ impl Engine {
     }
 
     /// Tells core how much the log still takes, if the disk has refused it more space.
-    fn look_at_log(&mut self, room: Room) {
-        let Room::Short { reserved, free } = room else { return self.node.look_at_log(u64::MAX) };
+    fn look_at_log(&mut self, headroom: Headroom) {
+        let Headroom::Short { reserved, free } = headroom else { return self.node.look_at_log(u64::MAX) };
         self.node.look_at_log(reserved);
         // The last look at the volume may be a second old.
         if let Some((_, space)) =
@@ -451,7 +451,7 @@ impl Engine {
             self.sync.ask();
             match tokio::time::timeout(FULL_DISK_PATIENCE, self.sync.done()).await {
                 Ok(commit) => self.on_synced(commit),
-                Err(_) if matches!(self.store.room_for(0), Room::Short { .. }) => {
+                Err(_) if matches!(self.store.headroom_for(0), Headroom::Short { .. }) => {
                     return tracing::warn!("the disk has no room for the last commit, of which nobody was told");
                 }
                 Err(_) => {}

@@ -11,7 +11,7 @@ use driftkv_core::effect::Input;
 use driftkv_core::node::Node;
 
 use super::readers::Readers;
-use crate::store::disk::{DiskStore, Fetched, Room};
+use crate::store::disk::{DiskStore, Fetched, Headroom};
 
 /// How many inputs may wait for their records. The engine reads for further ones itself, which slows all senders.
 const READING_MAX: usize = 4_096;
@@ -31,7 +31,7 @@ pub(super) struct Parking {
     is_prefetching: bool,
     /// The result for which the engine has woken.
     read: Option<(Parked, Fetched)>,
-    /// Those that wait for room, in the order of their arrival.
+    /// Those that wait for space, in the order of their arrival.
     writes: VecDeque<Parked>,
     writes_bytes: u64,
 }
@@ -44,8 +44,8 @@ impl Parking {
     }
 
     /// Returns the inputs for the next batch, of those that have just arrived and those that have waited, and the
-    /// room that the log has for them.
-    pub(super) fn admit(&mut self, arrived: Vec<Input>, node: &Node, store: &mut DiskStore) -> (Vec<Input>, Room) {
+    /// space that the log has for them.
+    pub(super) fn admit(&mut self, arrived: Vec<Input>, node: &Node, store: &mut DiskStore) -> (Vec<Input>, Headroom) {
         let mut ready: Vec<Parked> = Vec::with_capacity(self.writes.len() + arrived.len());
         ready.extend(self.writes.drain(..));
         for (parked, fetched) in self.read.take().into_iter().chain(self.readers.ready()) {
@@ -65,15 +65,15 @@ impl Parking {
                 None => ready.push(parked),
             }
         }
-        self.within_room(ready, store)
+        self.within_space(ready, store)
     }
 
-    fn within_room(&mut self, ready: Vec<Parked>, store: &DiskStore) -> (Vec<Input>, Room) {
+    fn within_space(&mut self, ready: Vec<Parked>, store: &DiskStore) -> (Vec<Input>, Headroom) {
         let bytes: u64 = ready.iter().map(|parked| parked.written_bytes).sum();
-        // Small commits may take some of the room before the writes that wait get it.
-        let room = store.room_for(bytes + bytes / 4);
+        // Small commits may take some of the space before the writes that wait get it.
+        let headroom = store.headroom_for(bytes + bytes / 4);
         // If the disk has refused more, core refuses the writes that do not fit.
-        let mut left = if let Room::Wanted { reserved } = room { reserved } else { u64::MAX };
+        let mut left = if let Headroom::Wanted { reserved } = headroom { reserved } else { u64::MAX };
         let mut inputs = Vec::with_capacity(ready.len() + 1);
         for parked in ready {
             if parked.written_bytes == 0 || (parked.written_bytes <= left && self.writes.is_empty()) {
@@ -84,7 +84,7 @@ impl Parking {
             }
         }
         self.writes_bytes = self.writes.iter().map(|parked| parked.written_bytes).sum();
-        (inputs, room)
+        (inputs, headroom)
     }
 
     /// Has the records read that the last batch has asked for. If such a read is under way, its tick asks again.
@@ -102,8 +102,8 @@ impl Parking {
         }
     }
 
-    /// Whether writes wait for the next sync, which reserves their room.
-    pub(super) fn waits_for_room(&self) -> bool {
+    /// Whether writes wait for the next sync, which reserves their space.
+    pub(super) fn waits_for_space(&self) -> bool {
         !self.writes.is_empty()
     }
 

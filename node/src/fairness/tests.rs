@@ -92,11 +92,11 @@ async fn an_abandoned_reply_costs_its_connection_although_other_replies_are_read
     let port = Clients::default();
     let [slow, careless, asking] = [(); 3].map(|()| connect(&port, "").unwrap());
     let (moving, _abandoned) = (slow.0.hold(BUDGET_BYTES * 3 / 4), careless.0.hold(BUDGET_BYTES / 4));
-    for has_room in [false, true] {
+    for has_space in [false, true] {
         advance(6 * SECOND).await;
         moving.note_progress();
         careless.0.hold(1).note_progress();
-        assert_eq!(asking.0.reserve(1 << 20).is_ok(), has_room);
+        assert_eq!(asking.0.reserve(1 << 20).is_ok(), has_space);
     }
     assert_eq!([&slow, &careless].map(|(_, cut)| cut.len()), [0, 1]);
 }

@@ -46,7 +46,7 @@ struct Size {
     samples: [Option<Id>; 2],
 }
 
-/// The sizes of the labels, the largest first, and the sum of those for which there was no room.
+/// The sizes of the labels, the largest first, and the sum of those for which there was no space.
 #[derive(Debug)]
 pub(super) struct Count {
     sizes: Vec<Size>,
@@ -63,14 +63,14 @@ impl Count {
         if count.other.bytes == 0 { count } else { Count::with_labels(largest_labels(entries()), entries()) }
     }
 
-    /// Counts `labels`, and the first others for which there is room.
+    /// Counts `labels`, and the first others for which there is space.
     fn with_labels(labels: Vec<u64>, entries: impl Iterator<Item = Entry>) -> Count {
         let mut sizes: HashMap<u64, Size> = labels.into_iter().map(|label| (label, Size::default())).collect();
         let mut other = Size::default();
         for entry in entries {
             let (label, has_value) = (label_of(&entry), entry.flags & HAS_VALUE != 0);
-            let has_room = sizes.len() < BUCKETS_MAX || sizes.contains_key(&label);
-            let size = if has_room { sizes.entry(label).or_default() } else { &mut other };
+            let has_space = sizes.len() < BUCKETS_MAX || sizes.contains_key(&label);
+            let size = if has_space { sizes.entry(label).or_default() } else { &mut other };
             let [newer, older] = size.samples;
             if older.is_none() || (has_value && !entry.is_damaged) {
                 size.samples = [Some(entry.id), newer];

@@ -13,7 +13,7 @@ use driftkv_core::record::{PREFIX_BYTES_MAX, Record, describe};
 use driftkv_core::store::{Description, Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
 use driftkv_core::tree::item_hash;
 use driftkv_log::{Disk, Extent, Folder, Id, Log, OnDamage, Options, Reader, Shelf, Stats};
-pub use driftkv_log::{Fetched, Room, Written};
+pub use driftkv_log::{Fetched, Headroom, Written};
 
 use super::dir::{self, DataDir};
 use super::files::{self, LOG};
@@ -329,8 +329,8 @@ impl DiskStore {
     }
 
     /// Says whether a commit of so many bytes would fit, beside those that are not durable yet.
-    pub fn room_for(&self, bytes: u64) -> Room {
-        self.log.room_for(bytes)
+    pub fn headroom_for(&self, bytes: u64) -> Headroom {
+        self.log.headroom_for(bytes)
     }
 
     /// Reads those of `reads` for the open batch that need no waiting, and returns what is left for another thread.

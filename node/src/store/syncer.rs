@@ -41,7 +41,7 @@ impl Syncer {
         Syncer { writer, path, is_marked, has_synced: false, upkeep_at: now, scrub_at: now + scrub_pause, scrub_pause }
     }
 
-    /// Makes every commit so far durable and returns the newest one. On a full disk it waits for room.
+    /// Makes every commit so far durable and returns the newest one. On a full disk it waits for space.
     ///
     /// Errors: the disk failed. The caller must abort the process and never retry.
     pub fn sync(&mut self) -> Result<CommitNo, StoreError> {

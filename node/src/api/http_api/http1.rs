@@ -60,8 +60,8 @@ impl HttpApi {
     }
 }
 
-/// The whole response to a connection for which the port has no room.
-pub fn no_room(why: &str) -> Vec<u8> {
+/// The whole response to a connection for which the port has no capacity.
+pub fn overloaded(why: &str) -> Vec<u8> {
     let body = Problem::new(http::StatusCode::SERVICE_UNAVAILABLE, "OVERLOADED", why).text();
     let head = "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/problem+json\r\nretry-after: 1\r\n";
     format!("{head}connection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()).into_bytes()

@@ -38,9 +38,9 @@ pub fn with_body(status: StatusCode, kind: &'static str, body: Bytes) -> Respons
     response
 }
 
-/// A value as it was stored, with the room that was reserved for it.
+/// A value as it was stored, with the space that was reserved for it.
 pub fn value(bytes: Bytes, held: Option<Arc<Held>>) -> Response {
-    with_room(with_body(StatusCode::OK, "application/octet-stream", bytes), held)
+    with_reservation(with_body(StatusCode::OK, "application/octet-stream", bytes), held)
 }
 
 /// The answer to a read whose client has the value already.
@@ -48,7 +48,7 @@ pub fn not_modified() -> Response {
     (StatusCode::NOT_MODIFIED, [(CACHE_CONTROL, "no-store")]).into_response()
 }
 
-fn with_room(mut response: Response, held: Option<Arc<Held>>) -> Response {
+fn with_reservation(mut response: Response, held: Option<Arc<Held>>) -> Response {
     if let Some(held) = held {
         response.extensions_mut().insert(held);
     }
@@ -86,7 +86,7 @@ where
             .map_err(|error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "INTERNAL", error.to_string()))?,
     };
     let held = reader.client.as_ref().map(|client| client.reserve_unary(bytes.len()).map(Arc::new));
-    Ok(with_room(with_body(status, JSON, bytes), held.transpose().map_err(Refusal::overloaded)?))
+    Ok(with_reservation(with_body(status, JSON, bytes), held.transpose().map_err(Refusal::overloaded)?))
 }
 
 /// Adds the header `Driftkv-Context` unless `context` is empty. If `is_tag`, it is the `ETag` too.

@@ -64,7 +64,7 @@ pub struct Session {
     buckets: Buckets,
     handle: Handle,
     waiting: Waiting,
-    /// The outcomes from the engine. The channel has room for every request in flight, so the
+    /// The outcomes from the engine. The channel has capacity for every request in flight, so the
     /// engine never waits for a session.
     outcomes: mpsc::Receiver<Answer>,
     to: mpsc::Sender<Answer>,
@@ -107,7 +107,7 @@ impl Session {
     fn account(&mut self, has_replied: bool) {
         let Some((client, requests)) = self.client.as_ref().zip(self.requests.as_mut()) else { return };
         client.consumed(std::mem::take(&mut requests.consumed_bytes));
-        self.unread = (has_replied || !self.waiting.has_room()).then(|| client.leave_unread());
+        self.unread = (has_replied || !self.waiting.has_capacity()).then(|| client.leave_unread());
     }
 
     fn poll_rights(&mut self, cx: &mut Context<'_>) {
@@ -123,9 +123,9 @@ impl Session {
         (self.requests, self.rights, self.end) = (None, None, Some(status::status(&error, None)));
     }
 
-    /// Reads requests while there is room for them. It is ready if one of them is answered at once.
+    /// Reads requests while there is capacity for them. It is ready if one of them is answered at once.
     fn poll_requests(&mut self, cx: &mut Context<'_>) -> Poll<SessionReply> {
-        while self.waiting.has_room()
+        while self.waiting.has_capacity()
             && let Some(requests) = &mut self.requests
         {
             match Pin::new(requests).poll_next(cx) {
@@ -292,7 +292,7 @@ impl Waiting {
         self.slots.len() - self.free.len()
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         let likely = self.reply_bytes.unwrap_or(REPLY_BYTES_FIRST).max(1);
         self.count() < (REPLY_BYTES_MAX / likely).clamp(1, IN_FLIGHT_MAX)
     }

@@ -95,7 +95,7 @@ async fn a_unary_request_is_whole_at_its_end_and_one_that_is_too_large_is_shown_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_trickles_makes_room_for_an_older_one_that_keeps_up() {
+async fn a_request_that_trickles_makes_space_for_an_older_one_that_keeps_up() {
     let (budget, bytes) = (BufferBudget::new(2 * MIB), message(MIB));
     let (mut steady, mut trickling) = (Call::new(&budget, true), Call::new(&budget, false));
     let mut pieces = bytes.chunks(MIB / 8);

@@ -79,7 +79,7 @@ async fn head_is_answered_like_get_without_the_body() {
 }
 
 #[tokio::test]
-async fn connections_that_say_nothing_are_cut_off_and_make_room() {
+async fn connections_that_say_nothing_are_cut_off_and_make_space() {
     let (address, _inbox, _closing) = start().await;
     let mut idle = Vec::new();
     for _ in 0..CONNECTIONS_MAX {

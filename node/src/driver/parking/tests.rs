@@ -18,7 +18,7 @@ use driftkv_log::{Disk, FileId, Folder, Prefetch, Size, Writer};
 use tempfile::TempDir;
 
 use super::Parking;
-use crate::store::disk::{DiskStore, Room};
+use crate::store::disk::{DiskStore, Headroom};
 use crate::store::tests::open_on;
 
 /// A folder of which nothing is cached.
@@ -111,14 +111,14 @@ impl Fixture {
         runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), self.parking.read()).await }).unwrap();
     }
 
-    /// The tokens of the next batch, and the room for it.
-    fn admit(&mut self, arrived: Vec<Input>) -> (Vec<u64>, Room) {
-        let (inputs, room) = self.parking.admit(arrived, &self.node, &mut self.store);
+    /// The tokens of the next batch, and the space for it.
+    fn admit(&mut self, arrived: Vec<Input>) -> (Vec<u64>, Headroom) {
+        let (inputs, headroom) = self.parking.admit(arrived, &self.node, &mut self.store);
         let token = |input| match input {
             Input::Client { token, .. } | Input::Admin { token, .. } => token,
             other => panic!("{other:?}"),
         };
-        (inputs.into_iter().map(token).collect(), room)
+        (inputs.into_iter().map(token).collect(), headroom)
     }
 }
 
@@ -168,15 +168,15 @@ fn a_write_becomes_durable_while_a_read_waits_for_the_disk() {
 }
 
 #[test]
-fn writes_beyond_the_reserved_room_wait_for_one_sync_and_delay_no_read() {
+fn writes_beyond_the_reserved_space_wait_for_one_sync_and_delay_no_read() {
     for is_full in [false, true] {
         let mut fixture = Fixture::new();
         fixture.disk.is_full.store(is_full, Ordering::Relaxed);
         assert_eq!(fixture.admit(vec![put(1, 10), put(2, 1 << 20), put(3, 10), inspect(4, "absent")]).0, [1, 4]);
-        assert!(fixture.parking.waits_for_room());
+        assert!(fixture.parking.waits_for_space());
         fixture.writer.sync().unwrap();
-        let (tokens, room) = fixture.admit(Vec::new());
-        assert_eq!((tokens, matches!(room, Room::Short { .. })), (vec![2, 3], is_full));
+        let (tokens, headroom) = fixture.admit(Vec::new());
+        assert_eq!((tokens, matches!(headroom, Headroom::Short { .. })), (vec![2, 3], is_full));
         assert!(fixture.parking.is_empty());
     }
 }

@@ -1,8 +1,8 @@
-//! Finds the room for a frame. A frame is never split, so the head grows for a large one, and is followed by a
+//! Finds the space for a frame. A frame is never split, so the head grows for a large one, and is followed by a
 //! *spare* for a small one. A spare is a file whose space is reserved, either new or compacted.
 //!
 //! Invariant: no commit takes the last spare. It is kept for compaction, which gives one back when it is done. So
-//! compaction has its room even if another program fills the disk.
+//! compaction has its space even if another program fills the disk.
 //!
 //! Some file systems need new space for every write. For those there is *ballast*: files that only take up space,
 //! and are removed one by one when a commit finds the disk full. A log of format 3 has none, so a spare
@@ -18,7 +18,7 @@ use crate::header::Header;
 use crate::index::FILE_MAX;
 use crate::planted::{Bug, planted};
 use crate::recover::Files;
-use crate::segments::Room;
+use crate::segments::FreeSpace;
 use crate::shared::lock;
 
 /// One spare is for deletes on a full disk, and one for compaction.
@@ -46,7 +46,7 @@ pub(super) struct Space {
     pub(super) segment_bytes: u64,
     /// A file that is no part of the log, but must not be touched yet, or 0.
     pub(super) held: FileId,
-    /// Whether the disk has refused a write within reserved space, and has not had room for the ballast since.
+    /// Whether the disk has refused a write within reserved space, and has not had space for the ballast since.
     pub(super) is_starved: bool,
     /// Whether the disk has refused the space for the commit that the log expects.
     is_wanting: bool,
@@ -81,7 +81,7 @@ impl Space {
 }
 
 impl Writer {
-    /// The room at the end of the head.
+    /// The space at the end of the head.
     pub(super) fn rest(&self) -> u64 {
         let head = self.segments.head;
         let size = if self.space.is_head_abandoned { 0 } else { head.size - head.size % head.alignment.max(1) };
@@ -98,12 +98,12 @@ impl Writer {
     }
 
     /// What compaction can copy into the head and the spares.
-    pub(super) fn room(&self) -> Room {
+    pub(super) fn free_space(&self) -> FreeSpace {
         let parts = || self.space.spares.iter().map(|spare| self.capacity(spare)).chain([self.rest()]);
         let frame = self.space.spares.last().map_or(0, |spare| self.capacity(spare)).max(self.rest());
         // Frames are padded, and may have a filler.
         let total = parts().map(|bytes| bytes.saturating_sub(PAGE + bytes / 256)).sum::<u64>();
-        Room { total: total.saturating_sub(PAGE), frame: frame.saturating_sub(FRAME_HEADER) }
+        FreeSpace { total: total.saturating_sub(PAGE), frame: frame.saturating_sub(FRAME_HEADER) }
     }
 
     /// The size of the largest frame of commits for which space is reserved.
@@ -115,7 +115,7 @@ impl Writer {
         }
     }
 
-    pub(super) fn publish_room(&self) {
+    pub(super) fn publish_space(&self) {
         let Space { spares, is_starved, is_wanting, .. } = &self.space;
         let is_short = *is_starved || *is_wanting || spares.len() < SPARES_MIN;
         let (reserved, short_at) = match is_short {
@@ -140,7 +140,8 @@ impl Writer {
             let is_full = matches!(outcome, Err(Error::Full { .. })) && !planted(Bug::BallastKept);
             let Some(file) = is_full.then(|| self.space.take_ballast()).flatten() else { return outcome };
             let disk = &*self.shared.disk;
-            tracing::warn!(file = disk.path(file), "the disk is full, so this reserve is given back");
+            // JSON logs show the target, and filters name it.
+            tracing::warn!(target: "driftkv_log::writer::room", file = disk.path(file), "the disk is full, so this reserve is given back");
             disk.discard(file)?;
             // The space may be free only when the removal is durable. The next write shows any error.
             let _ = disk.sync_names();
@@ -152,13 +153,13 @@ impl Writer {
         }
     }
 
-    /// Makes room for a frame of commits.
-    pub(super) fn make_room(&mut self, bytes: u64) -> Result<(), Error> {
+    /// Makes space for a frame of commits.
+    pub(super) fn make_space(&mut self, bytes: u64) -> Result<(), Error> {
         // A crash may have interrupted the compaction that took the last spare.
         if self.space.spares.is_empty() && !planted(Bug::LastSpareTaken) {
             self.compact_now()?;
         }
-        while !self.find_room(bytes, usize::from(!planted(Bug::LastSpareTaken)))? {
+        while !self.find_space(bytes, usize::from(!planted(Bug::LastSpareTaken)))? {
             if !self.compact_now()? {
                 return self.extend_head(bytes);
             }
@@ -166,12 +167,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes room for one frame on a disk that has none for a whole segment.
+    /// Makes space for one frame on a disk that has none for a whole segment.
     fn extend_head(&mut self, bytes: u64) -> Result<(), Error> {
         let (disk, head) = (&*self.shared.disk, self.segments.head);
         let grown = (head.end + bytes).next_multiple_of(head.alignment.max(1));
         if head.file == 0 || self.space.is_head_abandoned || !disk.reserve(head.file, grown)? {
-            return Err(self.no_room());
+            return Err(self.no_space());
         }
         // The head may have grown before, and a cut there must not pass for a torn write.
         self.anchor.end = head.end;
@@ -180,12 +181,12 @@ impl Writer {
         Ok(())
     }
 
-    pub(super) fn no_room(&self) -> Error {
+    pub(super) fn no_space(&self) -> Error {
         self.shared.disk.failed(self.segments.head.file)(Errno::NOSPC.into())
     }
 
-    /// Returns whether the head has room for so many bytes now. It leaves `kept` spares.
-    pub(super) fn find_room(&mut self, bytes: u64, kept: usize) -> Result<bool, Error> {
+    /// Returns whether the head has space for so many bytes now. It leaves `kept` spares.
+    pub(super) fn find_space(&mut self, bytes: u64, kept: usize) -> Result<bool, Error> {
         let head = self.segments.head;
         if bytes <= self.rest() {
             return Ok(true);
@@ -200,7 +201,7 @@ impl Writer {
         self.roll(bytes, kept)
     }
 
-    /// Begins a segment with room for so many bytes, and returns whether that was possible. It leaves `kept` spares.
+    /// Begins a segment with space for so many bytes, and returns whether that was possible. It leaves `kept` spares.
     pub(super) fn roll(&mut self, bytes: u64, kept: usize) -> Result<bool, Error> {
         let Some(size) = self.spare_for(bytes, kept)? else { return Ok(false) };
         self.begin_segment(self.segments.head.end, size)?;
@@ -291,7 +292,7 @@ impl Writer {
                 let is_spare = spares.iter().any(|spare| spare.file == *file) || file == held;
                 is_spare || self.segments.sealed.contains_key(file) || self.segments.head.file == *file
             };
-            let file = (1..=FILE_MAX).find(|file| !is_used(file)).ok_or_else(|| self.no_room())?;
+            let file = (1..=FILE_MAX).find(|file| !is_used(file)).ok_or_else(|| self.no_space())?;
             if !disk.reserve(file, *segment_bytes)? {
                 return disk.discard(file);
             }
