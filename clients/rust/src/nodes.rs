@@ -1,12 +1,12 @@
 //! The nodes that a cluster's handles can reach, and the way of a request through them.
 //!
 //! Invariants: no request waits for the ring. A node's own address gets requests only while it is
-//! well, which only its answer to `GetRing` can make it (`keeper`). The given addresses are always
+//! well, which only its answer to `GetRing` can make it (`ring_refresher`). The given addresses are always
 //! among the candidates.
 //! Not here: the rules of retries (`Attempts`), and which nodes own a key (`ring`).
 
-mod keeper;
 mod node;
+mod ring_refresher;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -29,10 +29,10 @@ pub(crate) struct Nodes {
     known: Arc<Known>,
     zone: Option<String>,
     has_leader: AtomicBool,
-    _keeper: JoinSet<()>,
+    _refresher: JoinSet<()>,
 }
 
-/// What the requests share with the keeper of the ring.
+/// What the requests share with the ring refresher.
 #[derive(Debug)]
 struct Known {
     connector: Connector,
@@ -80,11 +80,11 @@ impl Nodes {
         let (view, version_heard, outdated) = Default::default();
         let awaits_ring = AtomicBool::new(is_routing);
         let known = Arc::new(Known { connector, given, view, version_heard, outdated, awaits_ring });
-        let mut keeper = JoinSet::new();
+        let mut refresher = JoinSet::new();
         if is_routing {
-            keeper.spawn(keeper::keep(Arc::clone(&known)));
+            refresher.spawn(ring_refresher::run(Arc::clone(&known)));
         }
-        Ok(Self { known, zone, has_leader: AtomicBool::new(false), _keeper: keeper })
+        Ok(Self { known, zone, has_leader: AtomicBool::new(false), _refresher: refresher })
     }
 
     /// Makes attempts with `call` until one succeeds or no further one can help.

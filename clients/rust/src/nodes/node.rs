@@ -22,7 +22,7 @@ pub(crate) struct Node {
     is_given: bool,
     is_well: AtomicBool,
     is_probed: AtomicBool,
-    /// Tells the keeper of each failure.
+    /// Tells the ring refresher of each failure.
     failures: watch::Sender<()>,
 }
 

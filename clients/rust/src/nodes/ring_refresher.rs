@@ -26,7 +26,7 @@ type Identity = (Bytes, String, String);
 type Probed = HashMap<Identity, (Arc<Node>, JoinSet<()>)>;
 
 /// Fetches the ring whenever it may be outdated.
-pub(super) async fn keep(known: Arc<Known>) {
+pub(super) async fn run(known: Arc<Known>) {
     let (mut probed, mut pause) = (Probed::new(), PAUSE_FIRST);
     loop {
         let is_done = fetch(&known, &mut probed).await;
@@ -49,7 +49,7 @@ async fn fetch(known: &Known, probed: &mut Probed) -> bool {
     let mut are_all_old = true;
     for (node, is_given) in sources {
         let outcome = node.client.ring(ASK_TIMEOUT).await;
-        // The first reply of an upgraded node has a version, which wakes the keeper.
+        // The first reply of an upgraded node has a version, which wakes the ring refresher.
         are_all_old &= outcome.as_ref().is_err_and(|error| error.grpc == Code::Unimplemented);
         let Ok(ring) = outcome else { continue };
         if adopt(known, probed, ring, is_given) >= known.version_heard.load(Ordering::Relaxed) {
