@@ -55,7 +55,7 @@ struct View {
 
 /// What a request is, as far as its attempts care.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Errand {
+pub(crate) struct RequestInfo {
     /// `None` if any node will do.
     pub(crate) destination: Option<Destination>,
     pub(crate) is_write: bool,
@@ -88,20 +88,20 @@ impl Nodes {
     }
 
     /// Makes attempts with `call` until one succeeds or no further one can help.
-    pub(crate) async fn send<T, Call>(&self, errand: Errand, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
+    pub(crate) async fn send<T, Call>(&self, info: RequestInfo, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
     where
         Call: Future<Output = Result<T, KvError>>,
     {
-        if errand.timeout.is_zero() {
+        if info.timeout.is_zero() {
             let why = "the timeout of the call was over before this request was sent";
             return Err(KvError::no_answer(crate::Code::DeadlineExceeded, why, false));
         }
-        let mut attempts = match errand.is_write {
-            true => Attempts::of_write(errand.timeout, 1, false),
-            false => Attempts::of_read(errand.timeout, 1),
+        let mut attempts = match info.is_write {
+            true => Attempts::of_write(info.timeout, 1, false),
+            false => Attempts::of_read(info.timeout, 1),
         };
         let mut candidates = Vec::new();
-        self.add_candidates(errand.destination, &mut candidates, &mut attempts);
+        self.add_candidates(info.destination, &mut candidates, &mut attempts);
         while let Some(node) = candidates.get(attempts.index()) {
             let time = attempts.timeout();
             let attempt = Attempt { node: Arc::clone(node), timeout: time, is_retry: attempts.is_retry() };
@@ -111,14 +111,14 @@ impl Nodes {
                     return Ok(reply);
                 }
                 Ok(Err(error)) => error,
-                Err(_) => KvError::silence(&node.address, time, errand.is_write),
+                Err(_) => KvError::silence(&node.address, time, info.is_write),
             };
             if speaks_against_the_node(&error) {
                 node.has_failed();
                 self.known.outdated.notify_one();
             }
             // The first requests of a client begin before it knows the ring.
-            self.add_candidates(errand.destination, &mut candidates, &mut attempts);
+            self.add_candidates(info.destination, &mut candidates, &mut attempts);
             attempts.after_failure(error).await?;
         }
         Err(KvError::invalid_argument("no address was given"))

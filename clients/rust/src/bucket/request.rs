@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{Bucket, Ttl};
-use crate::nodes::{Attempt, Errand};
+use crate::nodes::{Attempt, RequestInfo};
 use crate::v1::{GetReply, Intent, ListReply, ListRequest, MapReply, ReadMode};
 use crate::{Bytes, Client, Destination, GetOptions, KvError, MapUpdate, PutOptions, REQUEST_ID_BYTES, Session};
 
@@ -100,10 +100,10 @@ impl Bucket {
 
     pub(super) async fn page(&self, request: &ListRequest) -> Result<ListReply, KvError> {
         let call = |attempt: Attempt| async move { self.client(&attempt)?.list(request.clone()).await };
-        self.send(Errand { destination: None, is_write: false, timeout: self.timeout }, call).await
+        self.send(RequestInfo { destination: None, is_write: false, timeout: self.timeout }, call).await
     }
 
-    async fn send<T, Call>(&self, errand: Errand, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
+    async fn send<T, Call>(&self, info: RequestInfo, call: impl Fn(Attempt) -> Call) -> Result<T, KvError>
     where
         Call: Future<Output = Result<T, KvError>>,
     {
@@ -111,7 +111,7 @@ impl Bucket {
         if self.name.is_empty() {
             return Err(KvError::invalid_argument("the name of the bucket is empty; the usual one is `default`"));
         }
-        self.nodes.send(errand, call).await
+        self.nodes.send(info, call).await
     }
 
     /// The same handle, with the time that is left of a call that has begun at `began`.
@@ -134,13 +134,13 @@ impl Bucket {
         })
     }
 
-    fn reading(&self, destination: Destination) -> Errand {
+    fn reading(&self, destination: Destination) -> RequestInfo {
         let destination = Some(destination.as_eventual_read(self.mode == ReadMode::Eventual));
-        Errand { destination, is_write: false, timeout: self.timeout }
+        RequestInfo { destination, is_write: false, timeout: self.timeout }
     }
 
-    fn writing(&self, destination: Destination) -> Errand {
-        Errand { destination: Some(destination), is_write: true, timeout: self.timeout }
+    fn writing(&self, destination: Destination) -> RequestInfo {
+        RequestInfo { destination: Some(destination), is_write: true, timeout: self.timeout }
     }
 
     fn get_options(&self, attempt: &Attempt) -> GetOptions {
