@@ -32,16 +32,16 @@ use crate::store::volume::Volume;
 mod admission;
 mod engine;
 mod flights;
+mod liveness;
 mod parking;
 mod readers;
 mod sync;
-mod turning;
 mod watchdog;
 
 pub use admission::Budget;
 use admission::{Admission, reply_bytes};
 pub use engine::{End, Engine, Parts};
-pub use turning::{STUCK_AFTER, Turning};
+pub use liveness::{Liveness, STUCK_AFTER};
 
 /// How many jobs may wait for the engine.
 const JOBS_MAX: usize = 8_192;
@@ -206,8 +206,8 @@ pub struct Handle {
     admission: Admission,
     clients: Clients,
     layout_version: Arc<AtomicU64>,
-    turning: Turning,
-    syncing: Turning,
+    liveness: Liveness,
+    syncing: Liveness,
     volume: Volume,
     monitor: Monitor,
     metrics: Metrics,
@@ -218,8 +218,8 @@ pub struct Inbox {
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
     layout_version: Arc<AtomicU64>,
-    turning: Turning,
-    syncing: Turning,
+    liveness: Liveness,
+    syncing: Liveness,
     volume: Volume,
     monitor: Monitor,
     metrics: Metrics,
@@ -241,14 +241,14 @@ impl Handle {
             admission: Admission::new(in_flight_max.min(JOBS_MAX - JOBS_FOR_PEERS)),
             clients: Clients::default(),
             layout_version: Arc::default(),
-            turning: Turning::default(),
-            syncing: Turning::default(),
+            liveness: Liveness::default(),
+            syncing: Liveness::default(),
             volume: Volume::default(),
             monitor: Monitor::default(),
             metrics: Metrics::default(),
         };
-        let Handle { layout_version, turning, syncing, volume, monitor, metrics, .. } = handle.clone();
-        (handle, Inbox { jobs: inbox, serving: state, layout_version, turning, syncing, volume, monitor, metrics })
+        let Handle { layout_version, liveness, syncing, volume, monitor, metrics, .. } = handle.clone();
+        (handle, Inbox { jobs: inbox, serving: state, layout_version, liveness, syncing, volume, monitor, metrics })
     }
 
     /// Hands over a client's request without waiting.
@@ -320,19 +320,19 @@ impl Handle {
         self.serving.clone()
     }
 
-    /// Whether the engine's loop still turns.
-    pub fn turning(&self) -> &Turning {
-        &self.turning
+    /// Whether the engine's loop still makes progress.
+    pub fn liveness(&self) -> &Liveness {
+        &self.liveness
     }
 
     /// Whether the sync thread still gets on.
-    pub fn syncing(&self) -> &Turning {
+    pub fn syncing(&self) -> &Liveness {
         &self.syncing
     }
 
-    /// Whether the engine runs and its loop turns.
+    /// Whether the engine runs and its loop makes progress.
     pub fn is_alive(&self) -> bool {
-        self.serving.has_changed().is_ok() && !self.turning.is_stuck()
+        self.serving.has_changed().is_ok() && !self.liveness.is_stuck()
     }
 
     /// Whether this node takes client requests and its disk keeps up with them.

@@ -286,7 +286,7 @@ impl Services {
         security: Option<Security>,
     ) -> Result<Services, ServeError> {
         let (mut tasks, (closing, closed)) = (JoinSet::new(), watch::channel(false));
-        let health = Health::new(handle.serving(), handle.turning().clone(), handle.syncing().clone()).await;
+        let health = Health::new(handle.serving(), handle.liveness().clone(), handle.syncing().clone()).await;
         let described = |service| reflection(service).map_err(|error| ServeError::Serve(error.to_string()));
         let opening = watch::Sender::new(opening::under_way(&Progress::default()));
         let ((kv, gated_kv), (admin, gated_admin)) =

@@ -1,5 +1,5 @@
 //! `grpc.health.v1`, on the ports for clients and for operators.
-//! A node is alive while the engine's loop turns (`driver/turning`), in every state. The service ""
+//! A node is alive while the engine's loop makes progress (`driver/liveness`), in every state. The service ""
 //! and `driftkv.v1.Admin` are then SERVING. A node is ready while core takes requests, so it has a
 //! layout, has passed the rollback fence and is not stopping, and while its disk keeps up with the
 //! syncs. `driftkv.v1.Kv` is then SERVING. A probe of "" therefore never restarts a node that only
@@ -16,9 +16,9 @@ use tonic_health::ServingStatus;
 use tonic_health::pb::health_server::HealthServer;
 use tonic_health::server::{HealthReporter, HealthService};
 
-use crate::driver::Turning;
+use crate::driver::Liveness;
 
-/// How often we check that the loop turns.
+/// How often we check that the loop makes progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// The services that are SERVING while the node is alive.
 const ALIVE: [&str; 2] = ["", admin_server::SERVICE_NAME];
@@ -30,15 +30,15 @@ const READY: [&str; 1] = [kv_server::SERVICE_NAME];
 pub struct Health {
     reporter: HealthReporter,
     serving: watch::Receiver<bool>,
-    turning: Turning,
-    syncing: Turning,
+    liveness: Liveness,
+    syncing: Liveness,
 }
 
 impl Health {
-    /// Follows `serving`, the engine's loop `turning` and the sync thread `syncing` once
+    /// Follows `serving`, the engine's `liveness` and that of the sync thread (`syncing`) once
     /// [`Health::watch`] runs. Until then, the node is alive but not ready.
-    pub async fn new(serving: watch::Receiver<bool>, turning: Turning, syncing: Turning) -> Health {
-        let health = Health { reporter: HealthReporter::new(), serving, turning, syncing };
+    pub async fn new(serving: watch::Receiver<bool>, liveness: Liveness, syncing: Liveness) -> Health {
+        let health = Health { reporter: HealthReporter::new(), serving, liveness, syncing };
         health.tell(&ALIVE, true).await;
         health.tell(&READY, false).await;
         health
@@ -54,7 +54,7 @@ impl Health {
     pub async fn watch(mut self) {
         let (mut was_alive, mut was_ready) = (true, false);
         loop {
-            let is_alive = !self.turning.is_stuck();
+            let is_alive = !self.liveness.is_stuck();
             let is_ready = is_alive && !self.syncing.is_stuck() && *self.serving.borrow_and_update();
             if is_alive != was_alive {
                 tracing::warn!(alive = is_alive, "the engine's loop is stuck or turns again");
@@ -98,12 +98,12 @@ mod tests {
 
     use super::{ALIVE, Health, READY};
     use crate::api::loopback::{connect, serve, soon};
-    use crate::driver::Turning;
+    use crate::driver::Liveness;
 
     #[tokio::test]
     async fn ready_follows_the_engine_and_alive_lasts_until_its_end() {
         let (state, serving) = watch::channel(false);
-        let health = Health::new(serving, Turning::default(), Turning::default()).await;
+        let health = Health::new(serving, Liveness::default(), Liveness::default()).await;
         let address = serve(health.service()).await;
         let watching = tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);
@@ -139,8 +139,8 @@ mod tests {
     #[tokio::test]
     async fn a_stuck_loop_is_neither_alive_nor_ready_until_it_turns_again() {
         let (_state, serving) = watch::channel(true);
-        let turning = Turning::stuck();
-        let health = Health::new(serving, turning.clone(), Turning::default()).await;
+        let liveness = Liveness::stuck();
+        let health = Health::new(serving, liveness.clone(), Liveness::default()).await;
         let address = serve(health.service()).await;
         tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);
@@ -152,16 +152,16 @@ mod tests {
             }
         };
         expect(ServingStatus::NotServing).await;
-        turning.rest();
+        liveness.rest();
         expect(ServingStatus::Serving).await;
     }
 
     #[tokio::test]
     async fn a_node_whose_disk_stalls_is_alive_and_not_ready() {
         let (_state, serving) = watch::channel(true);
-        let syncing = Turning::stuck();
+        let syncing = Liveness::stuck();
         syncing.rest();
-        let health = Health::new(serving, Turning::default(), syncing.clone()).await;
+        let health = Health::new(serving, Liveness::default(), syncing.clone()).await;
         let address = serve(health.service()).await;
         tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);

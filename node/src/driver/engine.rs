@@ -22,7 +22,7 @@ use super::flights::Flights;
 use super::parking::Parking;
 use super::sync::{Sync, die};
 use super::watchdog::Watchdog;
-use super::{Budget, Clock, Inbox, Job, Outcome, ReplyTo, Turning};
+use super::{Budget, Clock, Inbox, Job, Liveness, Outcome, ReplyTo};
 use crate::faults::Faults;
 use crate::metrics::{Metrics, Operation, Stage};
 use crate::peers::Peers;
@@ -94,7 +94,7 @@ pub struct Engine {
     jobs: mpsc::Receiver<Job>,
     serving: watch::Sender<bool>,
     layout_version: Arc<AtomicU64>,
-    turning: Turning,
+    liveness: Liveness,
     volume: Volume,
     index_bytes_max: u64,
     quotas: Option<watch::Receiver<Vec<UserQuota>>>,
@@ -129,9 +129,9 @@ impl Engine {
     /// Errors: the store failed, and nothing was served.
     pub fn start(parts: Parts) -> Result<Engine, StoreError> {
         let Parts { node, store, mut syncer, clock, inbox, peers, faults, spans, index_bytes_max, quotas } = parts;
-        let Inbox { jobs, serving, layout_version, turning, syncing, volume, monitor, metrics } = inbox;
+        let Inbox { jobs, serving, layout_version, liveness, syncing, volume, monitor, metrics } = inbox;
         let no_thread = |error| StoreError(format!("cannot start the threads of the store: {error}"));
-        let watchdog = Watchdog::start(turning.clone(), syncing.clone()).map_err(no_thread)?;
+        let watchdog = Watchdog::start(liveness.clone(), syncing.clone()).map_err(no_thread)?;
         syncing.work();
         let synced = syncer.sync()?;
         syncing.rest();
@@ -147,7 +147,7 @@ impl Engine {
             jobs,
             serving,
             layout_version,
-            turning,
+            liveness,
             volume,
             index_bytes_max,
             quotas,
@@ -175,7 +175,7 @@ impl Engine {
         let mut jobs = Vec::with_capacity(BATCH_MAX);
         let mut may_go_on_at_once = false;
         loop {
-            self.turning.rest();
+            self.liveness.rest();
             // The sockets may share this thread. They get their turn whenever the loop waits, and here if it
             // might not have to.
             if may_go_on_at_once {
@@ -186,7 +186,7 @@ impl Engine {
             // A paused loop stands still and what arrives waits, as if the process got no processor
             // time.
             let _ = self.paused.wait_for(|paused| !paused).await;
-            self.turning.work();
+            self.liveness.work();
             match wake {
                 Wake::Synced(commit) => {
                     self.on_synced(commit);
@@ -446,7 +446,7 @@ impl Engine {
             Err(error) => die(&error),
         };
         // The loop only waits from here on. Whether the disk gets on, the sync thread records itself.
-        self.turning.rest();
+        self.liveness.rest();
         while self.synced < last {
             self.sync.ask();
             match tokio::time::timeout(FULL_DISK_PATIENCE, self.sync.done()).await {

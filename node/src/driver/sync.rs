@@ -12,7 +12,7 @@ use driftkv_core::id::CommitNo;
 use driftkv_core::store::StoreError;
 use tokio::sync::mpsc;
 
-use super::Turning;
+use super::Liveness;
 use crate::faults::Faults;
 use crate::metrics::Metrics;
 use crate::store::disk::Syncer;
@@ -28,7 +28,7 @@ pub(super) struct Sync {
 }
 
 impl Sync {
-    /// Starts the thread, which records in `turning` when it works. `faults` may delay a sync or make
+    /// Starts the thread, which records in `liveness` when it works. `faults` may delay a sync or make
     /// it fail. An injected delay is no work.
     ///
     /// Errors: the system cannot start another thread.
@@ -36,7 +36,7 @@ impl Sync {
         mut syncer: Syncer,
         faults: Faults,
         metrics: Metrics,
-        turning: Turning,
+        liveness: Liveness,
         volume: Volume,
         monitor: Monitor,
     ) -> std::io::Result<Sync> {
@@ -46,30 +46,30 @@ impl Sync {
             let mut pause = Duration::ZERO;
             loop {
                 let wake = asked.recv_timeout(pause);
-                turning.work();
+                liveness.work();
                 match wake {
                     Ok(()) => {
                         let began = Instant::now();
                         faults.before_sync()?;
                         let commit = syncer.sync_held(
                             || {
-                                turning.rest();
+                                liveness.rest();
                                 faults.hold_sync();
-                                turning.work();
+                                liveness.work();
                             },
                             || {
-                                turning.rest();
-                                turning.work();
+                                liveness.rest();
+                                liveness.work();
                             },
                         )?;
                         metrics.synced(syncer.last(), began.elapsed());
                         let _ = finished.blocking_send(commit);
                     }
                     Err(RecvTimeoutError::Timeout) => {}
-                    Err(RecvTimeoutError::Disconnected) => return syncer.close().map(|()| turning.rest()),
+                    Err(RecvTimeoutError::Disconnected) => return syncer.close().map(|()| liveness.rest()),
                 }
                 pause = syncer.upkeep(volume.space().map_or(0, |(_, space)| space.needed), &monitor)?;
-                turning.rest();
+                liveness.rest();
             }
         };
         let guarded = move || match catch_unwind(AssertUnwindSafe(life)) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use driftkv_core::store::StoreError;
 
-use super::Turning;
+use super::Liveness;
 use super::sync::die;
 
 const TICK: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ impl Watchdog {
     /// Watches the engine's loop and the sync thread, which share one store.
     ///
     /// Errors: the system cannot start another thread.
-    pub(super) fn start(engine: Turning, syncing: Turning) -> std::io::Result<Watchdog> {
+    pub(super) fn start(engine: Liveness, syncing: Liveness) -> std::io::Result<Watchdog> {
         let (life, ended) = sync_channel(0);
         let loops = [Watched::new("a step of the engine", engine), Watched::new("a sync of the disk", syncing)];
         thread::Builder::new().name("driftkv-watchdog".to_owned()).spawn(move || watch(loops, &ended))?;
@@ -50,19 +50,19 @@ fn stalled(what: &str, seconds: u32) -> StoreError {
 /// A loop, and for how long it has done the same piece of work.
 struct Watched {
     what: &'static str,
-    turning: Turning,
+    liveness: Liveness,
     work: Option<u64>,
     seconds: u32,
 }
 
 impl Watched {
-    fn new(what: &'static str, turning: Turning) -> Watched {
-        Watched { what, turning, work: None, seconds: 0 }
+    fn new(what: &'static str, liveness: Liveness) -> Watched {
+        Watched { what, liveness, work: None, seconds: 0 }
     }
 
     /// Counts one more second. Returns how many have passed since the current work began.
     fn tick(&mut self) -> u32 {
-        let work = self.turning.work_under_way();
+        let work = self.liveness.work_under_way();
         self.seconds = if work.is_some() && work == self.work { self.seconds.saturating_add(1) } else { 0 };
         self.work = work;
         self.seconds
@@ -73,27 +73,27 @@ impl Watched {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::{Turning, Watched};
+    use super::{Liveness, Watched};
 
     /// Begins another piece of work. Two of them differ by their time in milliseconds.
-    fn work_again(turning: &Turning) {
-        let (before, deadline) = (turning.work_under_way(), Instant::now() + Duration::from_secs(30));
-        while turning.work_under_way() == before && Instant::now() < deadline {
-            turning.work();
+    fn work_again(liveness: &Liveness) {
+        let (before, deadline) = (liveness.work_under_way(), Instant::now() + Duration::from_secs(30));
+        while liveness.work_under_way() == before && Instant::now() < deadline {
+            liveness.work();
         }
     }
 
     #[test]
     fn only_work_that_does_not_end_is_counted() {
-        let turning = Turning::default();
-        let mut watched = Watched::new("it", turning.clone());
+        let liveness = Liveness::default();
+        let mut watched = Watched::new("it", liveness.clone());
         let mut ticks = |count: u32| (0..count).map(|_| watched.tick()).collect::<Vec<_>>();
         assert_eq!(ticks(3), [0, 0, 0], "it waits");
-        turning.work();
+        liveness.work();
         assert_eq!(ticks(3), [0, 1, 2]);
-        work_again(&turning);
+        work_again(&liveness);
         assert_eq!(ticks(2), [0, 1], "another piece of work is progress");
-        turning.rest();
+        liveness.rest();
         assert_eq!(ticks(2), [0, 0]);
     }
 }

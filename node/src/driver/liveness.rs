@@ -1,4 +1,4 @@
-//! Whether a loop still turns: that of the engine, or that of the sync thread. The liveness probe
+//! Whether a loop still makes progress: that of the engine, or that of the sync thread. The liveness probe
 //! checks only the engine's, and readiness needs both.
 //! Invariant: a loop that waits is not stuck, however long it waits. It may wait for work or for
 //! the end of an injected pause.
@@ -14,28 +14,28 @@ const REST: u64 = 0;
 
 /// Records since when the loop has been working. Clones share the record.
 #[derive(Clone, Debug)]
-pub struct Turning {
+pub struct Liveness {
     start: Instant,
     /// The milliseconds from `start` to the beginning of the work, plus one. It is [`REST`] while
     /// the loop waits.
     since: Arc<AtomicU64>,
 }
 
-impl Default for Turning {
-    fn default() -> Turning {
-        Turning { start: Instant::now(), since: Arc::new(AtomicU64::new(REST)) }
+impl Default for Liveness {
+    fn default() -> Liveness {
+        Liveness { start: Instant::now(), since: Arc::new(AtomicU64::new(REST)) }
     }
 }
 
-impl Turning {
+impl Liveness {
     /// A record of a loop that has worked on one batch for too long.
     #[cfg(test)]
-    pub fn stuck() -> Turning {
+    pub fn stuck() -> Liveness {
         let start = Instant::now().checked_sub(STUCK_AFTER * 2).unwrap_or_else(Instant::now);
-        Turning { start, since: Arc::new(AtomicU64::new(1)) }
+        Liveness { start, since: Arc::new(AtomicU64::new(1)) }
     }
 
-    /// Makes a record from [`Turning::stuck`] stuck again.
+    /// Makes a record from [`Liveness::stuck`] stuck again.
     #[cfg(test)]
     pub fn stick(&self) {
         self.since.store(1, Ordering::Relaxed);
@@ -77,17 +77,17 @@ impl Turning {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::{STUCK_AFTER, Turning};
+    use super::{Liveness, STUCK_AFTER};
 
     #[test]
     fn a_loop_is_stuck_only_in_work_that_does_not_end() {
-        let turning = Turning::default();
+        let liveness = Liveness::default();
         let later = Instant::now() + STUCK_AFTER + Duration::from_secs(1);
-        assert!(!turning.is_stuck_at(later), "it has not begun");
-        turning.work();
-        assert!(!turning.is_stuck());
-        assert!(turning.is_stuck_at(later));
-        turning.rest();
-        assert!(!turning.is_stuck_at(later), "it waits");
+        assert!(!liveness.is_stuck_at(later), "it has not begun");
+        liveness.work();
+        assert!(!liveness.is_stuck());
+        assert!(liveness.is_stuck_at(later));
+        liveness.rest();
+        assert!(!liveness.is_stuck_at(later), "it waits");
     }
 }
