@@ -31,10 +31,10 @@ use crate::store::volume::Volume;
 
 mod admission;
 mod engine;
-mod flights;
 mod liveness;
 mod parking;
 mod readers;
+mod round_trips;
 mod sync;
 mod watchdog;
 

@@ -18,8 +18,8 @@ use driftkv_core::store::{Store, StoreError};
 use driftkv_core::time::Time;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::flights::Flights;
 use super::parking::Parking;
+use super::round_trips::RoundTrips;
 use super::sync::{Sync, die};
 use super::watchdog::Watchdog;
 use super::{Budget, Clock, Inbox, Job, Liveness, Outcome, ReplyTo};
@@ -101,7 +101,7 @@ pub struct Engine {
     peers: Peers,
     faults: Faults,
     metrics: Metrics,
-    flights: Flights,
+    round_trips: RoundTrips,
     spans: Option<Spans>,
     paused: watch::Receiver<bool>,
     clients: HashMap<u64, Client>,
@@ -155,7 +155,7 @@ impl Engine {
             paused: faults.paused(),
             faults,
             metrics,
-            flights: Flights::default(),
+            round_trips: RoundTrips::default(),
             spans,
             clients: HashMap::new(),
             operators: HashMap::new(),
@@ -356,7 +356,7 @@ impl Engine {
             }
             Job::Peer { from, at, envelope } => {
                 self.metrics.stage(Stage::Queue, now.saturating_duration_since(at));
-                if let Some(answered) = self.flights.answered(from, &envelope.message, at) {
+                if let Some(answered) = self.round_trips.answered(from, &envelope.message, at) {
                     self.metrics.stage(Stage::Peers, answered.took);
                     if answered.is_fresh_put {
                         self.metrics.replicated(answered.took);
@@ -369,7 +369,7 @@ impl Engine {
             }
             Job::LinkUp { peer, process, synced, level } => Some(Input::LinkUp { peer, process, synced, level }),
             Job::LinkDown { peer } => {
-                self.flights.lost(peer);
+                self.round_trips.lost(peer);
                 if let Some(spans) = &mut self.spans {
                     spans.lost(peer);
                 }
@@ -390,7 +390,7 @@ impl Engine {
         for effect in effects {
             match effect {
                 Effect::Send { to, class, mut envelope } => {
-                    self.flights.sent(to, &envelope.message, now);
+                    self.round_trips.sent(to, &envelope.message, now);
                     if let Some(spans) = &mut self.spans {
                         spans.leaves(to, &mut envelope, now, || self.peers.name(to));
                     }

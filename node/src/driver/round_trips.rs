@@ -10,15 +10,15 @@ use driftkv_core::id::Incarnation;
 use driftkv_core::message::{Message, Purpose};
 
 /// How many questions are remembered. This is several for each operation that may be in flight.
-const FLIGHTS_MAX: usize = 65_536;
+const ROUND_TRIPS_MAX: usize = 65_536;
 
 /// The questions without an answer, by operation and node. Operations are numbered in order, so the
 /// first entry is the oldest.
 #[derive(Debug, Default)]
-pub(super) struct Flights(BTreeMap<(u64, Incarnation), Flight>);
+pub(super) struct RoundTrips(BTreeMap<(u64, Incarnation), RoundTrip>);
 
 #[derive(Debug)]
-struct Flight {
+struct RoundTrip {
     since: Instant,
     is_fresh_put: bool,
 }
@@ -32,7 +32,7 @@ pub(super) struct Answered {
     pub(super) is_fresh_put: bool,
 }
 
-impl Flights {
+impl RoundTrips {
     /// Takes note that `message` leaves for `to`.
     pub(super) fn sent(&mut self, to: Incarnation, message: &Message, now: Instant) {
         let (op, is_fresh_put) = match message {
@@ -45,8 +45,8 @@ impl Flights {
             _ => return,
         };
         if op != 0 {
-            self.0.insert((op, to), Flight { since: now, is_fresh_put });
-            if self.0.len() > FLIGHTS_MAX {
+            self.0.insert((op, to), RoundTrip { since: now, is_fresh_put });
+            if self.0.len() > ROUND_TRIPS_MAX {
                 self.0.pop_first();
             }
         }
@@ -61,7 +61,7 @@ impl Flights {
             Message::ReplicateRefused { op, .. } | Message::FetchRefused { op, .. } => (*op, true),
             _ => return None,
         };
-        let Flight { since, is_fresh_put } = self.0.remove(&(op, from))?;
+        let RoundTrip { since, is_fresh_put } = self.0.remove(&(op, from))?;
         let took = now.saturating_duration_since(since);
         (!is_refusal).then_some(Answered { took, is_fresh_put })
     }
@@ -79,7 +79,7 @@ mod tests {
     use driftkv_core::id::Incarnation;
     use driftkv_core::message::{Message, Refusal};
 
-    use super::{Answered, FLIGHTS_MAX, Flights};
+    use super::{Answered, ROUND_TRIPS_MAX, RoundTrips};
 
     const A: Incarnation = Incarnation(1);
     const B: Incarnation = Incarnation(2);
@@ -94,29 +94,29 @@ mod tests {
 
     #[test]
     fn an_answer_is_timed_once_and_from_the_node_that_was_asked() {
-        let (mut flights, begin) = (Flights::default(), Instant::now());
+        let (mut round_trips, begin) = (RoundTrips::default(), Instant::now());
         let later = begin + Duration::from_millis(30);
-        flights.sent(A, &forward(7), begin);
-        assert_eq!(flights.answered(B, &reply(7), later), None);
+        round_trips.sent(A, &forward(7), begin);
+        assert_eq!(round_trips.answered(B, &reply(7), later), None);
         let answered = Answered { took: Duration::from_millis(30), is_fresh_put: false };
-        assert_eq!(flights.answered(A, &reply(7), later), Some(answered));
-        assert_eq!(flights.answered(A, &reply(7), later), None);
+        assert_eq!(round_trips.answered(A, &reply(7), later), Some(answered));
+        assert_eq!(round_trips.answered(A, &reply(7), later), None);
     }
 
     #[test]
     fn refusals_and_lost_links_are_forgotten_and_no_more_are_kept_than_allowed() {
-        let (mut flights, now) = (Flights::default(), Instant::now());
-        flights.sent(A, &forward(1), now);
+        let (mut round_trips, now) = (RoundTrips::default(), Instant::now());
+        round_trips.sent(A, &forward(1), now);
         let refusal = Message::FetchRefused { op: 1, reason: Refusal::Expired };
-        assert_eq!((flights.answered(A, &refusal, now), flights.0.len()), (None, 0));
-        flights.sent(A, &forward(2), now);
-        flights.sent(B, &forward(2), now);
-        flights.lost(A);
-        assert_eq!(flights.0.len(), 1);
-        for op in 3..FLIGHTS_MAX as u64 + 10 {
-            flights.sent(B, &forward(op), now);
+        assert_eq!((round_trips.answered(A, &refusal, now), round_trips.0.len()), (None, 0));
+        round_trips.sent(A, &forward(2), now);
+        round_trips.sent(B, &forward(2), now);
+        round_trips.lost(A);
+        assert_eq!(round_trips.0.len(), 1);
+        for op in 3..ROUND_TRIPS_MAX as u64 + 10 {
+            round_trips.sent(B, &forward(op), now);
         }
-        assert_eq!(flights.0.len(), FLIGHTS_MAX);
-        assert_eq!(flights.answered(B, &reply(2), now), None, "the oldest was forgotten");
+        assert_eq!(round_trips.0.len(), ROUND_TRIPS_MAX);
+        assert_eq!(round_trips.answered(B, &reply(2), now), None, "the oldest was forgotten");
     }
 }
