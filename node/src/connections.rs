@@ -94,7 +94,7 @@ async fn accept_all(listener: TcpListener, connections_max: usize, handshaker: H
             accepted = listener.accept() => accepted,
             _ = sweeps.tick(), if acceptor.handshaker.port == PortKind::Client => {
                 let Handshaker { security, clients, .. } = &acceptor.handshaker;
-                clients.sweep(|visitor| security.as_ref().is_some_and(|security| visitor.is_revoked(security)));
+                clients.sweep(|remote| security.as_ref().is_some_and(|security| remote.is_revoked(security)));
                 continue;
             }
             () = acceptor.handshaker.to.closed() => return,

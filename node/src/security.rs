@@ -26,7 +26,7 @@ use tokio::sync::watch;
 
 use crate::config::unix_ms;
 use audit::{Audit, Line, Reason};
-pub use pass::{Pass, Permitted, Visitor};
+pub use pass::{Pass, Permitted, Remote};
 pub use reload::{CLOSED, Reloader, start};
 use rules::Rules;
 use trust::Trust;
@@ -118,8 +118,8 @@ impl Security {
     }
 
     /// Counts and logs a handshake that failed.
-    pub fn refuse_handshake(&self, visitor: &Visitor, why: &str) {
-        self.0.audit.refused(Reason::Handshake, &Line::of(visitor.address, "handshake"), why);
+    pub fn refuse_handshake(&self, remote: &Remote, why: &str) {
+        self.0.audit.refused(Reason::Handshake, &Line::of(remote.address, "handshake"), why);
     }
 
     /// How many callers were refused, for each reason.

@@ -49,7 +49,7 @@ impl<S> Guard<S> {
         let path = request.uri().path();
         let call = if path.starts_with("/v1/") { "HTTP" } else { path.rsplit('/').next().unwrap_or_default() };
         let token = token(request.headers());
-        let pass = Pass::new(security, Arc::clone(&connection.visitor), self.port, call, token)
+        let pass = Pass::new(security, Arc::clone(&connection.remote), self.port, call, token)
             .map_err(|error| status::status(&error, None))?;
         connection.seat(&pass).map_err(status::overloaded)?;
         if self.port == PortKind::Admin && !LOOKS.contains(&call) {

@@ -124,7 +124,7 @@ impl Shared {
         match &self.security {
             Some(security) => {
                 let token = guard::token(&head.headers);
-                let pass = Pass::new(security, Arc::clone(&connection.visitor), PortKind::Client, call, token)?;
+                let pass = Pass::new(security, Arc::clone(&connection.remote), PortKind::Client, call, token)?;
                 connection.seat(&pass).map_err(Refusal::overloaded)?;
                 head.extensions.insert(pass);
                 if token.is_some() {
@@ -132,7 +132,7 @@ impl Shared {
                 }
             }
             // An open node cannot check a token, so any page could make one up.
-            None => connection.visitor.accepted.notify_one(),
+            None => connection.remote.accepted.notify_one(),
         }
         self.hosts.check(head, &self.kv).await
     }

@@ -13,7 +13,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use crate::fairness::{Client, Clients};
-use crate::security::{Pass, Visitor};
+use crate::security::{Pass, Remote};
 
 /// What every request knows about its connection.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct ConnectInfo {
     /// What it holds of the port.
     pub client: Client,
     /// Who is at its other end.
-    pub visitor: Arc<Visitor>,
+    pub remote: Arc<Remote>,
 }
 
 impl ConnectInfo {
@@ -29,7 +29,7 @@ impl ConnectInfo {
     /// Errors: a sentence that says why there is no capacity.
     pub fn seat(&self, pass: &Pass) -> Result<(), String> {
         pass.tenant().map_or(Ok(()), |tenant| self.client.seat(&tenant.user))?;
-        self.visitor.accepted.notify_one();
+        self.remote.accepted.notify_one();
         Ok(())
     }
 }
@@ -72,12 +72,12 @@ impl Connection {
     /// A message to the sender cuts the connection, and dropping the sender does not.
     pub(super) fn new(
         stream: Stream,
-        visitor: Arc<Visitor>,
+        remote: Arc<Remote>,
         permit: OwnedSemaphorePermit,
         port: &Clients,
     ) -> (Self, mpsc::Sender<()>) {
         let (sender, cut) = mpsc::channel(1);
-        let info = ConnectInfo { client: port.open(Arc::clone(&visitor), sender.clone()), visitor };
+        let info = ConnectInfo { client: port.open(Arc::clone(&remote), sender.clone()), remote };
         (Connection { stream, info, _permit: permit, cut, is_cut: false, is_http1: false }, sender)
     }
 

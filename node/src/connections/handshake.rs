@@ -19,7 +19,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::connection::{Connection, Stream};
 use crate::fairness::Clients;
-use crate::security::{PortKind, Security, Visitor};
+use crate::security::{PortKind, Remote, Security};
 
 /// How long a new connection may take for its handshake if no other needs its place.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
@@ -64,8 +64,8 @@ impl Handshaker {
         };
         let Ok(Ok((stream, is_http2))) = outcome else { return };
         let is_http1 = !is_http2 && self.port == PortKind::Client;
-        let (chain, visitor) = (stream.chain(), Arc::new(Visitor::new(address, stream.has_tls())));
-        let (mut connection, cut) = Connection::new(stream, Arc::clone(&visitor), permit, &self.clients);
+        let (chain, remote) = (stream.chain(), Arc::new(Remote::new(address, stream.has_tls())));
+        let (mut connection, cut) = Connection::new(stream, Arc::clone(&remote), permit, &self.clients);
         connection.is_http1 = is_http1;
         // This runs in a task of its own, because the server may be slow to take the connection,
         // and an eviction waits for the task that we are in. The receiver is gone only when the
@@ -75,13 +75,13 @@ impl Handshaker {
         let has_users = self.security.is_some() && self.port == PortKind::Client;
         if let Some(security) = self.security
             && self.port == PortKind::Peer
-            && (visitor.has_tls || !is_required)
+            && (remote.has_tls || !is_required)
         {
             tokio::spawn(cut_when_distrusted(security, chain, cut));
         } else if is_required || has_users || is_http1 {
             tokio::select! {
                 biased;
-                () = visitor.accepted.notified() => {}
+                () = remote.accepted.notified() => {}
                 () = cut.closed() => {}
                 _ = evicted => {
                     let _ = cut.try_send(());
@@ -100,7 +100,7 @@ impl Handshaker {
         let shaken = TlsAcceptor::from(security.server_config(self.port)).accept(stream).await;
         let mut stream = shaken.inspect_err(|error| {
             if let Some(why) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-                security.refuse_handshake(&Visitor::new(address, true), &why.to_string());
+                security.refuse_handshake(&Remote::new(address, true), &why.to_string());
             }
         })?;
         let mut said = Vec::with_capacity(PREFACE.len());

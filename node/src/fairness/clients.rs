@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::{UserName, lock, named};
-use crate::security::Visitor;
+use crate::security::Remote;
 
 /// How many bytes a client may send over HTTP/2 before the node has read them.
 pub const WINDOW_BYTES: u32 = 8 << 20;
@@ -74,7 +74,7 @@ pub struct Client(Arc<Connection>);
 struct Connection {
     port: Clients,
     number: u64,
-    visitor: Arc<Visitor>,
+    remote: Arc<Remote>,
     user: OnceLock<UserName>,
     cut: mpsc::Sender<()>,
     is_closed: AtomicBool,
@@ -124,7 +124,7 @@ impl Clients {
     }
 
     /// Adds a connection, until [`Client::close`]. A message to `cut` must end it.
-    pub fn open(&self, visitor: Arc<Visitor>, cut: mpsc::Sender<()>) -> Client {
+    pub fn open(&self, remote: Arc<Remote>, cut: mpsc::Sender<()>) -> Client {
         let mut open = lock(&self.0.open);
         open.next += 1;
         let (port, number, progress_ms, valid_ms) =
@@ -133,7 +133,7 @@ impl Clients {
         let client = Client(Arc::new(Connection {
             port,
             number,
-            visitor,
+            remote,
             user,
             cut,
             is_closed,
@@ -149,10 +149,10 @@ impl Clients {
     }
 
     /// Drops the readers that make no progress, and the connections whose tokens are revoked.
-    pub fn sweep(&self, is_revoked: impl Fn(&Visitor) -> bool) {
+    pub fn sweep(&self, is_revoked: impl Fn(&Remote) -> bool) {
         let (now_ms, mut open) = (self.now_ms(), lock(&self.0.open));
         for client in Vec::from_iter(open.clients.values().cloned()) {
-            if !is_revoked(&client.0.visitor) {
+            if !is_revoked(&client.0.remote) {
                 client.0.valid_ms.store(now_ms, Relaxed);
             }
             if client.is_stalled(now_ms, STALLED_MS.0) {
@@ -229,7 +229,7 @@ impl Open {
     }
 
     fn cut(&mut self, client: &Client, reason: Reason) {
-        tracing::debug!(address = %client.0.visitor.address, user = client.user(), ?reason, "a connection is closed");
+        tracing::debug!(address = %client.0.remote.address, user = client.user(), ?reason, "a connection is closed");
         let _ = client.0.cut.try_send(());
         client.0.port.count(reason);
         self.remove(client);
@@ -387,7 +387,7 @@ impl Client {
 
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Client").field(&self.0.visitor.address).finish()
+        f.debug_tuple("Client").field(&self.0.remote.address).finish()
     }
 }
 

@@ -8,14 +8,14 @@ use tokio::time::advance;
 
 use super::clients::{BUDGET_BYTES, CONNECTION_BYTES_MAX};
 use super::*;
-use crate::security::Visitor;
+use crate::security::Remote;
 
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A connection, and what tells that it was cut.
 fn connect(port: &Clients, user: &str) -> Result<(Client, mpsc::Receiver<()>), String> {
     let (cut, was_cut) = mpsc::channel(1);
-    let client = port.open(Arc::new(Visitor::new(([127, 0, 0, 1], 1).into(), true)), cut);
+    let client = port.open(Arc::new(Remote::new(([127, 0, 0, 1], 1).into(), true)), cut);
     client.seat(&user.into()).map(|()| (client, was_cut))
 }
 

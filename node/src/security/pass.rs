@@ -35,7 +35,7 @@ const UNKNOWN: &str = "this node does not accept that token; it is revoked, of a
 
 /// The other end of one connection.
 #[derive(Debug)]
-pub struct Visitor {
+pub struct Remote {
     /// Where it calls from.
     pub address: SocketAddr,
     /// Whether it speaks TLS.
@@ -54,7 +54,7 @@ pub struct Pass(Option<Checked>);
 struct Checked {
     security: Security,
     states: watch::Receiver<State>,
-    visitor: Arc<Visitor>,
+    remote: Arc<Remote>,
     port: PortKind,
     /// The hash of the token that was shown.
     hash: Option<String>,
@@ -73,11 +73,11 @@ pub struct Permitted(Request, Option<Tenant>);
 
 struct Seat(Arc<Usage>);
 
-impl Visitor {
+impl Remote {
     /// One that has made no call yet.
-    pub fn new(address: SocketAddr, has_tls: bool) -> Visitor {
+    pub fn new(address: SocketAddr, has_tls: bool) -> Remote {
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        Visitor { address, has_tls, accepted: Notify::new(), shown: Mutex::default() }
+        Remote { address, has_tls, accepted: Notify::new(), shown: Mutex::default() }
     }
 
     /// Whether it has made calls, and all of them showed tokens that are no longer valid.
@@ -104,7 +104,7 @@ impl Pass {
     /// Judges the beginning of `call`, whose sender shows `token`.
     pub fn new(
         security: &Security,
-        visitor: Arc<Visitor>,
+        remote: Arc<Remote>,
         port: PortKind,
         call: &str,
         token: Option<&[u8]>,
@@ -114,7 +114,7 @@ impl Pass {
         let mut checked = Checked {
             security,
             states,
-            visitor,
+            remote,
             port,
             hash,
             holder: None,
@@ -241,7 +241,7 @@ impl Checked {
             return Err(self.refuse(reason, &self.line(call), why.to_owned()));
         }
         let is_first = {
-            let mut shown = lock(&self.visitor.shown);
+            let mut shown = lock(&self.remote.shown);
             let is_first = !shown.contains(&self.hash);
             shown.extend(is_first.then(|| self.hash.clone()));
             is_first
@@ -261,7 +261,7 @@ impl Checked {
     fn objection(&self, mode: Mode) -> Option<(Reason, &'static str)> {
         let is_admin = matches!(self.holder, Some(Holder::Admin));
         let shows_users_token = self.hash.is_some() && !is_admin && self.port == PortKind::Client;
-        if !self.visitor.has_tls && (mode == Mode::Required || shows_users_token) {
+        if !self.remote.has_tls && (mode == Mode::Required || shows_users_token) {
             return Some((Reason::ClearText, NEEDS_TLS));
         }
         match (self.port, &self.hash, &self.holder) {
@@ -298,7 +298,7 @@ impl Checked {
         }
         match &self.holder {
             Some(Holder::User { usage, .. }) => usage.last_ms.store(now_ms, Ordering::Relaxed),
-            None if self.port == PortKind::Client => self.security.saw_anonymous(self.visitor.address.ip()),
+            None if self.port == PortKind::Client => self.security.saw_anonymous(self.remote.address.ip()),
             _ => {}
         }
     }
@@ -310,7 +310,7 @@ impl Checked {
     }
 
     fn line<'a>(&'a self, call: &'a str) -> Line<'a> {
-        let mut line = Line::of(self.visitor.address, call);
+        let mut line = Line::of(self.remote.address, call);
         line.holder = self.holder.as_ref();
         line
     }
