@@ -44,7 +44,7 @@ pub const OTHERS_MAX: usize = 4_096;
 const SILENT_FEW: usize = 1_024;
 /// How many refused connections may still be open.
 const REFUSED_MAX: usize = 128;
-const REFUSED_PATIENCE: Duration = Duration::from_secs(1);
+const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long accepting pauses after the system had no file left.
 const REST: Duration = Duration::from_millis(50);
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
@@ -252,7 +252,7 @@ async fn refuse(
             return Ok(());
         }
         let is_http1 = port == PortKind::Client
-            && matches!(timeout(REFUSED_PATIENCE / 2, handshake::has_clear_preface(&stream)).await, Ok(Ok(false)));
+            && matches!(timeout(REFUSED_TIMEOUT / 2, handshake::has_clear_preface(&stream)).await, Ok(Ok(false)));
         stream.write_all(&if is_http1 { http_api::overloaded(&words) } else { go_away(&words) }).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
@@ -261,7 +261,7 @@ async fn refuse(
         while stream.read(&mut ignored).await? > 0 {}
         io::Result::Ok(())
     };
-    let _ = timeout(REFUSED_PATIENCE, told).await;
+    let _ = timeout(REFUSED_TIMEOUT, told).await;
 }
 
 /// An empty SETTINGS frame, then GOAWAY with ENHANCE_YOUR_CALM and `words` as debug data.

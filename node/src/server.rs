@@ -54,9 +54,9 @@ use crate::traces::{self, Exporter, Spans};
 use listen::listen;
 
 /// How long the requests in flight may take to finish after a stop was asked for.
-const STOP_PATIENCE: Duration = Duration::from_secs(8);
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long the streams may take to close after the engine has ended.
-const STREAMS_PATIENCE: Duration = Duration::from_millis(500);
+const STREAMS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Why a node did not start or did not stop in order.
 #[derive(Debug, thiserror::Error)]
@@ -211,7 +211,7 @@ async fn run(
         }
         () = stop => tracing::info!("stopping: finishing the requests in flight and refusing new ones"),
     }
-    handle.send(Job::Stop { until: Instant::now() + STOP_PATIENCE }).await;
+    handle.send(Job::Stop { until: Instant::now() + STOP_TIMEOUT }).await;
     engine.await.unwrap_or_else(gone)
 }
 
@@ -356,7 +356,7 @@ impl Services {
     /// Closes the ports, and gives the streams a moment to end.
     async fn close(mut self) {
         self.closing.send_replace(true);
-        let _ = tokio::time::timeout(STREAMS_PATIENCE, async { while self.tasks.join_next().await.is_some() {} }).await;
+        let _ = tokio::time::timeout(STREAMS_TIMEOUT, async { while self.tasks.join_next().await.is_some() {} }).await;
         self.tasks.shutdown().await;
     }
 }

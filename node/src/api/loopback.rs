@@ -13,7 +13,7 @@ use tonic::transport::{Channel, Endpoint, Server};
 use crate::driver::{Inbox, Job};
 
 /// A deadline for the tests. Nothing here takes nearly as long.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// Serves `service` until the test's runtime ends. Returns `host:port`.
 pub async fn serve<S>(service: S) -> String
@@ -35,7 +35,7 @@ pub async fn connect(address: &str) -> Channel {
 
 /// Returns the result of `wait`, or fails the test if it takes too long.
 pub async fn soon<T>(wait: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("it did not happen in {PATIENCE:?}"))
+    tokio::time::timeout(WAIT_MAX, wait).await.unwrap_or_else(|_| panic!("it did not happen in {WAIT_MAX:?}"))
 }
 
 /// The next job for the engine.

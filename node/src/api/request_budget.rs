@@ -34,7 +34,7 @@ const BUDGET_BYTES_MIN: usize = 64 << 20;
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// hyper cannot send `100 Continue` over HTTP/2. Curl and Go send their body after a second all the same, so only
 /// clients that wait longer than this are refused.
-const CONTINUE_PATIENCE: Duration = Duration::from_millis(1_500);
+const CONTINUE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// gRPC puts a flag and a length before each message.
 pub(super) const PREFIX_BYTES: usize = 5;
 /// The methods whose callers send a stream of messages.
@@ -76,7 +76,7 @@ impl Uploads {
         let mut buffered = BufferedBody::new(body, self.budget.clone(), self.bytes_max, Framing::Plain).of(head);
         let mut expectations = head.headers.get_all(http::header::EXPECT).iter();
         if buffered.is_http2 && expectations.any(|said| said.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
-            match timeout(CONTINUE_PATIENCE, poll_fn(|cx| buffered.poll_whole(cx))).await {
+            match timeout(CONTINUE_TIMEOUT, poll_fn(|cx| buffered.poll_whole(cx))).await {
                 Ok(whole) => return Ok(whole?.unwrap_or_default()),
                 Err(_) if !buffered.has_begun => return Err(Status::failed_precondition("no body has come")),
                 Err(_) => {}

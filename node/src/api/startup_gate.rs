@@ -19,7 +19,7 @@ use tonic::server::NamedService;
 use super::refusal::Refusal;
 
 /// For how long after the start calls wait for the service.
-const PATIENCE: Duration = Duration::from_secs(2);
+const WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Passes calls to `S` once that exists.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ impl<S> StartupGate<S> {
     /// Refuses calls with the words of `opening`, until the service is sent.
     pub fn new(opening: watch::Receiver<Opening>) -> (watch::Sender<Option<S>>, StartupGate<S>) {
         let (sender, service) = watch::channel(None);
-        (sender, StartupGate { service, opening, waits_until: Instant::now() + PATIENCE })
+        (sender, StartupGate { service, opening, waits_until: Instant::now() + WAIT_MAX })
     }
 }
 

@@ -34,7 +34,7 @@ const PREFACE_POLL: Duration = Duration::from_millis(250);
 /// How long a peer has to move to a new connection.
 const DISTRUST_GRACE: Duration = Duration::from_secs(10);
 /// How long the server may take to drop a connection that was cut.
-const CUT_PATIENCE: Duration = Duration::from_millis(100);
+const CUT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What all new connections of a port share.
 #[derive(Clone)]
@@ -85,7 +85,7 @@ impl Handshaker {
                 () = cut.closed() => {}
                 _ = evicted => {
                     let _ = cut.try_send(());
-                    let _ = timeout(CUT_PATIENCE, cut.closed()).await;
+                    let _ = timeout(CUT_TIMEOUT, cut.closed()).await;
                 }
             }
         }

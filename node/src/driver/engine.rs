@@ -38,7 +38,7 @@ const UNSYNCED_BYTES_MAX: usize = 64 << 20;
 /// How often a stopping node checks whether it is idle.
 const STOP_POLL: Duration = Duration::from_millis(10);
 /// How long a stopping node waits for space on a full disk.
-const FULL_DISK_PATIENCE: Duration = Duration::from_secs(5);
+const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a node with a skewed clock checks whether the skew has changed.
 const SKEW_POLL: Duration = Duration::from_millis(50);
 
@@ -449,7 +449,7 @@ impl Engine {
         self.liveness.rest();
         while self.synced < last {
             self.sync.ask();
-            match tokio::time::timeout(FULL_DISK_PATIENCE, self.sync.done()).await {
+            match tokio::time::timeout(FULL_DISK_TIMEOUT, self.sync.done()).await {
                 Ok(commit) => self.on_synced(commit),
                 Err(_) if matches!(self.store.headroom_for(0), Headroom::Short { .. }) => {
                     return tracing::warn!("the disk has no room for the last commit, of which nobody was told");

@@ -31,7 +31,7 @@ use crate::security::{Era, Security};
 /// How long it may take to dial and shake hands.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a link tries to move to a new stream, and how long the old one may drain.
-const MOVE_PATIENCE: Duration = Duration::from_secs(10);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -118,7 +118,7 @@ impl Link {
             return std::future::pending().await;
         };
         security.era_ends(era).await;
-        let until = Instant::now() + MOVE_PATIENCE;
+        let until = Instant::now() + MOVE_TIMEOUT;
         loop {
             match self.open().await {
                 Ok(open) if open.callee.process == process => return Ok(open),
@@ -132,7 +132,7 @@ impl Link {
     /// Reads the last answers of a stream on which nothing more is sent.
     fn drain(&self, mut answers: Streaming<PeerFrame>, mut inbound: Inbound, era: Option<Era>) {
         let (faults, handle) = (self.faults.clone(), self.handle.clone());
-        tokio::spawn(timeout(MOVE_PATIENCE, async move {
+        tokio::spawn(timeout(MOVE_TIMEOUT, async move {
             while let Ok(Some(frame)) = answers.message().await
                 && inbound.take(frame, &faults, &handle).await.is_ok()
             {}

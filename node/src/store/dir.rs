@@ -23,7 +23,7 @@ const LOCK: &str = "LOCK";
 /// systems keep the lock of a folder on one machine.
 const FORMAT: &str = "format-3";
 /// How long to wait for the lock. `driftkv` takes it for a moment to see whether a node runs.
-const LOCK_PATIENCE: Duration = Duration::from_millis(250);
+const LOCK_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Why the directory cannot be used. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]
@@ -163,7 +163,7 @@ pub(super) fn share(path: &Path) -> Option<Vec<File>> {
 
 /// Locks the file or the folder `path`.
 fn take(path: &Path) -> Result<File, TryLockError> {
-    let until = Instant::now() + LOCK_PATIENCE;
+    let until = Instant::now() + LOCK_TIMEOUT;
     loop {
         let lock = if path.is_dir() { File::open(path) } else { File::create(path) }.map_err(TryLockError::Error)?;
         // Its last owner may have replaced the file since it was opened.
@@ -171,7 +171,7 @@ fn take(path: &Path) -> Result<File, TryLockError> {
         match lock.try_lock() {
             Ok(()) if is_current() == Some(true) => return Ok(lock),
             Err(TryLockError::Error(error)) => return Err(TryLockError::Error(error)),
-            _ if Instant::now() < until => std::thread::sleep(LOCK_PATIENCE / 10),
+            _ if Instant::now() < until => std::thread::sleep(LOCK_TIMEOUT / 10),
             _ => return Err(TryLockError::WouldBlock),
         }
     }

@@ -16,7 +16,7 @@ use super::volume::bytes_in;
 const REUSE_FACTOR: u32 = 10;
 /// The same for the largest record, which every page of metrics asks for, and how long a page waits for it.
 const LARGEST_REUSE_FACTOR: u32 = 100;
-const LARGEST_PATIENCE: Duration = Duration::from_millis(200);
+const LARGEST_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long the size of the folders that were moved aside is used again.
 const ASIDE_FOR: Duration = Duration::from_secs(2);
 
@@ -103,7 +103,7 @@ impl Monitor {
                 ((), began.elapsed() * LARGEST_REUSE_FACTOR)
             });
         });
-        let _ = tokio::time::timeout(LARGEST_PATIENCE, search).await;
+        let _ = tokio::time::timeout(LARGEST_TIMEOUT, search).await;
         self.0.largest_bytes.load(Ordering::Relaxed)
     }
 
