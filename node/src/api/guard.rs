@@ -21,7 +21,7 @@ use crate::security::{Pass, PortKind, Security};
 /// How many watches of health a port keeps. They need no token, so they must not take the places of sessions.
 const WATCHES_MAX: usize = 1_024;
 /// The calls of the admin port that change nothing and show no value or name of a key or bucket. All others are audited.
-const LOOKS: [&str; 7] =
+const UNAUDITED: [&str; 7] =
     ["GetLayout", "GetLayouts", "Status", "Digest", "Digests", "GetFaults", "ServerReflectionInfo"];
 
 type Response = http::Response<Body>;
@@ -52,7 +52,7 @@ impl<S> Guard<S> {
         let pass = Pass::new(security, Arc::clone(&connection.remote), self.port, call, token)
             .map_err(|error| status::status(&error, None))?;
         connection.seat(&pass).map_err(status::overloaded)?;
-        if self.port == PortKind::Admin && !LOOKS.contains(&call) {
+        if self.port == PortKind::Admin && !UNAUDITED.contains(&call) {
             pass.audit(call);
         }
         Ok(pass)
