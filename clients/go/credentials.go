@@ -1,4 +1,4 @@
-// This file follows the folder with a user's token and CA, and shakes hands with closed nodes.
+// This file follows the folder with a user's token and CA, and shakes hands with secured nodes.
 // The token is never shown. While the folder cannot be used, its last good content stays.
 
 package driftkv
@@ -25,7 +25,7 @@ const (
 	readEvery = time.Second
 )
 
-// credentials are those of one folder. A nil pointer stands for an open cluster.
+// credentials are those of one folder. A nil pointer stands for an unsecured cluster.
 type credentials struct {
 	folder string
 	known  atomic.Pointer[secrets]

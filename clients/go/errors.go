@@ -47,7 +47,7 @@ const (
 	// ErrConflict says that the key changed between the read and the write of [Bucket.Update].
 	// If [ErrMaybeApplied] matches too, the change may have been made all the same.
 	ErrConflict = Code(pb.ErrorCode_ERROR_CODE_CONFLICT)
-	// ErrUnauthenticated says that the cluster is closed, and the client has no valid token.
+	// ErrUnauthenticated says that the cluster is secured, and the client has no valid token.
 	ErrUnauthenticated = Code(pb.ErrorCode_ERROR_CODE_UNAUTHENTICATED)
 	// ErrPermissionDenied says that the user lacks the right for this call in this bucket.
 	ErrPermissionDenied = Code(pb.ErrorCode_ERROR_CODE_PERMISSION_DENIED)

@@ -86,7 +86,7 @@ pub struct Config {
     /// A file with one token a line. A caller of the admin port must send one of them. With `None`,
     /// anyone may call.
     pub admin_token_file: Option<PathBuf>,
-    /// The folder with certificates and rights. With `None`, the node is open.
+    /// The folder with certificates and rights. With `None`, the node is unsecured.
     pub security_dir: Option<PathBuf>,
     /// The settings that all nodes of the cluster share. They have passed their own checks.
     pub cluster: ClusterConfig,
@@ -174,8 +174,8 @@ impl Config {
         }
         let mut flags = Flags::from_arg_matches(&matches)?;
         if let Some(path) = flags.config.take() {
-            let is_open = |id: &str| matches!(matches.value_source(id), None | Some(ValueSource::DefaultValue));
-            file::read(&path)?.fill(&mut flags, is_open);
+            let is_unset = |id: &str| matches!(matches.value_source(id), None | Some(ValueSource::DefaultValue));
+            file::read(&path)?.fill(&mut flags, is_unset);
         }
         let traces = Traces::decide(flags.otlp_endpoint.as_deref(), flags.otlp_sample, |name| std::env::var(name).ok());
         rules::check(flags, traces).map_err(LoadError::Rules)

@@ -248,7 +248,7 @@ async fn refuse(
     );
     let told = async {
         if offers_tls && handshake::speaks_tls(&stream).await? {
-            // Clear text would make the caller believe that this node is open.
+            // Clear text would make the caller believe that this node is unsecured.
             return Ok(());
         }
         let is_http1 = port == PortKind::Client

@@ -22,7 +22,7 @@ pub use turns::Turns;
 /// The name of a user. The administrator and all callers without a token share the empty one.
 pub type UserName = Arc<str>;
 
-/// A caller of a closed node.
+/// A caller of a secured node.
 #[derive(Clone, Debug, Default)]
 pub struct Tenant {
     /// Whose share it uses.

@@ -10,7 +10,7 @@
 //! - `store`: the data directory and the database
 //! - `peers`: the streams between nodes
 //! - `api`: the services for clients, peers and operators
-//! - `security`: the certificates and rights of a closed node
+//! - `security`: the certificates and rights of a secured node
 //! - `faults`, `metrics`, `traces`: what can be injected into a node and observed of it
 //! - `salvage`: the command that reads out a damaged data directory
 pub mod api;

@@ -1,4 +1,4 @@
-//! What closes a node to strangers: the folder of `--security-dir`, as it is in use now.
+//! What secures a node: the folder of `--security-dir`, as it is in use now.
 //!
 //! - `trust`: the certificates. `rules`: the mode and the tokens. `reload`: how both follow their files.
 //! - `pass`: who calls, and what they may do. `audit`: what is logged and counted.
@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use crate::config::unix_ms;
 use audit::{Audit, Line, Reason};
 pub use pass::{Pass, Permitted, Remote};
-pub use reload::{CLOSED, Reloader, start};
+pub use reload::{Reloader, SECURED_MARKER, start};
 use rules::Rules;
 use trust::Trust;
 
@@ -43,7 +43,7 @@ pub enum PortKind {
     Admin,
 }
 
-/// The certificates and rights of a node that has a folder. An open node has none. Clones share them.
+/// The certificates and rights of a node that has a folder. An unsecured node has none. Clones share them.
 #[derive(Clone)]
 pub struct Security(Arc<Shared>);
 

@@ -71,7 +71,7 @@ pub enum ServeError {
         /// The system's error.
         error: std::io::Error,
     },
-    /// The node cannot be closed as its flags or its data demand. Nothing was changed.
+    /// The node cannot be secured as its flags or its data demand. Nothing was changed.
     #[error("{0}")]
     Security(String),
     /// The data directory cannot be used.
@@ -294,7 +294,7 @@ impl Services {
         let clients = Port::new(gated_kv.clone(), health.service(), described(kv_server::SERVICE_NAME)?);
         let clients = Bounded::new(clients, KvApi::new(handle.clone(), config.cluster).request_bytes_max());
         let http_api = HttpApi::new(config, handle.clone(), gated_kv, clients.uploads(), security.clone());
-        // On a closed node, the guard of the port checks the admin token.
+        // On a secured node, the guard of the port checks the admin token.
         let guarded = Guarded::new(gated_admin, if security.is_some() { Gate::new(None) } else { gate });
         let operators = Port::new(guarded, health.service(), described(admin_server::SERVICE_NAME)?);
         let operators = Bounded::new(operators, crate::api::admin::REQUEST_BYTES_MAX);

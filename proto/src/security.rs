@@ -1,7 +1,7 @@
-//! What the nodes of a closed cluster share with their clients, and with whoever makes their keys.
+//! What the nodes of a secured cluster share with their clients, and with whoever makes their credentials.
 //! `docs/security.md` says what it protects.
 //!
-//! Not here: making keys (`operator/src/keys.rs`) and checking callers (`node/src/security.rs`).
+//! Not here: making credentials (`operator/src/credentials.rs`) and checking callers (`node/src/security.rs`).
 
 mod access;
 pub mod admins;

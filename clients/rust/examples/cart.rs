@@ -2,7 +2,7 @@
 //!
 //! Start a cluster with `driftkv up`, then run
 //! `cargo run -p driftkv-client --example cart -- 127.0.0.1:7400`.
-//! For a closed cluster, name a user's folder instead of an address, as in
+//! For a secured cluster, name a user's folder instead of an address, as in
 //! `DRIFTKV_CREDENTIALS=.driftkv/users/shop cargo run -p driftkv-client --example cart`.
 
 use std::error::Error;
@@ -23,7 +23,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// A client of `endpoints`. A closed cluster needs the `folder` of a user, which has an address too.
+/// A client of `endpoints`. A secured cluster needs the `folder` of a user, which has an address too.
 pub fn connect(mut endpoints: Vec<String>, folder: Option<PathBuf>) -> Result<Client, Box<dyn Error>> {
     let mut connector = Connector::default();
     if let Some(folder) = folder {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::nodes::Nodes;
 use crate::{Bucket, Connector, Credentials, Error, KvError, TIMEOUT_DEFAULT};
 
-/// Connects to the open cluster at `addresses`, which is `host:port` or several of these with commas between them.
+/// Connects to the unsecured cluster at `addresses`, which is `host:port` or several of these with commas between them.
 /// [`ConnectOptions`] has the other settings.
 ///
 /// Errors: one of them is no address, or there is no tokio runtime.

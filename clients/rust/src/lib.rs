@@ -18,7 +18,7 @@
 //! request ids themselves.
 //!
 //! - A [`Connector`] says how nodes are reached, and makes clients.
-//! - [`Credentials`] let a connector into a closed cluster. They come from the folder of a user.
+//! - [`Credentials`] let a connector into a secured cluster. They come from the folder of a user.
 //! - A [`Client`] sends single requests, and turns to other nodes while that may help.
 //! - [`Client::update_map`] changes the fields and counters of a map, which merge by themselves. A
 //!   set is a map of empty fields. `examples/cart.rs` keeps a shopping cart in a map.

@@ -1,8 +1,9 @@
-//! Stands before all services of a port of a closed node, and gives each call its [`Pass`].
+//! Stands before all services of a port of a secured node, and gives each call its [`Pass`].
 //!
 //! Invariants: a caller is refused before a byte of its request is read. Only health needs no pass, so a call that
-//! is added later is closed until somebody decides otherwise.
-//! Not here: rights to buckets, which `kv` checks with the pass, and the admin token of an open node (`admin/gate`).
+//! is added later needs one until somebody decides otherwise.
+//! Not here: rights to buckets, which `kv` checks with the pass, and the admin token of an unsecured node
+//! (`admin/gate`).
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const UNAUDITED: [&str; 7] =
 
 type Response = http::Response<Body>;
 
-/// The services of a port behind their guard. On an open node, it lets everything through.
+/// The services of a port behind their guard. On an unsecured node, it lets everything through.
 #[derive(Clone)]
 pub struct Guard<S> {
     service: S,

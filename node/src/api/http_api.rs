@@ -131,7 +131,7 @@ impl Shared {
                     return Ok(());
                 }
             }
-            // An open node cannot check a token, so any page could make one up.
+            // An unsecured node cannot check a token, so any page could make one up.
             None => connection.remote.accepted.notify_one(),
         }
         self.hosts.check(head, &self.kv).await

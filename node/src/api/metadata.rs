@@ -25,7 +25,7 @@ pub fn call_info(headers: &HeaderMap, mut extensions: Extensions) -> CallInfo {
     }
 }
 
-/// The pass that the guard has given to a call. An open node has no guard.
+/// The pass that the guard has given to a call. An unsecured node has no guard.
 pub fn take_pass(extensions: &mut Extensions) -> Pass {
     extensions.remove().unwrap_or_default()
 }

@@ -22,7 +22,7 @@ use super::{replies, status};
 use crate::fairness::Shares;
 use crate::security::Pass;
 
-/// The largest request to reflection. It has only a name, and on an open node it needs no token.
+/// The largest request to reflection. It has only a name, and on an unsecured node it needs no token.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
 /// How many sessions, watches of health and streams of reflection a port has open at most.
 const STREAMS_MAX: usize = 16_384;

@@ -33,10 +33,10 @@ macro_rules! settings {
         }
 
         impl File {
-            /// Sets each flag for which `is_open` says that neither the command line nor the
+            /// Sets each flag for which `is_unset` says that neither the command line nor the
             /// environment has a value.
-            pub fn fill(self, flags: &mut Flags, is_open: impl Fn(&str) -> bool) {
-                $(if let Some(value) = self.$field && is_open(stringify!($field)) {
+            pub fn fill(self, flags: &mut Flags, is_unset: impl Fn(&str) -> bool) {
+                $(if let Some(value) = self.$field && is_unset(stringify!($field)) {
                     flags.$field = value.into();
                 })*
             }

@@ -144,7 +144,7 @@ pub struct Flags {
     pub admin_token_file: Option<PathBuf>,
     /// Folder with ca.crt, tls.crt, tls.key and access.yaml, as `driftkv secure` writes it. The node then
     /// speaks TLS and holds users to their rights. The folder is read again every second. It needs
-    /// --admin-token-file. Without this setting, the node is open
+    /// --admin-token-file. Without this setting, the node is unsecured
     #[arg(long, env = "DRIFTKV_SECURITY_DIR", help_heading = ADDRESSES, value_name = "DIR")]
     pub security_dir: Option<PathBuf>,
 

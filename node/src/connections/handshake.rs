@@ -1,5 +1,5 @@
 //! The life of a connection from its acceptance until it has earned its place: the TLS handshake, the preface of
-//! HTTP/2, and on a closed node the first call that is accepted. HTTP/1 has no preface, so there the
+//! HTTP/2, and on a secured node the first call that is accepted. HTTP/1 has no preface, so there the
 //! head of the first request earns the place.
 //!
 //! Invariants: the first byte tells TLS from clear text. Handshake and preface together take at most 10 seconds.

@@ -1,5 +1,5 @@
 //! Limits the client requests that are queued or in flight. They may have 256 MiB together.
-//! On a closed node, users have shares of their number and their bytes, and the records that they read count too.
+//! On a secured node, users have shares of their number and their bytes, and the records that they read count too.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

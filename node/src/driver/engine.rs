@@ -72,7 +72,7 @@ pub struct Parts {
     pub spans: Option<Spans>,
     /// How much memory the index of the store may take.
     pub index_bytes_max: u64,
-    /// The quotas of the users, or `None` on an open node.
+    /// The quotas of the users, or `None` on an unsecured node.
     pub quotas: Option<watch::Receiver<Vec<UserQuota>>>,
 }
 

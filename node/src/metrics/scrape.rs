@@ -46,7 +46,7 @@ pub struct Snapshot {
     pub largest_record_bytes: u64,
     /// The connections of the client port.
     pub clients: Clients,
-    /// What a closed node says of its folder, and how many callers it has refused for each reason.
+    /// What a secured node says of its folder, and how many callers it has refused for each reason.
     pub security: Option<(SecurityStatus, Vec<(&'static str, u64)>)>,
 }
 

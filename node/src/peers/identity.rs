@@ -30,7 +30,7 @@ pub const ANSWERS_MAX: usize = 256;
 pub struct Identity {
     /// Whether this node runs where its peers look for it.
     pub place: Place,
-    /// How it proves that it is a member, unless it is open.
+    /// How it proves that it is a member, unless it is unsecured.
     pub security: Option<Security>,
     incarnation: Incarnation,
     process: Process,

@@ -63,7 +63,7 @@ struct Open {
     frames: mpsc::Sender<PeerFrame>,
     answers: Streaming<PeerFrame>,
     callee: Caller,
-    /// `None`: this node is open.
+    /// `None`: this node is unsecured.
     era: Option<Era>,
 }
 

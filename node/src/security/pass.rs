@@ -46,7 +46,7 @@ pub struct Remote {
     shown: Mutex<Vec<Option<String>>>,
 }
 
-/// The leave to make one call. The default is that of an open node, and allows everything.
+/// The leave to make one call. The default is that of an unsecured node, and allows everything.
 #[derive(Clone, Default)]
 pub struct Pass(Option<Checked>);
 
@@ -94,7 +94,7 @@ impl Permitted {
         matches!(self.0, Request::Put(_))
     }
 
-    /// The request, and who sends it to a closed node.
+    /// The request, and who sends it to a secured node.
     pub fn into_parts(self) -> (Request, Option<Tenant>) {
         (self.0, self.1)
     }
@@ -127,7 +127,7 @@ impl Pass {
         Ok(Pass(Some(checked)))
     }
 
-    /// Who calls. An open node does not tell its callers apart.
+    /// Who calls. An unsecured node does not tell its callers apart.
     pub fn tenant(&self) -> Option<&Tenant> {
         self.0.as_ref().map(|checked| &checked.tenant)
     }
@@ -163,7 +163,7 @@ impl Pass {
         checked.identify(call)
     }
 
-    /// Completes when the rules next change. An open node has none.
+    /// Completes when the rules next change. An unsecured node has none.
     pub fn change(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
         let mut states = self.0.as_ref()?.states.clone();
         Some(async move {

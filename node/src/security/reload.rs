@@ -5,7 +5,7 @@
 //! - A part that cannot be used leaves the last good one in place, and stops no other part. So a bad
 //!   certificate delays no revocation.
 //! - The hash of a folder is reported only when all of it is in use, the links have followed, and the data
-//!   directory says whether it is closed.
+//!   directory says whether it is secured.
 
 use std::fs::{self, File};
 use std::io;
@@ -27,7 +27,7 @@ use crate::api::admin::Gate;
 use crate::config::Config;
 
 /// The file in a data directory that says that its node must not start open.
-pub const CLOSED: &str = "closed";
+pub const SECURED_MARKER: &str = "closed";
 const READ_EVERY: Duration = Duration::from_secs(1);
 const EXTERNAL: [&str; 2] = [EXTERNAL_CERTIFICATE, EXTERNAL_KEY];
 const OWN: [&str; 3] = [CA, CERTIFICATE, KEY];
@@ -56,7 +56,7 @@ struct Reading {
     unreadable: Vec<(&'static str, String)>,
 }
 
-/// Reads the folder for the first time. An open node gets `None`.
+/// Reads the folder for the first time. An unsecured node gets `None`.
 ///
 /// Errors: the folder cannot be used, or the data needs one and there is none. Nothing was changed.
 pub fn start(config: &Config, gate: &Gate) -> Result<Option<Reloader>, String> {
@@ -66,7 +66,7 @@ pub fn start(config: &Config, gate: &Gate) -> Result<Option<Reloader>, String> {
         })?;
         return Ok(Some(reloader));
     }
-    if config.data.join(CLOSED).exists() {
+    if config.data.join(SECURED_MARKER).exists() {
         return Err(format!(
             "the data in {} belongs to a closed cluster, so the node needs --security-dir (spec.security in a manifest). \
              To open the cluster, run it in the mode Optional first",
@@ -143,7 +143,10 @@ impl Reloader {
         let mut problems = self.adopt();
         let marked = mark(&self.data, self.security.is_required());
         problems.extend(
-            marked.as_ref().err().map(|error| format!("cannot update the file `{CLOSED}` of the data: {error}")),
+            marked
+                .as_ref()
+                .err()
+                .map(|error| format!("cannot update the file `{SECURED_MARKER}` of the data: {error}")),
         );
         problems.extend(self.security.0.state.borrow().trust.problems());
         self.past_eras.retain(|era| era.strong_count() > 0);
@@ -266,10 +269,10 @@ fn external(files: &Files) -> Result<Option<Arc<CertifiedKey>>, String> {
     flaw(&identity).map_or(Ok(Some(identity)), |why| Err(format!("{EXTERNAL_CERTIFICATE} {why}")))
 }
 
-/// Makes the data directory say whether it is closed.
-fn mark(data: &Path, is_closed: bool) -> io::Result<()> {
-    let path = data.join(CLOSED);
-    match (path.try_exists()?, is_closed) {
+/// Makes the data directory say whether it is secured.
+fn mark(data: &Path, is_secured: bool) -> io::Result<()> {
+    let path = data.join(SECURED_MARKER);
+    match (path.try_exists()?, is_secured) {
         (false, true) => File::create(path)?.sync_all()?,
         (true, false) => fs::remove_file(path)?,
         _ => return Ok(()),

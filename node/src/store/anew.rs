@@ -11,7 +11,7 @@ use driftkv_core::store::StoreError;
 use rustix::io::Errno;
 
 use super::files::{CONTENT, make, write_whole};
-use crate::security::CLOSED;
+use crate::security::SECURED_MARKER;
 
 const ORDER: &str = "start-anew";
 /// Here the old content is gathered.
@@ -63,8 +63,8 @@ pub(super) fn obey(path: &Path) -> io::Result<()> {
             fs::rename(path.join(name), draft.join(name))?;
         }
     }
-    if path.join(CLOSED).exists() {
-        File::create(draft.join(CLOSED))?;
+    if path.join(SECURED_MARKER).exists() {
+        File::create(draft.join(SECURED_MARKER))?;
     }
     File::open(&draft)?.sync_all()?;
     if fs::read(path.join(ORDER))?.trim_ascii() == b"delete" {

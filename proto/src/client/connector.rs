@@ -60,7 +60,7 @@ impl Connector {
         Self { caller, ..self }
     }
 
-    /// The same connector, but for a closed cluster. It speaks TLS, and sends the token of `credentials` to client
+    /// The same connector, but for a secured cluster. It speaks TLS, and sends the token of `credentials` to client
     /// ports. Admin ports get it too, unless the caller has a token of its own.
     pub fn with_credentials(self, credentials: Credentials) -> Self {
         Self { credentials: Some(credentials), ..self }

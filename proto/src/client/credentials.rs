@@ -1,4 +1,4 @@
-//! What a client needs for a closed cluster: the CA that it trusts, and its token.
+//! What a client needs for a secured cluster: the CA that it trusts, and its token.
 //!
 //! Invariants: the token is never shown. A folder is read again at most once a second, and while it cannot be
 //! used, the last good content stays.
@@ -62,7 +62,8 @@ impl Credentials {
     }
 
     /// The same credentials, but a node that speaks no TLS is dialled again in clear text, and gets the token
-    /// that way. Anyone on the network can provoke this, so use it only while a cluster is being closed or opened.
+    /// that way. Anyone on the network can provoke this, so use it only while a cluster is being secured, or ceases to
+    /// be.
     pub fn or_clear_text(self) -> Credentials {
         Credentials { may_fall_back: true, ..self }
     }

@@ -1,4 +1,4 @@
-//! Decides which admin tokens count on a closed node, where they give every right.
+//! Decides which admin tokens count on a secured node, where they give every right.
 //!
 //! Invariant: a file with one line that is no token gives none. It may be a certificate or another public text, whose
 //! other lines look like tokens.

@@ -22,7 +22,7 @@ pub const NODE_NAME: &str = "node.driftkv.internal";
 /// The name of HTTP/2 in ALPN.
 pub const ALPN: &[u8] = b"h2";
 
-/// How to open a connection to a node of a closed cluster.
+/// How to open a connection to a node of a secured cluster.
 #[derive(Clone, Debug)]
 pub struct Tls {
     config: Arc<ClientConfig>,

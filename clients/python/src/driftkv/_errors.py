@@ -144,7 +144,7 @@ class TooManySiblings(Error):
 
 
 class Unauthenticated(Error):
-    """The cluster is closed, and the client lacks TLS or a valid token."""
+    """The cluster is secured, and the client lacks TLS or a valid token."""
 
     code = "UNAUTHENTICATED"
 

@@ -37,7 +37,7 @@ def connect(
     Args:
         address: `host:port` of any node or of a load balancer, or several of them, in a list or
             between commas. The default is `host` and `port` of the credentials.
-        credentials: For a closed cluster, a folder with `ca.crt` and `token`, such as a user's
+        credentials: For a secured cluster, a folder with `ca.crt` and `token`, such as a user's
             mounted Secret. The client follows when they change.
         zone: Nodes of this zone are preferred. The default is the variable `DRIFTKV_ZONE`.
         timeout: How long a call may take with all its retries. A number means seconds.
