@@ -1,5 +1,5 @@
 // This file has the read, merge, change and write that replaces only what it has read.
-// A write is made anew only after a refusal that leaves no doubt, so one call changes a key at most once.
+// A write is made anew only after a definite refusal, so one call changes a key at most once.
 
 package driftkv
 

@@ -252,7 +252,7 @@ impl Client {
                 Err(_) => KvError::silence(&node.address, wait, attempts.is_write()),
             };
             if self.is_once {
-                return Err(attempts.with_doubt(error));
+                return Err(attempts.with_maybe_applied(error));
             }
             attempts.after_failure(error).await?;
         }

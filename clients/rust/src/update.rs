@@ -2,7 +2,7 @@
 //! Follows Dynamo (SOSP 2007) 4.4: the application merges the siblings, and its write carries the
 //! context of its read.
 //!
-//! Invariant: a write is made anew only after a refusal that leaves no doubt. So one call changes a
+//! Invariant: a write is made anew only after a definite refusal. So one call changes a
 //! key at most once.
 //! Not here: repeating one write at other nodes (`Client`).
 

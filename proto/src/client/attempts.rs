@@ -69,7 +69,7 @@ impl Attempts {
 
     /// Whether that attempt must say `is_retry`.
     pub fn is_retry(&self) -> bool {
-        self.write.is_in_doubt()
+        self.write.is_outcome_unknown()
     }
 
     pub(super) fn is_write(&self) -> bool {
@@ -80,7 +80,7 @@ impl Attempts {
     ///
     /// Errors: there is no next one. The error is then that of the whole request.
     pub async fn after_failure(&mut self, error: KvError) -> Result<(), KvError> {
-        let error = self.with_doubt(error);
+        let error = self.with_maybe_applied(error);
         if !error.is_retriable() {
             return Err(error);
         }
@@ -107,7 +107,7 @@ impl Attempts {
         Ok(())
     }
 
-    pub(super) fn with_doubt(&mut self, error: KvError) -> KvError {
+    pub(super) fn with_maybe_applied(&mut self, error: KvError) -> KvError {
         self.write.after_failure(error)
     }
 }
@@ -125,7 +125,7 @@ enum Write {
     /// The caller says that the request was sent before.
     Repeated,
     /// An attempt of this call has an unknown outcome.
-    InDoubt,
+    OutcomeUnknown,
 }
 
 impl Write {
@@ -137,18 +137,18 @@ impl Write {
         self != Self::No
     }
 
-    fn is_in_doubt(self) -> bool {
-        matches!(self, Self::Repeated | Self::InDoubt)
+    fn is_outcome_unknown(self) -> bool {
+        matches!(self, Self::Repeated | Self::OutcomeUnknown)
     }
 
-    /// Remembers whether this attempt may have been applied, and returns its error with the doubt
+    /// Remembers whether this attempt may have been applied, and returns its error with the `maybe_applied`
     /// of all attempts.
     fn after_failure(&mut self, error: KvError) -> KvError {
         if error.maybe_applied && self.is_write() {
-            *self = Self::InDoubt;
+            *self = Self::OutcomeUnknown;
         }
-        // What was sent before was then another put, so it leaves no doubt about this one.
+        // What was sent before was then another put, so this one was certainly not applied.
         let is_another = error.code == ErrorCode::RequestIdReused && *self == Self::Repeated;
-        KvError { maybe_applied: self.is_in_doubt() && !is_another, ..error }
+        KvError { maybe_applied: self.is_outcome_unknown() && !is_another, ..error }
     }
 }

@@ -297,8 +297,8 @@ fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
 /// A retry may have been refused although an earlier attempt was applied. But if its request id
 /// belongs to another write, there was no earlier attempt.
 fn of_all_attempts(error: KvError, options: &PutOptions) -> KvError {
-    let is_in_doubt = options.is_retry && error.code != ErrorCode::RequestIdReused;
-    KvError { maybe_applied: error.maybe_applied || is_in_doubt, ..error }
+    let is_outcome_unknown = options.is_retry && error.code != ErrorCode::RequestIdReused;
+    KvError { maybe_applied: error.maybe_applied || is_outcome_unknown, ..error }
 }
 
 fn wrong_kind(is_write: bool) -> KvError {

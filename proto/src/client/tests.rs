@@ -91,7 +91,7 @@ async fn refusals_that_depend_on_the_request_are_not_repeated() {
 }
 
 #[tokio::test]
-async fn the_doubt_of_an_earlier_attempt_stays_in_the_error() {
+async fn the_unknown_outcome_of_an_earlier_attempt_stays_in_the_error() {
     let answers = vec![Err(refusal(ErrorCode::QuorumNotReached, true)), Err(refusal(ErrorCode::AlreadyExists, false))];
     let fake = Fake::start(answers).await;
     let error = put(&Connector::default().client([fake.address()]).unwrap()).await.unwrap_err();
@@ -101,14 +101,14 @@ async fn the_doubt_of_an_earlier_attempt_stays_in_the_error() {
 }
 
 #[tokio::test]
-async fn a_repeated_put_whose_id_belongs_to_another_one_is_not_in_doubt() {
+async fn a_repeated_put_whose_id_belongs_to_another_one_is_certainly_not_applied() {
     let reused = || Err(refusal(ErrorCode::RequestIdReused, false));
     let again = || PutOptions { is_retry: true, ..PutOptions::default() };
-    for (answers, in_doubt) in [(vec![reused()], false), (vec![Err(Status::unavailable("cut")), reused()], true)] {
+    for (answers, maybe_applied) in [(vec![reused()], false), (vec![Err(Status::unavailable("cut")), reused()], true)] {
         let fake = Fake::start(answers).await;
         let client = Connector::default().client([fake.address()]).unwrap();
         let error = client.put("default", "key", "value", again()).await.unwrap_err();
-        assert_eq!((error.code, error.maybe_applied), (ErrorCode::RequestIdReused, in_doubt));
+        assert_eq!((error.code, error.maybe_applied), (ErrorCode::RequestIdReused, maybe_applied));
     }
 }
 
@@ -123,7 +123,7 @@ async fn the_second_failure_moves_on_to_the_next_node_which_is_preferred_from_th
 }
 
 #[tokio::test]
-async fn a_node_nobody_listens_on_leaves_no_doubt() {
+async fn a_node_nobody_listens_on_has_certainly_applied_nothing() {
     let fake = Fake::start(vec![]).await;
     let client = Connector::default().client([dead_address().await, fake.address()]).unwrap();
     put(&client).await.unwrap();
@@ -141,7 +141,7 @@ async fn a_node_nobody_listens_on_leaves_no_doubt() {
 }
 
 #[tokio::test]
-async fn a_silent_node_costs_no_more_than_the_deadline_and_leaves_a_put_in_doubt() {
+async fn a_silent_node_costs_no_more_than_the_deadline_and_leaves_the_outcome_unknown() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = Connector::default().client([format!("http://{}", listener.local_addr().unwrap())]).unwrap();
     let timeout = Some(Duration::from_millis(50));
@@ -221,7 +221,7 @@ async fn a_session_carries_errors_and_passes_retries_on() {
 }
 
 #[tokio::test]
-async fn when_the_stream_ends_puts_are_in_doubt_gets_are_not_and_later_calls_fail_at_once() {
+async fn when_the_stream_ends_puts_may_be_applied_gets_are_not_and_later_calls_fail_at_once() {
     let fake = Fake::start(vec![]).await;
     let session = Connector::default().session(&fake.address(), 8).await.unwrap();
     // A lone get waits for the second one of its pair. The put of `end` makes the fake end the

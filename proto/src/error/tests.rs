@@ -44,13 +44,13 @@ fn the_grpc_codes_are_those_of_the_contract() {
 }
 
 #[test]
-fn the_sentence_carries_the_numbers_and_the_doubt() {
+fn the_sentence_carries_the_numbers_and_the_unknown_outcome() {
     let error = from_status(&to_status(&quorum_error()), false);
     assert_eq!(error.to_string(), "quorum not reached: needed 2, got 1; the write may become visible later");
 }
 
 #[test]
-fn without_the_trailer_a_sent_put_is_in_doubt_unless_the_code_rules_it_out() {
+fn without_the_trailer_a_sent_put_may_be_applied_unless_the_code_rules_it_out() {
     for code in [Code::Unavailable, Code::Unknown, Code::Cancelled, Code::DeadlineExceeded] {
         assert!(from_status(&Status::new(code, "cut"), true).maybe_applied);
         assert!(!from_status(&Status::new(code, "cut"), false).maybe_applied);

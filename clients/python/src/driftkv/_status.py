@@ -34,7 +34,7 @@ _REFUSALS: dict[StatusCode, type[errors.Error]] = {
     StatusCode.FAILED_PRECONDITION: errors.Error,
     StatusCode.OUT_OF_RANGE: errors.TooLarge,
 }
-# Only these words of gRPC show that a call had no connection. Other words leave a doubt.
+# Only these messages of gRPC show that a call had no connection. Otherwise its outcome is unknown.
 _UNCONNECTED = (
     "failed to connect to all addresses",
     "DNS resolution failed",
@@ -56,7 +56,7 @@ class Failure:
     is_over_quota: bool = False
 
     def error(self, maybe_applied: bool) -> errors.Error:
-        """The exception for a call that ends with this, given the doubt of all its attempts."""
+        """The exception for a call that ends with this, given the outcomes of all its attempts."""
         error = self.kind(self.message)
         error.maybe_applied, error.needed, error.got = maybe_applied, self.needed, self.got
         return error

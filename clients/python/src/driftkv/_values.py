@@ -3,7 +3,7 @@
 `update` follows Dynamo (SOSP 2007) 4.4: the application merges the siblings, and its write carries
 the context of its read.
 
-Invariant: `update` makes its write anew only after a refusal that leaves no doubt. So one call
+Invariant: `update` makes its write anew only after a definite refusal. So one call
 changes a key at most once.
 """
 
@@ -154,7 +154,7 @@ def update(
         except Conflict as conflict:
             conflicts += 1
             seconds = pause(conflicts)
-            # A write that the deadline cuts off leaves a doubt, so the next round needs room.
+            # A write that the deadline cuts off has an unknown outcome, so the next round needs time.
             round_seconds = clock() - began
             if conflict.maybe_applied or clock() + seconds + 2 * round_seconds >= deadline:
                 raise

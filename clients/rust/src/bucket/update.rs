@@ -1,6 +1,6 @@
 //! Read, merge, change and write, for a handle. It follows Dynamo (SOSP 2007) 4.4.
 //!
-//! Invariants: a write is made anew only after a refusal that leaves no doubt, so one call changes a
+//! Invariants: a write is made anew only after a definite refusal, so one call changes a
 //! key at most once. A value that would have expired never becomes one that lives for ever.
 
 use std::time::{Duration, SystemTime};
