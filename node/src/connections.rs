@@ -243,7 +243,7 @@ async fn refuse(
     port: PortKind,
     _permit: OwnedSemaphorePermit,
 ) {
-    let words = format!(
+    let message = format!(
         "no room: {connections_max} connections are open, as many as --connections-max and the limit on open files allow"
     );
     let told = async {
@@ -253,7 +253,7 @@ async fn refuse(
         }
         let is_http1 = port == PortKind::Client
             && matches!(timeout(REFUSED_TIMEOUT / 2, handshake::has_clear_preface(&stream)).await, Ok(Ok(false)));
-        stream.write_all(&if is_http1 { http_api::overloaded(&words) } else { go_away(&words) }).await?;
+        stream.write_all(&if is_http1 { http_api::overloaded(&message) } else { go_away(&message) }).await?;
         stream.shutdown().await?;
         // If a connection is closed with unread bytes, it is reset, and the client may lose the
         // message.
@@ -264,17 +264,17 @@ async fn refuse(
     let _ = timeout(REFUSED_TIMEOUT, told).await;
 }
 
-/// An empty SETTINGS frame, then GOAWAY with ENHANCE_YOUR_CALM and `words` as debug data.
-fn go_away(words: &str) -> Vec<u8> {
+/// An empty SETTINGS frame, then GOAWAY with ENHANCE_YOUR_CALM and `message` as debug data.
+fn go_away(message: &str) -> Vec<u8> {
     const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
     const ENHANCE_YOUR_CALM: u32 = 11;
     let mut frames = SETTINGS.to_vec();
-    let length = (words.len() as u32).saturating_add(8).to_be_bytes();
+    let length = (message.len() as u32).saturating_add(8).to_be_bytes();
     frames.extend(length.iter().skip(1));
     frames.extend([7, 0, 0, 0, 0, 0]);
     frames.extend(0u32.to_be_bytes());
     frames.extend(ENHANCE_YOUR_CALM.to_be_bytes());
-    frames.extend(words.as_bytes());
+    frames.extend(message.as_bytes());
     frames
 }
 

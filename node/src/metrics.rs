@@ -172,27 +172,27 @@ impl Default for Inner {
             registry: Registry::default(),
             outcomes: outcomes.clone(),
         };
-        let words = "Time of one stage of the work";
-        registry.register_with_unit("stage_duration", words, Unit::Seconds, stages);
-        let words = "Time from a client's request to its answer";
-        registry.register_with_unit("operation_duration", words, Unit::Seconds, durations);
+        let help = "Time of one stage of the work";
+        registry.register_with_unit("stage_duration", help, Unit::Seconds, stages);
+        let help = "Time from a client's request to its answer";
+        registry.register_with_unit("operation_duration", help, Unit::Seconds, durations);
         registry.register("operations", "Client requests answered, by the quorum reached and the result", outcomes);
         registry.register("siblings", "Live siblings in the answer to a get", inner.siblings.clone());
-        let words = "Time from sending a fresh put to a replica until it has acknowledged it";
-        registry.register_with_unit("replication_lag", words, Unit::Seconds, inner.lag.clone());
+        let help = "Time from sending a fresh put to a replica until it has acknowledged it";
+        registry.register_with_unit("replication_lag", help, Unit::Seconds, inner.lag.clone());
         registry.register("repairs", "States sent to a node that lacked them", inner.repairs.clone());
-        let words = "Gets that found a replica behind and repaired it";
-        registry.register("stale_reads_repaired", words, inner.stale_reads.clone());
+        let help = "Gets that found a replica behind and repaired it";
+        registry.register("stale_reads_repaired", help, inner.stale_reads.clone());
         registry.register("hints", "What became of hints", inner.hints.clone());
         registry.register("damage_resolved", "What became of damaged live records", inner.resolved.clone());
         registry.register("events", "Other things that happened in the protocols", inner.events.clone());
         registry.register("syncs", "Syncs of the disk that had something to write", inner.syncs.clone());
         registry.register("synced_records", "Keys written or deleted by syncs", inner.records.clone());
-        let words = "Keys and values written by syncs";
-        registry.register_with_unit("synced", words, Unit::Bytes, inner.bytes.clone());
+        let help = "Keys and values written by syncs";
+        registry.register_with_unit("synced", help, Unit::Bytes, inner.bytes.clone());
         registry.register("sync_batch_records", "Records made durable by one sync", inner.batch.clone());
-        let words = "Spans that did not reach the collector";
-        registry.register("trace_spans_dropped", words, inner.spans_dropped.clone());
+        let help = "Spans that did not reach the collector";
+        registry.register("trace_spans_dropped", help, inner.spans_dropped.clone());
         Inner { registry, ..inner }
     }
 }

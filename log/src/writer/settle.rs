@@ -168,8 +168,8 @@ impl Writer {
                 }
                 Some(Step::Frame { is_mixed: false, .. }) => {}
                 Some(_) => {
-                    let words = "its last frame has never reached the disk; the next start drops it";
-                    return Err(disk.failed(head.file)(io::Error::other(words)));
+                    let message = "its last frame has never reached the disk; the next start drops it";
+                    return Err(disk.failed(head.file)(io::Error::other(message)));
                 }
             }
         }

@@ -349,16 +349,16 @@ fn may_show(faults: &Faults) -> Result<(), Status> {
 }
 
 fn refused(error: FaultError) -> Status {
-    let words = error.to_string();
+    let message = error.to_string();
     match error {
-        FaultError::Parse(_) => Status::invalid_argument(words),
-        FaultError::NotFound { .. } => Status::not_found(words),
-        FaultError::TooMany => Status::resource_exhausted(words),
+        FaultError::Parse(_) => Status::invalid_argument(message),
+        FaultError::NotFound { .. } => Status::not_found(message),
+        FaultError::TooMany => Status::resource_exhausted(message),
         FaultError::NotAllowed
         | FaultError::Unsupported(_)
         | FaultError::NoMembers
         | FaultError::Refused { .. }
-        | FaultError::IdTaken { .. } => Status::failed_precondition(words),
+        | FaultError::IdTaken { .. } => Status::failed_precondition(message),
     }
 }
 

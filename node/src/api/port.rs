@@ -95,10 +95,10 @@ where
         let tenant = request.extensions().get::<Pass>().and_then(Pass::tenant);
         let share = tenant.map_or(Some(None), |tenant| self.shares.take(tenant, 1).map(Some));
         let Some(place) = share.zip(Arc::clone(&self.streams).try_acquire_owned().ok()) else {
-            let words = format!(
+            let message = format!(
                 "this port takes {STREAMS_MAX} streams, and has none left for this caller; close some, or use unary calls"
             );
-            return Box::pin(std::future::ready(Ok(status::overloaded(words).into_http())));
+            return Box::pin(std::future::ready(Ok(status::overloaded(message).into_http())));
         };
         let response = self.route(request);
         Box::pin(async move { response.await.map(|response| replies::tie(response, place)) })
@@ -126,8 +126,8 @@ where
         if name == v1alpha::ServerReflectionServer::<A>::NAME {
             return self.reflection.v1alpha.call(request);
         }
-        let words = format!("this port does not serve {name:?}; it serves {}, health and reflection", S::NAME);
-        Box::pin(std::future::ready(Ok(Status::unimplemented(words).into_http())))
+        let message = format!("this port does not serve {name:?}; it serves {}, health and reflection", S::NAME);
+        Box::pin(std::future::ready(Ok(Status::unimplemented(message).into_http())))
     }
 }
 
@@ -165,8 +165,8 @@ mod tests {
         soon(HealthClient::new(channel.clone()).check(HealthCheckRequest::default())).await.unwrap();
         let stranger = soon(AdminClient::new(channel).status(StatusRequest {})).await.unwrap_err();
         assert_eq!(stranger.code(), Code::Unimplemented);
-        let words = "this port does not serve \"driftkv.v1.Admin\"; it serves driftkv.v1.Kv, health and reflection";
-        assert_eq!(stranger.message(), words);
+        let message = "this port does not serve \"driftkv.v1.Admin\"; it serves driftkv.v1.Kv, health and reflection";
+        assert_eq!(stranger.message(), message);
     }
 
     #[tokio::test]

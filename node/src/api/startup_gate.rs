@@ -30,7 +30,7 @@ pub struct StartupGate<S> {
 }
 
 impl<S> StartupGate<S> {
-    /// Refuses calls with the words of `opening`, until the service is sent.
+    /// Refuses calls with the message of `opening`, until the service is sent.
     pub fn new(opening: watch::Receiver<Opening>) -> (watch::Sender<Option<S>>, StartupGate<S>) {
         let (sender, service) = watch::channel(None);
         (sender, StartupGate { service, opening, waits_until: Instant::now() + WAIT_MAX })

@@ -123,14 +123,14 @@ fn parse(text: &str, file: &str) -> Result<File, LoadError> {
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
     let parsed = serde_saphyr::from_str_with_options::<Option<File>>(&document, options);
     parsed.map(Option::unwrap_or_default).map_err(|error| {
-        let words = error.to_string();
-        let Some(at) = error.location() else { return LoadError::File(format!("{file}: {words}")) };
+        let message = error.to_string();
+        let Some(at) = error.location() else { return LoadError::File(format!("{file}: {message}")) };
         let (line, column) = (at.line(), at.column());
         // The parser puts the place at the end. We put it first, where people and editors look for
         // it.
-        let words = words.strip_suffix(&format!(" at line {line}, column {column}")).unwrap_or(&words);
+        let message = message.strip_suffix(&format!(" at line {line}, column {column}")).unwrap_or(&message);
         // This part is advice to programmers. It does not help the user.
-        let words = words.replace(", set DuplicateKeyPolicy in Options if acceptable", "");
-        LoadError::File(format!("{file}:{line}:{column}: {}", copied::explained(words, text)))
+        let message = message.replace(", set DuplicateKeyPolicy in Options if acceptable", "");
+        LoadError::File(format!("{file}:{line}:{column}: {}", copied::explained(message, text)))
     })
 }

@@ -38,8 +38,8 @@ pub struct Salvage {
 impl Salvage {
     /// The flags, if this process was started as `driftkv-node salvage`. Wrong ones end the process.
     pub fn asked() -> Option<Salvage> {
-        let words = || std::env::args_os().skip(1);
-        (words().next()? == NAME).then(|| Salvage::parse_from(words()))
+        let arguments = || std::env::args_os().skip(1);
+        (arguments().next()? == NAME).then(|| Salvage::parse_from(arguments()))
     }
 
     /// Whether the cluster had a leader, if the flags say so.

@@ -79,10 +79,10 @@ impl Snapshot {
     fn registry(&self) -> Registry {
         let mut registry = Registry::with_prefix("driftkv");
         registry.register("build", "The program", Info::new([("version", env!("CARGO_PKG_VERSION"))]));
-        let words = "1 while this node takes client requests";
-        registry.register("ready", words, gauge(u64::from(self.is_ready)));
-        let words = "Requests and messages that wait for the engine";
-        registry.register("jobs_queued", words, gauge(self.queued as u64));
+        let help = "1 while this node takes client requests";
+        registry.register("ready", help, gauge(u64::from(self.is_ready)));
+        let help = "Requests and messages that wait for the engine";
+        registry.register("jobs_queued", help, gauge(self.queued as u64));
         let active = |kind: &str| self.faults.iter().find(|(known, _)| *known == kind).map_or(0, |(_, count)| *count);
         let faults = kinds().map(|kind| (kind.to_owned(), active(kind)));
         registry.register("faults_active", "Injected faults that touch this node", family("kind", faults));
@@ -90,8 +90,8 @@ impl Snapshot {
             tell_disk(&mut registry, path, *space);
         }
         self.store.tell(&mut registry);
-        let words = "The largest value or map on this node, with its siblings and its history";
-        registry.register_with_unit("largest_record", words, Unit::Bytes, gauge(self.largest_record_bytes));
+        let help = "The largest value or map on this node, with its siblings and its history";
+        registry.register_with_unit("largest_record", help, Unit::Bytes, gauge(self.largest_record_bytes));
         tell_clients(&mut registry, &self.clients);
         if let Some((status, refusals)) = &self.security {
             tell_security(&mut registry, status, refusals);
@@ -113,8 +113,8 @@ fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
     registry.register("disk_full", "1 while this node refuses puts for want of space", family("path", full));
     let sizes = [("total", space.total), ("free", space.free), ("reserved", space.needed)];
     let sizes = sizes.map(|(state, bytes)| (state.to_owned(), bytes));
-    let words = "The volume with the data directory";
-    registry.register_with_unit("disk", words, Unit::Bytes, family("state", sizes));
+    let help = "The volume with the data directory";
+    registry.register_with_unit("disk", help, Unit::Bytes, family("state", sizes));
 }
 
 fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&str, u64)]) {
@@ -122,10 +122,10 @@ fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&
     registry.register("refusals", "Callers that were refused for want of TLS, a token or a right", refusals);
     let end = gauge(status.certificate_ends_ms / 1_000);
     registry.register_with_unit("certificate_end_timestamp", "When the node's certificate ends", Unit::Seconds, end);
-    let (words, end) = ("When the external certificate ends; 0: there is none", gauge(status.external_ends_ms / 1_000));
-    registry.register_with_unit("external_certificate_end_timestamp", words, Unit::Seconds, end);
-    let words = "1 while some of the security folder is not in use, or the certificate is not valid";
-    registry.register("security_problem", words, gauge(u64::from(!status.problem.is_empty())));
+    let (help, end) = ("When the external certificate ends; 0: there is none", gauge(status.external_ends_ms / 1_000));
+    registry.register_with_unit("external_certificate_end_timestamp", help, Unit::Seconds, end);
+    let help = "1 while some of the security folder is not in use, or the certificate is not valid";
+    registry.register("security_problem", help, gauge(u64::from(!status.problem.is_empty())));
 }
 
 fn tell_clients(registry: &mut Registry, clients: &Clients) {
@@ -133,8 +133,8 @@ fn tell_clients(registry: &mut Registry, clients: &Clients) {
     let counts = [("open", status.users.iter().map(|user| user.connections).sum()), ("limit", status.connections_max)];
     let counts = counts.map(|(state, count)| (state.to_owned(), count));
     registry.register("client_connections", "Connections of the client port", family("state", counts));
-    let words = "Connections that the client port has refused or closed";
-    registry.register("client_connections_dropped", words, counters("reason", &clients.dropped()));
+    let help = "Connections that the client port has refused or closed";
+    registry.register("client_connections_dropped", help, counters("reason", &clients.dropped()));
     let unread = gauge(status.users.iter().map(|user| user.unread_bytes).sum());
     registry.register_with_unit("unread_replies", "Replies that clients have not taken yet", Unit::Bytes, unread);
 }
@@ -167,8 +167,8 @@ fn tell(registry: &mut Registry, status: &Status) {
         family("target", status.peers.iter().filter(|peer| !peer.name.is_empty()).map(of))
     };
     registry.register("hints_owed", "Hints this node holds for another", owed(|hints, _| hints));
-    let words = "Hints this node holds for another, with their keys";
-    registry.register_with_unit("hints_owed", words, Unit::Bytes, owed(|_, bytes| bytes));
+    let help = "Hints this node holds for another, with their keys";
+    registry.register_with_unit("hints_owed", help, Unit::Bytes, owed(|_, bytes| bytes));
     let reachable = status.peers.iter().filter(|peer| peer.is_reachable).count() as u64;
     let away = status.peers.len() as u64 - reachable;
     let peers = [("reachable", reachable), ("unreachable", away)].map(|(state, count)| (state.to_owned(), count));
@@ -176,20 +176,20 @@ fn tell(registry: &mut Registry, status: &Status) {
     let (owned, built) = (status.partitions_owned.into(), status.partitions_built.into());
     let partitions = [("owned", owned), ("built", built), ("dirty", status.partitions_dirty.into())]
         .map(|(state, count)| (state.to_owned(), count));
-    let words =
+    let help =
         "Partitions this node owns, those whose hash tree is built, and those likely to differ from another owner's";
-    registry.register("partitions", words, family("state", partitions));
+    registry.register("partitions", help, family("state", partitions));
     registry.register("keys", "Keys in the built hash trees", gauge(status.keys));
-    let words = "Client operations under way on this node";
-    registry.register("operations_in_flight", words, gauge(status.in_flight));
+    let help = "Client operations under way on this node";
+    registry.register("operations_in_flight", help, gauge(status.in_flight));
     if let Some(leader) = status.leader {
         let leads = [(if leader.is_unsafe { "unsafe" } else { "voted" }.to_owned(), u64::from(status.leads))];
         registry.register("leads", "1 while this node leads the cluster", family("leadership", leads));
         registry.register("leader_term", "Term of the leader that this node knows", gauge(leader.term));
-        let words = "For how long this node may have missed acknowledged writes";
+        let help = "For how long this node may have missed acknowledged writes";
         let age = Gauge::<f64, AtomicU64>::default();
         age.set(status.age_ms.map_or(f64::INFINITY, |age_ms| age_ms as f64 / 1_000.0));
-        registry.register_with_unit("data_lag", words, Unit::Seconds, age);
+        registry.register_with_unit("data_lag", help, Unit::Seconds, age);
     }
     registry.register("layout_version", "Version of the layout; 0: none", gauge(status.layout_version));
     registry.register("boots", "Starts of this data directory", gauge(status.boot.into()));
@@ -203,8 +203,8 @@ fn tell_damage(registry: &mut Registry, status: &Status) {
 
 fn tell_moves(registry: &mut Registry, status: &Status) {
     let moves = &status.moves;
-    let words = "Copies of partitions in the cluster that move, or still have to";
-    registry.register("moves_left", words, gauge(moves.slots_left.into()));
+    let help = "Copies of partitions in the cluster that move, or still have to";
+    registry.register("moves_left", help, gauge(moves.slots_left.into()));
     let named = status.peers.iter().filter(|peer| !peer.name.is_empty());
     let blocks = named.map(|peer| (peer.name.clone(), u64::from(moves.blocked_by.contains(&peer.incarnation))));
     registry.register(
@@ -212,8 +212,8 @@ fn tell_moves(registry: &mut Registry, status: &Status) {
         "1 while moves wait for a member that cannot be reached",
         family("target", blocks),
     );
-    let words = "What this node has copied of partitions that move to it";
-    registry.register_with_unit("moved", words, Unit::Bytes, ConstCounter::new(moves.bytes_copied));
+    let help = "What this node has copied of partitions that move to it";
+    registry.register_with_unit("moved", help, Unit::Bytes, ConstCounter::new(moves.bytes_copied));
     registry.register(
         "backup_hold",
         "1 while a backup keeps this node from deleting",

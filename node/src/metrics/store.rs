@@ -37,17 +37,17 @@ impl Figures {
         registry.register("log_segments", "Segments of the log", gauge(stats.segments));
         registry.register_with_unit("aside", "Old data that was moved aside", Unit::Bytes, gauge(self.aside_bytes));
 
-        let words = "Live records that compaction has copied";
-        registry.register_with_unit("compacted", words, Unit::Bytes, ConstCounter::new(stats.compacted_bytes));
-        let words = "Segments that compaction has freed";
-        registry.register("compacted_segments", words, ConstCounter::new(stats.compacted_segments));
+        let help = "Live records that compaction has copied";
+        registry.register_with_unit("compacted", help, Unit::Bytes, ConstCounter::new(stats.compacted_bytes));
+        let help = "Segments that compaction has freed";
+        registry.register("compacted_segments", help, ConstCounter::new(stats.compacted_segments));
 
-        let words = "What scrubbing has checked";
-        registry.register_with_unit("scrubbed", words, Unit::Bytes, ConstCounter::new(stats.scrubbed_bytes));
+        let help = "What scrubbing has checked";
+        registry.register_with_unit("scrubbed", help, Unit::Bytes, ConstCounter::new(stats.scrubbed_bytes));
         registry.register("scrub_passes", "Passes that scrubbing has finished", ConstCounter::new(stats.scrub_passes));
         let ended = self.last_scrub.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-        let words = "When scrubbing last finished a pass; 0: not since the start";
-        registry.register_with_unit("last_scrub_timestamp", words, Unit::Seconds, gauge(ended.as_secs()));
+        let help = "When scrubbing last finished a pass; 0: not since the start";
+        registry.register_with_unit("last_scrub_timestamp", help, Unit::Seconds, gauge(ended.as_secs()));
 
         let found = [("live", stats.damaged_live), ("dead", stats.damaged_dead), ("metadata", stats.damaged_metadata)];
         registry.register("damage_found", "Damaged places of the log", counters("kind", &found));

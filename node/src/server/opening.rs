@@ -47,8 +47,8 @@ pub(super) async fn run(config: &Config, clock: Clock, told: &watch::Sender<Open
     let (config, shared) = (config.clone(), progress.clone());
     let life = move || {
         let opened = open_or_start_anew(&config, &clock, &shared).map_err(|error| {
-            let words = failure_of_a_copy(&config.data, config.restore.as_deref(), &error.to_string());
-            words.map_or(error, ServeError::DamagedCopy)
+            let message = failure_of_a_copy(&config.data, config.restore.as_deref(), &error.to_string());
+            message.map_or(error, ServeError::DamagedCopy)
         });
         drop(done.send(opened));
     };

@@ -31,14 +31,14 @@ pub enum OldData {
 ///
 /// The old storage engine hands on such errors in many forms, some only as a panic. All of them print the
 /// system's number, in one of the two ways of the standard library.
-pub fn is_damage(StoreError(words): &StoreError) -> bool {
+pub fn is_damage(StoreError(message): &StoreError) -> bool {
     let is_missing = |rest: &str| {
         let number = rest.split(|c: char| !c.is_ascii_digit()).next().and_then(|digits| digits.parse().ok());
         [Errno::NOENT, Errno::NOTDIR, Errno::ISDIR].iter().any(|errno| Some(errno.raw_os_error()) == number)
     };
-    let mut numbers = ["(os error ", "Os { code: "].into_iter().flat_map(|mark| words.split(mark).skip(1));
+    let mut numbers = ["(os error ", "Os { code: "].into_iter().flat_map(|mark| message.split(mark).skip(1));
     let passing = ["FjallError: Locked", "FjallError: Poisoned", "OutOfMemory", "out of memory", "a newer release"];
-    numbers.all(is_missing) && !passing.iter().any(|word| words.contains(word))
+    numbers.all(is_missing) && !passing.iter().any(|word| message.contains(word))
 }
 
 /// Has the directory emptied when it is opened next.
@@ -88,7 +88,7 @@ mod tests {
             let error = || io::Error::from(errno);
             let of_log = driftkv_log::Error::Io { path: "log/anchor".to_owned(), error: error() };
             [error().to_string(), fjall::Error::Io(error()).to_string(), of_log.to_string()]
-                .map(|words| is_damage(&StoreError(words)))
+                .map(|message| is_damage(&StoreError(message)))
         };
         for errno in [Errno::MFILE, Errno::NFILE, Errno::ACCESS, Errno::NOSPC, Errno::ROFS, Errno::AGAIN, Errno::IO] {
             assert_eq!(judged(errno), [false; 3], "{errno}");

@@ -59,16 +59,16 @@ impl Fault {
     /// One line for people: `delay demo-0 -> *: exponential, mean 20ms`.
     pub fn describe(&self) -> String {
         let what = match self {
-            Self::Delay { links, law } => format!("{}: {}", links_words(links), law_words(law)),
+            Self::Delay { links, law } => format!("{}: {}", describe_links(links), describe_law(law)),
             Self::Drop { links, rule: DropRule::Rate(rate) } => {
-                format!("{}: {} of messages", links_words(links), format_rate(*rate))
+                format!("{}: {} of messages", describe_links(links), format_rate(*rate))
             }
             Self::Drop { links, rule: DropRule::EveryNth(every) } => {
-                format!("{}: one message in {every}", links_words(links))
+                format!("{}: one message in {every}", describe_links(links))
             }
-            Self::Duplicate { links, rate } => format!("{}: {} of messages", links_words(links), format_rate(*rate)),
+            Self::Duplicate { links, rate } => format!("{}: {} of messages", describe_links(links), format_rate(*rate)),
             Self::Reorder { links, rate, window_ms } => {
-                let (links, rate) = (links_words(links), format_rate(*rate));
+                let (links, rate) = (describe_links(links), format_rate(*rate));
                 format!("{links}: {rate} of messages, by up to {}", written(*window_ms))
             }
             Self::Partition(Cut::Groups(groups)) => {
@@ -82,7 +82,7 @@ impl Fault {
             Self::Crash { node, after_ms } | Self::Wipe { node, after_ms } => {
                 format!("{node}: after {}", written(*after_ms))
             }
-            Self::SlowDisk { node, law } => format!("{node}: {}", law_words(law)),
+            Self::SlowDisk { node, law } => format!("{node}: {}", describe_law(law)),
             Self::DiskError { node, rate } => format!("{node}: {} of syncs", format_rate(*rate)),
             Self::ClockSkew { node, by_ms } => {
                 let how = if *by_ms < 0 { "stands still for" } else { "jumps ahead by" };
@@ -119,14 +119,14 @@ fn law_flow(law: &Law) -> String {
     }
 }
 
-fn links_words(links: &Links) -> String {
+fn describe_links(links: &Links) -> String {
     match links {
         Links::OneWay { from, to } => format!("{} -> {}", from.join(", "), to.join(", ")),
         Links::Between(a, b) => format!("{a} <-> {b}"),
     }
 }
 
-fn law_words(law: &Law) -> String {
+fn describe_law(law: &Law) -> String {
     match *law {
         Law::Constant { mean_ms } => format!("constant, {}", written(mean_ms)),
         Law::Uniform { min_ms, max_ms } => format!("uniform, {} to {}", written(min_ms), written(max_ms)),

@@ -112,9 +112,9 @@ fn every_kind_is_read_described_and_written_back() {
         ("{kind: clock-skew, node: a, by: -5s}", "clock-skew a: stands still for 5s"),
         ("{kind: clock-skew, node: a, by: 5s}", "clock-skew a: jumps ahead by 5s"),
     ];
-    for (text, words) in cases {
+    for (text, expected) in cases {
         let fault = one_fault(text);
-        assert_eq!(fault.describe(), words);
+        assert_eq!(fault.describe(), expected);
         assert_eq!(one_fault(&fault.to_flow()), fault, "{}", fault.to_flow());
     }
 }

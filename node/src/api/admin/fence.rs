@@ -32,10 +32,10 @@ impl Fence {
         if term >= newest {
             return Ok(());
         }
-        let words = format!(
+        let message = format!(
             "an operator of term {newest} has acted here, but this call is from term {term}: its lease is lost, nothing was changed"
         );
-        let mut refusal = Status::failed_precondition(words);
+        let mut refusal = Status::failed_precondition(message);
         refusal.metadata_mut().insert(TERM_METADATA, newest.into());
         Err(refusal)
     }

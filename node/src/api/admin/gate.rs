@@ -78,8 +78,8 @@ impl TokenFile {
             known.renew(&self.file, now);
         }
         let Ok(tokens) = &known.tokens else {
-            let words = "this node has no admin token to compare with, so it refuses every call; its log says why";
-            return Err(Status::unauthenticated(words));
+            let message = "this node has no admin token to compare with, so it refuses every call; its log says why";
+            return Err(Status::unauthenticated(message));
         };
         let said = headers.get(http::header::AUTHORIZATION).map(http::HeaderValue::as_bytes);
         match said.map(|said| said.strip_prefix(b"Bearer ").unwrap_or_default()) {

@@ -234,9 +234,9 @@ async fn what_a_node_stores_is_shown_only_where_it_may_be_disturbed_and_only_so_
     assert_eq!(soon(admin.peek(request(1))).await.unwrap_err().code(), Code::OutOfRange);
     soon(engine).await.unwrap();
     let long = v1::PeekRequest { bucket: String::new(), keys: vec![vec![0; 1 << 20].into()] };
-    for (request, words) in [(request(1_001), "allowed are 1000"), (long, "has 1048576 bytes")] {
+    for (request, message) in [(request(1_001), "allowed are 1000"), (long, "has 1048576 bytes")] {
         let refused = soon(admin.peek(request)).await.unwrap_err();
-        assert!(refused.code() == Code::InvalidArgument && refused.message().contains(words), "{refused}");
+        assert!(refused.code() == Code::InvalidArgument && refused.message().contains(message), "{refused}");
     }
 }
 
@@ -267,9 +267,9 @@ async fn faults_that_cannot_be_say_why_under_the_fitting_code() {
     assert_eq!(refusal(EXPERIMENT).await.0, Code::FailedPrecondition, "no members are known yet");
     let names = (1..=3).map(|n| format!("demo-{n}")).collect();
     faults.set_members(Membership { names, n: 3, r: 2, w: 2 });
-    let (code, words) = refusal("{for: 60s, faults: [{kind: delay, from: demo-1}]}").await;
+    let (code, message) = refusal("{for: 60s, faults: [{kind: delay, from: demo-1}]}").await;
     assert_eq!(code, Code::InvalidArgument);
-    assert!(words.contains("line 1, column"), "{words}");
+    assert!(message.contains("line 1, column"), "{message}");
     let cut = "{for: 60s, faults: [{kind: partition, groups: [[demo-1], [demo-2], [demo-3]]}]}";
     assert_eq!(refusal(cut).await.0, Code::FailedPrecondition);
     let unknown = soon(admin.clear_faults(ClearFaultsRequest { id: "nobody".to_owned() })).await.unwrap_err();

@@ -13,8 +13,8 @@ use super::reply;
 use crate::api::refusal::Refusal;
 use crate::api::status;
 
-/// The words of gRPC in the sentences of core, and what the same thing is called here.
-const WORDS: [(&str, &str); 6] = [
+/// The terms of gRPC in the messages of core, and what the same thing is called here.
+const HTTP_TERMS: [(&str, &str); 6] = [
     ("page_token:", "pageToken:"),
     ("ttl_ms:", "ttl:"),
     ("max_age_ms", "maxAge"),
@@ -80,7 +80,7 @@ impl From<KvError> for Problem {
         Problem {
             status: http_status(error.code),
             code: if error.code == ErrorCode::Unspecified { "INTERNAL" } else { status::reason(error.code) },
-            detail: WORDS.iter().fold(error.to_string(), |detail, (theirs, ours)| detail.replace(theirs, ours)),
+            detail: HTTP_TERMS.iter().fold(error.to_string(), |detail, (theirs, ours)| detail.replace(theirs, ours)),
             maybe_applied: error.maybe_applied,
             is_retriable: error.is_retriable(),
             quorum: (error.needed > 0).then_some((error.needed, error.got)),

@@ -50,13 +50,13 @@ impl RawExperiment {
     pub(super) fn read(text: &str) -> Result<Self, ParseError> {
         serde_saphyr::from_str(text).map_err(|error| {
             let error = error.without_snippet();
-            ParseError::at(error.location().unwrap_or(Location::UNKNOWN), explained(plain_words(error), text))
+            ParseError::at(error.location().unwrap_or(Location::UNKNOWN), explained(plain_message(error), text))
         })
     }
 }
 
 /// Says what is wrong in words for people who do not know the terms of the parser.
-fn plain_words(error: &serde_saphyr::Error) -> String {
+fn plain_message(error: &serde_saphyr::Error) -> String {
     if let serde_saphyr::Error::InvalidScalar { ty: "u64", .. } = error {
         return format!("expected a whole number from 0 to {}", u64::MAX);
     }

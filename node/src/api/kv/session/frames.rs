@@ -194,11 +194,11 @@ mod tests {
             (&[0, 0, 0, 0, 1, 0xff], Code::Internal, "decode"),
             (&[0, 0, 0, 0, 2, 8], Code::Internal, "ended inside"),
         ];
-        for (bytes, code, words) in wrong {
+        for (bytes, code, expected) in wrong {
             let mut requests = requests(&[&framed(7)[..], bytes].concat(), 100);
             assert_eq!(requests.next().await.unwrap().unwrap().id, 7);
             let refusal = requests.next().await.unwrap().unwrap_err();
-            assert!(refusal.code() == code && refusal.message().contains(words), "{refusal:?}");
+            assert!(refusal.code() == code && refusal.message().contains(expected), "{refusal:?}");
         }
     }
 }
