@@ -332,14 +332,14 @@ impl ClusterConfig {
             ((Field::WriteQuorum, self.write_quorum), factor),
         ] {
             // A value that is out of range needs no second error.
-            let is_told = errors.iter().any(|error| error.field() == field);
-            if value > bound_value && !is_told {
+            let is_reported = errors.iter().any(|error| error.field() == field);
+            if value > bound_value && !is_reported {
                 let (value, bound_value) = (value.into(), bound_value.into());
                 errors.push(ConfigError::Exceeds { field, value, bound, bound_value });
             }
         }
-        let is_told = errors.iter().any(|error| error.field() == Field::ReplicationFactor);
-        if self.mode != Mode::Leaderless && self.replicas != self.replication_factor && !is_told {
+        let is_reported = errors.iter().any(|error| error.field() == Field::ReplicationFactor);
+        if self.mode != Mode::Leaderless && self.replicas != self.replication_factor && !is_reported {
             let (replicas, replication_factor) = (self.replicas.into(), self.replication_factor.into());
             errors.push(ConfigError::NotAllOwners { replicas, replication_factor });
         }
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_can_be_told_in_the_names_of_a_manifest() {
+    fn a_problem_can_be_reported_in_the_names_of_a_manifest() {
         let error = ConfigError::OutOfRange { field: Field::KeyBytesMax, value: 0, min: 1, max: 9 };
         assert_eq!(error.describe(Field::manifest_name), "limits.keyBytesMax is 0; allowed is 1 to 9");
     }

@@ -246,7 +246,7 @@ async fn refuse(
     let message = format!(
         "no room: {connections_max} connections are open, as many as --connections-max and the limit on open files allow"
     );
-    let told = async {
+    let refusal = async {
         if offers_tls && handshake::speaks_tls(&stream).await? {
             // Clear text would make the caller believe that this node is unsecured.
             return Ok(());
@@ -261,7 +261,7 @@ async fn refuse(
         while stream.read(&mut ignored).await? > 0 {}
         io::Result::Ok(())
     };
-    let _ = timeout(REFUSED_TIMEOUT, told).await;
+    let _ = timeout(REFUSED_TIMEOUT, refusal).await;
 }
 
 /// An empty SETTINGS frame, then GOAWAY with ENHANCE_YOUR_CALM and `message` as debug data.

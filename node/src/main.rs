@@ -60,11 +60,11 @@ fn main() -> ExitCode {
 
 fn run_salvage(flags: &Salvage) -> ExitCode {
     // The file is written also if nobody reads stderr any more.
-    let mut tell = |line: String| drop(writeln!(std::io::stderr(), "{}", one_line(&line)));
-    match salvage::run(flags, &mut tell) {
+    let mut report = |line: String| drop(writeln!(std::io::stderr(), "{}", one_line(&line)));
+    match salvage::run(flags, &mut report) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            tell(format!("error: {error}"));
+            report(format!("error: {error}"));
             ExitCode::from(if error.is_usage() { 2 } else { 1 })
         }
     }
@@ -87,17 +87,17 @@ async fn serve(config: Config) -> Result<(), ServeError> {
     let mut hangup = signal(hangup).map_err(failed)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-    let (data, is_told_to_end) = (config.data.clone(), AtomicBool::new(false));
+    let (data, is_signalled) = (config.data.clone(), AtomicBool::new(false));
     let stop = async {
         tokio::select! {
             _ = hangup.recv() => {}
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        is_told_to_end.store(true, Ordering::Relaxed);
+        is_signalled.store(true, Ordering::Relaxed);
     };
     server::serve(config, stop).await?;
-    if is_told_to_end.into_inner() || !anew::is_ordered(&data) {
+    if is_signalled.into_inner() || !anew::is_ordered(&data) {
         return Ok(());
     }
     // The process stays the same for whoever supervises it, and nothing of the old incarnation is left in it.

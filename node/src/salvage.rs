@@ -72,8 +72,8 @@ impl SalvageError {
     }
 }
 
-/// Runs the command, and gives each line for people to `tell`.
-pub fn run(flags: &Salvage, tell: &mut dyn FnMut(String)) -> Result<(), SalvageError> {
+/// Runs the command, and gives each line for people to `report`.
+pub fn run(flags: &Salvage, report: &mut dyn FnMut(String)) -> Result<(), SalvageError> {
     let Salvage { data, to, .. } = flags;
     let failed = |error| SalvageError::Output { path: to.clone(), error };
     let mut exporter = Exporter { out: BufWriter::new(open(data, to)?), waiting: None, key_count: 0 };
@@ -87,12 +87,12 @@ pub fn run(flags: &Salvage, tell: &mut dyn FnMut(String)) -> Result<(), SalvageE
     let damaged = source.read(|key, state| {
         exporter.add(&key, Shown::of(&key, &state, is_led.unwrap_or(false), wall_ms)).map_err(failed)
     })?;
-    tell_skipped(&source, &damaged, tell);
+    report_skipped(&source, &damaged, report);
     if exporter.key_count == 0 {
         return Err(SalvageError::Empty(data.clone()));
     }
     if is_led.is_none() {
-        tell("the layout is unreadable; if the cluster had a leader, repeat this with --mode leader".to_owned());
+        report("the layout is unreadable; if the cluster had a leader, repeat this with --mode leader".to_owned());
     }
     let key_count = exporter.key_count;
     let target = exporter.finish().map_err(failed)?;
@@ -100,7 +100,7 @@ pub fn run(flags: &Salvage, tell: &mut dyn FnMut(String)) -> Result<(), SalvageE
     check_absent(to)?;
     target.finish().map_err(failed)?;
     let (damaged, gaps) = (count(damaged.len() as u64, "damaged key"), count(source.gaps.len() as u64, "gap"));
-    tell(format!("salvaged {}; skipped {damaged} and {gaps}", count(key_count, "key")));
+    report(format!("salvaged {}; skipped {damaged} and {gaps}", count(key_count, "key")));
     Ok(())
 }
 
@@ -153,24 +153,24 @@ fn is_inside(data: &Path, to: &Path) -> io::Result<bool> {
     Ok(directory.ancestors().filter_map(inode).any(|above| sources.contains(&Some(above))))
 }
 
-fn tell_skipped(Source { gaps, was_closed, .. }: &Source, damaged: &[u64], tell: &mut dyn FnMut(String)) {
+fn report_skipped(Source { gaps, was_closed, .. }: &Source, damaged: &[u64], report: &mut dyn FnMut(String)) {
     for position in damaged {
-        tell(format!("skipped the key at {position:016x}: its newest record is damaged"));
+        report(format!("skipped the key at {position:016x}: its newest record is damaged"));
     }
     for (file, bytes) in gaps {
-        tell(if bytes.is_empty() {
+        report(if bytes.is_empty() {
             format!("the newest writes may be missing: {file} is unreadable, or names more than was found")
         } else {
             format!("skipped bytes {} to {} of {file}: their content is unknown", bytes.start, bytes.end)
         });
     }
     if !was_closed && gaps.is_empty() {
-        tell(
+        report(
             "the node did not stop in order, so the newest writes may be missing if damage has erased them".to_owned(),
         );
     }
     if !gaps.is_empty() {
-        tell(
+        report(
             "because of these gaps, keys may be missing or have older values, and deleted ones may be back".to_owned(),
         );
     }

@@ -198,13 +198,13 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
 mod tests {
     use super::{Collector, Protocol, Traces, read};
 
-    fn told(variables: &[(&str, &str)]) -> Traces {
+    fn traces_of(variables: &[(&str, &str)]) -> Traces {
         let value = |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, text)| (*text).to_owned());
         read(None, &["OTEL_BSP_SCHEDULE_DELAY"], value)
     }
 
     fn reached(variables: &[(&str, &str)]) -> Option<(Protocol, String)> {
-        let traces = told(variables);
+        let traces = traces_of(variables);
         assert_eq!(traces.ignored.is_empty(), traces.collector.is_some(), "{traces:?}");
         traces.collector.map(|Collector { endpoint, protocol }| (protocol, endpoint))
     }
@@ -239,13 +239,13 @@ mod tests {
         let protocols =
             [("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc"), ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/protobuf")];
         assert_eq!(reached(&[&[all][..], &protocols].concat()).unwrap().0, Protocol::Http);
-        assert_eq!(told(&[]), Traces::default());
-        assert_eq!(told(&[("OTEL_EXPORTER_OTLP_ENDPOINT", " ")]), Traces::default());
+        assert_eq!(traces_of(&[]), Traces::default());
+        assert_eq!(traces_of(&[("OTEL_EXPORTER_OTLP_ENDPOINT", " ")]), Traces::default());
     }
 
     #[test]
-    fn a_protocol_or_an_exporter_that_is_not_known_is_told() {
-        let with = |name, text| told(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:1"), (name, text)]);
+    fn a_protocol_or_an_exporter_that_is_not_known_is_reported() {
+        let with = |name, text| traces_of(&[("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:1"), (name, text)]);
         assert_eq!(with("OTEL_EXPORTER_OTLP_PROTOCOL", "HTTP/Protobuf").collector.unwrap().protocol, Protocol::Http);
         for (text, protocol) in [("http/json", Protocol::Http), ("thrift", Protocol::Grpc)] {
             let traces = with("OTEL_EXPORTER_OTLP_PROTOCOL", text);
@@ -279,7 +279,8 @@ mod tests {
             ("jaeger_remote", "endpoint=http://x", None, 1),
         ] {
             let endpoint = ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:1");
-            let traces = told(&[endpoint, ("OTEL_TRACES_SAMPLER", sampler), ("OTEL_TRACES_SAMPLER_ARG", argument)]);
+            let traces =
+                traces_of(&[endpoint, ("OTEL_TRACES_SAMPLER", sampler), ("OTEL_TRACES_SAMPLER_ARG", argument)]);
             assert_eq!((traces.share, traces.ignored.len()), (share, ignored), "{sampler} {argument}");
         }
     }

@@ -42,7 +42,7 @@ pub struct Folder {
     open: Mutex<BTreeMap<FileId, Arc<File>>>,
     open_max: usize,
     /// Whether the file system can read without waiting.
-    tells_of_waits: AtomicBool,
+    reports_waits: AtomicBool,
     cold_reads: AtomicU32,
     prepared: Once,
 }
@@ -55,7 +55,7 @@ impl Folder {
             is_writable: true,
             open: Mutex::default(),
             open_max: open_files_max() as usize,
-            tells_of_waits: AtomicBool::new(true),
+            reports_waits: AtomicBool::new(true),
             cold_reads: AtomicU32::new(0),
             prepared: Once::new(),
         }
@@ -181,13 +181,13 @@ impl Disk for Folder {
     }
 
     fn read_cached(&self, id: FileId, at: u64, into: &mut [u8]) -> Option<usize> {
-        if self.tells_of_waits.load(Ordering::Relaxed) {
+        if self.reports_waits.load(Ordering::Relaxed) {
             let file = self.file(id, false).ok()?;
             match system::read_cached(&file, at, into) {
                 Ok(read) if read == into.len() => return Some(read),
                 Ok(read) => return (at + read as u64 >= file.metadata().ok()?.len()).then_some(read),
                 Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::PERM) => {
-                    self.tells_of_waits.store(false, Ordering::Relaxed);
+                    self.reports_waits.store(false, Ordering::Relaxed);
                 }
                 Err(_) => return None,
             }

@@ -39,8 +39,8 @@ impl Health {
     /// [`Health::watch`] runs. Until then, the node is alive but not ready.
     pub async fn new(serving: watch::Receiver<bool>, liveness: Liveness, syncing: Liveness) -> Health {
         let health = Health { reporter: HealthReporter::new(), serving, liveness, syncing };
-        health.tell(&ALIVE, true).await;
-        health.tell(&READY, false).await;
+        health.report(&ALIVE, true).await;
+        health.report(&READY, false).await;
         health
     }
 
@@ -58,20 +58,20 @@ impl Health {
             let is_ready = is_alive && !self.syncing.is_stuck() && *self.serving.borrow_and_update();
             if is_alive != was_alive {
                 tracing::warn!(alive = is_alive, "the engine's loop is stuck or turns again");
-                self.tell(&ALIVE, is_alive).await;
+                self.report(&ALIVE, is_alive).await;
             }
             if is_ready != was_ready {
-                self.tell(&READY, is_ready).await;
+                self.report(&READY, is_ready).await;
             }
             (was_alive, was_ready) = (is_alive, is_ready);
             if matches!(timeout(LOOK_INTERVAL, self.serving.changed()).await, Ok(Err(_))) {
-                self.tell(&READY, false).await;
-                return self.tell(&ALIVE, false).await;
+                self.report(&READY, false).await;
+                return self.report(&ALIVE, false).await;
             }
         }
     }
 
-    async fn tell(&self, services: &[&str], holds: bool) {
+    async fn report(&self, services: &[&str], holds: bool) {
         let status = if holds { ServingStatus::Serving } else { ServingStatus::NotServing };
         for service in services {
             self.reporter.set_service_status(*service, status).await;
@@ -120,8 +120,8 @@ mod tests {
         let (mut alive, mut ready) = (watch(&ALIVE).await, watch(&READY).await);
         let expect = async |seen: &mut Vec<tonic::Streaming<_>>, expected| {
             for stream in seen {
-                let told: tonic_health::pb::HealthCheckResponse = soon(stream.message()).await.unwrap().unwrap();
-                assert_eq!(told.status(), expected);
+                let reported: tonic_health::pb::HealthCheckResponse = soon(stream.message()).await.unwrap().unwrap();
+                assert_eq!(reported.status(), expected);
             }
         };
         expect(&mut alive, ServingStatus::Serving).await;
@@ -147,8 +147,8 @@ mod tests {
         let mut expect = async |expected: ServingStatus| {
             for service in [ALIVE[0], READY[0]] {
                 let ask = HealthCheckRequest { service: service.to_owned() };
-                let mut told = soon(client.watch(ask)).await.unwrap().into_inner();
-                while soon(told.message()).await.unwrap().unwrap().status() != expected {}
+                let mut reported = soon(client.watch(ask)).await.unwrap().into_inner();
+                while soon(reported.message()).await.unwrap().unwrap().status() != expected {}
             }
         };
         expect(ServingStatus::NotServing).await;

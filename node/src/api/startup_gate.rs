@@ -102,8 +102,8 @@ mod tests {
     #[tokio::test]
     async fn a_connection_hears_the_progress_and_then_reaches_the_service() {
         let progress = Opening::UnderWay("copying, 7%".to_owned());
-        let (_opening, told) = watch::channel(progress.clone());
-        let (service, gate) = StartupGate::new(told);
+        let (_opening, reported) = watch::channel(progress.clone());
+        let (service, gate) = StartupGate::new(reported);
         let mut client = KvClient::new(connect(&serve(gate).await).await);
         let wrong = GetRequest { mode: 9, ..GetRequest::default() };
         let early = from_status(&soon(client.get(wrong.clone())).await.unwrap_err(), true);

@@ -89,7 +89,7 @@ mod tests {
     use driftkv_wire::client;
 
     #[test]
-    fn a_failed_quorum_is_told_to_our_client_and_to_every_other() {
+    fn a_failed_quorum_is_reported_to_our_client_and_to_every_other() {
         let failure = Failure::QuorumNotReached { needed: 3, primaries: 1, fallbacks: 1, maybe_applied: true };
         let status = failed(failure);
         assert_eq!(status.code(), Code::Unavailable);

@@ -24,7 +24,7 @@ fn is_of_a_service(name: &str) -> bool {
 
 /// One sentence for each of `names` that nearly equals one of the `known` variables.
 pub fn misspelt(names: impl Iterator<Item = String>, known: &[String]) -> Vec<String> {
-    let told = |name: String| {
+    let report = |name: String| {
         let is_strange = !known.contains(&name) && !is_of_a_service(&name);
         let end = name.strip_prefix(PREFIX).filter(|_| is_strange)?.to_owned();
         let ends = known.iter().filter_map(|known| known.strip_prefix(PREFIX));
@@ -32,7 +32,7 @@ pub fn misspelt(names: impl Iterator<Item = String>, known: &[String]) -> Vec<St
         let is_near = distance <= (nearest.len() / 3).clamp(1, 3);
         is_near.then(|| format!("{name} is no setting; do you mean {PREFIX}{nearest}?"))
     };
-    names.filter_map(told).collect()
+    names.filter_map(report).collect()
 }
 
 /// How many letters must be added, removed or changed to make `b` out of `a` (Levenshtein).
@@ -61,17 +61,17 @@ mod tests {
     }
 
     #[test]
-    fn near_misses_are_told_and_other_variables_are_left_alone() {
+    fn near_misses_are_reported_and_other_variables_are_left_alone() {
         let known =
             ["DRIFTKV_READ_QUORUM", "DRIFTKV_ZONE", "DRIFTKV_PARTITIONS", "DRIFTKV_LOG_LEVEL", "DRIFTKV_LOG_FORMAT"]
                 .map(str::to_owned);
-        let told = |name: &str| misspelt([name.to_owned()].into_iter(), &known);
+        let report = |name: &str| misspelt([name.to_owned()].into_iter(), &known);
         assert_eq!(
-            told("DRIFTKV_READ_QOURUM"),
+            report("DRIFTKV_READ_QOURUM"),
             ["DRIFTKV_READ_QOURUM is no setting; do you mean DRIFTKV_READ_QUORUM?"]
         );
-        assert_eq!(told("DRIFTKV_ZONES").len(), 1);
-        assert_eq!(told("DRIFTKV_LOGLEVEL").len(), 1);
+        assert_eq!(report("DRIFTKV_ZONES").len(), 1);
+        assert_eq!(report("DRIFTKV_LOGLEVEL").len(), 1);
         for other in [
             "DRIFTKV_ZONE",
             "DRIFTKV_ENDPOINTS",
@@ -81,7 +81,7 @@ mod tests {
             "DRIFTKV_LOG_PORT",
             "HOME",
         ] {
-            assert!(told(other).is_empty(), "{other}");
+            assert!(report(other).is_empty(), "{other}");
         }
     }
 }

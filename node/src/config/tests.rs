@@ -189,7 +189,7 @@ fn the_settings_of_the_earlier_storage_engine_are_accepted_and_noted() {
 }
 
 #[test]
-fn what_is_wrong_in_a_file_is_told_with_line_and_column() {
+fn what_is_wrong_in_a_file_is_reported_with_line_and_column() {
     let unknown = file_error("name: a\nread_quorum: 1\n");
     assert!(unknown.starts_with(":2:1: ") && unknown.contains("read_quorum"), "{unknown}");
     let doubled = file_error("name: a\nname: b\n");
@@ -217,7 +217,7 @@ fn an_unknown_flag_is_refused_with_its_name() {
 }
 
 #[test]
-fn all_broken_rules_are_told_at_once_in_the_flags_spelling() {
+fn all_broken_rules_are_reported_at_once_in_the_flags_spelling() {
     let mut all = problems(&[
         "--capacity",
         "0",

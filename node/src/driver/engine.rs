@@ -276,7 +276,7 @@ impl Engine {
 
     /// Tells core how much space is left, if there is a newer look at the volume.
     fn look_at_disk(&mut self) {
-        let Some(Space { free, limit, .. }) = self.volume.take_news() else { return };
+        let Some(Space { free, limit, .. }) = self.volume.take_update() else { return };
         self.judge_disk(free, limit);
     }
 

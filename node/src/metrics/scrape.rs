@@ -87,28 +87,28 @@ impl Snapshot {
         let faults = kinds().map(|kind| (kind.to_owned(), active(kind)));
         registry.register("faults_active", "Injected faults that touch this node", family("kind", faults));
         if let Some((path, space)) = &self.disk {
-            tell_disk(&mut registry, path, *space);
+            register_disk(&mut registry, path, *space);
         }
-        self.store.tell(&mut registry);
+        self.store.register(&mut registry);
         let help = "The largest value or map on this node, with its siblings and its history";
         registry.register_with_unit("largest_record", help, Unit::Bytes, gauge(self.largest_record_bytes));
-        tell_clients(&mut registry, &self.clients);
+        register_clients(&mut registry, &self.clients);
         if let Some((status, refusals)) = &self.security {
-            tell_security(&mut registry, status, refusals);
+            register_security(&mut registry, status, refusals);
         }
         if let Some(status) = &self.status {
-            tell(&mut registry, status);
-            tell_index(&mut registry, status.index);
-            tell_damage(&mut registry, status);
-            tell_quotas(&mut registry, status);
-            tell_moves(&mut registry, status);
-            tell_reaping(&mut registry, status);
+            register_status(&mut registry, status);
+            register_index(&mut registry, status.index);
+            register_damage(&mut registry, status);
+            register_quotas(&mut registry, status);
+            register_moves(&mut registry, status);
+            register_reaping(&mut registry, status);
         }
         registry
     }
 }
 
-fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
+fn register_disk(registry: &mut Registry, path: &str, space: Space) {
     let full = [(path.to_owned(), u64::from(space.is_full))];
     registry.register("disk_full", "1 while this node refuses puts for want of space", family("path", full));
     let sizes = [("total", space.total), ("free", space.free), ("reserved", space.needed)];
@@ -117,7 +117,7 @@ fn tell_disk(registry: &mut Registry, path: &str, space: Space) {
     registry.register_with_unit("disk", help, Unit::Bytes, family("state", sizes));
 }
 
-fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&str, u64)]) {
+fn register_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&str, u64)]) {
     let refusals = counters("reason", refused);
     registry.register("refusals", "Callers that were refused for want of TLS, a token or a right", refusals);
     let end = gauge(status.certificate_ends_ms / 1_000);
@@ -128,7 +128,7 @@ fn tell_security(registry: &mut Registry, status: &SecurityStatus, refused: &[(&
     registry.register("security_problem", help, gauge(u64::from(!status.problem.is_empty())));
 }
 
-fn tell_clients(registry: &mut Registry, clients: &Clients) {
+fn register_clients(registry: &mut Registry, clients: &Clients) {
     let status = clients.status();
     let counts = [("open", status.users.iter().map(|user| user.connections).sum()), ("limit", status.connections_max)];
     let counts = counts.map(|(state, count)| (state.to_owned(), count));
@@ -140,14 +140,14 @@ fn tell_clients(registry: &mut Registry, clients: &Clients) {
 }
 
 /// Metrics need no token, so they name neither users nor buckets.
-fn tell_quotas(registry: &mut Registry, status: &Status) {
+fn register_quotas(registry: &mut Registry, status: &Status) {
     let limits = status.quotas.iter().flat_map(|it| [(it.keys, it.quota.keys_max), (it.bytes, it.quota.bytes_max)]);
     let fullest = Gauge::<f64, AtomicU64>::default();
     fullest.set(limits.filter_map(|(used, max)| Some(used as f64 / max?.max(1) as f64)).fold(0.0, f64::max));
     registry.register("quota_used_ratio", "How much of the fullest quota of a bucket or user is used", fullest);
 }
 
-fn tell_index(registry: &mut Registry, index: IndexStatus) {
+fn register_index(registry: &mut Registry, index: IndexStatus) {
     registry.register(
         "index_full",
         "1 while this node refuses new keys for want of memory",
@@ -157,7 +157,7 @@ fn tell_index(registry: &mut Registry, index: IndexStatus) {
     registry.register_with_unit("index", "The memory in which keys are found", Unit::Bytes, family("state", sizes));
 }
 
-fn tell(registry: &mut Registry, status: &Status) {
+fn register_status(registry: &mut Registry, status: &Status) {
     let owed = |part: fn(u64, u64) -> u64| {
         let of = |peer: &driftkv_core::effect::PeerStatus| {
             let held = status.hints.iter().find(|(target, _, _)| *target == peer.incarnation);
@@ -195,13 +195,13 @@ fn tell(registry: &mut Registry, status: &Status) {
     registry.register("boots", "Starts of this data directory", gauge(status.boot.into()));
 }
 
-fn tell_damage(registry: &mut Registry, status: &Status) {
+fn register_damage(registry: &mut Registry, status: &Status) {
     let keys = [("healing", status.keys_damaged.saturating_sub(status.keys_lost)), ("lost", status.keys_lost)];
     let keys = family("state", keys.map(|(state, count)| (state.to_owned(), count)));
     registry.register("damaged_keys", "Keys whose record on this node is damaged", keys);
 }
 
-fn tell_moves(registry: &mut Registry, status: &Status) {
+fn register_moves(registry: &mut Registry, status: &Status) {
     let moves = &status.moves;
     let help = "Copies of partitions in the cluster that move, or still have to";
     registry.register("moves_left", help, gauge(moves.slots_left.into()));
@@ -221,7 +221,7 @@ fn tell_moves(registry: &mut Registry, status: &Status) {
     );
 }
 
-fn tell_reaping(registry: &mut Registry, Status { reaping, peers, .. }: &Status) {
+fn register_reaping(registry: &mut Registry, Status { reaping, peers, .. }: &Status) {
     registry.register(
         "reap_waiting_keys",
         "Deleted or expired keys that wait to be removed from this node",

@@ -29,7 +29,7 @@ impl Figures {
         Figures { stats: monitor.stats(), last_scrub: monitor.last_scrub(), aside_bytes }
     }
 
-    pub(super) fn tell(&self, registry: &mut Registry) {
+    pub(super) fn register(&self, registry: &mut Registry) {
         let stats = &self.stats;
         let sizes = [("live", stats.live_bytes), ("garbage", stats.garbage_bytes), ("spare", stats.spare_bytes)];
         let sizes = family("state", sizes.map(|(state, bytes)| (state.to_owned(), bytes)));

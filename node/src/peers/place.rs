@@ -94,7 +94,7 @@ impl Place {
         }
     }
 
-    /// Notes a finding, unless the node is at home by now. Returns whether it is news.
+    /// Notes a finding, unless the node is at home by now. Returns whether it is new.
     fn note(&self, new: Finding) -> bool {
         self.finding.send_if_modified(|old| *old != Finding::Home && std::mem::replace(old, new) != new)
     }

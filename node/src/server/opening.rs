@@ -26,7 +26,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// How often it is logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a pod that cannot convert its data says so before it ends. The operator cannot read logs.
-const TELL_FOR: Duration = Duration::from_secs(10);
+const REPORT_FOR: Duration = Duration::from_secs(10);
 /// Kubernetes sets this variable in every container.
 const IN_POD: &str = "KUBERNETES_SERVICE_HOST";
 
@@ -41,8 +41,12 @@ pub(super) fn under_way(progress: &Progress) -> Opening {
     })
 }
 
-/// Opens the data, and keeps `told` and the log up to date meanwhile.
-pub(super) async fn run(config: &Config, clock: Clock, told: &watch::Sender<Opening>) -> Result<Opened, ServeError> {
+/// Opens the data, and keeps `reported` and the log up to date meanwhile.
+pub(super) async fn run(
+    config: &Config,
+    clock: Clock,
+    reported: &watch::Sender<Opening>,
+) -> Result<Opened, ServeError> {
     let (progress, (done, mut outcome)) = (Progress::default(), oneshot::channel());
     let (config, shared) = (config.clone(), progress.clone());
     let life = move || {
@@ -63,13 +67,13 @@ pub(super) async fn run(config: &Config, clock: Clock, told: &watch::Sender<Open
             tracing::info!("{now}");
             logged_at = Instant::now();
         }
-        told.send_replace(now);
+        reported.send_replace(now);
     };
     if let Err(ServeError::CannotConvert(why)) = &opened
         && std::env::var_os(IN_POD).is_some()
     {
-        told.send_replace(Opening::CannotConvert(why.clone()));
-        sleep(TELL_FOR).await;
+        reported.send_replace(Opening::CannotConvert(why.clone()));
+        sleep(REPORT_FOR).await;
     }
     opened
 }

@@ -124,7 +124,7 @@ fn reads_and_scans_agree_with_memory_while_another_thread_syncs() {
 }
 
 #[test]
-fn a_sync_tells_how_many_records_and_bytes_it_made_durable() {
+fn a_sync_reports_how_many_records_and_bytes_it_made_durable() {
     let path = TempDir::new().unwrap();
     let (_dir, mut store, mut syncer) = open(&path);
     for value in [1, 2] {

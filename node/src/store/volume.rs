@@ -139,7 +139,7 @@ impl Volume {
     }
 
     /// The result of the last look, if this was not asked before.
-    pub fn take_news(&self) -> Option<Space> {
+    pub fn take_update(&self) -> Option<Space> {
         let mut state = self.state();
         std::mem::take(&mut state.is_new).then_some(state.space)
     }
@@ -155,8 +155,8 @@ impl Volume {
     /// it in messages, which should not change all the time.
     pub fn judged(&self, is_full: bool, needed: u64) {
         let mut state = self.state();
-        let told = if state.space.is_full && is_full { state.space.needed } else { 0 };
-        (state.space.is_full, state.space.needed) = (is_full, needed.max(told));
+        let reported = if state.space.is_full && is_full { state.space.needed } else { 0 };
+        (state.space.is_full, state.space.needed) = (is_full, needed.max(reported));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -187,15 +187,15 @@ mod tests {
     }
 
     #[test]
-    fn a_look_is_news_once_and_the_next_one_comes_when_it_is_wanted() {
+    fn a_measurement_is_reported_once_and_the_next_one_comes_when_it_is_wanted() {
         let volume = Volume::default();
         volume.watch(&std::env::temp_dir(), None).unwrap();
-        assert!(volume.take_news().is_some());
+        assert!(volume.take_update().is_some());
         volume.judged(true, 9);
         let deadline = Instant::now() + Duration::from_secs(30);
         volume.look_soon();
         let space = loop {
-            if let Some(space) = volume.take_news() {
+            if let Some(space) = volume.take_update() {
                 break space;
             }
             assert!(Instant::now() < deadline, "there was no other look");
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_full_disk_needs_is_told_without_ups_and_downs() {
+    fn what_a_full_disk_needs_is_reported_without_ups_and_downs() {
         let volume = Volume::default();
         let needed = |is_full, needed| {
             volume.judged(is_full, needed);

@@ -161,10 +161,10 @@ impl ExportTask {
     async fn export_all(&mut self) {
         loop {
             self.say_in_time();
-            let is_told = self.said == self.dropped.load(Ordering::Relaxed);
+            let is_reported = self.said == self.dropped.load(Ordering::Relaxed);
             let first = tokio::select! {
                 first = self.queue.recv() => first,
-                () = sleep_until(self.say_at), if !is_told => continue,
+                () = sleep_until(self.say_at), if !is_reported => continue,
             };
             let Some(first) = first else { return };
             self.batch.push(first);

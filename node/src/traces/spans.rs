@@ -68,8 +68,8 @@ impl Wall {
 
     /// Reads the clocks again if somebody has set the wall clock.
     fn follow(&mut self, now: Instant) {
-        let (told, time) = (self.time(now), SystemTime::now());
-        let off = told.duration_since(time).or_else(|_| time.duration_since(told)).unwrap_or_default();
+        let (derived, time) = (self.time(now), SystemTime::now());
+        let off = derived.duration_since(time).or_else(|_| time.duration_since(derived)).unwrap_or_default();
         if off > WALL_OFF_MAX {
             *self = Wall::look();
         }
@@ -150,7 +150,7 @@ impl Spans {
     }
 
     fn take_up(&mut self, open: &Open, now: Instant) {
-        self.tell(open.child("queue", SpanKind::Internal, open.since), now, Status::Unset, Vec::new());
+        self.finish(open.child("queue", SpanKind::Internal, open.since), now, Status::Unset, Vec::new());
         self.taken.push(open.trace);
     }
 
@@ -160,7 +160,7 @@ impl Spans {
         if let Some((op, is_refusal)) = answer_to(&envelope.message) {
             if let Some(open) = self.asking.remove(&(op, from)) {
                 let status = if is_refusal { Status::error("refused") } else { Status::Unset };
-                self.tell(open, at, status, Vec::new());
+                self.finish(open, at, status, Vec::new());
             }
             return;
         }
@@ -177,7 +177,7 @@ impl Spans {
     pub fn stepped(&mut self, began: Instant, ended: Instant, commit: CommitNo, synced: CommitNo) {
         for trace in std::mem::take(&mut self.taken) {
             let part = |name, since| Open::new(name, trace.id, trace.span, SpanKind::Internal, since);
-            self.tell(part("store", began), ended, Status::Unset, Vec::new());
+            self.finish(part("store", began), ended, Status::Unset, Vec::new());
             if commit > synced && self.syncing.len() < OPEN_MAX {
                 self.syncing.push((commit, part("sync", ended)));
             }
@@ -192,7 +192,7 @@ impl Spans {
         let now = Instant::now();
         let done: Vec<_> = self.syncing.extract_if(.., |(waits_for, _)| *waits_for <= commit).collect();
         for (_, open) in done {
-            self.tell(open, now, Status::Unset, Vec::new());
+            self.finish(open, now, Status::Unset, Vec::new());
         }
     }
 
@@ -217,7 +217,7 @@ impl Spans {
         if let Some((op, is_refusal)) = answer_to(&envelope.message) {
             if let Some(open) = self.asked.remove(&(to, op)) {
                 let status = if is_refusal { Status::error("refused") } else { Status::Unset };
-                self.tell(open, now, status, Vec::new());
+                self.finish(open, now, status, Vec::new());
             }
             return;
         }
@@ -248,7 +248,7 @@ impl Spans {
             }
             Err(failure) => (Status::error(failure.to_string()), Vec::new()),
         };
-        self.tell(open, now, status, attributes);
+        self.finish(open, now, status, attributes);
     }
 
     /// Records that the link to `peer` is lost, so no more answers come from it.
@@ -256,7 +256,7 @@ impl Spans {
         let now = Instant::now();
         let lost: Vec<_> = self.asking.extract_if(.., |(_, to), _| *to == peer).collect();
         for (_, open) in lost {
-            self.tell(open, now, Status::error("the link to the peer was lost"), Vec::new());
+            self.finish(open, now, Status::error("the link to the peer was lost"), Vec::new());
         }
         self.asked.retain(|(from, _), _| *from != peer);
     }
@@ -268,7 +268,7 @@ impl Spans {
         let is_old = |since: Instant| now.saturating_duration_since(since) > OPEN_FOR;
         let old: Vec<_> = self.asking.extract_if(.., |_, open| is_old(open.since)).collect();
         for (_, open) in old {
-            self.tell(open, now, Status::error("no answer"), Vec::new());
+            self.finish(open, now, Status::error("no answer"), Vec::new());
         }
         self.asked.retain(|_, open| !is_old(open.since));
         self.running.retain(|_, (_, since)| !is_old(*since));
@@ -276,7 +276,7 @@ impl Spans {
         self.dropped - before
     }
 
-    fn tell(&self, open: Open, ended: Instant, status: Status, mut attributes: Vec<KeyValue>) {
+    fn finish(&self, open: Open, ended: Instant, status: Status, mut attributes: Vec<KeyValue>) {
         attributes.extend(open.peer.map(|peer| KeyValue::new("driftkv.peer", peer)));
         let span = SpanId::from_bytes(open.trace.span.to_be_bytes());
         let id = TraceId::from_bytes(open.trace.id.to_be_bytes());

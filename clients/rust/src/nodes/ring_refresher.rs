@@ -59,7 +59,7 @@ async fn fetch(known: &Known, probed: &mut Probed) -> bool {
     are_all_old && known.version_heard.load(Ordering::Relaxed) == 0
 }
 
-/// Takes `ring` if it is news, and returns the version that is in use then.
+/// Takes `ring` if it is new, and returns the version that is in use then.
 fn adopt(known: &Known, probed: &mut Probed, ring: RingReply, is_from_given: bool) -> u64 {
     let mut view = known.view.write().unwrap_or_else(PoisonError::into_inner);
     let is_same_cluster = ring.cluster_id == view.ring.cluster_id;

@@ -36,7 +36,7 @@ fn a_flag_and_the_file_declare_the_same_buckets() {
 
 #[test]
 fn a_bucket_that_cannot_be_read_says_what_to_write() {
-    for (flag, told) in [
+    for (flag, report) in [
         ("conflicts=siblings", "the name of the bucket comes first"),
         ("b,ttl=1h", "`ttl` is no setting of a bucket"),
         ("a,b", "`b` is no setting of a bucket"),
@@ -47,7 +47,7 @@ fn a_bucket_that_cannot_be_read_says_what_to_write() {
         ("b,read-quorum=1,read-quorum=2", "is set twice"),
     ] {
         let error = load_with_needed(&["--bucket", flag]).unwrap_err().to_string();
-        assert!(error.contains(told), "{error}");
+        assert!(error.contains(report), "{error}");
     }
     let error = file_error("buckets:\n- name: b\n  readQuorum: 1\n");
     assert!(error.starts_with(":3:3: ") && error.contains("read-quorum"), "{error}");
@@ -55,10 +55,10 @@ fn a_bucket_that_cannot_be_read_says_what_to_write() {
 
 #[test]
 fn a_bucket_that_does_not_fit_the_cluster_is_named_in_the_flags_spelling() {
-    let told = |flags: &[&str]| problems(&[&NEEDED[..], flags].concat());
-    let all = told(&["--bucket", "a,read-quorum=4;b;b", "--names-max", "10001"]);
+    let report = |flags: &[&str]| problems(&[&NEEDED[..], flags].concat());
+    let all = report(&["--bucket", "a,read-quorum=4;b;b", "--names-max", "10001"]);
     let starts = ["--names-max is 10001", "--bucket \"a\": read-quorum is 4", "--bucket \"b\": name "];
     assert!(all.len() == 3 && all.iter().zip(starts).all(|(line, start)| line.starts_with(start)), "{all:?}");
-    let all = told(&["--mode", "leader", "--bucket", "a,default-ttl=1s;b,conflicts=last-write-wins"]);
+    let all = report(&["--mode", "leader", "--bucket", "a,default-ttl=1s;b,conflicts=last-write-wins"]);
     assert!(matches!(&all[..], [only] if only.starts_with("--bucket \"b\": conflicts ")), "{all:?}");
 }

@@ -56,7 +56,9 @@ fn a_sync_fails_as_often_as_the_rate_says_and_says_that_it_was_injected() {
     let failures: Vec<String> =
         (0..400).filter_map(|_| node.before_sync().err()).map(|error| error.to_string()).collect();
     assert!((60..140).contains(&failures.len()), "{}", failures.len());
-    assert!(failures.iter().all(|told| told.contains("injected disk error: {kind: disk-error, node: a, rate: 25%}")));
+    assert!(
+        failures.iter().all(|report| report.contains("injected disk error: {kind: disk-error, node: a, rate: 25%}"))
+    );
     assert_eq!((counters(&node, 0).seen, counters(&node, 0).activations), (400, failures.len() as u64));
     assert_eq!((counters(&node, 1).seen, counters(&node, 1).activations), (0, 0));
     node.clear("x").unwrap();
