@@ -108,8 +108,8 @@ mod tests {
         let watching = tokio::spawn(health.watch());
         let mut client = HealthClient::new(connect(&address).await);
         let ask = |service: &str| HealthCheckRequest { service: service.to_owned() };
-        let stranger = soon(client.check(ask("no.such.Service"))).await.unwrap_err();
-        assert_eq!(stranger.code(), Code::NotFound);
+        let unknown = soon(client.check(ask("no.such.Service"))).await.unwrap_err();
+        assert_eq!(unknown.code(), Code::NotFound);
         let mut watch = async |services: &[&str]| {
             let mut streams = Vec::new();
             for service in services {

@@ -163,10 +163,10 @@ mod tests {
         let kv = soon(KvClient::new(channel.clone()).get(wrong)).await.unwrap_err();
         assert_eq!(kv.code(), Code::InvalidArgument, "it reached Kv");
         soon(HealthClient::new(channel.clone()).check(HealthCheckRequest::default())).await.unwrap();
-        let stranger = soon(AdminClient::new(channel).status(StatusRequest {})).await.unwrap_err();
-        assert_eq!(stranger.code(), Code::Unimplemented);
+        let unknown = soon(AdminClient::new(channel).status(StatusRequest {})).await.unwrap_err();
+        assert_eq!(unknown.code(), Code::Unimplemented);
         let message = "this port does not serve \"driftkv.v1.Admin\"; it serves driftkv.v1.Kv, health and reflection";
-        assert_eq!(stranger.message(), message);
+        assert_eq!(unknown.message(), message);
     }
 
     #[tokio::test]

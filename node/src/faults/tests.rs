@@ -119,7 +119,7 @@ fn before_the_members_are_known_every_experiment_is_refused() {
 }
 
 #[test]
-fn strangers_and_the_loss_of_a_quorum_are_refused() {
+fn non_members_and_the_loss_of_a_quorum_are_refused() {
     let node = node("a");
     let error = node.apply(&experiment("x", "{kind: drop, from: a, to: q, rate: 5%}")).unwrap_err();
     assert!(error.to_string().ends_with(": no such node: q; the members are a, b, c, d, e"), "{error}");

@@ -1,7 +1,7 @@
 //! The names by which a caller without a token may address this node.
 //!
 //! A foreign page can point its own name at a node, and then read from it as from its own server (DNS rebinding).
-//! Its browser still sends that name as `Host`. So only names that no stranger can have are accepted: IP addresses,
+//! Its browser still sends that name as `Host`. So only names that no attacker can have are accepted: IP addresses,
 //! names without dots, those of the cluster, and configured ones.
 
 use std::net::IpAddr;
