@@ -11,6 +11,21 @@
 //! - At most one frame is not durable at any time, and no write touches a page with a durable frame.
 //!
 //! Reading order: `format`, `header`, `index`, `log`, `writer`, `summary`, `recover`, `writer/compact`.
+//!
+//! # Life of a record on disk
+//! 1. `log` keeps a write in memory until it is durable.
+//! 2. `writer` appends all waiting commits as one frame, syncs it, and enters it in the `index`. From then on, any
+//!    thread can read it (`reader`).
+//! 3. When its segment is full, `writer/seal` begins the next one, and lists the entries in a `summary`.
+//!    `writer/mirrors` moves the mirror copies out of it.
+//! 4. When the segment is mostly garbage, `writer/compact` copies the record, and `writer/spares` reuses the file.
+//! 5. At a start, `recover` builds the index from the summaries, and `writer/settle` makes durable what it has found.
+//!
+//! # Life of a damaged record
+//! 1. A read notices it (`reader`), or scrubbing does (`writer/scrub`). `survey` learns from the summary whose it was.
+//! 2. Compaction removes the segment. For a live record, it does what [`OnDamage`] says. If the damage is to be
+//!    reported, it writes a record that says "damaged", and reads return [`Found::Damaged`].
+//! 3. If the log does not open, `salvage` reads out what is intact.
 
 mod anchor;
 mod convert;

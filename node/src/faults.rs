@@ -1,6 +1,10 @@
 //! Injects the faults of an experiment into this node. The vocabulary is in `proto/src/faults.rs`.
 //!
-//! `Admin.ApplyFaults` brings an experiment. It is parsed, its names are compared with the members,
+//! # Life of a fault
+//! `driftkv chaos apply` parses an experiment, checks that a quorum survives, and sends it to every node. On
+//! Kubernetes, the operator does so for an annotation, after it has written the fault plan into the status.
+//!
+//! It arrives as `Admin.ApplyFaults` (`api/admin`). It is parsed again, its names are compared with the members,
 //! and its effect on the quorum is checked together with the experiments that are already active.
 //! Then `register` keeps it until its end. The other parts of the node ask for its effects:
 //! - The streams to peers ask [`Faults::outgoing`] about each message, and keep delayed copies in a

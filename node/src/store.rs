@@ -8,6 +8,14 @@
 //! - `progress`: how far the opening is
 //! - `volume`: how much space is left; `monitor`: the figures of the log; `buckets`: the sizes of buckets
 //! - `salvage`: reads what is intact in a directory that does not open
+//!
+//! # Life of a record on disk
+//! 1. `disk` hands a write to [`driftkv_log`], whose documentation follows it from there. If the log gets no more
+//!    space, core's disk admission refuses what does not fit.
+//! 2. At a start, `server/opening` opens the store on a thread of its own, and converts old data first. Meanwhile
+//!    `api/startup_gate` answers calls with the progress, which the operator and `driftkv up` read.
+//! 3. For a damaged record, `disk` answers `Found::Damaged`, and core heals it from the other replicas
+//!    (`core/src/repair/healing.rs`). `driftkv-node salvage` exports a directory that does not open.
 pub mod anew;
 pub mod buckets;
 pub mod convert;

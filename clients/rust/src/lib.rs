@@ -37,6 +37,16 @@
 //! The types in [`v1`] are generated from the gRPC contract. They may gain fields and variants in
 //! any release, as is usual with protobuf. Build them with `..Default::default()`, and give each
 //! `match` on them a last arm.
+//!
+//! # Life of a call
+//! The clients in all three languages take the same steps.
+//!
+//! | Step | Rust | Python | Go |
+//! |---|---|---|---|
+//! | A handle makes the request. | `bucket.rs` | `_values.py`, `_maps.py` | `bucket.go`, `maps.go` |
+//! | The ring names its nodes. | `ring.rs`, `nodes.rs` | `_ring.py` | `ring.go`, `router.go` |
+//! | Attempts are made. | `bucket/request.rs` | `_retry.py` | `retry.go` |
+//! | The ring is fetched, and addresses are tried. | `nodes/ring_refresher.rs` | `_cluster.py` | `router.go` |
 
 mod bucket;
 mod cluster;

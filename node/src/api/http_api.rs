@@ -1,6 +1,7 @@
 //! The HTTP API: plain HTTP on the client port, beside gRPC. `docs/http.md` is its manual.
 //!
-//! A request becomes a call of the same `KvApi` that serves gRPC, so rights, limits, metrics and traces are shared.
+//! A request enters through `server/listen` and `protocol_detection`, and is admitted here. `calls` makes it a call of
+//! the same `KvApi` that serves gRPC, so rights, limits, metrics and traces are shared.
 //! Invariants: foreign web pages and callers without a pass are refused before a byte of the body is read. Every
 //! route comes from [`OPERATIONS`]. Whatever changes the meaning of a request is obeyed or refused, never ignored.
 
