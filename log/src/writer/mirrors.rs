@@ -1,6 +1,6 @@
 //! Keeps the two copies of a record in different segments, so that no run of bad sectors takes both.
 //!
-//! A commit is one frame, so it writes both copies to the head. When that is sealed, the mirror copy is copied to the
+//! A commit is one frame, so it writes both copies to the head. When that is sealed, the mirror copy moves to the
 //! next head. The records of format 3 get their first mirror copy in the same way.
 
 use std::sync::Arc;

@@ -140,8 +140,12 @@ impl Writer {
             let is_full = matches!(outcome, Err(Error::Full { .. })) && !planted(Bug::BallastKept);
             let Some(file) = is_full.then(|| self.space.take_ballast()).flatten() else { return outcome };
             let disk = &*self.shared.disk;
-            // JSON logs show the target, and filters name it.
-            tracing::warn!(target: "driftkv_log::writer::room", file = disk.path(file), "the disk is full, so this reserve is given back");
+            // JSON logs show the target, so it keeps the name that users know.
+            tracing::warn!(
+                target: "driftkv_log::writer::room",
+                file = disk.path(file),
+                "the disk is full, so this reserve is given back"
+            );
             disk.discard(file)?;
             // The space may be free only when the removal is durable. The next write shows any error.
             let _ = disk.sync_names();

@@ -144,11 +144,14 @@ async fn cut_when_distrusted(security: Security, chain: Option<Vec<CertificateDe
         sleep(DISTRUST_GRACE).await;
     };
     tokio::select! {
-            () = cut.closed() => {}
-            () = distrusted => {
-                // JSON logs show the target, and filters name it.
-    tracing::warn!(target: "driftkv_node::connections::greeting", "a connection to the peer port is closed, because the CA or the mode that allowed it is gone");
-                let _ = cut.try_send(());
-            }
+        () = cut.closed() => {}
+        () = distrusted => {
+            // JSON logs show the target, so it keeps the name that users know.
+            tracing::warn!(
+                target: "driftkv_node::connections::greeting",
+                "a connection to the peer port is closed, because the CA or the mode that allowed it is gone"
+            );
+            let _ = cut.try_send(());
         }
+    }
 }

@@ -221,7 +221,9 @@ impl Engine {
         tokio::select! {
             biased;
             commit = self.sync.done() => Wake::Synced(commit),
-            taken = self.jobs.recv_many(jobs, BATCH_MAX), if has_space => if taken > 0 { Wake::Jobs } else { Wake::Closed },
+            taken = self.jobs.recv_many(jobs, BATCH_MAX), if has_space => {
+                if taken > 0 { Wake::Jobs } else { Wake::Closed }
+            }
             () = self.parking.read(), if has_space => Wake::Read,
             () = tokio::time::sleep_until(at.into()) => Wake::Tick,
         }

@@ -62,8 +62,7 @@ impl Credentials {
     }
 
     /// The same credentials, but a node that speaks no TLS is dialled again in clear text, and gets the token
-    /// that way. Anyone on the network can provoke this, so use it only while a cluster is being secured, or ceases to
-    /// be.
+    /// that way. Anyone on the network can provoke this, so use it only while a cluster is being secured or unsecured.
     pub fn or_clear_text(self) -> Credentials {
         Credentials { may_fall_back: true, ..self }
     }

@@ -154,7 +154,7 @@ def update(
         except Conflict as conflict:
             conflicts += 1
             seconds = pause(conflicts)
-            # A write that the deadline cuts off has an unknown outcome, so the next round needs time.
+            # A write that the deadline cuts off may be applied, so the next round needs time.
             round_seconds = clock() - began
             if conflict.maybe_applied or clock() + seconds + 2 * round_seconds >= deadline:
                 raise

@@ -5,7 +5,7 @@
 //! The file is read again when the last reading is older than [`READ_EVERY`], so tokens can be
 //! changed without a restart. Without the flag, anyone may call. That suits a laptop, or a port
 //! behind a firewall.
-//! Not here: health and reflection, which reveal nothing about the data and stay open (`port`). On a closed
+//! Not here: health and reflection, which reveal nothing about the data and stay open (`port`). On a secured
 //! node, `security` takes the tokens from here and checks callers itself.
 
 use std::convert::Infallible;
