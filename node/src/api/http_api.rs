@@ -7,6 +7,7 @@
 
 mod calls;
 mod conditions;
+mod header_name;
 mod headers;
 mod hosts;
 mod http1;
@@ -37,7 +38,7 @@ use crate::connections::ConnectInfo;
 use crate::driver::Handle;
 use crate::fairness::{Clients, Turns};
 use crate::security::{Pass, PortKind, Security};
-pub use headers::Header;
+pub use header_name::Header;
 use hosts::Hosts;
 pub use http1::overloaded;
 pub use operations::{Call, OPERATIONS, Operation};

@@ -11,23 +11,12 @@ use ring::digest;
 
 use super::conditions::Tags;
 use super::target::Target;
-use super::{Call, Operation, Problem};
+use super::{Call, Header, Operation, Problem};
 
 const ALL: [Header; 5] = [Header::Context, Header::IfMatch, Header::IfNoneMatch, Header::IdempotencyKey, Header::Retry];
 const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 const NEEDS_LEADER: &str = "If-Match needs a cluster with a leader. Without one, two writes could both find their ETag \
                             current. Send Driftkv-Context instead, which keeps concurrent writes as siblings";
-
-/// A header that changes what a write does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
-pub enum Header {
-    Context,
-    IfMatch,
-    IfNoneMatch,
-    IdempotencyKey,
-    Retry,
-}
 
 /// What the headers say about a write.
 #[derive(Debug)]
@@ -47,33 +36,6 @@ pub enum Condition {
     OneOf(Vec<String>),
     /// The header must hold for what a read finds.
     AsRead(Header, Tags),
-}
-
-impl Header {
-    /// Its name, which has no fixed case.
-    pub fn name(self) -> &'static str {
-        match self {
-            Header::Context => "Driftkv-Context",
-            Header::IfMatch => "If-Match",
-            Header::IfNoneMatch => "If-None-Match",
-            Header::IdempotencyKey => "Idempotency-Key",
-            Header::Retry => "Driftkv-Retry",
-        }
-    }
-
-    fn get(self, headers: &HeaderMap) -> Result<Option<&str>, Problem> {
-        let mut all = headers.get_all(self.name()).into_iter();
-        match (all.next().map(|value| value.to_str().map(str::trim)), all.next()) {
-            (None, _) => Ok(None),
-            (Some(Ok(text)), None) if !text.is_empty() => Ok(Some(text)),
-            (_, None) => Err(self.wrong("it is empty, or not ASCII")),
-            (_, Some(_)) => Err(self.wrong("it is given twice")),
-        }
-    }
-
-    pub(super) fn wrong(self, why: &str) -> Problem {
-        Problem::invalid(format!("{}: {why}", self.name()))
-    }
 }
 
 /// Refuses the headers that `operation` would have to ignore. A read may ignore all but `If-Match`.
