@@ -5,6 +5,7 @@
 //! Invariants: foreign web pages and callers without a pass are refused before a byte of the body is read. Every
 //! route comes from [`OPERATIONS`]. Whatever changes the meaning of a request is obeyed or refused, never ignored.
 
+mod body;
 mod calls;
 mod conditions;
 mod header_name;

@@ -10,6 +10,7 @@ use driftkv_json::{self as json, words};
 use driftkv_proto::v1;
 use tonic::Code;
 
+use super::body::with_body;
 use super::conditions::{self, Tags};
 use super::headers::{self, Condition, Write};
 use super::target::Target;
@@ -57,7 +58,7 @@ pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: B
         Call::List => asked().await?.list().await,
         Call::GetMap => asked().await?.get_map().await,
         Call::Update | Call::Clear => asked().await?.update(body).await,
-        Call::Describe => Ok(reply::with_body(StatusCode::OK, reply::JSON, OPENAPI.into())),
+        Call::Describe => Ok(with_body(StatusCode::OK, reply::JSON, OPENAPI.into())),
     }
 }
 

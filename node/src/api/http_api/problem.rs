@@ -9,7 +9,7 @@ use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::{self, ErrorCode};
 use tonic::Status;
 
-use super::reply;
+use super::body::with_body;
 use crate::api::refusal::Refusal;
 use crate::api::status;
 
@@ -116,7 +116,7 @@ impl From<Status> for Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let mut response = reply::with_body(self.status, "application/problem+json", self.text().into());
+        let mut response = with_body(self.status, "application/problem+json", self.text().into());
         if self.is_retriable {
             response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }

@@ -1,16 +1,15 @@
 //! Makes responses.
-//! Invariants: no browser guesses the type of a body or gives it to a foreign page, and no cache keeps one.
 
 use std::sync::Arc;
 
-use axum::body::Body;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{CACHE_CONTROL, ETAG};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 
 use super::Problem;
+use super::body::with_body;
 use crate::api::entry::Reserved;
 use crate::api::refusal::Refusal;
 use crate::fairness::{Client, Held, Turns, UserName};
@@ -25,17 +24,6 @@ pub struct Reader {
     pub client: Option<Client>,
     pub user: UserName,
     pub encodings: Turns,
-}
-
-pub fn with_body(status: StatusCode, kind: &'static str, body: Bytes) -> Response {
-    let mut response = Response::new(Body::from(body));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
-    response
 }
 
 /// A value as it was stored, with the space that was reserved for it.
