@@ -117,7 +117,7 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = buckets::each("size(bytes(bucket.name)) <= self.limits.keyBytesMax")
         .message("the name of a bucket must have at most limits.keyBytesMax bytes")),
     x_kube(validation = buckets::each("self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum))")
-        .message("a bucket can only have a defaultTtl if mode is Leader, because the leader orders all writes and asks a majority"))
+        .message("a bucket can only have a defaultTtl and quotas if mode is Leader, because the leader orders all writes and asks a majority"))
 )]
 pub struct KVClusterSpec {
     /// Who orders the writes.
