@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use driftkv_admin::health::is_settled;
+use driftkv_admin::health::{self, Finding, is_settled};
 use driftkv_proto::v1::Mode;
 
 use crate::api::{Event, Level};
@@ -131,7 +131,7 @@ fn conditions(picture: &Picture, differences: &Differences) -> BTreeSet<Conditio
         add(has_state && !node.serves(), What::State(node.state().to_owned()), &node.name);
         let Some(status) = node.answer() else { continue };
         add(true, What::Process(status.boot), &node.name);
-        let is_full = status.disk.as_ref().is_some_and(|it| it.is_full) || status.index.is_some_and(|it| it.is_full);
+        let is_full = health::findings(status).any(|it| matches!(it, Finding::DiskFull(_) | Finding::IndexFull(_)));
         add(is_full, What::Full, &node.name);
     }
     let (reach, leaders) = (picture.reach(), picture.leaders());

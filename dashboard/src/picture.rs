@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use driftkv_admin::health::{is_apart, unanswered};
+use driftkv_admin::health::{Finding, findings, is_apart, unanswered};
 use driftkv_admin::{AdminClient, AdminEndpoint, Error, NodeState, view};
 use driftkv_client::Client;
 use driftkv_proto::v1::{DigestsReply, FaultStatus, Layout, Mode, StatusReply};
@@ -115,8 +115,8 @@ impl Sight {
 
     /// The peers that it did not reach when it answered last.
     pub fn unreached(&self) -> impl Iterator<Item = &str> {
-        let peers = self.last().filter(|status| !is_apart(status)).into_iter().flat_map(|status| &status.peers);
-        peers.filter(|peer| !peer.is_reachable).map(|peer| peer.name.as_str())
+        let found = self.last().filter(|status| !is_apart(status)).into_iter().flat_map(findings);
+        found.filter_map(|finding| if let Finding::PeerUnreachable(peer) = finding { Some(peer) } else { None })
     }
 
     /// Whether either of the two does not reach the other.
@@ -210,8 +210,10 @@ impl Picture {
     /// The hints at the nodes that answer, by the node that they wait for.
     pub fn hints(&self) -> BTreeMap<&str, u64> {
         let mut waiting = BTreeMap::new();
-        for hint in self.answers().flat_map(|status| &status.hints).filter(|hint| hint.hints > 0) {
-            *waiting.entry(hint.name.as_str()).or_default() += hint.hints;
+        for finding in self.answers().flat_map(findings) {
+            if let Finding::HintsWaiting(hint) = finding {
+                *waiting.entry(hint.name.as_str()).or_default() += hint.hints;
+            }
         }
         waiting
     }

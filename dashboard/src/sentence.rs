@@ -1,10 +1,11 @@
 //! The one sentence that says whether all is well, and if not, what to do.
 //!
-//! Each rule looks for one kind of trouble. The gravest finding is told, and of equals the first.
+//! Each rule describes one kind of trouble, most of which `driftkv_admin::health` finds. The most severe one is shown,
+//! and of equals the first.
 //! Invariant: "All is well" is said only if every member has answered that it serves.
 
-use driftkv_admin::health::{RENEWAL_OVERDUE_MS, blockers, by_flag, is_settled, tight_index};
-use driftkv_admin::{NodeState, ring, view};
+use driftkv_admin::health::{self, Finding, blockers, by_flag, is_settled};
+use driftkv_admin::{NodeState, ring};
 use driftkv_proto::faults::Fault;
 use driftkv_proto::v1::{Layout, Mode, StatusReply};
 use driftkv_user_io::shell::quoted;
@@ -117,8 +118,13 @@ impl Case<'_> {
         Some(names).filter(|names| !names.is_empty())
     }
 
+    /// The names of the nodes that answer, and have such a finding.
+    fn affected(&self, test: fn(Finding<'_>) -> bool) -> Option<Vec<&str>> {
+        self.those(|status| health::findings(status).any(test))
+    }
+
     fn stranger(&self) -> Option<Sentence> {
-        let names = self.those(|it| !it.cluster_id.is_empty() && it.cluster_id != self.layout.cluster_id)?;
+        let names = self.those(|it| health::is_foreign(it, &self.layout.cluster_id))?;
         let text = format!("{} to another cluster.", they(&names, "belongs", "belong"));
         Some(say(Level::Critical, text).advise("Check the addresses and the data directories.", STATUS))
     }
@@ -144,9 +150,7 @@ impl Case<'_> {
         };
         let text = if self.picture.quorums().is_none() && hints == 0 { format!("{who}.") } else { text };
         let (sentence, first) = (say(level, text), away.first()?);
-        let has_lost_its_data = first
-            .answer()
-            .is_some_and(|status| status.state() == NodeState::Empty && !view::has(self.layout, status.incarnation));
+        let has_lost_its_data = first.answer().is_some_and(|status| health::has_lost_its_data(self.layout, status));
         Some(if away.iter().any(|node| is_paused(self.picture, node)) {
             sentence.injected()
         } else if has_lost_its_data && away.len() * 2 < self.layout.members.len() {
@@ -224,14 +228,14 @@ impl Case<'_> {
     }
 
     fn room(&self) -> Option<Sentence> {
-        if let Some(names) = self.those(|it| it.disk.as_ref().is_some_and(|disk| disk.is_full)) {
+        if let Some(names) = self.affected(|it| matches!(it, Finding::DiskFull(_))) {
             let text = format!("{} puts for want of disk space.", they(&names, "refuses", "refuse"));
             return Some(say(Level::Critical, text).advise("Give the volume more space, or add nodes.", STATUS));
         }
-        let sentence = match self.those(|it| it.index.is_some_and(|index| index.is_full)) {
+        let sentence = match self.affected(|it| matches!(it, Finding::IndexFull(_))) {
             Some(names) => say(Level::Critical, they(&names, "refuses", "refuse") + " new keys for want of memory."),
             None => {
-                let names = self.those(|it| tight_index(it).is_some())?;
+                let names = self.affected(|it| matches!(it, Finding::IndexNearlyFull(_)))?;
                 say(Level::Warning, list(&names) + " will soon refuse new keys for want of memory.")
             }
         };
@@ -239,22 +243,22 @@ impl Case<'_> {
     }
 
     fn damage(&self) -> Option<Sentence> {
-        if let Some(names) = self.those(|it| it.store.as_ref().is_some_and(|store| store.keys_lost > 0)) {
+        if let Some(names) = self.affected(|it| matches!(it, Finding::KeysLost)) {
             let text = they(&names, "has", "have") + " damaged keys that cannot heal.";
             return Some(say(Level::Critical, text).advise("This command lists them, and says what to do.", DAMAGE));
         }
-        let names = self.those(|it| it.store.as_ref().is_some_and(|store| store.keys_damaged > 0))?;
+        let names = self.affected(|it| matches!(it, Finding::KeysDamaged(_)))?;
         let text = they(&names, "has", "have") + " damaged keys.";
         Some(say(Level::Warning, text).advise("They heal when their other owners answer.", DAMAGE))
     }
 
     fn keys(&self) -> Option<Sentence> {
-        let soon_ms = self.picture.now_ms + RENEWAL_OVERDUE_MS;
-        if self.those(|it| it.security.as_ref().is_some_and(|told| told.certificate_ends_ms < soon_ms)).is_some() {
+        let mut secured = self.picture.answers().filter_map(|it| it.security.as_ref());
+        if secured.any(|it| health::is_renewal_overdue(it.certificate_ends_ms, self.picture.now_ms)) {
             let advice = "`driftkv secure` or the operator renews it. After its end, new connections fail.";
             return Some(say(Level::Warning, "The certificate is overdue for renewal.").advise(advice, STATUS));
         }
-        let names = self.those(|it| it.security.as_ref().is_some_and(|told| !told.problem.is_empty()))?;
+        let names = self.affected(|it| matches!(it, Finding::CredentialsUnusable(_)))?;
         let text = format!("{} cannot use the newest certificates or tokens.", list(&names));
         Some(say(Level::Warning, text).advise("This command says why.", STATUS))
     }
@@ -290,7 +294,7 @@ impl Case<'_> {
             let text = format!("Replicas differ in {} of {} partitions.", self.differing, self.layout.partitions);
             (text, "Anti-entropy repairs them by itself.")
         } else {
-            let names = self.those(|it| it.partitions_built < it.partitions_owned)?;
+            let names = self.affected(|it| matches!(it, Finding::BuildingTrees))?;
             (they(&names, "is", "are") + " building hash trees.", "Replicas are compared when that is done.")
         };
         Some(say(Level::Busy, text).explain(advice))

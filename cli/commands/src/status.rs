@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use driftkv_admin::health::unanswered;
-use driftkv_admin::health::{Divergence, is_apart, tight_index};
+use driftkv_admin::health::{Divergence, Finding, diagnose, is_apart, is_foreign};
 use driftkv_admin::{self as admin, AdminEndpoint, Answer};
 use driftkv_proto::v1::{FaultStatus, Layout, StatusReply};
 use serde_json::{Value, json};
@@ -224,36 +224,39 @@ fn concerns(paint: Paint, answers: &[Answer<StatusReply>], width: usize) -> Stri
 
 /// One line for each node that refuses puts for want of space.
 fn full(known: &[&StatusReply]) -> Vec<String> {
-    let line = |status: &&StatusReply| {
-        let disk = status.disk.as_ref().filter(|disk| disk.is_full)?;
+    let line = |(name, finding): (&str, Finding<'_>)| {
+        let Finding::DiskFull(disk) = finding else { return None };
         let left = match disk.bytes_free {
             // A node says this, too, if the volume takes no new files.
             0 => "no space or no inodes are left".to_owned(),
             free => format!("{} are left", bytes(free)),
         };
         let needed = bytes(disk.bytes_reserved);
-        Some(format!("{} refuses puts: {left} on the volume of {}, and puts need {needed}", status.name, disk.path))
+        Some(format!("{name} refuses puts: {left} on the volume of {}, and puts need {needed}", disk.path))
     };
-    known.iter().filter_map(line).collect()
+    diagnose(known).into_iter().filter_map(line).collect()
 }
 
 /// One line for each node whose index takes more than three quarters of its limit.
 fn indexes(known: &[&StatusReply]) -> Vec<String> {
-    let line = |status: &&StatusReply| {
-        let index = tight_index(status)?;
-        let verb = if index.is_full { "refuses" } else { "will soon refuse" };
-        let (name, takes, limit) = (&status.name, bytes(index.bytes), bytes(index.bytes_max));
+    let line = |(name, finding): (&str, Finding<'_>)| {
+        let (verb, index) = match finding {
+            Finding::IndexFull(index) => ("refuses", index),
+            Finding::IndexNearlyFull(index) => ("will soon refuse", index),
+            _ => return None,
+        };
+        let (takes, limit) = (bytes(index.bytes), bytes(index.bytes_max));
         Some(format!("{name} {verb} new keys: its index takes {takes} of memory, and its limit is {limit}"))
     };
-    known.iter().filter_map(line).collect()
+    diagnose(known).into_iter().filter_map(line).collect()
 }
 
 /// One line for each node that others do not reach.
 fn away(known: &[&StatusReply]) -> Vec<String> {
     let mut seekers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for status in known {
-        for peer in status.peers.iter().filter(|peer| !peer.is_reachable) {
-            seekers.entry(&peer.name).or_default().push(&status.name);
+    for (name, finding) in diagnose(known) {
+        if let Finding::PeerUnreachable(peer) = finding {
+            seekers.entry(peer).or_default().push(name);
         }
     }
     seekers.into_iter().map(|(name, seekers)| format!("{name} is not reached by {}", seekers.join(", "))).collect()
@@ -262,13 +265,13 @@ fn away(known: &[&StatusReply]) -> Vec<String> {
 /// One line for each node that hints wait for.
 fn hints(known: &[&StatusReply]) -> Vec<String> {
     let mut waiting: BTreeMap<&str, (u64, u64, Vec<String>)> = BTreeMap::new();
-    for status in known {
-        for hint in status.hints.iter().filter(|hint| hint.hints > 0) {
+    for (name, finding) in diagnose(known) {
+        if let Finding::HintsWaiting(hint) = finding {
             let target = if hint.name.is_empty() { "the heirs of a former member" } else { &hint.name };
             let (hints, size, keepers) = waiting.entry(target).or_default();
             *hints += hint.hints;
             *size += hint.bytes;
-            keepers.push(format!("{} at {}", hint.hints, status.name));
+            keepers.push(format!("{} at {name}", hint.hints));
         }
     }
     let line = |(name, (hints, size, keepers)): (&str, (u64, u64, Vec<String>))| {
@@ -287,7 +290,7 @@ fn heading(paint: Paint, known: &[&StatusReply]) -> String {
     let Some(first) = known.iter().find(|status| !status.cluster_id.is_empty()) else {
         return String::new();
     };
-    let others = known.iter().filter(|status| !status.cluster_id.is_empty() && status.cluster_id != first.cluster_id);
+    let others = known.iter().filter(|status| is_foreign(status, &first.cluster_id));
     let versions =
         known.iter().filter(|status| status.cluster_id == first.cluster_id).map(|status| status.layout_version);
     let mut out = format!("cluster {}, layout {}\n", hex(&first.cluster_id), versions.max().unwrap_or_default());

@@ -1,16 +1,67 @@
-//! Judges what nodes report. `driftkv status` and the dashboard share these rules, so that they agree.
+//! Diagnoses what nodes report. `driftkv status`, the dashboard and the operator share these rules, so that they agree.
+//! A [`Finding`] follows from the status of one node. The other rules also need the layout, the time or several nodes.
 //! Invariant: what was not compared is reported as such, never as agreement.
-//! Not here: words and advice for people.
+//! Not here: messages, advice, and which finding is shown first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use driftkv_proto::Opening;
-use driftkv_proto::v1::{DigestsReply, IndexStatus, Layout, StatusReply};
+use driftkv_proto::v1::{DigestsReply, DiskStatus, HintStatus, IndexStatus, Layout, StatusReply, StoreStatus};
 
-use crate::{Error, NodeState, Refusal};
+use crate::{Error, NodeState, Refusal, view};
 
 /// A renewal is overdue when the certificate ends this soon.
-pub const RENEWAL_OVERDUE_MS: u64 = 60 * 86_400_000;
+const RENEWAL_OVERDUE_MS: u64 = 60 * 86_400_000;
+
+/// Something in the status of one node that deserves a look.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Finding<'a> {
+    /// The node refuses puts, because its volume lacks space.
+    DiskFull(&'a DiskStatus),
+    /// The node refuses new keys, because its index lacks memory.
+    IndexFull(IndexStatus),
+    /// The index still accepts new keys, but takes more than three quarters of its limit.
+    IndexNearlyFull(IndexStatus),
+    /// Some keys have a damaged record.
+    KeysDamaged(&'a StoreStatus),
+    /// Some of the damaged keys cannot heal.
+    KeysLost,
+    /// The node cannot use its newest certificates or tokens, for this reason.
+    CredentialsUnusable(&'a str),
+    /// The node does not reach the peer of this name.
+    PeerUnreachable(&'a str),
+    /// The node keeps hints for another one.
+    HintsWaiting(&'a HintStatus),
+    /// Some partitions have no hash tree yet, so anti-entropy cannot compare them.
+    BuildingTrees,
+}
+
+/// All findings about one node. A healthy node has none.
+pub fn findings(status: &StatusReply) -> impl Iterator<Item = Finding<'_>> {
+    let index = match status.index {
+        Some(index) if index.is_full => Some(Finding::IndexFull(index)),
+        Some(index) if index.bytes > index.bytes_max / 4 * 3 => Some(Finding::IndexNearlyFull(index)),
+        _ => None,
+    };
+    let problem = status.security.as_ref().map(|security| security.problem.as_str());
+    let own = [
+        status.disk.as_ref().filter(|disk| disk.is_full).map(Finding::DiskFull),
+        index,
+        status.store.as_ref().filter(|store| store.keys_damaged > 0).map(Finding::KeysDamaged),
+        status.store.as_ref().is_some_and(|store| store.keys_lost > 0).then_some(Finding::KeysLost),
+        problem.filter(|problem| !problem.is_empty()).map(Finding::CredentialsUnusable),
+        (status.partitions_built < status.partitions_owned).then_some(Finding::BuildingTrees),
+    ];
+    let peers = status.peers.iter().filter(|peer| !peer.is_reachable).map(|peer| Finding::PeerUnreachable(&peer.name));
+    let hints = status.hints.iter().filter(|hint| hint.hints > 0).map(Finding::HintsWaiting);
+    own.into_iter().flatten().chain(peers).chain(hints)
+}
+
+/// The findings about all `nodes` in their order, each with the name of its node.
+pub fn diagnose<'a>(nodes: &[&'a StatusReply]) -> Vec<(&'a str, Finding<'a>)> {
+    let of_node = |status: &'a StatusReply| findings(status).map(move |finding| (status.name.as_str(), finding));
+    nodes.iter().copied().flat_map(of_node).collect()
+}
 
 /// Whether the owners of each partition hold the same data.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -66,9 +117,19 @@ pub fn is_apart(status: &StatusReply) -> bool {
     matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring | NodeState::Displaced)
 }
 
-/// The index of a node, if it takes more than three quarters of its limit.
-pub fn tight_index(status: &StatusReply) -> Option<IndexStatus> {
-    status.index.filter(|index| index.is_full || index.bytes > index.bytes_max / 4 * 3)
+/// Whether a node belongs to another cluster than the one with this id.
+pub fn is_foreign(status: &StatusReply, cluster_id: &[u8]) -> bool {
+    !status.cluster_id.is_empty() && *status.cluster_id != *cluster_id
+}
+
+/// Whether a node that has the name of a member has come back without that member's data.
+pub fn has_lost_its_data(layout: &Layout, status: &StatusReply) -> bool {
+    status.state() == NodeState::Empty && !view::has(layout, status.incarnation)
+}
+
+/// Whether a certificate that ends at `ends_ms` should have been renewed by now.
+pub fn is_renewal_overdue(ends_ms: u64, now_ms: u64) -> bool {
+    ends_ms < now_ms + RENEWAL_OVERDUE_MS
 }
 
 /// Whether all partitions are in place, and nobody waits to be removed.

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_admin::NodeState;
 use driftkv_admin::view::has;
+use driftkv_admin::{NodeState, health};
 use driftkv_proto::v1::{Layout, Member, StatusReply};
 use serde_json::{Value, json};
 
@@ -67,7 +67,7 @@ fn members<'a>(layout: &Layout, known: &[&'a StatusReply]) -> Vec<&'a StatusRepl
 }
 
 fn has_lost_its_data(layout: &Layout, status: &StatusReply) -> bool {
-    status.state() == NodeState::Empty && !has(layout, status.incarnation) && named(layout, &status.name).is_some()
+    health::has_lost_its_data(layout, status) && named(layout, &status.name).is_some()
 }
 
 fn outsider(layout: &Layout, status: &StatusReply, can_vote: bool) -> Option<String> {

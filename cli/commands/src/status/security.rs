@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_admin::health::RENEWAL_OVERDUE_MS;
+use driftkv_admin::health::{Finding, diagnose, is_renewal_overdue};
 use driftkv_proto::v1::{SecurityStatus, StatusReply};
 use serde_json::{Value, json};
 
@@ -36,7 +36,6 @@ impl<'a> Summary<'a> {
             all.modes.entry(mode(security.as_ref())).or_default().push(name);
             let Some(told) = security else { continue };
             all.folders.entry(&told.folder_hash).or_default().push(name);
-            all.problems.extend((!told.problem.is_empty()).then_some((name.as_str(), told.problem.as_str())));
             all.ends_ms = Some(all.ends_ms.unwrap_or(u64::MAX).min(told.certificate_ends_ms));
             for token in &told.tokens {
                 let (used_ms, sessions) = all.tokens.entry((&token.user, token.number)).or_default();
@@ -45,6 +44,11 @@ impl<'a> Summary<'a> {
             for caller in &told.anonymous {
                 let seen_ms = all.anonymous.entry(&caller.address).or_default();
                 *seen_ms = caller.last_seen_ms.max(*seen_ms);
+            }
+        }
+        for (name, finding) in diagnose(known) {
+            if let Finding::CredentialsUnusable(why) = finding {
+                all.problems.push((name, why));
             }
         }
         all
@@ -70,7 +74,7 @@ impl<'a> Summary<'a> {
             "callers without a token can read and write"
         };
         let mut lines = vec![format!("security: {mode}; {means}; certificate until {}", date(ends_ms / 1000))];
-        if ends_ms < now_ms + RENEWAL_OVERDUE_MS {
+        if is_renewal_overdue(ends_ms, now_ms) {
             let who = if program::is_plugin() { "the operator" } else { "`driftkv secure`" };
             lines.push(format!(
                 "  the certificate is overdue for renewal, which {who} does; after its end, new connections fail"

@@ -1,6 +1,7 @@
 //! What `status` says about the logs of the nodes: damaged keys, and old data that takes up their volumes.
 //! Not here: the names of the damaged keys (`damage`).
 
+use driftkv_admin::health::{Finding, diagnose, findings};
 use driftkv_proto::v1::{AsideFolder, StatusReply, StoreStatus};
 use serde_json::{Value, json};
 
@@ -9,14 +10,14 @@ use crate::style::{bytes, count};
 
 /// One line for each node with damaged keys.
 pub fn damage(known: &[&StatusReply]) -> Vec<String> {
-    let line = |status: &&StatusReply| {
-        let store = status.store.as_ref().filter(|store| store.keys_damaged > 0)?;
+    let line = |(name, finding): (&str, Finding<'_>)| {
+        let Finding::KeysDamaged(store) = finding else { return None };
         let (keys, command) = (count(store.keys_damaged, "damaged key"), program::command("damage"));
         let lost =
             if store.keys_lost == 0 { String::new() } else { format!(", of which {} cannot heal", store.keys_lost) };
-        Some(format!("{} has {keys}{lost}; see `{command}`", status.name))
+        Some(format!("{name} has {keys}{lost}; see `{command}`"))
     };
-    known.iter().filter_map(line).collect()
+    diagnose(known).into_iter().filter_map(line).collect()
 }
 
 /// One line for each folder that a node has moved aside.
@@ -40,7 +41,7 @@ pub fn full_disks(known: &[&StatusReply]) -> Vec<String> {
 }
 
 fn is_full(status: &StatusReply) -> bool {
-    status.disk.as_ref().is_some_and(|disk| disk.is_full)
+    findings(status).any(|finding| matches!(finding, Finding::DiskFull(_)))
 }
 
 fn folders(status: &StatusReply) -> impl Iterator<Item = String> {

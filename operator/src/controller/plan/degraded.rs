@@ -1,7 +1,7 @@
 //! The condition Degraded, which names the most urgent thing that is wrong.
 //! Troubles of nodes come before a refused field. The condition Ready names that field meanwhile.
 
-use driftkv_proto::v1::StatusReply;
+use driftkv_admin::health::{Finding, findings};
 
 use super::drift::Drift;
 use super::status::{Claim, claim, was_formed};
@@ -88,25 +88,32 @@ fn stuck(inputs: &Inputs<'_>) -> Option<String> {
 /// Names the nodes that refuse puts for want of space, and their volumes, if there are any. What is
 /// left is not told, because it changes all the time, and each change would write the status.
 fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
-    let full = |(ordinal, node): (&u32, &StatusReply)| {
-        let needed = node.disk.as_ref().filter(|disk| disk.is_full)?.bytes_reserved >> 20;
-        let (name, volume) = (inputs.names.node(*ordinal), inputs.names.claim(*ordinal));
+    let full = |(ordinal, finding): (u32, Finding<'_>)| {
+        let Finding::DiskFull(disk) = finding else { return None };
+        let needed = disk.bytes_reserved >> 20;
+        let (name, volume) = (inputs.names.node(ordinal), inputs.names.claim(ordinal));
         Some(format!("{name} needs {needed} MiB of free space on its volume {volume}"))
     };
-    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
+    let full: Vec<String> = diagnose(inputs).filter_map(full).collect();
     (!full.is_empty()).then(|| format!("Puts are refused, because disks are almost full: {}.", full.join(", ")))
 }
 
 /// Names the nodes that refuse new keys for want of memory, if there are any.
 fn full_indexes(inputs: &Inputs<'_>) -> Option<String> {
-    let full = |(ordinal, node): (&u32, &StatusReply)| {
-        let limit = node.index.filter(|index| index.is_full)?.bytes_max >> 20;
-        Some(format!("{} ({limit} MiB)", inputs.names.node(*ordinal)))
+    let full = |(ordinal, finding): (u32, Finding<'_>)| {
+        let Finding::IndexFull(index) = finding else { return None };
+        let limit = index.bytes_max >> 20;
+        Some(format!("{} ({limit} MiB)", inputs.names.node(ordinal)))
     };
-    let full: Vec<String> = inputs.observed.nodes.iter().filter_map(full).collect();
+    let full: Vec<String> = diagnose(inputs).filter_map(full).collect();
     let advice = "Raise the memory limit in spec.resources, add nodes, or delete keys.";
     (!full.is_empty())
         .then(|| format!("New keys are refused, because indexes are near their limits: {}. {advice}", full.join(", ")))
+}
+
+/// The findings about all nodes, each with the ordinal of its pod.
+fn diagnose<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, Finding<'a>)> {
+    inputs.observed.nodes.iter().flat_map(|(&ordinal, node)| findings(node).map(move |finding| (ordinal, finding)))
 }
 
 /// Whether a pod has not existed for longer than its creation takes.

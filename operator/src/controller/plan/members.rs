@@ -9,10 +9,8 @@
 //! accepts a loss of data.
 //! Not here: the number of pods (`shape`). The nodes move the partitions by themselves.
 
-use std::collections::BTreeSet;
-
-use driftkv_admin::NodeState;
 use driftkv_admin::view::had;
+use driftkv_admin::{NodeState, health};
 use driftkv_proto::v1::{
     Duty, EditLayoutRequest, Layout, MeetRequest, Member, MemberEdit, RestoreRequest, StatusReply,
 };
@@ -184,11 +182,11 @@ fn add(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
 }
 
 fn moves(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
-    let told = serving(inputs).filter_map(|(_, node)| node.moves.as_ref());
-    let blockers: BTreeSet<&str> = told.flat_map(|moves| &moves.blocked_by).map(String::as_str).collect();
+    let members: Vec<&StatusReply> = serving(inputs).map(|(_, node)| node).collect();
+    let blockers = health::blockers(&members);
     let mut words = format!("{} copies of partitions still have to move.", layout.slots_left);
     if !blockers.is_empty() {
-        words += &format!(" They wait for nodes that are away: {}.", Vec::from_iter(blockers).join(", "));
+        words += &format!(" They wait for nodes that are away: {}.", blockers.join(", "));
     }
     (layout.slots_left > 0).then(|| Step::wait(Reason::MovingData, words))
 }
