@@ -7,6 +7,7 @@
 //! - [`view`]: one look at the layout and its members, and changes of the layout
 //! - [`health`]: what the answers of nodes mean
 //! - [`settle`]: turns processes into a cluster
+//! - [`membership`]: who must join or leave
 //! - [`ring`]: where a key lives
 //! - [`inspect`]: what each node holds of a key
 //! - [`buckets`] and [`damage`]: what the members store, and what they have damaged
@@ -21,6 +22,7 @@ mod endpoint;
 mod error;
 pub mod health;
 pub mod inspect;
+pub mod membership;
 mod refusal;
 pub mod ring;
 pub mod settle;

@@ -9,7 +9,7 @@ use driftkv_proto::v1::{EditLayoutReply, EditLayoutRequest, Layout, Member, Stat
 use driftkv_user_io::shell::one_line;
 use tonic::Status;
 
-use crate::{AdminEndpoint, Error, NodeState, ask};
+use crate::{AdminEndpoint, Error, NodeState, ask, membership};
 
 /// How much later than the first node the others may answer.
 const GRACE: Duration = Duration::from_secs(2);
@@ -115,7 +115,7 @@ impl View {
 
     /// How many nodes can join at once. The members that serve must remain a majority.
     pub fn room(&self) -> usize {
-        (self.serving().count() * 2).saturating_sub(self.layout.members.len() + 1).max(1)
+        membership::joiners_max(&self.layout, self.serving().count()).max(1)
     }
 
     /// Has the members agree on a change of this layout, unless the request expects another version. Asks the

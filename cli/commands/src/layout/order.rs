@@ -2,8 +2,9 @@
 //! Invariant: a command that is repeated changes nothing more, and waits for the same end.
 
 use driftkv_admin::NodeState;
+use driftkv_admin::membership::duty;
 use driftkv_admin::view::{View, has};
-use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, Member, MemberEdit, Mode};
+use driftkv_proto::v1::{Duty, EditLayoutReply, EditLayoutRequest, Member, Mode};
 
 use super::{advice, history, member, names, preview, progress};
 use crate::args::layout::{DrainArgs, MoveArgs, RemoveArgs};
@@ -134,11 +135,6 @@ pub fn refuse_on_kubernetes() -> Result<(), Failure> {
     }
     Err(Failure::usage("on Kubernetes, `spec.replicas` says which nodes are members")
         .hint("Use `kubectl scale kvcluster NAME --replicas COUNT`. Nothing was changed."))
-}
-
-/// The edit that gives a member this duty.
-pub fn duty(incarnation: u64, duty: Duty) -> MemberEdit {
-    MemberEdit { incarnation, duty: Some(duty.into()), ..MemberEdit::default() }
 }
 
 fn duties(nodes: &[u64], new: Duty) -> EditLayoutRequest {

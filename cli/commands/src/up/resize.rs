@@ -7,10 +7,11 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use driftkv_admin::membership::Changes;
 use driftkv_admin::settle::{self, Candidate};
 use driftkv_admin::view::View;
 use driftkv_admin::{AdminEndpoint, NodeState};
-use driftkv_proto::v1::{Duty, EditLayoutRequest, Layout, MemberEdit, StatusReply};
+use driftkv_proto::v1::{EditLayoutRequest, Layout, MemberEdit, StatusReply};
 use tokio::time::sleep;
 
 use super::plan::{NodePlan, Plan};
@@ -19,7 +20,7 @@ use crate::cluster_file::ClusterFile;
 use crate::error::Failure;
 use crate::layout::preview::Pace;
 use crate::layout::progress::{self, POLL, Ticker};
-use crate::layout::{join, named, order};
+use crate::layout::{join, named};
 use crate::style::count;
 
 /// The limit of a cluster in which nobody has set one, as in the nodes.
@@ -27,7 +28,7 @@ const BYTES_PER_SECOND_DEFAULT: u64 = 32 << 20;
 
 /// Whether nodes have to join or leave, or are doing so.
 pub fn is_needed(plan: &Plan, layout: &Layout) -> bool {
-    let lacks_one = plan.wanted().iter().any(|node| named(layout, &node.name).is_none());
+    let lacks_one = !changes(plan, layout).missing.is_empty();
     lacks_one || !plan.surplus().is_empty() || !progress::is_settled(layout)
 }
 
@@ -59,9 +60,11 @@ async fn outcome(plan: &Plan) -> String {
 async fn turn(plan: &Plan) -> Result<Option<String>, Failure> {
     let view = View::look(&plan.admin_endpoints()).await?;
     guide_former(plan, &view).await?;
-    let mut request = EditLayoutRequest { edits: edits(plan, &view), ..EditLayoutRequest::default() };
+    let changes = changes(plan, &view.layout);
+    let edits = [changes.edits(), relocations(plan, &view.layout)].concat();
+    let mut request = EditLayoutRequest { edits, ..EditLayoutRequest::default() };
     let absent: Vec<&NodePlan> =
-        plan.wanted().iter().filter(|node| named(&view.layout, &node.name).is_none()).collect();
+        changes.missing.iter().filter_map(|ordinal| plan.nodes.get(*ordinal as usize)).collect();
     for node in absent.iter().take(view.room()) {
         if let Some(found) = view.outsiders().find(|(_, status)| status.name == node.name) {
             join::check(&view.layout, &found.1)?;
@@ -83,15 +86,18 @@ async fn turn(plan: &Plan) -> Result<Option<String>, Failure> {
     Ok(progress::open(&view, &joiners, &leavers).or_else(unknown))
 }
 
-/// Who must leave, who must stay after all, and who has another place than the layout says.
-fn edits(plan: &Plan, view: &View) -> Vec<MemberEdit> {
-    let (layout, mut edits) = (&view.layout, Vec::new());
+/// Who must join, who must leave, and who must stay after all.
+fn changes<'a>(plan: &Plan, layout: &'a Layout) -> Changes<'a> {
+    let ordinal = |name: &str| plan.nodes.iter().position(|node| node.name == name).map(|index| index as u32);
+    let wanted: Vec<String> = plan.wanted().iter().map(|node| node.name.clone()).collect();
+    Changes::plan(layout, &wanted, ordinal)
+}
+
+/// The edits for members that have another place than the layout says.
+fn relocations(plan: &Plan, layout: &Layout) -> Vec<MemberEdit> {
+    let mut edits = Vec::new();
     for node in &plan.nodes {
         let Some(member) = named(layout, &node.name) else { continue };
-        let must_leave = plan.surplus().contains(node);
-        if must_leave != layout.leaving.contains(&member.incarnation) {
-            edits.push(order::duty(member.incarnation, if must_leave { Duty::Leave } else { Duty::Own }));
-        }
         let status = StatusReply { incarnation: member.incarnation, ..StatusReply::default() };
         edits.extend(settle::edits(std::slice::from_ref(node), &[status], layout));
     }

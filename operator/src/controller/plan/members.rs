@@ -9,11 +9,10 @@
 //! accepts a loss of data.
 //! Not here: the number of pods (`shape`). The nodes move the partitions by themselves.
 
+use driftkv_admin::membership::{Changes, joiners_max};
 use driftkv_admin::view::had;
 use driftkv_admin::{NodeState, health};
-use driftkv_proto::v1::{
-    Duty, EditLayoutRequest, Layout, MeetRequest, Member, MemberEdit, RestoreRequest, StatusReply,
-};
+use driftkv_proto::v1::{Duty, EditLayoutRequest, Layout, MeetRequest, Member, RestoreRequest, StatusReply};
 
 use super::formation::member;
 use super::{Formation, Inputs, lost, moved};
@@ -56,11 +55,13 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
         Formation::Formed => inputs.observed.layout.as_ref()?,
         _ => return None,
     };
+    let wanted: Vec<String> = (0..inputs.cluster.spec.replicas).map(|ordinal| inputs.names.node(ordinal)).collect();
+    let changes = Changes::plan(layout, &wanted, |name| inputs.names.ordinal(name));
     let step = moved::readdress(inputs, layout)
         .or_else(|| replace(inputs, layout))
-        .or_else(|| assign_duties(inputs, layout))
-        .or_else(|| start_anew(inputs, layout))
-        .or_else(|| add(inputs, layout))
+        .or_else(|| assign_duties(inputs, layout, &changes))
+        .or_else(|| start_anew(inputs, layout, &changes.missing))
+        .or_else(|| add(inputs, layout, &changes.missing))
         .or_else(|| moves(inputs, layout))
         .or_else(|| retirement(inputs))?;
     Some(match hindrance(inputs) {
@@ -108,16 +109,11 @@ fn replace(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     Some(edit(inputs, layout, Step::wait(Reason::ReplacingNode, words), request))
 }
 
-fn assign_duties(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
-    let change = |member: &Member| {
-        let should_leave = inputs.names.ordinal(&member.name)? >= inputs.cluster.spec.replicas;
-        let (duty, verb) = if should_leave { (Duty::Leave, "leaves") } else { (Duty::Own, "stays") };
-        let edit = MemberEdit { incarnation: member.incarnation, duty: Some(duty.into()), ..MemberEdit::default() };
-        (should_leave != layout.leaving.contains(&member.incarnation))
-            .then(|| (edit, format!("{} {verb}", member.name)))
-    };
-    let (edits, words): (Vec<MemberEdit>, Vec<String>) = layout.members.iter().filter_map(change).unzip();
-    let mut step = Step::wait(Reason::Scaling, format!("{}.", words.join(", ")));
+fn assign_duties(inputs: &Inputs<'_>, layout: &Layout, changes: &Changes<'_>) -> Option<Step> {
+    let verb = |duty: Duty| if duty == Duty::Leave { "leaves" } else { "stays" };
+    let parts: Vec<String> =
+        changes.duties.iter().map(|(member, duty)| format!("{} {}", member.name, verb(*duty))).collect();
+    let mut step = Step::wait(Reason::Scaling, format!("{}.", parts.join(", ")));
     let stays = |member: &&Member| inputs.names.ordinal(&member.name) < Some(inputs.cluster.spec.replicas);
     let (drained, owners): (Vec<&Member>, Vec<&Member>) =
         layout.members.iter().filter(stays).partition(|member| layout.draining.contains(&member.incarnation));
@@ -127,12 +123,8 @@ fn assign_duties(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
             " Too few owners would remain, because {name} is drained (kubectl driftkv -n {namespace} --cluster {cluster} layout drain {name} --undo)."
         );
     }
+    let edits = changes.edits();
     (!edits.is_empty()).then(|| edit(inputs, layout, step, EditLayoutRequest { edits, ..Default::default() }))
-}
-
-/// The ordinals that should be members and are not.
-fn outsiders(inputs: &Inputs<'_>) -> Vec<u32> {
-    (0..inputs.cluster.spec.replicas).filter(|ordinal| inputs.member(*ordinal).is_none()).collect()
 }
 
 /// The node of a pod that is there to stay, if it is in this state.
@@ -141,8 +133,8 @@ fn in_state<'a>(inputs: &Inputs<'a>, ordinal: u32, state: NodeState) -> Option<&
     inputs.observed.nodes.get(&ordinal).filter(|node| node.state() == state)
 }
 
-fn start_anew(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
-    outsiders(inputs).into_iter().find_map(|ordinal| {
+fn start_anew(inputs: &Inputs<'_>, layout: &Layout, missing: &[u32]) -> Option<Step> {
+    missing.iter().find_map(|&ordinal| {
         // A node that was removed before it ever got a layout is still empty.
         let unaware = in_state(inputs, ordinal, NodeState::Empty).filter(|node| had(layout, node.incarnation));
         let node = in_state(inputs, ordinal, NodeState::Retired).or(unaware)?;
@@ -152,9 +144,9 @@ fn start_anew(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     })
 }
 
-fn add(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
+fn add(inputs: &Inputs<'_>, layout: &Layout, missing: &[u32]) -> Option<Step> {
     let (mut newcomers, mut awaited) = (Vec::new(), Vec::new());
-    for ordinal in outsiders(inputs) {
+    for &ordinal in missing {
         match in_state(inputs, ordinal, NodeState::Empty) {
             Some(node) => newcomers.push(member(inputs, ordinal, node)),
             None => awaited.push(ordinal),
@@ -171,13 +163,13 @@ fn add(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
         return (!names.is_empty()).then(|| Step::wait(Reason::Scaling, words));
     }
     let (serving, all) = (serving(inputs).count(), layout.members.len());
-    newcomers.truncate(if all == 1 { serving } else { (2 * serving).saturating_sub(all + 1) });
+    newcomers.truncate(joiners_max(layout, serving));
     if newcomers.is_empty() {
         let words = format!("No node can join while only {serving} of {all} members serve.");
         return Some(Step::wait(Reason::Scaling, words));
     }
-    let words: Vec<String> = newcomers.iter().map(|member| format!("{} joins", member.name)).collect();
-    let step = Step::wait(Reason::Scaling, format!("{}.", words.join(", ")));
+    let parts: Vec<String> = newcomers.iter().map(|member| format!("{} joins", member.name)).collect();
+    let step = Step::wait(Reason::Scaling, format!("{}.", parts.join(", ")));
     Some(edit(inputs, layout, step, EditLayoutRequest { newcomers, ..Default::default() }))
 }
 
