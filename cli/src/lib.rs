@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use driftkv_commands::args::mistakes;
 use driftkv_commands::error::{Exit, Failure};
-use driftkv_commands::{demo, guard, manual};
+use driftkv_commands::{demo, guard, manual, style};
 use driftkv_user_io::workers;
 use tokio::runtime::Builder;
 
@@ -47,7 +47,7 @@ fn start<A: Parser, F: Future<Output = Result<(), Failure>>>(run: impl FnOnce(A)
     match runtime.and_then(|runtime| runtime.block_on(run(args))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            failure.report();
+            style::report(&failure);
             failure.exit.into()
         }
     }

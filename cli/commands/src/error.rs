@@ -13,8 +13,8 @@ use driftkv_proto::error::KvError;
 use driftkv_proto::v1::ErrorCode;
 use tonic::Code;
 
+use crate::escape::lines;
 use crate::program;
-use crate::style::{self, Paint, lines};
 pub use refusal::{Refusal, mend};
 
 /// The exit code of a failed command.
@@ -109,17 +109,6 @@ impl Failure {
             _ => (Exit::Failed, error.to_string()),
         };
         Self::new(exit, format!("{}: {what}", path.display()))
-    }
-
-    /// Prints the failure on stderr.
-    pub fn report(&self) {
-        let paint = Paint::stderr();
-        if !self.message.is_empty() {
-            style::note(&format!("{} {}", paint.red("driftkv:"), self.message));
-        }
-        for line in self.hint.lines() {
-            style::note(&format!("  {line}"));
-        }
     }
 
     /// A failed get, put or delete.

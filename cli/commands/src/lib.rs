@@ -23,6 +23,7 @@ pub mod dashboard;
 pub mod demo;
 pub mod endpoints;
 pub mod error;
+mod escape;
 pub mod guard;
 pub mod input;
 pub mod inspect;

@@ -6,8 +6,9 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use driftkv_user_io::shell::quoted as shell;
+
 use crate::args::Connection;
-use crate::style::shell;
 
 static PLUGIN: OnceLock<String> = OnceLock::new();
 /// The flags that name the nodes, each after a space.

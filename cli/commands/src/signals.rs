@@ -16,6 +16,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::error::Failure;
+use crate::style;
 
 /// How long after a signal another one is taken for the same.
 const ECHO_MAX: Duration = Duration::from_secs(1);
@@ -59,7 +60,7 @@ impl Signals {
 /// Reports `failure`, and ends the process by the signal that has come. A shell takes an exit code to mean that
 /// the program has dealt with Ctrl-C, and would go on with the next command of its script.
 pub fn end_with(failure: &Failure) -> ! {
-    failure.report();
+    style::report(failure);
     let number = LAST.load(Ordering::SeqCst);
     // The first process of a container cannot end itself by a signal.
     if std::process::id() != 1 {

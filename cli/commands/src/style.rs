@@ -101,6 +101,17 @@ pub fn note(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// Prints a failure on stderr.
+pub fn report(failure: &Failure) {
+    let paint = Paint::stderr();
+    if !failure.message.is_empty() {
+        note(&format!("{} {}", paint.red("driftkv:"), failure.message));
+    }
+    for line in failure.hint.lines() {
+        note(&format!("  {line}"));
+    }
+}
+
 /// Writes a value for programs to stdout.
 pub fn print_value(output: Output, value: &serde_json::Value) -> Result<(), Failure> {
     print(for_programs(output, value)?)

@@ -10,14 +10,10 @@ pub use driftkv_user_io::shell::one_line;
 use driftkv_user_io::shell::quoted as shell;
 
 use super::{bytes as size, count};
+pub use crate::escape::lines;
 
 /// How a quoted name begins.
 const QUOTE: &str = "$'";
-
-/// Text of several lines for a terminal. Tabs become spaces.
-pub fn lines(text: &str) -> String {
-    text.split('\n').map(|line| one_line(&line.replace('\t', "    "))).collect::<Vec<_>>().join("\n")
-}
 
 /// Bytes that usually are text, for one line of a terminal. Other bytes look like `\xff`.
 pub fn name(bytes: &[u8]) -> String {
