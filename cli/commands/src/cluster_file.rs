@@ -3,7 +3,7 @@
 //! Invariant: the file is replaced as a whole, never written in place.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use driftkv_proto::v1::Mode;
 use driftkv_user_io::text;
@@ -104,4 +104,9 @@ impl ClusterFile {
         let text = serde_json::to_string_pretty(self).map_err(|error| Failure::failed(error.to_string()))?;
         fs::write(&new, text + "\n").and_then(|()| fs::rename(&new, &path)).map_err(|error| Failure::io(&path, &error))
     }
+}
+
+/// Where the node of this name keeps its data, in the data directory of `up`.
+pub fn node_data(data: &Path, name: &str) -> PathBuf {
+    data.join(name).join("data")
 }

@@ -12,12 +12,12 @@ use driftkv_proto::v1::{EditLayoutRequest, Layout, Member};
 use super::{history, join, member, named, order, reach, settings};
 use crate::args::layout::ReplaceArgs;
 use crate::bootstrap::Remote;
+use crate::cluster_file::node_data;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, count, lines, shell};
-use crate::up::plan::node_data;
 use crate::up::{anew, lock};
 
 /// Where the new member comes from.

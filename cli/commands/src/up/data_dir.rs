@@ -7,8 +7,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use super::lock;
-use super::plan::{Plan, node_data};
-use crate::cluster_file;
+use super::plan::Plan;
+use crate::cluster_file::{self, node_data};
 use crate::error::Failure;
 
 /// Other accounts may not read the values and the logs.

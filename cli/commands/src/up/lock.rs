@@ -9,8 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::plan::node_data;
-use crate::cluster_file::ClusterFile;
+use crate::cluster_file::{ClusterFile, node_data};
 use crate::error::Failure;
 use crate::style::shell;
 

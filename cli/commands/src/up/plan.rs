@@ -19,7 +19,7 @@ use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
 use super::{data_dir, lock};
-use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry};
+use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry, node_data};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
@@ -80,11 +80,6 @@ pub fn example() -> Result<Manifest, Failure> {
 /// The manifest in `text`; `file` is its name in errors.
 pub fn manifest(text: &str, file: &str) -> Result<Manifest, Failure> {
     parse_manifest(text, file).map_err(|error| Failure::usage(error.to_string()).hint("Nothing was started."))
-}
-
-/// Where the node of this name keeps its data, in the data directory of `up`.
-pub fn node_data(data: &Path, name: &str) -> PathBuf {
-    data.join(name).join("data")
 }
 
 impl Plan {
