@@ -18,8 +18,8 @@ use crate::args::Connection;
 use crate::cluster_file::ClusterFile;
 use crate::connector::{connector, credentials};
 use crate::error::{Failure, Refusal};
+use crate::lock;
 use crate::program;
-use crate::up::lock;
 
 /// The data directory of `up` unless `--data` names another.
 pub const DATA_DEFAULT: &str = ".driftkv";

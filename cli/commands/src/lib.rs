@@ -31,6 +31,7 @@ mod key;
 pub mod kv;
 pub mod layout;
 pub mod leader;
+pub mod lock;
 pub mod manual;
 pub mod maps;
 pub mod program;

@@ -14,8 +14,8 @@ use super::{PLAN, apply_line, pairs, trouble};
 use crate::cluster_file::ClusterFile;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::lock;
 use crate::style::shell;
-use crate::up::lock;
 use crate::{chaos, program};
 
 /// The nodes that flags, the environment or a data directory name.

@@ -15,10 +15,11 @@ use crate::bootstrap::Remote;
 use crate::cluster_file::node_data;
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
+use crate::lock;
 use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, count, lines, shell};
-use crate::up::{anew, lock};
+use crate::up::anew;
 
 /// Where the new member comes from.
 enum Heir {

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::data_dir;
 use super::plan::START_ANEW;
-use super::{data_dir, lock};
 use crate::error::Failure;
 use crate::layout::progress::POLL;
+use crate::lock;
 
 /// How long to wait for the end of a process. A node that cannot run on its data tries that again and again.
 const END_MAX: Duration = Duration::from_secs(10);

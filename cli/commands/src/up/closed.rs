@@ -13,9 +13,10 @@ use driftkv_operator::spec::{KVClusterSpec, SecurityMode, SecuritySpec};
 use tokio::time::sleep;
 
 use super::plan::Plan;
-use super::{lock, say};
+use super::say;
 use crate::connector::credentials;
 use crate::error::Failure;
+use crate::lock;
 use crate::secure::nodes::{self, Found, Node};
 use crate::secure::state::{Rotation, State, now};
 use crate::secure::store::{self, ACCEPTED, ADMIN, NODE, USERS};

@@ -6,10 +6,10 @@ use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use super::lock;
 use super::plan::Plan;
 use crate::cluster_file::{self, node_data};
 use crate::error::Failure;
+use crate::lock;
 
 /// Other accounts may not read the values and the logs.
 const MODE: u32 = 0o750;

@@ -18,11 +18,12 @@ use driftkv_operator::manifest::{Manifest, parse_manifest};
 use driftkv_operator::spec::KVClusterSpec;
 use driftkv_proto::v1::{Member, Mode};
 
-use super::{data_dir, lock};
+use super::data_dir;
 use crate::cluster_file::{ADMIN, ClusterFile, NodeEntry, node_data};
 use crate::endpoints::DATA_DEFAULT;
 use crate::error::Failure;
 use crate::leader;
+use crate::lock;
 use crate::style::{self, Paint, count, shell};
 use arguments::arguments;
 

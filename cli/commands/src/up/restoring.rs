@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use driftkv_admin::{NodeState, settle};
 
-use super::lock;
 use super::plan::{NodePlan, Plan};
 use crate::cluster_file;
 use crate::error::Failure;
+use crate::lock;
 
 /// The file with the name of the restore that is under way. Each node has such a file too.
 const BEGUN: &str = "restoring";
