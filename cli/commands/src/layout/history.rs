@@ -5,7 +5,8 @@ use driftkv_admin::view::{View, has};
 use driftkv_admin::{self as admin, AdminEndpoint};
 use driftkv_proto::v1::{GetLayoutsRequest, Layout, Member};
 
-use super::progress::{copies, is_settled};
+use super::preview::copies;
+use super::progress::is_settled;
 use super::{duty, leader_of, named, time};
 use crate::error::Failure;
 use crate::style::{bytes, count, one_line};

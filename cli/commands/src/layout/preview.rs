@@ -5,7 +5,6 @@
 use driftkv_admin::view::View;
 use driftkv_proto::v1::{Layout, Member};
 
-use super::progress::copies;
 use crate::style::{self, Paint, bytes, duration};
 
 /// How many partitions move to one node at a time, as in the nodes: so many, or one part in so many.
@@ -91,6 +90,11 @@ pub fn text(paint: Paint, view: &View, next: &Layout) -> String {
     let gets = || shares.iter().map(|(_, share)| share.gets);
     let pace = Pace { bytes_per_second: next.move_bytes_per_second, ..Pace::of(view) };
     format!("{table}{}\ndry run: nothing was changed\n", pace.sentence(gets().sum(), gets().max().unwrap_or(0)))
+}
+
+/// `1 copy of a partition`, `2 copies of partitions`.
+pub fn copies(number: u64) -> String {
+    if number == 1 { "1 copy of a partition".to_owned() } else { format!("{number} copies of partitions") }
 }
 
 #[cfg(test)]

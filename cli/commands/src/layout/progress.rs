@@ -9,6 +9,7 @@ use driftkv_admin::{AdminEndpoint, NodeState};
 use driftkv_proto::v1::{Layout, StatusReply};
 use tokio::time::{Instant, sleep};
 
+use super::preview::{Share, copies};
 use crate::error::Failure;
 use crate::program;
 use crate::status::store;
@@ -116,7 +117,7 @@ pub fn line(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
 
 /// What a member does about moves, such as `leaving, gives 12`. Empty if it does nothing.
 pub fn role(layout: &Layout, incarnation: u64) -> String {
-    let share = super::preview::Share::of(layout, incarnation);
+    let share = Share::of(layout, incarnation);
     let parts = [
         layout.leaving.contains(&incarnation).then(|| "leaving".to_owned()),
         layout.draining.contains(&incarnation).then(|| if share.gives > 0 { "draining" } else { "drained" }.to_owned()),
@@ -124,9 +125,4 @@ pub fn role(layout: &Layout, incarnation: u64) -> String {
         (share.gives > 0).then(|| format!("gives {}", share.gives)),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
-}
-
-/// `1 copy of a partition`, `2 copies of partitions`.
-pub fn copies(number: u64) -> String {
-    if number == 1 { "1 copy of a partition".to_owned() } else { format!("{number} copies of partitions") }
 }
