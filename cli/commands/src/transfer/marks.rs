@@ -6,7 +6,6 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use super::record::whole_number;
 use crate::style::count;
 
 /// The field `export` of a record. Most records have the default, which is not written.
@@ -54,4 +53,12 @@ impl Marks {
 
 fn key_count<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
     whole_number(&Value::deserialize(field)?).map(Some).ok_or_else(|| D::Error::custom("it must be a number"))
+}
+
+/// Reads a number that is not negative. Other programs write it with a fraction too, or as text.
+pub fn whole_number(field: &Value) -> Option<u64> {
+    match field {
+        Value::String(digits) => digits.parse().ok(),
+        _ => field.as_u64().or(field.as_f64().filter(|number| *number >= 0.0).map(|number| number.ceil() as u64)),
+    }
 }

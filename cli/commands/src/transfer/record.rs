@@ -14,7 +14,7 @@ use driftkv_proto::v1::{Entry, ListedKey};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::marks::Mark;
+use super::marks::{Mark, whole_number};
 use crate::key::Key;
 use crate::maps::entry;
 use crate::{style, token};
@@ -169,14 +169,6 @@ fn either(field: &str, text: Option<String>, base64: Option<String>) -> Result<B
         (Some(text), None) => Ok(text.into()),
         (None, Some(word)) => token::to_bytes(&word).map_err(|error| format!("`{field}Base64` is not base64: {error}")),
         _ => Err(format!("exactly one of `{field}` and `{field}Base64` is needed")),
-    }
-}
-
-/// Reads a number that is not negative. Other programs write it with a fraction too, or as text.
-pub fn whole_number(field: &Value) -> Option<u64> {
-    match field {
-        Value::String(digits) => digits.parse().ok(),
-        _ => field.as_u64().or(field.as_f64().filter(|number| *number >= 0.0).map(|number| number.ceil() as u64)),
     }
 }
 
