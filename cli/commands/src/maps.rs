@@ -9,6 +9,7 @@
 
 pub mod entry;
 pub mod other;
+mod part;
 mod read;
 mod update;
 
@@ -24,7 +25,7 @@ use crate::args::maps::{CounterCommand, Increment, MapCommand, MapsCommand, Name
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
 use crate::{kv, style, token};
-use read::Part;
+use part::Part;
 use update::{Edit, Purpose};
 
 /// Runs the command.

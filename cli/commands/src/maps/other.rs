@@ -5,7 +5,7 @@ use driftkv_client::{Client, GetOptions, KvError, TIMEOUT_DEFAULT};
 use driftkv_proto::v1::{Entry, ErrorCode};
 
 use super::entry;
-use super::read::Part;
+use super::part::Part;
 use crate::key::Key;
 use crate::program;
 

@@ -3,9 +3,9 @@
 
 use std::io::IsTerminal;
 
-use bytes::Bytes;
 use driftkv_proto::v1::{Entry, MapReply};
 
+use super::part::Part;
 use super::{entry, other};
 use crate::args::{GetArgs, Output};
 use crate::endpoints::Endpoints;
@@ -13,18 +13,6 @@ use crate::error::{Exit, Failure};
 use crate::key::Key;
 use crate::style::{self, Paint, word};
 use crate::{kv, layout, leader, show};
-
-/// The entries of a map that a command is about.
-pub enum Part {
-    /// The counter whose name is empty.
-    Counter,
-    /// All fields, as the members of a set.
-    Members,
-    /// The field and the counter of one name.
-    Name(Bytes),
-    /// Everything.
-    All,
-}
 
 /// Runs the command.
 pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(), Failure> {
@@ -51,29 +39,6 @@ pub async fn run(args: &GetArgs, part: &Part, endpoints: &Endpoints) -> Result<(
         return Err(Failure::new(Exit::NotFound, format!("not found: {}", part.absent(&key))).hint(hint));
     }
     Ok(())
-}
-
-impl Part {
-    /// Whether `entry` belongs to it.
-    pub fn has(&self, entry: &Entry) -> bool {
-        match self {
-            Part::Counter => entry.name.is_empty() && entry::count(entry).is_some(),
-            Part::Members => entry::value(entry).is_some(),
-            Part::Name(name) => entry.name == *name,
-            Part::All => true,
-        }
-    }
-
-    /// Says that the key lacks it.
-    pub fn absent(&self, key: &Key) -> String {
-        let what = match self {
-            Part::Counter => "counter".to_owned(),
-            Part::Members => "members".to_owned(),
-            Part::Name(name) => format!("field or counter \"{}\"", style::name(name)),
-            Part::All => "fields or counters".to_owned(),
-        };
-        format!("{} has no {what}", key.short_name())
-    }
 }
 
 fn for_pipe(part: &Part, entries: &[Entry]) -> Result<Vec<u8>, Failure> {

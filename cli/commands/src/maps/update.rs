@@ -8,7 +8,8 @@ use driftkv_client::{Client, GetOptions, MapUpdate, PutOptions};
 use driftkv_proto::v1::{MapReply, ReadMode};
 
 use super::other;
-use super::read::{self, Part};
+use super::part::Part;
+use super::read;
 use crate::args::Output;
 use crate::args::maps::UpdateArgs;
 use crate::endpoints::Endpoints;
