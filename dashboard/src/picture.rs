@@ -7,10 +7,11 @@ use std::sync::Arc;
 use driftkv_admin::health::{Finding, findings, is_apart, unanswered};
 use driftkv_admin::{AdminClient, AdminEndpoint, Error, NodeState, view};
 use driftkv_client::Client;
+use driftkv_proto::faults::Experiment;
 use driftkv_proto::v1::{DigestsReply, FaultStatus, Layout, Mode, StatusReply};
 
 use crate::Endpoint;
-use crate::plans::{self, Active};
+use crate::plans::Active;
 use crate::words::natural;
 
 /// The state of a node whose first answer is awaited.
@@ -138,7 +139,7 @@ impl Picture {
         let rank = |node: &Sight| (node.answer().is_none(), node.answer().is_some_and(is_outsider));
         nodes.sort_by(|a, b| (natural(&a.name), rank(a)).cmp(&(natural(&b.name), rank(b))));
         nodes.dedup_by(|a, b| a.name == b.name);
-        let plans = plans::active(&nodes, now_ms);
+        let plans = active_plans(&nodes, now_ms);
         Picture { now_ms, layout, nodes, plans, default_quorums: None }
     }
 
@@ -239,6 +240,24 @@ impl Picture {
             broken: pairs.filter(|(a, b)| a.misses(b)).map(|(a, b)| [a.name.as_str(), b.name.as_str()]).collect(),
         }
     }
+}
+
+/// The plans that have time left at `now_ms`, in the order of their ids.
+fn active_plans(nodes: &[Sight], now_ms: u64) -> Vec<Active> {
+    let mut plans: Vec<Active> = Vec::new();
+    for report in nodes.iter().filter_map(|node| node.faults.as_ref()) {
+        for told in report.it.experiments.iter().filter(|told| told.state == "active") {
+            let remaining_ms = (report.at_ms + told.remaining_ms).saturating_sub(now_ms);
+            if let Some(known) = plans.iter_mut().find(|plan| plan.id == told.id) {
+                known.remaining_ms = known.remaining_ms.max(remaining_ms);
+            } else if let Ok(experiment) = Experiment::parse(&told.text) {
+                plans.push(Active { id: told.id.clone(), remaining_ms, experiment });
+            }
+        }
+    }
+    plans.retain(|plan| plan.remaining_ms > 0);
+    plans.sort_by(|a, b| a.id.cmp(&b.id));
+    plans
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use driftkv_proto::faults::{Cut, DropRule, EVERY_NODE, Experiment, Fault, Law, L
 use driftkv_user_io::duration::written;
 
 use crate::api::PlannedFault;
-use crate::picture::Sight;
 use crate::words::list;
 
 /// A plan that is active at some node.
@@ -14,24 +13,6 @@ pub struct Active {
     pub id: String,
     pub remaining_ms: u64,
     pub experiment: Experiment,
-}
-
-/// The plans that have time left at `now_ms`, in the order of their ids.
-pub fn active(nodes: &[Sight], now_ms: u64) -> Vec<Active> {
-    let mut plans: Vec<Active> = Vec::new();
-    for report in nodes.iter().filter_map(|node| node.faults.as_ref()) {
-        for told in report.it.experiments.iter().filter(|told| told.state == "active") {
-            let remaining_ms = (report.at_ms + told.remaining_ms).saturating_sub(now_ms);
-            if let Some(known) = plans.iter_mut().find(|plan| plan.id == told.id) {
-                known.remaining_ms = known.remaining_ms.max(remaining_ms);
-            } else if let Ok(experiment) = Experiment::parse(&told.text) {
-                plans.push(Active { id: told.id.clone(), remaining_ms, experiment });
-            }
-        }
-    }
-    plans.retain(|plan| plan.remaining_ms > 0);
-    plans.sort_by(|a, b| a.id.cmp(&b.id));
-    plans
 }
 
 /// The plan as a person would write it. It has no id, so nodes take it although the original has run.
