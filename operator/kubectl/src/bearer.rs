@@ -5,7 +5,7 @@ use driftkv_commands::error::Failure;
 use kube::config::AuthInfo;
 use serde_json::{Value, json};
 
-use super::kubeconfig::unusable;
+use super::error::unusable;
 
 /// Somebody who has only this token. Space around it does not count.
 ///

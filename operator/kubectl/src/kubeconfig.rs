@@ -6,7 +6,6 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use driftkv_commands::error::Failure;
-use driftkv_commands::style::one_line;
 use kube::Config;
 use kube::config::{AuthInfo, Cluster, Context, ExecAuthCluster, Kubeconfig, KubeconfigError};
 use serde::Serialize;
@@ -14,7 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::args::{Access, Which};
-use super::site::with_causes;
+use super::error::{unusable, with_causes};
 use super::{bearer, proxy};
 
 /// The environment variable with the names of the files.
@@ -32,14 +31,6 @@ pub fn read(which: &Which) -> Result<Config, Failure> {
     };
     sign(&mut config.auth_info, &which.access)?;
     Ok(config)
-}
-
-/// A failure because of what the kubeconfig says.
-pub fn unusable(why: impl std::fmt::Display) -> Failure {
-    Failure::usage(format!("the kubeconfig cannot be used: {}", one_line(&why.to_string()))).hint(
-        "`kubectl config get-contexts` lists the contexts. Name one with --context, or a file with --kubeconfig\n\
-         or KUBECONFIG.",
-    )
 }
 
 fn unreadable(error: &KubeconfigError) -> Failure {

@@ -30,6 +30,7 @@ pub mod cluster;
 mod complete;
 pub mod credentials;
 mod dashboard;
+mod error;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 mod forward;

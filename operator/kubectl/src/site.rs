@@ -12,6 +12,7 @@ use kube::client::UpgradeConnectionError;
 use tokio::time::timeout;
 
 use super::args::Which;
+use super::error::{self, with_causes};
 use super::kubeconfig;
 use super::login::Login;
 
@@ -68,7 +69,7 @@ impl Site {
 }
 
 fn unusable(error: &dyn std::error::Error) -> Failure {
-    kubeconfig::unusable(with_causes(error))
+    error::unusable(with_causes(error))
 }
 
 /// Checks a name before it becomes part of an address. `what` says whose name it is.
@@ -135,20 +136,6 @@ pub fn failure(what: &str, error: &kube::Error) -> Failure {
         408 | 429 | 500..=599 => Failure::unavailable(format!("{what}: {said}")).hint("Try again."),
         _ => Failure::failed(format!("{what}: the API server refuses it: {said}")),
     }
-}
-
-/// An error with its causes, each named once.
-pub fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut told = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let text = cause.to_string();
-        if !told.contains(&text) {
-            told = format!("{told}: {text}");
-        }
-        source = cause.source();
-    }
-    one_line(&told)
 }
 
 #[cfg(test)]
