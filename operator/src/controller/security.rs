@@ -10,6 +10,7 @@
 //! stored), `verdict` (what the status says).
 //! Not here: the keys themselves (`keys.rs`), and the admin token (`token`).
 
+pub(super) mod annotation;
 mod course;
 pub(super) mod secrets;
 mod seen;

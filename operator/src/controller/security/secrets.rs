@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::{Api, DeleteParams, ObjectMeta, PostParams, Preconditions};
 use kube::{Client, Resource, ResourceExt};
 
+use super::annotation::annotate;
 use super::template::SecretTemplate;
 use crate::controller::error::{Error, call, call_opt};
 use crate::controller::events::Happening;
@@ -189,14 +190,6 @@ pub(super) fn is_kept(cluster: &KVCluster, keys: &Secret) -> bool {
 /// The value of one key.
 pub fn text<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
     std::str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok()
-}
-
-/// Sets or removes an annotation.
-pub fn annotate(secret: &mut Secret, key: &str, value: Option<String>) {
-    match value {
-        Some(value) => secret.annotations_mut().insert(key.to_owned(), value),
-        None => secret.metadata.annotations.as_mut().and_then(|all| all.remove(key)),
-    };
 }
 
 pub(super) fn hushed(mut error: Error) -> Error {

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 
-use super::secrets::annotate;
+use super::annotation::annotate;
 use crate::controller::error::Error;
 use crate::controller::names::{ANNOTATION_TEMPLATE, Names};
 use crate::controller::reason::Reason;

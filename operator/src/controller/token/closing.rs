@@ -10,7 +10,8 @@ use kube::ResourceExt;
 use super::{TOKEN, bytes, fill, fresh, text, tokens};
 use crate::controller::names::ANNOTATION_CLOSED_AT;
 use crate::controller::nodes::Trust;
-use crate::controller::security::secrets::{self, annotate};
+use crate::controller::security::annotation::annotate;
+use crate::controller::security::secrets;
 
 /// The key that lets our tools fall back to clear text.
 const CLEAR_TEXT: &str = "clear-text";
