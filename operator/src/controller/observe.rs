@@ -31,8 +31,7 @@ use super::kind::Kind;
 use super::names::{ANNOTATION_REPLACE, LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names};
 use super::nodes::NodeAdmin;
 use super::plan::hex;
-use super::resources::Wanted;
-use super::review::Objection;
+use super::resources::{Objection, Wanted};
 use crate::crd::{KVCluster, ZoneSource};
 
 pub use pods::{PodView, RESTARTED_AT};

@@ -22,7 +22,6 @@ use super::error::Error;
 use super::kind::Kind;
 use super::names::{ANNOTATION_APPLIED, Names};
 use super::reason::Reason;
-use super::review::Objection;
 use crate::crd::KVCluster;
 use crate::spec::{KVClusterSpec, Optional};
 
@@ -185,4 +184,31 @@ pub(super) fn merge(body: &mut Value, more: Value) {
 /// A hash of sixteen hexadecimal digits. It must be the same in every version of the operator.
 fn hash(bytes: &[u8]) -> String {
     format!("{:016x}", XxHash3_64::oneshot(bytes))
+}
+
+/// Why an object cannot be as the spec says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Objection {
+    /// The kind of the object.
+    pub kind: Kind,
+    /// The name of the object.
+    pub name: String,
+    /// `InvalidSpec`, `ApplyRejected` or `FieldDropped`, or why the first pods have no folder.
+    pub reason: Reason,
+    /// The message, which names the field.
+    pub words: String,
+    /// Whether the object has everything that the API server keeps, so that applying it changes nothing.
+    pub is_settled: bool,
+}
+
+impl Objection {
+    /// An objection to `wanted`.
+    pub fn new(wanted: &Wanted, reason: Reason, words: String) -> Objection {
+        Objection { kind: wanted.kind, name: wanted.name.clone(), reason, words, is_settled: false }
+    }
+
+    /// Whether the object must not be applied.
+    pub fn is_refusal(&self) -> bool {
+        self.reason != Reason::FieldDropped
+    }
 }

@@ -11,39 +11,11 @@ use kube::api::{DynamicObject, Patch, PatchParams, PostParams};
 use serde_json::Value;
 
 use super::error::{Error, call, refusal_of_successor};
-use super::kind::Kind;
 use super::names::{MANAGER, Names};
 use super::observe::api;
 use super::plan::{Inputs, Plan, keep_claims, lacking};
 use super::reason::Reason;
-use super::resources::Wanted;
-
-/// Why an object cannot be as the spec says.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Objection {
-    /// The kind of the object.
-    pub kind: Kind,
-    /// The name of the object.
-    pub name: String,
-    /// `InvalidSpec`, `ApplyRejected` or `FieldDropped`, or why the first pods have no folder.
-    pub reason: Reason,
-    /// The message, which names the field.
-    pub words: String,
-    /// Whether the object has everything that the API server keeps, so that applying it changes nothing.
-    pub is_settled: bool,
-}
-
-impl Objection {
-    /// An objection to `wanted`.
-    pub fn new(wanted: &Wanted, reason: Reason, words: String) -> Objection {
-        Objection { kind: wanted.kind, name: wanted.name.clone(), reason, words, is_settled: false }
-    }
-
-    /// Whether the object must not be applied.
-    pub fn is_refusal(&self) -> bool {
-        self.reason != Reason::FieldDropped
-    }
-}
+use super::resources::{Objection, Wanted};
 
 /// The objections of the API server to what `plan` would apply, or would create after a deletion.
 ///

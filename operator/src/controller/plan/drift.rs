@@ -14,8 +14,7 @@ use super::{Change, Doomed, Inputs, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::observe::{Found, RESTARTED_AT};
 use crate::controller::reason::Reason;
-use crate::controller::resources::{Wanted, merge};
-use crate::controller::review::Objection;
+use crate::controller::resources::{Objection, Wanted, merge};
 
 /// What differs between the objects that exist and those that the spec asks for.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -7,7 +7,7 @@ use crate::controller::kind::Kind;
 use crate::controller::observe::RESTARTED_AT;
 use crate::controller::plan::lacking;
 use crate::controller::reason::Reason;
-use crate::controller::review::Objection;
+use crate::controller::resources::Objection;
 
 impl World {
     fn object_to(&mut self, kind: Kind, reason: Reason) -> &mut Objection {
