@@ -6,10 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use super::observe::Observed;
-
-/// The machine of each pod, by the name of the pod.
-pub type Machines = BTreeMap<String, String>;
+use super::observe::{Machines, Observed};
 
 /// The machines of all clusters, by the UID of the KVCluster.
 #[derive(Debug, Default)]

@@ -25,7 +25,6 @@ use serde_json::Value;
 
 use super::clock::Clock;
 use super::error::{Error, call, call_opt};
-use super::homes::Machines;
 use super::keeping::{self, Keeping};
 use super::kind::Kind;
 use super::names::{ANNOTATION_REPLACE, LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names};
@@ -66,6 +65,9 @@ pub struct Zone {
     /// Where the name comes from.
     pub source: ZoneSource,
 }
+
+/// The machine of each pod, by the name of the pod.
+pub type Machines = BTreeMap<String, String>;
 
 /// A snapshot of everything that concerns one cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
