@@ -14,6 +14,7 @@ pub mod authorship;
 mod available;
 pub mod backup;
 pub mod chaos;
+mod conditions;
 mod degraded;
 mod drift;
 mod finalizers;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Inputs;
-use super::status::{Claim, claim, count, was_formed};
+use super::conditions::{Claim, claim, count, was_formed};
 use crate::controller::reason::Reason;
 use crate::spec::Mode;
 

@@ -3,8 +3,8 @@
 
 use driftkv_admin::health::{Finding, findings};
 
+use super::conditions::{Claim, claim, was_formed};
 use super::drift::Drift;
-use super::status::{Claim, claim, was_formed};
 use super::{Formation, Inputs, finalizers, lost, opening, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::reason::Reason;

@@ -8,8 +8,8 @@
 
 use serde_json::{Value, json};
 
+use super::conditions::was_formed;
 use super::quantity::is_same;
-use super::status::was_formed;
 use super::{Change, Doomed, Inputs, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::observe::{Found, RESTARTED_AT};
@@ -35,7 +35,7 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
     let mut drift = Drift { is_set_held: is_set_held(inputs), ..Drift::default() };
     let observed = inputs.observed;
     // A cluster with data needs its StatefulSet, whatever one of its claims waits for.
-    let is_new = observed.layout.is_none() && !super::status::was_formed(inputs);
+    let is_new = observed.layout.is_none() && !was_formed(inputs);
     for wanted in inputs.wanted.iter().filter(|wanted| !observed.kinds_absent.contains(&wanted.kind)) {
         let objection = observed.objections.iter().find(|it| it.kind == wanted.kind && it.name == wanted.name);
         let is_held =

@@ -9,9 +9,9 @@ use driftkv_admin::NodeState;
 use driftkv_proto::v1::{Layout, Member, StatusReply};
 
 use super::Inputs;
+use super::conditions::was_formed;
 use super::members::serving;
 use super::restore::ACCEPT;
-use super::status::was_formed;
 use crate::controller::observe::PodView;
 
 /// The members in whose pods another incarnation answers, each with its ordinal and that answer.

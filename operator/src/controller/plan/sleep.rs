@@ -6,9 +6,10 @@
 
 use k8s_openapi::jiff::Timestamp;
 
+use super::conditions::claim;
 use super::degraded::objection;
 use super::drift::Drift;
-use super::status::{assemble, claim};
+use super::status::assemble;
 use super::{Inputs, MOVING, Plan, SETTLED, Step, renewal};
 use crate::controller::kind::Kind;
 use crate::controller::names::Names;

@@ -12,6 +12,7 @@ use super::authorship::SCHEDULED;
 use super::available::{at_risk, available};
 use super::backup::BACKED_UP;
 use super::chaos::{ChaosPlan, Verdict};
+use super::conditions::{Claim, claim, count, was_formed};
 use super::degraded::{degraded, not_ready, objection};
 use super::drift::Drift;
 use super::formation::hex;
@@ -26,24 +27,6 @@ use crate::crd::{KVCluster, KVClusterStatus, NodeStatus, Phase};
 
 /// The type of the condition that reports experiments.
 pub const CHAOS_ACTIVE: &str = "ChaosActive";
-
-/// What a condition says, before it gets its transition time.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Claim {
-    kind: &'static str,
-    holds: Option<bool>,
-    reason: Reason,
-    message: String,
-}
-
-pub(super) fn claim(
-    kind: &'static str,
-    holds: impl Into<Option<bool>>,
-    reason: Reason,
-    message: impl Into<String>,
-) -> Claim {
-    Claim { kind, holds: holds.into(), reason, message: message.into() }
-}
 
 pub(super) fn status(
     inputs: &Inputs<'_>,
@@ -92,10 +75,6 @@ pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, claims: Vec<Claim>) ->
 fn are_zones_of(inputs: &Inputs<'_>, layout: &Layout) -> bool {
     let zone = |name: &str| inputs.names.ordinal(name).and_then(|ordinal| inputs.observed.zones.get(&ordinal));
     layout.members.iter().all(|member| zone(&member.name).is_some_and(|zone| zone.name == member.zone))
-}
-
-pub(super) fn count(number: usize) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
 }
 
 fn phase(inputs: &Inputs<'_>, formation: &Formation, claims: &[Claim]) -> Phase {
@@ -164,11 +143,6 @@ fn claims(
     let reaping =
         reaping::verdict(inputs).map(|(reason, words)| claim("Reaping", reason == Reason::KeysWaiting, reason, words));
     [available, progressing, degraded, ready].into_iter().chain(at_risk(inputs)).chain(reaping).collect()
-}
-
-/// Whether the nodes formed one cluster when they were last seen.
-pub(super) fn was_formed(inputs: &Inputs<'_>) -> bool {
-    inputs.cluster.status.as_ref().is_some_and(|last| last.layout_version > 0)
 }
 
 fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> Claim {

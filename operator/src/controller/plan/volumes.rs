@@ -10,8 +10,8 @@
 //!
 //! Not here: replacing volumes, which a person must ask for (`renewal`).
 
+use super::conditions::was_formed;
 use super::quantity::{is_less, is_same};
-use super::status::was_formed;
 use super::{Inputs, lost, renewal};
 use crate::controller::kind::Kind;
 use crate::controller::names::{ANNOTATION_APPLIED, ANNOTATION_REPLACE};
