@@ -6,7 +6,7 @@
 //!    (`token`).
 //! 3. Carry an experiment on (`chaos`). It comes before the rest, because a paused node answers
 //!    nothing else and must not delay its own healing.
-//! 4. Observe: read all objects, pods and nodes once (`observe`). Then take the keys of a closed cluster a
+//! 4. Observe: read all objects, pods and nodes once (`observe`). Then take the credentials of a secured cluster a
 //!    step further (`security`), even if an earlier step has failed.
 //! 5. Build every object that the spec and the present members need (`resources`).
 //! 6. Plan what to do, as a pure function of what was observed (`plan`). Dry runs tell which of its

@@ -1,13 +1,14 @@
-//! All secrets of a closed cluster, and the one function that takes them a step towards the manifest.
+//! All secrets of a secured cluster, and the one function that takes them a step towards the manifest.
 //! The operator keeps them in the Secret `CLUSTER-keys`. `driftkv secure` and `driftkv up` keep them in a file.
 //!
 //! Invariants:
-//! - The files of nodes and users follow from the keys alone. Store the keys first, and a crash loses no step.
+//! - The files of nodes and users follow from the credentials alone. Store the credentials first, and a crash loses no
+//!   step.
 //! - Nodes with the folders of any two steps that can be in use together accept each other, and every user.
 //! - A step that takes something away from callers waits until all nodes have confirmed the one before.
 //!   Only revoking does not wait.
 //!
-//! Not here: the admin token, which open clusters have too, and any I/O.
+//! Not here: the admin token, which unsecured clusters have too, and any I/O.
 
 mod certificates;
 #[cfg(test)]
@@ -86,10 +87,10 @@ pub enum Uses {
     Stopped,
 }
 
-/// Why there are no keys. Nothing was changed.
+/// Why there are no credentials. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum KeysError {
-    /// The stored keys cannot be read. The place is given, because the text is secret.
+    /// The stored credentials cannot be read. The place is given, because the text is secret.
     #[error("the keys are damaged, or of a later release (line {line}, column {column})")]
     Damaged {
         /// Counts from 1.
@@ -103,7 +104,7 @@ pub enum KeysError {
 }
 
 impl ClusterCredentials {
-    /// The keys that follow `last`. They are equal to it if there is nothing to do yet.
+    /// The credentials that follow `last`. They are equal to it if there is nothing to do yet.
     ///
     /// `hosts`: the names of the cluster, besides `spec.names` and those that every certificate has.
     /// `now`: seconds since 1970. For a manifest without `security`, pass a `spec` with the mode `Disabled`.
@@ -141,7 +142,7 @@ impl ClusterCredentials {
         Ok(keys)
     }
 
-    /// The same keys, but with a new certificate if that is due. This needs no answer from any node.
+    /// The same credentials, but with a new certificate if that is due. This needs no answer from any node.
     pub fn renewed(mut self, now: u64) -> Result<ClusterCredentials, KeysError> {
         if self.node.certificate.age(now) >= RENEW_AFTER_SECONDS || self.node.certificate.begins_after(now) {
             self.node = self.ca.certify_nodes(self.node.names.clone(), now)?;
@@ -244,7 +245,7 @@ impl ClusterCredentials {
         self.node.certificate.ends_at
     }
 
-    /// The names of the running nodes that have not confirmed the folder of these keys.
+    /// The names of the running nodes that have not confirmed the folder of these credentials.
     pub fn awaited<'a>(&self, reports: &'a [Report]) -> Vec<&'a str> {
         let confirmed = Uses::Folder(self.folder_hash());
         let awaited = reports.iter().filter(|report| report.uses != confirmed && report.uses != Uses::Stopped);
@@ -292,7 +293,7 @@ impl ClusterCredentials {
         self.users.iter().filter_map(files).collect()
     }
 
-    /// The keys as they are stored.
+    /// The credentials as they are stored.
     pub fn to_text(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }

@@ -4,8 +4,8 @@
 //! Reading order:
 //! - `spec`: the fields that describe a cluster.
 //! - `manifest`: reads a manifest strictly.
-//! - `credentials` (feature `credentials`): the certificates and tokens of a closed cluster. `driftkv up` needs only these three
-//!   modules, so it does not depend on Kubernetes.
+//! - `credentials` (feature `credentials`): the certificates and tokens of a secured cluster. `driftkv up` needs only
+//!   these three modules, so it does not depend on Kubernetes.
 //! - `crd` (feature `crd`): the CustomResourceDefinition and the status. `make fix`
 //!   writes it to `crds/driftkv.io_kvclusters.yaml`.
 //! - `controller` (feature `controller`): the operator.

@@ -61,7 +61,7 @@ pub enum Command {
     /// bootstrap was interrupted, run the command again to finish it. If nodes of a cluster have
     /// moved, it tells the others where they are.
     Bootstrap(BootstrapArgs),
-    /// Make, renew and replace the keys of a closed cluster without Kubernetes
+    /// Make, renew and replace the credentials of a secured cluster without Kubernetes
     ///
     /// Each run asks the nodes, takes one step towards `security` in the manifest, and says what to
     /// copy and what to do next. Repeat it until it says `done`, and then monthly.
@@ -209,7 +209,7 @@ pub struct Connection {
     /// DRIFTKV_ADMIN_TOKEN, if any]
     #[arg(long, value_name = "FILE", help_heading = "Which cluster")]
     pub admin_token_file: Option<PathBuf>,
-    /// Folder with ca.crt and token, for a closed cluster [default: DRIFTKV_CREDENTIALS, else the
+    /// Folder with ca.crt and token, for a secured cluster [default: DRIFTKV_CREDENTIALS, else the
     /// administrator's folder in --data]
     #[arg(long, value_name = "DIR", help_heading = "Which cluster")]
     pub credentials: Option<PathBuf>,

@@ -119,7 +119,8 @@ impl Endpoints {
         Self { connector, client, admin, file: Some(file), data: Some(data.to_owned()) }
     }
 
-    /// The nodes of the same directory `data` after its `file` has changed. The cluster may have been closed or opened.
+    /// The nodes of the same directory `data` after its `file` has changed. The cluster may have been secured or made
+    /// unsecured.
     #[cfg(feature = "dashboard")]
     pub fn renewed(self, data: &Path, file: ClusterFile) -> Result<Self, Failure> {
         let connector = match &file.credentials {

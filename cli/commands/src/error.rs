@@ -133,7 +133,7 @@ impl From<Exit> for ExitCode {
 
 fn exit_of(error: &KvError) -> Exit {
     match error.code {
-        // An open node refuses the admin token like this, and scripts of earlier releases expect this code.
+        // An unsecured node refuses the admin token like this, and scripts of earlier releases expect this code.
         ErrorCode::Unspecified if error.grpc == Code::Unauthenticated => Exit::Failed,
         ErrorCode::Unspecified if Refusal::of(error).is_some() => Exit::Refused,
         ErrorCode::Unauthenticated | ErrorCode::PermissionDenied => Exit::Refused,

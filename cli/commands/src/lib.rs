@@ -6,7 +6,7 @@
 //! - `endpoints`: where the nodes are
 //! - a file for each command
 //! - `up/`: runs a manifest as local processes
-//! - `secure/`: keeps the keys of a closed cluster in a directory
+//! - `secure/`: keeps the credentials of a secured cluster in a directory
 
 #[allow(missing_docs, reason = "clap would print a comment on these types as help")]
 pub mod args;

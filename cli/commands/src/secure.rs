@@ -1,4 +1,4 @@
-//! `driftkv secure`: keeps the keys of a closed cluster without Kubernetes. Each run asks the nodes, takes
+//! `driftkv secure`: keeps the credentials of a secured cluster without Kubernetes. Each run asks the nodes, takes
 //! one step towards the manifest, and says what the person must do before the next one.
 //!
 //! Invariants: a run that is refused changes nothing. One run at a time works on a directory.
@@ -45,7 +45,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     let (out, named) = (args.out.as_path(), Endpoints::named_admins(&args.endpoint, &args.admin)?);
     let address = args.address.as_deref().map(host_and_port).transpose()?;
     check_ours(out)?;
-    // Order: the first keys are made before the lock, because a refusal must not leave a directory behind.
+    // Order: the first credentials are made before the lock, because a refusal must not leave a directory behind.
     let first = if store::is_used(out) { None } else { Some(first(args, &manifest, spec, &named).await?) };
     let _lock = lock(out)?;
     let (mut last, nodes) = match (store::load(out, &manifest.metadata.name, spec)?, first) {
@@ -79,7 +79,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
     style::print_text(&advice::Run { out, spec, state: &state, nodes: &nodes, changed: &changed }.text())
 }
 
-/// The first state, and the open nodes that it is for.
+/// The first state, and the unsecured nodes that it is for.
 async fn first(
     args: &SecureArgs,
     manifest: &Manifest,
@@ -115,7 +115,7 @@ async fn first(
     Ok((state, nodes))
 }
 
-/// The admin token of the open cluster. One that closed nodes refuse would lock the administrator out.
+/// The admin token of the unsecured cluster. One that secured nodes refuse would lock the administrator out.
 fn kept_admin_token(file: &Path) -> Result<String, Failure> {
     let token = connector::admin_token(file)?;
     admins::tokens(vec![token.clone().into_bytes()], &[]).map_err(|why| {
@@ -127,8 +127,8 @@ fn kept_admin_token(file: &Path) -> Result<String, Failure> {
     Ok(token)
 }
 
-/// Refuses to change the CA or the tokens of a directory whose keys no node knows. The nodes may be those of another
-/// cluster, or the directory an old copy. A certificate that has ended is still renewed.
+/// Refuses to change the CA or the tokens of a directory whose credentials no node knows. The nodes may be those of
+/// another cluster, or the directory an old copy. A certificate that has ended is still renewed.
 fn check_keys(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Node]) -> Result<(), Failure> {
     let is_foreign = nodes.iter().any(|node| matches!(node.found, Found::OtherKeys | Found::OtherToken))
         && !nodes.iter().any(|node| matches!(node.found, Found::Credentials { .. }));
@@ -157,7 +157,7 @@ fn check_mode(now: SecurityMode, wanted: SecurityMode) -> Result<(), Failure> {
         .hint("Set `mode: Optional` under `security` first, and run this again. Nothing was changed."))
 }
 
-/// Refuses a directory that is not for these keys.
+/// Refuses a directory that is not for these credentials.
 fn check_ours(out: &Path) -> Result<(), Failure> {
     if out.join(cluster_file::NAME).exists() {
         return Err(Failure::usage(format!("{} is a data directory of `driftkv up`", out.display()))

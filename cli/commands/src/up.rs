@@ -191,7 +191,8 @@ fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, O
         plan.check_resumes(before)?;
         plan.keep_surplus(before)?;
         plan.note_zones(before);
-        // Until the new keys are written, only nodes of the last start are asked. A copy may lack their keys.
+        // Until the new credentials are written, only nodes of the last start are asked. A copy may lack their
+        // credentials.
         if let Some(Ok(found)) = before.credentials.as_ref().map(|folder| credentials(&data.join(folder))) {
             plan.reach_with(&Connector::default().with_credentials(found));
         }

@@ -57,7 +57,7 @@ pub struct Which {
     /// The kubeconfig [default: KUBECONFIG, else ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE", help_heading = "Which cluster")]
     pub kubeconfig: Option<PathBuf>,
-    /// On a closed cluster, call the nodes as this user, with the Secret CLUSTER-user-NAME [default: as the
+    /// On a secured cluster, call the nodes as this user, with the Secret CLUSTER-user-NAME [default: as the
     /// administrator, with CLUSTER-admin]
     #[arg(long, global = true, value_name = "NAME", help_heading = "Which cluster",
           value_parser = clap::builder::NonEmptyStringValueParser::new())]

@@ -96,10 +96,10 @@ impl Cluster {
         (0..self.number("/spec/replicas").unwrap_or(0)).map(|ordinal| format!("{}-{ordinal}", self.name)).collect()
     }
 
-    /// What its spec says about security. `None`: it asks for an open cluster.
+    /// What its spec says about security. `None`: it asks for an unsecured cluster.
     pub fn security(&self) -> Option<SecuritySpec> {
         let mut security = self.object.pointer("/spec/security")?.as_object()?.clone();
-        // The fields of a later release must not make a closed cluster look open.
+        // The fields of a later release must not make a secured cluster look unsecured.
         security.retain(|field, _| ["mode", "users"].contains(&field.as_str()));
         let security: SecuritySpec = serde_json::from_value(security.into()).unwrap_or_default();
         (security.mode != SecurityMode::Disabled).then_some(security)

@@ -1,6 +1,6 @@
 //! What the plugin shows to nodes: the `token` and the `ca.crt` of the Secret `CLUSTER-admin`, or of a user's Secret.
 //! Invariants: a token stays in memory, is sent only to nodes, and is never shown. TLS ends in this process, so a
-//! port-forward adds no token to what others send through it. The client port of an open cluster needs no Secret.
+//! port-forward adds no token to what others send through it. The client port of an unsecured cluster needs no Secret.
 
 use std::collections::BTreeMap;
 

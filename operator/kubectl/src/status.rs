@@ -110,7 +110,7 @@ async fn ask(site: &Site, which: &Which, cluster: &Cluster, pods: &[Pod], gaps: 
         Ok(connector) => connector,
         Err(failure) => {
             gaps.push(failure.message);
-            // Closed nodes would only refuse, and that would hide what the operator saw of them.
+            // Secured nodes would only refuse, and that would hide what the operator saw of them.
             if cluster.has_keys() {
                 return nothing;
             }

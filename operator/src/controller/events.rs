@@ -72,7 +72,7 @@ pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Happening> 
     happenings
 }
 
-/// The event for a new reason of `Secured`. A cluster that has always been open causes none.
+/// The event for a new reason of `Secured`. A cluster that has always been unsecured causes none.
 fn security(was: Option<Condition>, now: Condition) -> Option<Happening> {
     let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.to_string() == now.reason);
     let is_warning =

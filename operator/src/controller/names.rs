@@ -34,13 +34,13 @@ pub const LABEL_CHAOS: &str = "chaos.driftkv.io/allowed";
 pub const ANNOTATION_ROTATE: &str = "driftkv.io/rotate";
 /// The last value of [`ANNOTATION_ROTATE`] that was obeyed.
 pub const ANNOTATION_ROTATED: &str = "driftkv.io/rotated";
-/// The annotation on the admin Secret with the time of closing after which its token was rotated.
+/// The annotation on the admin Secret with the time of securing after which its token was rotated.
 pub const ANNOTATION_CLOSED_AT: &str = "driftkv.io/closed-at";
-/// The annotation on the Secret of the keys that names removed users until their Secrets are deleted.
+/// The annotation on the Secret of the credentials that names removed users until their Secrets are deleted.
 pub const ANNOTATION_FORMER_USERS: &str = "driftkv.io/former-users";
-/// The annotation on kept keys whose new KVCluster has not named its users yet.
+/// The annotation on kept credentials whose new KVCluster has not named its users yet.
 pub const ANNOTATION_KEPT: &str = "driftkv.io/kept";
-/// The annotation on kept keys that lets a new KVCluster drop the users and tokens that its spec lacks.
+/// The annotation on kept credentials that lets a new KVCluster drop the users and tokens that its spec lacks.
 pub const ANNOTATION_REVOKE: &str = "driftkv.io/revoke-unlisted";
 /// The annotation on a user's Secret with what its template has set, so that it can be removed again.
 pub const ANNOTATION_TEMPLATE: &str = "driftkv.io/template";

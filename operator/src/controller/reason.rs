@@ -133,7 +133,7 @@ reasons! {
     Open,
     /// Some pods speak no TLS yet.
     Closing,
-    /// The spec has opened the cluster, but pods still speak TLS.
+    /// The spec has turned off security for the cluster, but pods still speak TLS.
     Opening,
     /// All nodes speak TLS, but callers need no token.
     TokensOptional,
@@ -143,13 +143,13 @@ reasons! {
     FolderProblem,
     /// There is a new CA, and the old one is still trusted.
     ReplacingCa,
-    /// The cluster is closed, but nodes still accept the admin token from before.
+    /// The cluster is secured, but nodes still accept the admin token from before.
     RotatingAdminToken,
-    /// The Secret with the keys is lost or damaged. Nothing was changed.
+    /// The Secret with the credentials is lost or damaged. Nothing was changed.
     KeysGone,
-    /// The cluster is closed, but its spec has no `security`. It stays closed.
+    /// The cluster is secured, but its spec has no `security`. It stays secured.
     SecurityDropped,
-    /// `spec.security` is older than the keys of the cluster.
+    /// `spec.security` is older than the credentials of the cluster.
     SecurityOutdated,
     /// Users or their newest tokens were revoked, because the spec no longer has them.
     Revoked,

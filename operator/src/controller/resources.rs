@@ -70,7 +70,7 @@ pub struct Shape {
     /// Whether a replacement still lacks data. Its pod is ready, but it is no whole copy.
     pub is_healing: bool,
     /// Whether pods mount the folder with certificates and rights. They keep it for a while after the spec has
-    /// opened the cluster.
+    /// turned off security for the cluster.
     pub has_folder: bool,
     /// What tells the backup of `spec.restoreFrom` from others of its name. Restores of earlier releases have none.
     pub backup_id: Option<u64>,
@@ -82,7 +82,7 @@ impl Shape {
         Shape { has_folder: spec.wants_keys(), ..Shape::new(spec.replicas) }
     }
 
-    /// The shape of a new, open cluster.
+    /// The shape of a new, unsecured cluster.
     pub fn new(pods: u32) -> Shape {
         Shape { pods, founders: pods, is_shedding: false, is_healing: false, has_folder: false, backup_id: None }
     }

@@ -1,14 +1,14 @@
 //! Keeps the Secrets of a cluster with `spec.security`, and reports the condition `Secured`.
 //!
 //! Invariants:
-//! - The other Secrets follow from `CLUSTER-keys`. They are read before the keys are written, and written after.
-//!   Every write names the version that was read, so an operator with old keys changes nothing.
+//! - The other Secrets follow from `CLUSTER-keys`. They are read before the credentials are written, and written after.
+//!   Every write names the version that was read, so an operator with old credentials changes nothing.
 //! - Every pass takes this step, even if it could observe nothing. A failure here stops no other step.
 //! - A Secret that is not ours is not touched, and one that is as it should be is not written.
 //!
-//! Reading order: `seen` (what pods and nodes show), `course` (which keys are next), `secrets` (how they are
+//! Reading order: `seen` (what pods and nodes show), `course` (which credentials are next), `secrets` (how they are
 //! stored), `verdict` (what the status says).
-//! Not here: the keys themselves (`keys.rs`), and the admin token (`token`).
+//! Not here: the credentials themselves (`credentials.rs`), and the admin token (`token`).
 
 pub(super) mod annotation;
 mod course;
@@ -47,7 +47,7 @@ use seen::Seen;
 use template::SecretTemplate;
 use verdict::Verdict;
 
-/// The type of the condition that says whether the cluster is closed.
+/// The type of the condition that says whether the cluster is secured.
 pub const SECURED: &str = "Secured";
 /// When to ask nodes again that have yet to confirm something.
 const AWAITING: Duration = Duration::from_secs(3);
@@ -91,7 +91,7 @@ struct Step<'a> {
 }
 
 impl Security {
-    /// Reads the keys. `admin`: the Secret with the admin token, if it is known.
+    /// Reads the credentials. `admin`: the Secret with the admin token, if it is known.
     pub async fn read(client: &Client, cluster: &KVCluster, admin: Option<Secret>) -> Security {
         Security { keys: Secrets::of(client, cluster).get(&Names::new(cluster).keys_secret()).await, admin }
     }
@@ -101,7 +101,7 @@ impl Security {
         course::trust(&self.stored(cluster), self.admin.as_ref().and_then(token::trust))
     }
 
-    /// Whether the cluster has keys or asks for some, so that the step needs to know its nodes.
+    /// Whether the cluster has credentials or asks for some, so that the step needs to know its nodes.
     pub fn needs_nodes(&self, cluster: &KVCluster) -> bool {
         cluster.spec.wants_keys() || matches!(self.stored(cluster), Stored::Credentials(_))
     }
@@ -110,7 +110,7 @@ impl Security {
         Stored::of(cluster, self.keys.as_ref().ok().and_then(Option::as_ref))
     }
 
-    /// Takes the keys one step towards the spec, and writes the Secrets that follow from them.
+    /// Takes the credentials one step towards the spec, and writes the Secrets that follow from them.
     pub async fn step(
         self,
         client: &Client,
@@ -162,7 +162,7 @@ impl Step<'_> {
         }
     }
 
-    /// Stores keys that differ only in their certificate, and gives that to the nodes.
+    /// Stores credentials that differ only in their certificate, and gives that to the nodes.
     async fn renew(
         &mut self,
         found: Option<Secret>,
@@ -230,9 +230,9 @@ impl Step<'_> {
         templated.try_for_each(|user| SecretTemplate::of(self.cluster, user).map(drop))
     }
 
-    /// Deletes the Secrets of a cluster that is open again.
+    /// Deletes the Secrets of a cluster that is unsecured again.
     ///
-    /// Order: the keys go last, because only they name the others.
+    /// Order: the credentials go last, because only they name the others.
     async fn forget(
         &mut self,
         found: Option<Secret>,
@@ -298,7 +298,7 @@ impl Step<'_> {
         if wanted == admin { Ok(Some(admin)) } else { self.write(Some(Write::Replace(wanted))).await }
     }
 
-    /// Writes the keys. If they have not changed, the API server only confirms that they are the newest.
+    /// Writes the credentials. If they have not changed, the API server only confirms that they are the newest.
     async fn commit(&mut self, write: Option<Write>, found: Option<Secret>) -> Result<Option<Secret>, Error> {
         match (write, found) {
             (None, Some(found)) => self.secrets.write(&Write::Replace(found)).await,
@@ -363,7 +363,7 @@ impl Outcome {
         set(status, SECURED, verdict.value, verdict.reason, &verdict.words);
         let error = self.error?;
         let is_degraded = status.conditions.iter().any(|it| it.type_ == "Degraded" && it.status == "True");
-        // Without keys, nodes seem silent and pods cannot start. Those are only consequences.
+        // Without credentials, nodes seem silent and pods cannot start. Those are only consequences.
         let is_cause = matches!(error.reason(), Reason::KeysGone | Reason::SecurityOutdated);
         match error.reason() {
             Reason::ApiUnavailable => return Some(error),

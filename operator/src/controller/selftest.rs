@@ -1,4 +1,4 @@
-//! `driftkv-operator selftest`, which `helm test` runs. It creates a closed KVCluster of three nodes,
+//! `driftkv-operator selftest`, which `helm test` runs. It creates a secured KVCluster of three nodes,
 //! waits until it is Ready and Secured, writes and reads through quorums with the Secret of its user, and deletes
 //! it with its data.
 //! Invariants:

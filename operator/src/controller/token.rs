@@ -5,7 +5,8 @@
 //! So nobody is locked out, and no node restarts.
 //! Invariants: a Secret that is as it should be is not written. A Secret that is not ours is not
 //! touched. No token appears in logs or messages.
-//! Not here: what a closed cluster adds (`token/closing.rs`), and how nodes check tokens (`node/src/api/admin/gate.rs`).
+//! Not here: what a secured cluster adds (`token/closing.rs`), and how nodes check tokens
+//! (`node/src/api/admin/gate.rs`).
 
 use std::fmt;
 

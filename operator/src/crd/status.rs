@@ -72,7 +72,7 @@ pub struct KVClusterStatus {
     #[schemars(length(max = 64))]
     pub volume_size: Option<String>,
     /// The generation of the cluster's CA. A higher `spec.security.caGeneration` replaces it.
-    /// It is absent while the cluster is open.
+    /// It is absent while the cluster is unsecured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_generation: Option<u32>,
     /// The last experiment that the annotation `chaos.driftkv.io/experiment` started.

@@ -1,4 +1,4 @@
-//! `spec.security`: whether a cluster is closed, and who may use it.
+//! `spec.security`: whether a cluster is secured, and who may use it.
 //! Its lists are atomic. Server-side apply would merge any other list with its default, and so keep a user or a
 //! token that the manifest does not name.
 
@@ -130,7 +130,7 @@ impl UserSpec {
     }
 }
 
-/// The rule that one spec is not open while the other has the mode `Required`.
+/// The rule that one spec is not unsecured while the other has the mode `Required`.
 #[cfg(feature = "crd")]
 pub(super) fn no_leap(open: &str, closed: &str) -> kube::core::Rule {
     let is_not_open = format!("has({open}.security) && {open}.security.mode != 'Disabled'");

@@ -181,7 +181,7 @@ impl World {
         true
     }
 
-    /// Runs the commands that a status offers for the closed claim of a node that has left. Only a person deletes it.
+    /// Runs the commands that a status offers for the secured claim of a node that has left. Only a person deletes it.
     pub fn follow_advice(&mut self) {
         for cluster in self.all(CLUSTERS) {
             let said = text(&condition(&cluster, "Degraded")["message"]);

@@ -23,8 +23,8 @@ pub struct SecureArgs {
     /// and later runs keep it [default: 127.0.0.1:7400]
     #[arg(long, value_name = "HOST[:PORT]")]
     pub address: Option<String>,
-    /// For the first run on an open cluster: the file whose first line is its admin token. That
-    /// token then stays valid until the cluster is closed
+    /// For the first run on an unsecured cluster: the file whose first line is its admin token. That
+    /// token then stays valid until the cluster is secured
     #[arg(long, value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
 }

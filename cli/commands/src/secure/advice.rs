@@ -1,5 +1,5 @@
 //! What `driftkv secure` says after its step: what has changed, what is awaited, and what to do next.
-//! Invariant: it says that the cluster is closed only if all nodes have confirmed that.
+//! Invariant: it says that the cluster is secured only if all nodes have confirmed that.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::style::{date, one_line, shell};
 
 /// One run.
 pub struct Run<'a> {
-    /// The directory of the keys.
+    /// The directory of the credentials.
     pub out: &'a Path,
     /// What the manifest asks for.
     pub spec: &'a SecuritySpec,

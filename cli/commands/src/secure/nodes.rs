@@ -1,6 +1,6 @@
-//! Finds out which keys the nodes use.
+//! Finds out which credentials the nodes use.
 //! Invariants: a member that was not heard is `Unknown`, also one that nobody has named. No token is sent in
-//! clear text, because the handshake alone tells that a node is open.
+//! clear text, because the handshake alone tells that a node is unsecured.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ impl Node {
             Found::Credentials { hash, .. } => (true, Uses::Folder(hash.clone())),
             Found::Open => (false, Uses::Folder(String::new())),
             Found::Stopped => (true, Uses::Stopped),
-            // Closing waits for a node without a folder, and opening for one that has a folder.
+            // Securing waits for a node without a folder, and turning security off for one that has a folder.
             Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => {
                 (wanted == SecurityMode::Disabled, Uses::Unknown)
             }

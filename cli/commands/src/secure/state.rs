@@ -50,7 +50,7 @@ pub enum Rotation {
 }
 
 impl State {
-    /// The state before the first step. `nodes` are those that run without keys.
+    /// The state before the first step. `nodes` are those that run without credentials.
     pub fn first(cluster: &str, spec: &SecuritySpec, nodes: &[Node]) -> Result<State, Failure> {
         let reports: Vec<_> = nodes.iter().map(|node| node.report(spec.mode)).collect();
         Ok(State {
@@ -84,7 +84,8 @@ impl State {
             SecurityMode::Optional => self.may_be_open && !have_keys,
             SecurityMode::Required => false,
         };
-        // The token may have travelled in clear text before closing. And whoever has stolen the nodes' key has it too.
+        // The token may have travelled in clear text before the cluster was secured. And whoever has stolen the nodes'
+        // key has it too.
         let is_rotation_due = self.is_rotation_due
             || keys.closed_at() != self.keys.closed_at()
             || (self.keys.is_replacing_ca() && !keys.is_replacing_ca());

@@ -32,7 +32,7 @@ pub const STEP: &str = "step";
 /// It marks a user's folder as ours, so it is written first and deleted last.
 const USERNAME: &str = "username";
 
-/// Whether keys were ever stored in `directory`.
+/// Whether credentials were ever stored in `directory`.
 pub fn is_used(directory: &Path) -> bool {
     [directory.join(KEYS_FILE), directory.join(GENERATION), directory.join(NODE).join(ACCESS)]
         .iter()
@@ -95,7 +95,7 @@ pub fn address(directory: &Path) -> Option<(String, u16)> {
 /// Stores `state` and its folders. Returns the folders that have changed, such as `users/app`.
 pub fn save(directory: &Path, state: &State, spec: &SecuritySpec) -> Result<Vec<String>, Failure> {
     let text = serde_json::to_string_pretty(state).map_err(|error| Failure::failed(error.to_string()))?;
-    // Order: keys that replace lost ones count their steps anew, and must not look older than these.
+    // Order: credentials that replace lost ones count their steps anew, and must not look older than these.
     if noted(directory, STEP).is_some_and(|step| step > state.step) {
         remove(&directory.join(STEP))?;
     }

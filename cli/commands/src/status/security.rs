@@ -1,5 +1,5 @@
-//! What `status` says about TLS and tokens: the mode, the certificate, nodes whose keys differ, and who still calls
-//! with which token. A person needs the last to know when a token can go, or when the cluster can be closed.
+//! What `status` says about TLS and tokens: the mode, the certificate, nodes whose credentials differ, and who still
+//! calls with which token. A person needs the last to know when a token can go, or when the cluster can be secured.
 
 use std::collections::BTreeMap;
 

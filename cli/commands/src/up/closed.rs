@@ -1,7 +1,8 @@
-//! The keys of a cluster of `up`: they are made or renewed before the nodes start, and follow the manifest file
+//! The credentials of a cluster of `up`: they are made or renewed before the nodes start, and follow the manifest file
 //! while the nodes run. All nodes read the one folder `node` in the data directory.
 //!
-//! Invariant: a closed directory is opened only by way of `Optional`, so an old manifest cannot open it.
+//! Invariant: a secured directory is made unsecured only by way of `Optional`, so an old manifest cannot remove
+//! security from it.
 //! Not here: the steps and the files, which `driftkv secure` has too (`secure/`).
 
 use std::path::{Path, PathBuf};
@@ -26,24 +27,24 @@ const TICK: Duration = Duration::from_secs(1);
 /// How long running commands get to read a new admin token, before the old one is withdrawn.
 const SWITCH: Duration = Duration::from_secs(3);
 
-/// The keys of one start.
+/// The credentials of one start.
 pub struct Security {
     spec: SecuritySpec,
-    /// `None`: the directory has no keys, and needs none.
+    /// `None`: the directory has no credentials, and needs none.
     state: Option<State>,
-    /// Whether the keys were made in this start.
+    /// Whether the credentials were made in this start.
     is_new: bool,
 }
 
 impl Security {
-    /// Takes the keys in the directory of `plan` to its manifest. It writes nothing.
+    /// Takes the credentials in the directory of `plan` to its manifest. It writes nothing.
     ///
-    /// Errors: the manifest would open a closed cluster, or the keys are lost.
+    /// Errors: the manifest would remove security from a secured cluster, or the credentials are lost.
     pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
         let spec = wanted(&plan.spec);
         let stored = store::load(plan.data(), &plan.name, &spec);
         if spec.mode == SecurityMode::Disabled {
-            // An open cluster needs no keys, so it does not miss them.
+            // An unsecured cluster needs no credentials, so it does not miss them.
             let state = stored.ok().flatten();
             let is_required = state.as_ref().is_some_and(|state| state.keys.mode() == SecurityMode::Required);
             if is_required || plan.has_closed_node() {
@@ -54,7 +55,7 @@ impl Security {
                      `mode: Optional` under `security`. Nothing was started.",
                 ));
             }
-            // Keys that stay behind in the mode `Optional` serve again when the cluster is closed.
+            // Credentials that stay behind in the mode `Optional` serve again when the cluster is secured.
             return Ok(Security { spec, state: None, is_new: false });
         }
         let stored = stored?;
@@ -69,7 +70,7 @@ impl Security {
         Ok(Security { spec, state: Some(state), is_new })
     }
 
-    /// Writes the keys, and has the nodes of `plan` use them.
+    /// Writes the credentials, and has the nodes of `plan` use them.
     pub fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
         let Some(state) = &self.state else {
             plan.reach_with(&Connector::default());
@@ -85,7 +86,7 @@ impl Security {
         Ok(())
     }
 
-    /// Says whether the cluster is open or closed, and where the credentials are.
+    /// Says whether the cluster is unsecured or secured, and where the credentials are.
     pub fn words(&self, plan: &Plan) -> String {
         let Some(state) = &self.state else {
             return super::OPEN.to_owned();

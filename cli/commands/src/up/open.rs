@@ -1,5 +1,6 @@
-//! Takes the place of `closed` in a build without the feature `secure`, such as the demo's, which cannot make keys.
-//! Invariant: such a build never runs a cluster open that should be closed.
+//! Takes the place of `closed` in a build without the feature `secure`, such as the demo's, which cannot make
+//! credentials.
+//! Invariant: such a build never runs a cluster unsecured that should be secured.
 
 use std::path::Path;
 
@@ -9,11 +10,11 @@ use driftkv_operator::spec::SecurityMode;
 use super::plan::Plan;
 use crate::error::Failure;
 
-/// The absence of keys.
+/// The absence of credentials.
 pub struct Security;
 
 impl Security {
-    /// Refuses a manifest or a directory that needs keys.
+    /// Refuses a manifest or a directory that needs credentials.
     pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
         let wants_keys = plan.spec.security.as_ref().is_some_and(|spec| spec.mode != SecurityMode::Disabled);
         if wants_keys || plan.has_closed_node() { Err(unable()) } else { Ok(Security) }
@@ -25,7 +26,7 @@ impl Security {
         Ok(())
     }
 
-    /// Says that the cluster is open.
+    /// Says that the cluster is unsecured.
     pub fn words(&self, _: &Plan) -> String {
         super::OPEN.to_owned()
     }
@@ -36,7 +37,7 @@ impl Security {
     }
 }
 
-/// Why this build does not do what needs keys.
+/// Why this build does not do what needs credentials.
 pub fn unable() -> Failure {
     Failure::usage("this driftkv was built without the keys of closed clusters")
         .hint("`make up` builds all of it, and so does `cargo build -p driftkv`. Nothing was started.")

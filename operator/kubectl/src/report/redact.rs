@@ -1,5 +1,5 @@
 //! Removes secrets from a report: first by the names of fields, then by the secrets that are known.
-//! The tokens and keys of a closed cluster are recognised by their form. So a report needs no right to their
+//! The tokens and private keys of a secured cluster are recognised by their form. So a report needs no right to their
 //! Secrets, and the key of the CA never reaches this machine.
 //! Invariant: the structure stays, so that a reader sees that something was removed. Pure.
 

@@ -1,4 +1,4 @@
-//! Gives a restored cluster the users and the CA of its kept keys, which are usually newer than the backup.
+//! Gives a restored cluster the users and the CA of its kept credentials, which are usually newer than the backup.
 //! Invariant: the person is told whose users the cluster gets, before anything is created. If nothing shows
 //! which are newer, the person must choose, because the older ones may include what was revoked.
 
@@ -30,7 +30,7 @@ pub(super) async fn follow_kept_keys(
         }
         secret => (secret?, "Their tokens and the CA are new."),
     };
-    // Keys with an owner belong to a deleted KVCluster, and are about to go with it.
+    // Credentials with an owner belong to a deleted KVCluster, and are about to go with it.
     let file = secret.filter(|it| it.owner_references().is_empty()).and_then(|it| it.data?.remove(KEYS_FILE));
     let Some(file) = file else {
         if chosen == Some(UsersFrom::Keys) {
@@ -81,7 +81,8 @@ pub(super) async fn follow_kept_keys(
     Ok(())
 }
 
-/// Which side has the newer users, as the numbers of CAs and tokens show it. Equal users count as those of the keys.
+/// Which side has the newer users, as the numbers of CAs and tokens show it. Equal users count as those of the
+/// credentials.
 fn newer(recorded: &SecuritySpec, keys: &ClusterCredentials) -> Option<UsersFrom> {
     let (kept, mut signs) = (keys.users(), vec![keys.ca_generation().cmp(&recorded.ca_generation)]);
     let mut are_equal = kept.len() == recorded.users.len();

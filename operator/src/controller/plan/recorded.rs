@@ -69,7 +69,7 @@ fn spec(inputs: &Inputs<'_>, claims: &[&VolumeView]) -> KVClusterSpec {
     {
         spec.image = pods().find_map(|pod| pod.image.clone()).or(spec.image);
     }
-    // Closed volumes need TLS. A spec that is stricter than the nodes stays so, and can use their volumes.
+    // Secured volumes need TLS. A spec that is stricter than the nodes stays so, and can use their volumes.
     let mode = mode_of_nodes(inputs);
     if mode == SecurityMode::Required || (mode == SecurityMode::Optional && !spec.wants_keys()) {
         spec.security.get_or_insert_with(|| SecuritySpec { users: Vec::new(), ..SecuritySpec::default() }).mode = mode;
@@ -86,7 +86,7 @@ fn mode_of_nodes(inputs: &Inputs<'_>) -> SecurityMode {
     }
 }
 
-/// Whether `snapshots` record an open cluster, and may yet copy a closed volume.
+/// Whether `snapshots` record an unsecured cluster, and may yet copy a secured volume.
 pub(super) fn is_closed_since(inputs: &Inputs<'_>, snapshots: &Snapshots) -> bool {
     let mut specs = snapshots.values().filter_map(|snapshot| snapshot.spec.as_ref());
     let is_open =

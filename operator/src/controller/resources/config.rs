@@ -56,7 +56,7 @@ fn text(spec: &KVClusterSpec, shape: Shape) -> String {
         .chain(names)
         .chain(buckets(&spec.buckets).map(|list| ("buckets", list)))
         .chain(tracing)
-        // An older image refuses this key. It would ignore a variable, and run open.
+        // An older image refuses this key. It would ignore a variable, and run unsecured.
         .chain(shape.has_folder.then(|| ("security-dir", folder::DIRECTORY.to_owned())))
         .map(|(key, value)| format!("{key}: {value}\n"))
         .collect()

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::super::names::Names;
 use crate::spec::KVClusterSpec;
 
-/// The name of the volume. Templates of open clusters may have taken any shorter one.
+/// The name of the volume. Templates of unsecured clusters may have taken any shorter one.
 pub const FOLDER: &str = "driftkv-security";
 /// Where nodes find it.
 pub(super) const DIRECTORY: &str = "/etc/driftkv-security";

@@ -1,8 +1,8 @@
-//! Decides which keys a cluster has next, as a pure function.
+//! Decides which credentials a cluster has next, as a pure function.
 //! Invariants:
-//! - Keys that are lost are replaced only if a person raises `caGeneration`.
-//! - A spec that says nothing about security does not open a closed cluster.
-//! - A new KVCluster drops no user and no newer token from kept keys, unless a person says so.
+//! - Credentials that are lost are replaced only if a person raises `caGeneration`.
+//! - A spec that says nothing about security does not remove security from a secured cluster.
+//! - A new KVCluster drops no user and no newer token from kept credentials, unless a person says so.
 //! - While the KVCluster is paused, only the certificate changes.
 
 use driftkv_proto::security::folder::ACCESS;
@@ -38,17 +38,17 @@ pub(super) enum Stored {
 /// What a pass does.
 #[derive(Debug)]
 pub(super) enum Course {
-    /// The cluster has no keys, and needs none.
+    /// The cluster has no credentials, and needs none.
     Open,
-    /// It gets its first keys in a later pass.
+    /// It gets its first credentials in a later pass.
     Wait,
-    /// Its keys are lost. They were of this generation.
+    /// Its credentials are lost. They were of this generation.
     Gone { ca_generation: u32, why: String },
-    /// It keeps its keys, perhaps with a new certificate.
+    /// It keeps its credentials, perhaps with a new certificate.
     Renew(Box<ClusterCredentials>),
-    /// It has these keys next.
+    /// It has these credentials next.
     Follow(Box<ClusterCredentials>),
-    /// It is open again, and nothing uses these keys.
+    /// It is unsecured again, and nothing uses these credentials.
     Forget(Box<ClusterCredentials>),
 }
 
@@ -155,12 +155,12 @@ pub(super) fn remembered(cluster: &KVCluster) -> Option<u32> {
     cluster.status.as_ref()?.ca_generation
 }
 
-/// The rules of the CRD forbid this. But an older CRD drops the field, and a new KVCluster may find kept keys.
+/// The rules of the CRD forbid this. But an older CRD drops the field, and a new KVCluster may find kept credentials.
 fn is_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> bool {
     keys.mode() == SecurityMode::Required && cluster.spec.security.is_none()
 }
 
-/// Errors: the cluster is closed, and its spec says nothing about security.
+/// Errors: the cluster is secured, and its spec says nothing about security.
 pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> Result<(), Error> {
     let why = "The cluster is closed, but its spec has no security. It stays closed, and only its certificate is \
                renewed. If the CRD is older than the operator, upgrade it. To open the cluster, set \
@@ -173,7 +173,7 @@ pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> 
 
 /// Errors: `found` are kept `keys`, and this new KVCluster would drop users or newer tokens from them.
 ///
-/// Nobody can tell whether the spec or the copy of the keys is the older one, so the nodes get neither.
+/// Nobody can tell whether the spec or the copy of the credentials is the older one, so the nodes get neither.
 pub(super) fn refuse_older_spec(cluster: &KVCluster, found: &Secret, keys: &ClusterCredentials) -> Result<(), Error> {
     let has_consent = found.annotations().get(ANNOTATION_REVOKE).is_some_and(|value| value == "true");
     let dropped = UserSpec::dropped(&keys.users(), &wanted(cluster).users);

@@ -67,7 +67,7 @@ fn report(observed: &Observed, pod: &PodView) -> Report {
     Report { name: pod.name.clone(), has_folder, uses }
 }
 
-/// Reports for a pass that saw nothing. They confirm nothing, and allow neither closing nor opening.
+/// Reports for a pass that saw nothing. They confirm nothing, and allow neither securing nor turning security off.
 pub(super) fn blind() -> [Report; 2] {
     [true, false].map(|has_folder| Report { name: String::new(), has_folder, uses: Uses::Unknown })
 }

@@ -1,4 +1,5 @@
-//! The decisions about security, without an API server. `tests/kubernetes/tests/control_plane/security.rs` has their order.
+//! The decisions about security, without an API server. `tests/kubernetes/tests/control_plane/security.rs` has their
+//! order.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use driftkv_proto::v1::{AnonymousCaller, SecurityStatus, StatusReply};
@@ -33,7 +34,7 @@ fn cluster(security: Value) -> KVCluster {
     .unwrap()
 }
 
-/// A cluster whose three nodes use its first keys.
+/// A cluster whose three nodes use its first credentials.
 struct World {
     cluster: KVCluster,
     keys: ClusterCredentials,

@@ -1,5 +1,5 @@
 //! What the condition `Secured` says.
-//! Invariants: it is true only on the word of nodes, so neither an old image nor an old CRD can look closed.
+//! Invariants: it is true only on the word of nodes, so neither an old image nor an old CRD can look secured.
 //! A message changes only with the facts, because each change writes the status.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,7 @@ pub(super) fn open() -> Verdict {
     )
 }
 
-/// The cluster should have keys, but has none yet.
+/// The cluster should have credentials, but has none yet.
 pub(super) fn waiting(cluster: &KVCluster) -> Verdict {
     match pause(cluster) {
         Some(_) => no(Reason::Paused, "The cluster gets no keys while it has the annotation driftkv.io/paused."),
@@ -163,7 +163,7 @@ fn stage(
     }
 }
 
-/// Names the tokens that the spec has revoked, and that the keys or a node still have.
+/// Names the tokens that the spec has revoked, and that the credentials or a node still have.
 fn revocations(spec: &SecuritySpec, keys: &ClusterCredentials, seen: &Seen<'_>) -> Option<String> {
     let users = users(keys);
     let stored = users.iter().flat_map(|user| user.tokens.iter().map(|token| (&user.name, token.number)));

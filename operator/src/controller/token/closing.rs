@@ -1,6 +1,6 @@
-//! What the Secret `CLUSTER-admin` has for a cluster with keys: `ca.crt`, and `clear-text` while some node may
+//! What the Secret `CLUSTER-admin` has for a cluster with credentials: `ca.crt`, and `clear-text` while some node may
 //! speak no TLS.
-//! Invariant: each time a cluster is closed, its admin token is rotated once. The new token and the mark that says
+//! Invariant: each time a cluster is secured, its admin token is rotated once. The new token and the mark that says
 //! so are one write, so a crash neither loses nor repeats the rotation.
 
 use driftkv_proto::security::folder::CA;
@@ -15,15 +15,15 @@ use crate::controller::security::secrets;
 
 /// The key that lets our tools fall back to clear text.
 const CLEAR_TEXT: &str = "clear-text";
-/// The key with the token from before closing, until all nodes refuse it.
+/// The key with the token from before the cluster was secured, until all nodes refuse it.
 const EXPOSED: &str = "exposed";
 
-/// How far a cluster with keys is closed.
+/// How far a cluster with credentials is secured.
 #[derive(Clone, Debug)]
 pub struct Closing {
     /// How tools reach the nodes.
     pub trust: Trust,
-    /// When it was closed, or 0 if it began so. `None`: its token may still travel in clear text.
+    /// When it was secured, or 0 if it began so. `None`: its token may still travel in clear text.
     pub closed_at: Option<u64>,
     /// Whether all running nodes use the newest folder.
     pub is_confirmed: bool,
@@ -33,7 +33,7 @@ pub struct Closing {
     pub is_old_token_refused: bool,
 }
 
-/// `secret` as it should be next. `closing`: `None` for an open cluster.
+/// `secret` as it should be next. `closing`: `None` for an unsecured cluster.
 pub fn follow(mut secret: Secret, closing: Option<&Closing>) -> Secret {
     put(&mut secret, CA, closing.map(|closing| closing.trust.ca.as_str()));
     put(&mut secret, CLEAR_TEXT, closing.filter(|closing| closing.trust.may_fall_back).map(|_| "true"));
@@ -67,7 +67,8 @@ pub fn trust(secret: &Secret) -> Option<Trust> {
     Some(Trust { ca: secrets::text(secret, CA)?.to_owned(), may_fall_back })
 }
 
-/// The token from before closing, once it has left the Secret's list. Nodes accept it until their pods have that list.
+/// The token from before the cluster was secured, once it has left the Secret's list. Nodes accept it until their pods
+/// have that list.
 pub fn dropped_after_closing(secret: &Secret) -> Option<&str> {
     secrets::text(secret, EXPOSED).filter(|exposed| !tokens(secret).0.iter().any(|token| token == exposed))
 }
