@@ -158,9 +158,9 @@ impl ClusterCredentials {
         reports: &[Report],
     ) -> Result<ClusterCredentials, KeysError> {
         let ca = Authority::new(now)?;
-        let is_closed = spec.mode == SecurityMode::Required && reports.iter().all(|report| report.has_folder);
+        let is_secured = spec.mode == SecurityMode::Required && reports.iter().all(|report| report.has_folder);
         Ok(ClusterCredentials {
-            mode: if is_closed { SecurityMode::Required } else { SecurityMode::Optional },
+            mode: if is_secured { SecurityMode::Required } else { SecurityMode::Optional },
             closed_at: None,
             ca_generation: spec.ca_generation,
             node: ca.certify_nodes(names, now)?,

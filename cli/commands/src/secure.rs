@@ -102,7 +102,7 @@ async fn first(
              That makes a new CA and new tokens, and requests fail until all nodes and applications have them.\n{UNCHANGED}"
         )));
     }
-    if !nodes.iter().any(|node| matches!(node.found, Found::Open)) {
+    if !nodes.iter().any(|node| matches!(node.found, Found::Unsecured)) {
         return Err(Failure::unavailable("no node answers, so it is unknown whether they have keys or clients").hint(
             "For a cluster that does not run yet, leave out --endpoint and DRIFTKV_ENDPOINTS. Nothing was changed.",
         ));

@@ -112,7 +112,7 @@ impl Seen {
     fn text(&self, paint: Paint) -> String {
         let table = table(paint, &self.answers, &self.silent, self.layout.as_ref());
         let known = known(&self.answers);
-        heading(paint, &known) + &table + Summary::of(&known).open_line() + &self.remarks(paint, "", usize::MAX)
+        heading(paint, &known) + &table + Summary::of(&known).unsecured_line() + &self.remarks(paint, "", usize::MAX)
     }
 
     /// The lines below the table: which nodes did not answer, which hints wait, whether the

@@ -5,7 +5,7 @@
 //! Not here: what each step does (`plan`, `data_dir`, `closed`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod anew;
-#[cfg_attr(not(feature = "secure"), path = "up/open.rs")]
+#[cfg_attr(not(feature = "secure"), path = "up/unsecured.rs")]
 pub mod closed;
 pub mod data_dir;
 pub mod group;
@@ -43,7 +43,7 @@ use restoring::Restoring;
 use resume::Resumed;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
-const OPEN: &str = "the cluster is open: every account on this machine can read and write\n";
+const UNSECURED: &str = "the cluster is open: every account on this machine can read and write\n";
 
 /// Runs the command until a signal comes.
 pub async fn run(args: &UpArgs) -> Result<(), Failure> {

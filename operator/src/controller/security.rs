@@ -37,7 +37,7 @@ use super::nodes::{NodeAdmin, Trust};
 use super::observe::{Observed, at};
 use super::plan::{MOVING, condition};
 use super::reason::Reason;
-use super::token::{self, Closing};
+use super::token::{self, Securing};
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
 use crate::credentials::{ClusterCredentials, KEYS_FILE};
 use crate::spec::{SecurityMode, UserSpec};
@@ -139,7 +139,7 @@ impl Step<'_> {
             course::refuse_older_spec(self.cluster, found, keys)?;
         }
         match course::next(self.cluster, &stored, self.seen.as_ref(), now)? {
-            Course::Open => {
+            Course::Unsecured => {
                 self.report(None, verdict::open());
                 self.share(admin, None).await.map(drop)
             }
@@ -176,13 +176,13 @@ impl Step<'_> {
         let write = self.secrets.change(&self.names.keys_secret(), found.as_ref(), &stored_files(keys))?;
         let is_due = found.as_ref().and_then(|found| secrets::text(found, KEYS_FILE)) != Some(&keys.to_text());
         let is_paused = pause(self.cluster).is_some();
-        let closing = if is_paused { None } else { self.closing(keys, admin.as_ref()).await };
-        if is_due || !has_it || is_changed(admin.as_ref(), closing.as_ref()) || (write.is_some() && !is_paused) {
+        let securing = if is_paused { None } else { self.securing(keys, admin.as_ref()).await };
+        if is_due || !has_it || is_changed(admin.as_ref(), securing.as_ref()) || (write.is_some() && !is_paused) {
             self.commit(write, found).await?;
             self.write(self.secrets.change(&name, node.as_ref(), &files)?).await?;
         }
         self.outcome.has_folder = (!is_paused).then_some(true);
-        let admin = if closing.is_some() { self.share(admin, closing).await? } else { admin };
+        let admin = if securing.is_some() { self.share(admin, securing).await? } else { admin };
         self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
         course::refuse_dropped(self.cluster, keys)
     }
@@ -202,9 +202,9 @@ impl Step<'_> {
             Err(error) => (self.fail(error), false),
         };
         let (users, former) = self.users(keys, known_users(found.as_ref(), stored)).await;
-        let closing = self.closing(keys, admin.as_ref()).await;
+        let securing = self.securing(keys, admin.as_ref()).await;
         let write = self.secrets.change_keys(found.as_ref(), &stored_files(keys), &former)?;
-        if write.is_some() || node.is_some() || !users.is_empty() || is_changed(admin.as_ref(), closing.as_ref()) {
+        if write.is_some() || node.is_some() || !users.is_empty() || is_changed(admin.as_ref(), securing.as_ref()) {
             self.commit(write, found).await?;
         }
         self.remember(Some(keys));
@@ -220,7 +220,7 @@ impl Step<'_> {
         for write in users {
             self.attempt(Some(write)).await;
         }
-        let admin = if closing.is_some() { self.share(admin, closing).await? } else { admin };
+        let admin = if securing.is_some() { self.share(admin, securing).await? } else { admin };
         // Order: tools learn that they may fall back before the first pod loses its TLS.
         if is_opening {
             self.outcome.has_folder = Some(false);
@@ -279,22 +279,22 @@ impl Step<'_> {
     }
 
     /// What the admin Secret needs to know. `None`: that depends on pods which could not be observed.
-    async fn closing(&self, keys: &ClusterCredentials, admin: Option<&Secret>) -> Option<Closing> {
+    async fn securing(&self, keys: &ClusterCredentials, admin: Option<&Secret>) -> Option<Securing> {
         let seen = self.seen.as_ref()?;
-        let mut closing = course::closing(keys, seen);
-        if let Some(exposed) = admin.and_then(token::dropped_after_closing).filter(|_| closing.is_confirmed) {
+        let mut securing = course::securing(keys, seen);
+        if let Some(exposed) = admin.and_then(token::dropped_after_securing).filter(|_| securing.is_confirmed) {
             let ips = seen.running().filter_map(|pod| pod.ip.as_ref());
             let addresses: Vec<String> = ips.map(|ip| at(ip, ADMIN_PORT)).collect();
             let answers = join_all(addresses.iter().map(|address| self.nodes.refuses(address, exposed))).await;
-            closing.is_old_token_refused = answers.into_iter().all(|refuses| refuses);
+            securing.is_old_token_refused = answers.into_iter().all(|refuses| refuses);
         }
-        Some(closing)
+        Some(securing)
     }
 
     /// Gives the admin Secret the CA, or takes it away. Returns the Secret as it is then.
-    async fn share(&mut self, admin: Option<Secret>, closing: Option<Closing>) -> Result<Option<Secret>, Error> {
+    async fn share(&mut self, admin: Option<Secret>, securing: Option<Securing>) -> Result<Option<Secret>, Error> {
         let Some(admin) = admin.filter(|_| pause(self.cluster).is_none()) else { return Ok(None) };
-        let wanted = token::follow(admin.clone(), closing.as_ref());
+        let wanted = token::follow(admin.clone(), securing.as_ref());
         if wanted == admin { Ok(Some(admin)) } else { self.write(Some(Write::Replace(wanted))).await }
     }
 
@@ -355,9 +355,9 @@ impl Outcome {
         // A CRD without `security` has no place for it.
         let has_place = cluster.spec.security.is_some() || course::remembered(cluster).is_some();
         status.ca_generation = self.ca_generation.filter(|_| has_place);
-        let is_open = !cluster.spec.wants_keys() && self.ca_generation.is_none();
+        let is_unsecured = !cluster.spec.wants_keys() && self.ca_generation.is_none();
         let verdict = match &self.error {
-            Some(error) if !is_open => verdict::failure(error),
+            Some(error) if !is_unsecured => verdict::failure(error),
             _ => self.verdict.unwrap_or_else(verdict::open),
         };
         set(status, SECURED, verdict.value, verdict.reason, &verdict.words);
@@ -378,8 +378,8 @@ impl Outcome {
     }
 }
 
-fn is_changed(admin: Option<&Secret>, closing: Option<&Closing>) -> bool {
-    admin.zip(closing).is_some_and(|(admin, closing)| token::follow(admin.clone(), Some(closing)) != *admin)
+fn is_changed(admin: Option<&Secret>, securing: Option<&Securing>) -> bool {
+    admin.zip(securing).is_some_and(|(admin, securing)| token::follow(admin.clone(), Some(securing)) != *admin)
 }
 
 fn stored_files(keys: &ClusterCredentials) -> Files {

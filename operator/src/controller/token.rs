@@ -5,7 +5,7 @@
 //! So nobody is locked out, and no node restarts.
 //! Invariants: a Secret that is as it should be is not written. A Secret that is not ours is not
 //! touched. No token appears in logs or messages.
-//! Not here: what a secured cluster adds (`token/closing.rs`), and how nodes check tokens
+//! Not here: what a secured cluster adds (`token/securing.rs`), and how nodes check tokens
 //! (`node/src/api/admin/gate.rs`).
 
 use std::fmt;
@@ -20,11 +20,11 @@ use super::plan::hex;
 use super::security::secrets::{self, Secrets, Write};
 use crate::crd::KVCluster;
 
-mod closing;
+mod securing;
 #[cfg(test)]
 mod tests;
 
-pub use closing::{Closing, dropped_after_closing, follow, is_rotated, trust};
+pub use securing::{Securing, dropped_after_securing, follow, is_rotated, trust};
 
 const TOKEN: &str = "token";
 /// The key that nodes see as a file.

@@ -102,26 +102,26 @@ fn for_twelve_years_a_cluster_renews_itself_and_the_first_ca_works_until_it_ends
 }
 
 #[test]
-fn a_serving_cluster_is_closed_only_when_no_node_lacks_the_folder() {
-    let (spec, open) = (SecuritySpec::default(), report(false, Uses::Folder(String::new())));
-    let keys = ClusterCredentials::next(None, &spec, &[], NOW, &open).unwrap();
+fn a_serving_cluster_is_secured_only_when_no_node_lacks_the_folder() {
+    let (spec, unsecured) = (SecuritySpec::default(), report(false, Uses::Folder(String::new())));
+    let keys = ClusterCredentials::next(None, &spec, &[], NOW, &unsecured).unwrap();
     assert_eq!((keys.mode(), token(&keys)), (Optional, None));
-    assert_eq!(next(&keys, &spec, NOW, &open), keys);
+    assert_eq!(next(&keys, &spec, NOW, &unsecured), keys);
     let keys = next(&keys, &spec, NOW, &confirming(&keys));
     assert_eq!((keys.mode(), keys.closed_at()), (Required, Some(NOW)));
-    assert_eq!(next(&keys, &spec, NOW, &open).mode(), Required, "it never goes back by itself");
+    assert_eq!(next(&keys, &spec, NOW, &unsecured).mode(), Required, "it never goes back by itself");
     assert!(token(&next(&keys, &spec, NOW, &confirming(&keys))).is_some());
 }
 
 #[test]
 fn nodes_keep_their_folder_until_each_has_run_under_optional() {
-    let open = SecuritySpec { mode: Disabled, ..SecuritySpec::default() };
-    let closed = first(&SecuritySpec::default());
-    let keys = next(&closed, &open, NOW, &confirming(&closed));
-    for reports in [&confirming(&closed)[..], &report(true, Uses::Stopped), &report(true, Uses::Unknown), &[]] {
-        assert_eq!(next(&keys, &open, NOW, reports).mode(), Optional);
+    let unsecured = SecuritySpec { mode: Disabled, ..SecuritySpec::default() };
+    let secured = first(&SecuritySpec::default());
+    let keys = next(&secured, &unsecured, NOW, &confirming(&secured));
+    for reports in [&confirming(&secured)[..], &report(true, Uses::Stopped), &report(true, Uses::Unknown), &[]] {
+        assert_eq!(next(&keys, &unsecured, NOW, reports).mode(), Optional);
     }
-    assert_eq!(next(&keys, &open, NOW, &confirming(&keys)).mode(), Disabled);
+    assert_eq!(next(&keys, &unsecured, NOW, &confirming(&keys)).mode(), Disabled);
 }
 
 #[test]

@@ -132,9 +132,9 @@ impl UserSpec {
 
 /// The rule that one spec is not unsecured while the other has the mode `Required`.
 #[cfg(feature = "crd")]
-pub(super) fn no_leap(open: &str, closed: &str) -> kube::core::Rule {
-    let is_not_open = format!("has({open}.security) && {open}.security.mode != 'Disabled'");
-    let rule = format!("({is_not_open}) || !has({closed}.security) || {closed}.security.mode != 'Required'");
+pub(super) fn no_leap(unsecured: &str, secured: &str) -> kube::core::Rule {
+    let has_security = format!("has({unsecured}.security) && {unsecured}.security.mode != 'Disabled'");
+    let rule = format!("({has_security}) || !has({secured}.security) || {secured}.security.mode != 'Required'");
     kube::core::Rule::new(rule).field_path(".security")
 }
 

@@ -17,7 +17,7 @@ pub struct Disk {
     pub hold: Option<BackupHold>,
     /// Whether it has all data that its node should have.
     pub has_data: bool,
-    pub is_closed: bool,
+    pub is_secured: bool,
     boot: u64,
     /// The last value of `--restore`.
     restore: String,
@@ -102,7 +102,7 @@ impl World {
     }
 
     pub fn mount(&mut self, pod: &str, mounts: Mounts) {
-        self.disk_mut(pod).is_closed =
+        self.disk_mut(pod).is_secured =
             mounts.folder.as_ref().is_some_and(|folder| access(folder).mode == Mode::Required);
         self.processes.get_mut(pod).unwrap().mounts = mounts;
     }

@@ -123,7 +123,7 @@ impl World {
         let wanted = list(&spec["users"]).iter().map(|user| json!([user["name"], user["tokens"]]));
         let has_users = keys.users().iter().map(|user| json!([user.name, user.tokens])).eq(wanted);
         let folder = Some(keys.node_files());
-        let has_folder = |pod: &String| self.disk(pod).is_closed && self.processes[pod].mounts.folder == folder;
+        let has_folder = |pod: &String| self.disk(pod).is_secured && self.processes[pod].mounts.folder == folder;
         let has_ca = spec["caGeneration"] == keys.ca_generation() && !keys.is_replacing_ca();
         has_users && has_ca && self.running(name(cluster)).iter().all(has_folder)
     }

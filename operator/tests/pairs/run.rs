@@ -54,7 +54,7 @@ pub struct Case {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Start {
     replicas: usize,
-    is_closed: bool,
+    is_secured: bool,
 }
 
 pub struct Run {
@@ -83,7 +83,7 @@ impl Start {
         let both = [first, second];
         let security = both.into_iter().find(|it| matches!(it, Operation::Close | Operation::Open | Operation::Rotate));
         let replicas = 3 + both.iter().filter(|it| **it == Operation::Shrink).count();
-        Start { replicas, is_closed: security.is_some_and(|it| it != Operation::Close) }
+        Start { replicas, is_secured: security.is_some_and(|it| it != Operation::Close) }
     }
 }
 
@@ -113,7 +113,7 @@ impl Run {
         for class in CLASSES {
             world.create("storageclasses", json!({"metadata": {"name": class}, "provisioner": class}));
         }
-        let mode = if start.is_closed { "Required" } else { "Disabled" };
+        let mode = if start.is_secured { "Required" } else { "Disabled" };
         let spec = json!({"replicas": start.replicas, "partitions": 8, "image": "driftkv",
             "storage": {"className": CLASSES[0]}, "backups": {"schedule": "@yearly", "keep": 1},
             "security": {"mode": mode, "caGeneration": 1, "users": [{"name": "app", "tokens": [1]}]}});
@@ -287,7 +287,7 @@ impl Run {
                 is_held,
                 members,
                 disk.has_data,
-                disk.is_closed
+                disk.is_secured
             ]));
         }
         let facts = json!(facts).to_string();

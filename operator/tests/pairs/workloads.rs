@@ -105,7 +105,7 @@ impl World {
             |reason| json!({"containerStatuses": [{"name": "node", "state": {"waiting": {"reason": reason}}}]});
         let status = if container["image"] == BROKEN {
             waiting("ImagePullBackOff")
-        } else if self.disks[&volume].is_closed && mounts.folder.is_none() {
+        } else if self.disks[&volume].is_secured && mounts.folder.is_none() {
             self.require(self.disks[&volume].state() != "serving", || {
                 format!("{name} was started on closed data without TLS")
             });

@@ -64,12 +64,12 @@ impl Run<'_> {
     fn awaited(&self, node: &Node) -> Option<String> {
         let is_opening = self.state.keys.mode() == SecurityMode::Disabled;
         let why = match &node.found {
-            Found::Open if is_opening => return None,
+            Found::Unsecured if is_opening => return None,
             Found::Credentials { .. } if is_opening => "it still runs with --security-dir",
             Found::Credentials { problem, .. } if !problem.is_empty() => problem,
             _ if self.state.is_used_by(node) => return None,
             Found::Credentials { .. } | Found::Stopped => "it does not use the newest files yet",
-            Found::Open => "it speaks no TLS",
+            Found::Unsecured => "it speaks no TLS",
             Found::OtherKeys => "its certificate is of other keys, or has ended",
             Found::OtherToken => "it refuses the admin token; its --admin-token-file must be node/accepted",
             Found::Unknown(why) => why.strip_prefix(&format!("{}: ", node.name)).unwrap_or(why),
@@ -97,7 +97,7 @@ impl Run<'_> {
 
     fn to_go_on(&self, is_waiting: bool) -> Vec<String> {
         let (state, mut steps) = (self.state, self.to_hand_out());
-        let has_open = self.nodes.iter().any(|node| matches!(node.found, Found::Open));
+        let has_unsecured = self.nodes.iter().any(|node| matches!(node.found, Found::Unsecured));
         if self.nodes.iter().any(|node| matches!(node.found, Found::OtherKeys)) {
             let check = "Check that --out is the directory of this cluster. Other keys would cut off its applications.";
             steps.insert(0, check.to_owned());
@@ -108,13 +108,13 @@ impl Run<'_> {
                 self.path(NODE)
             ));
         }
-        if has_open && state.keys.mode() == SecurityMode::Required {
+        if has_unsecured && state.keys.mode() == SecurityMode::Required {
             steps.push(
                 "A node without TLS cannot talk to closed ones. If clients still use it, set `mode: Optional` first."
                     .to_owned(),
             );
         }
-        if has_open {
+        if has_unsecured {
             steps.push(format!("Restart the nodes without TLS one by one, with\n{}", flags()));
         }
         if is_waiting || self.needs_another_run() {

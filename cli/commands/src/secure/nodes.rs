@@ -33,7 +33,7 @@ pub enum Found {
         other_token: Option<(String, bool)>,
     },
     /// It speaks no TLS.
-    Open,
+    Unsecured,
     /// Its certificate is of another CA, or has ended.
     OtherKeys,
     /// It refuses our admin token.
@@ -54,7 +54,7 @@ impl Node {
     pub fn report(&self, wanted: SecurityMode) -> Report {
         let (has_folder, uses) = match &self.found {
             Found::Credentials { hash, .. } => (true, Uses::Folder(hash.clone())),
-            Found::Open => (false, Uses::Folder(String::new())),
+            Found::Unsecured => (false, Uses::Folder(String::new())),
             Found::Stopped => (true, Uses::Stopped),
             // Securing waits for a node without a folder, and turning security off for one that has a folder.
             Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => {
@@ -101,9 +101,9 @@ fn found(answer: &Result<StatusReply, admin::Error>, other_token: Option<(String
         Ok(StatusReply { security: Some(told), .. }) => {
             Found::Credentials { hash: told.folder_hash.clone(), problem: told.problem.clone(), other_token }
         }
-        Ok(_) => Found::Open,
+        Ok(_) => Found::Unsecured,
         Err(error) => match Refusal::of_admin(error) {
-            Some(Refusal::NoTls) => Found::Open,
+            Some(Refusal::NoTls) => Found::Unsecured,
             Some(Refusal::Certificate) => Found::OtherKeys,
             Some(_) => Found::OtherToken,
             None => Found::Unknown(error.to_string()),

@@ -80,7 +80,7 @@ impl State {
         let have_keys = nodes.iter().all(|node| matches!(node.found, Found::Credentials { .. } | Found::Stopped));
         let may_be_open = match keys.mode() {
             SecurityMode::Disabled => true,
-            SecurityMode::Optional if nodes.iter().any(|node| matches!(node.found, Found::Open)) => true,
+            SecurityMode::Optional if nodes.iter().any(|node| matches!(node.found, Found::Unsecured)) => true,
             SecurityMode::Optional => self.may_be_open && !have_keys,
             SecurityMode::Required => false,
         };
@@ -120,7 +120,7 @@ impl State {
                 *hash == self.keys.folder_hash() && self.other_token().is_none_or(as_wanted)
             }
             Found::Stopped => true,
-            Found::Open | Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => false,
+            Found::Unsecured | Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => false,
         }
     }
 
@@ -170,8 +170,8 @@ mod tests {
     }
 
     #[test]
-    fn closing_gives_users_their_files_first_and_replaces_the_admin_token_however_late_the_nodes_are() {
-        let first = State::first("t", &spec(SecurityMode::Optional), &[node(Found::Open)]).unwrap();
+    fn securing_gives_users_their_files_first_and_replaces_the_admin_token_however_late_the_nodes_are() {
+        let first = State::first("t", &spec(SecurityMode::Optional), &[node(Found::Unsecured)]).unwrap();
         let (mut state, mut has) = (first.clone(), first.clone());
         for turn in 0..20 {
             let next = state.next(&spec(SecurityMode::Required), &[using(&has, &state)], now()).unwrap();

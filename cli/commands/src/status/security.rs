@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::program;
 use crate::style::{count, date, duration};
 
-const OPEN: &str = "open";
+const UNSECURED: &str = "open";
 
 /// What the nodes that answer say together.
 #[derive(Default)]
@@ -56,13 +56,13 @@ impl<'a> Summary<'a> {
 
     /// The mode of the node that demands least. `None` if no node answers.
     fn mode(&self) -> Option<&'static str> {
-        [OPEN, "Optional", "Required"].into_iter().find(|mode| self.modes.contains_key(mode))
+        [UNSECURED, "Optional", "Required"].into_iter().find(|mode| self.modes.contains_key(mode))
     }
 
     /// The line of a cluster in which no node speaks TLS. It is empty for any other.
-    pub fn open_line(&self) -> &'static str {
-        let is_open = self.mode().is_some() && self.ends_ms.is_none();
-        if is_open { "security: open; anyone who reaches a node can read and write\n" } else { "" }
+    pub fn unsecured_line(&self) -> &'static str {
+        let is_unsecured = self.mode().is_some() && self.ends_ms.is_none();
+        if is_unsecured { "security: open; anyone who reaches a node can read and write\n" } else { "" }
     }
 
     /// The lines of a cluster in which some node speaks TLS.
@@ -123,7 +123,7 @@ pub fn json(told: &SecurityStatus) -> Value {
 }
 
 fn mode(told: Option<&SecurityStatus>) -> &'static str {
-    told.map_or(OPEN, |told| if told.is_required { "Required" } else { "Optional" })
+    told.map_or(UNSECURED, |told| if told.is_required { "Required" } else { "Optional" })
 }
 
 #[cfg(test)]
@@ -133,7 +133,7 @@ mod tests {
     use super::{SecurityStatus, StatusReply, Summary};
 
     #[test]
-    fn a_cluster_is_as_open_as_its_weakest_node_and_uses_are_summed_up() {
+    fn a_cluster_is_as_secure_as_its_weakest_node_and_uses_are_summed_up() {
         let node = |name: &str, is_required, last_used_ms, problem: &str| {
             let security = SecurityStatus {
                 external_ends_ms: 0,
@@ -158,6 +158,6 @@ mod tests {
         ];
         assert_eq!(Summary::of(&[&a, &b]).remarks(60_000), lines);
         assert_eq!(Summary::of(&[&a, &StatusReply::default()]).json().get("mode"), Some(&"open".into()));
-        assert!(Summary::of(&[]).open_line().is_empty() && Summary::of(&[&a]).open_line().is_empty());
+        assert!(Summary::of(&[]).unsecured_line().is_empty() && Summary::of(&[&a]).unsecured_line().is_empty());
     }
 }

@@ -47,7 +47,7 @@ impl Security {
             // An unsecured cluster needs no credentials, so it does not miss them.
             let state = stored.ok().flatten();
             let is_required = state.as_ref().is_some_and(|state| state.keys.mode() == SecurityMode::Required);
-            if is_required || plan.has_closed_node() {
+            if is_required || plan.has_secured_node() {
                 let message =
                     format!("{} holds a closed cluster, and this manifest would open it", plan.data().display());
                 return Err(Failure::usage(message).hint(
@@ -89,7 +89,7 @@ impl Security {
     /// Says whether the cluster is unsecured or secured, and where the credentials are.
     pub fn words(&self, plan: &Plan) -> String {
         let Some(state) = &self.state else {
-            return super::OPEN.to_owned();
+            return super::UNSECURED.to_owned();
         };
         let what = match state.keys.mode() {
             SecurityMode::Required => "the cluster is closed: callers need TLS and a token",

@@ -1,7 +1,7 @@
 //! What `up` will run: a name, a zone, four ports, a data directory and a command line for each
 //! node of a manifest.
 //! Invariant: equal manifests, directories and base ports give equal plans. Everything but
-//! the checks, `has_closed_node`, `make_dirs` and `note_settled` is pure.
+//! the checks, `has_secured_node`, `make_dirs` and `note_settled` is pure.
 //! Not here: the rules of a manifest (`driftkv_operator::manifest`).
 
 mod arguments;
@@ -161,7 +161,7 @@ impl Plan {
     }
 
     /// Whether some node ran under `Required` last. It notes that in its directory.
-    pub fn has_closed_node(&self) -> bool {
+    pub fn has_secured_node(&self) -> bool {
         self.nodes.iter().any(|node| node.data.join("closed").exists())
     }
 

@@ -205,7 +205,7 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
     if let Some((_, member, _)) = lost::strangers(inputs).next().filter(|_| !backup.held(inputs).is_empty()) {
         return BackupPlan::failure(&format!("{} has lost its volume meanwhile", member.name));
     }
-    if recorded::is_closed_since(inputs, snapshots) {
+    if recorded::is_secured_since(inputs, snapshots) {
         return BackupPlan::failure("the cluster was closed while its snapshots were taken");
     }
     let running = |words: &str| BackupPlan::say(Reason::BackupRunning, words);

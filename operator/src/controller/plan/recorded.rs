@@ -87,9 +87,9 @@ fn mode_of_nodes(inputs: &Inputs<'_>) -> SecurityMode {
 }
 
 /// Whether `snapshots` record an unsecured cluster, and may yet copy a secured volume.
-pub(super) fn is_closed_since(inputs: &Inputs<'_>, snapshots: &Snapshots) -> bool {
+pub(super) fn is_secured_since(inputs: &Inputs<'_>, snapshots: &Snapshots) -> bool {
     let mut specs = snapshots.values().filter_map(|snapshot| snapshot.spec.as_ref());
-    let is_open =
+    let is_unsecured =
         |security: Option<&Value>| security.and_then(|it| it.get("mode")).is_none_or(|mode| mode == "Disabled");
-    mode_of_nodes(inputs) == SecurityMode::Required && specs.any(|spec| is_open(spec.get("security")))
+    mode_of_nodes(inputs) == SecurityMode::Required && specs.any(|spec| is_unsecured(spec.get("security")))
 }

@@ -285,8 +285,8 @@ fn only_the_folder_and_the_external_secret_change_the_objects() {
     let more = json!({"mode": "Optional", "users": [{"name": "a", "tokens": [2]}], "names": ["kv"], "caGeneration": 2});
     assert_eq!(with(more), with(json!({})));
 
-    let closed = with(json!({"externalSecret": "public"}));
-    let pod = &body(&closed, Kind::StatefulSet)["spec"]["template"]["spec"];
+    let secured = with(json!({"externalSecret": "public"}));
+    let pod = &body(&secured, Kind::StatefulSet)["spec"]["template"]["spec"];
     let items = json!([{"key": "tls.crt", "path": "external.crt"}, {"key": "tls.key", "path": "external.key"}]);
     let sources = json!([
         {"secret": {"name": "demo-node", "optional": false}},
@@ -295,7 +295,7 @@ fn only_the_folder_and_the_external_secret_change_the_objects() {
     assert_eq!(pod["volumes"][2]["projected"]["sources"], sources);
     let node = &pod["containers"][0];
     let line = format!("security-dir: {}\n", node["volumeMounts"][3]["mountPath"].as_str().unwrap());
-    assert!(body(&closed, Kind::ConfigMap)["data"]["node.yaml"].as_str().unwrap().ends_with(&line));
+    assert!(body(&secured, Kind::ConfigMap)["data"]["node.yaml"].as_str().unwrap().ends_with(&line));
     assert_eq!(node["readinessProbe"]["grpc"]["port"], 7402);
-    assert!(closed.iter().all(|wanted| !wanted.body.to_string().contains("h2c")));
+    assert!(secured.iter().all(|wanted| !wanted.body.to_string().contains("h2c")));
 }

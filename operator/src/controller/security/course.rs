@@ -16,7 +16,7 @@ use crate::controller::error::Error;
 use crate::controller::names::{ANNOTATION_REVOKE, Names, pause};
 use crate::controller::nodes::Trust;
 use crate::controller::reason::Reason;
-use crate::controller::token::Closing;
+use crate::controller::token::Securing;
 use crate::crd::KVCluster;
 use crate::credentials::{ClusterCredentials, KEYS_FILE, KeysError};
 use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
@@ -39,7 +39,7 @@ pub(super) enum Stored {
 #[derive(Debug)]
 pub(super) enum Course {
     /// The cluster has no credentials, and needs none.
-    Open,
+    Unsecured,
     /// It gets its first credentials in a later pass.
     Wait,
     /// Its credentials are lost. They were of this generation.
@@ -111,7 +111,7 @@ fn without_keys(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, n
     let asked = wanted(cluster).ca_generation;
     let had = remembered(cluster).unwrap_or(asked);
     match stored {
-        _ if !wants_keys && !is_lost => Ok(Course::Open),
+        _ if !wants_keys && !is_lost => Ok(Course::Unsecured),
         Stored::Foreign => Err(Error::NameTaken { what: format!("Secret {name}") }),
         Stored::Earlier => Err(Error::Declined {
             reason: Reason::WaitingForDeletion,
@@ -201,10 +201,10 @@ pub(super) fn trust(stored: &Stored, shared: Option<Trust>) -> Option<Trust> {
 }
 
 /// What the admin Secret follows.
-pub(super) fn closing(keys: &ClusterCredentials, seen: &Seen<'_>) -> Closing {
+pub(super) fn securing(keys: &ClusterCredentials, seen: &Seen<'_>) -> Securing {
     let is_required = keys.mode() == SecurityMode::Required;
     let may_fall_back = keys.mode() == SecurityMode::Disabled || !seen.lacking().is_empty();
-    Closing {
+    Securing {
         trust: Trust { ca: keys.ca_pem(), may_fall_back },
         closed_at: (is_required && !may_fall_back).then(|| keys.closed_at().unwrap_or_default()),
         is_confirmed: keys.awaited(&seen.reports).is_empty(),

@@ -48,10 +48,10 @@ impl World {
         let Ok(Course::Follow(keys)) = course::next(&cluster, &Stored::Absent, Some(&Seen::default()), NOW) else {
             panic!()
         };
-        let closing = course::closing(&keys, &Seen::default());
+        let securing = course::securing(&keys, &Seen::default());
         let admin =
             filled(&cluster, "demo-admin", None, &[("token", "one".to_owned()), ("accepted", "one".to_owned())].into());
-        let admin = token::follow(admin.unwrap(), Some(&closing));
+        let admin = token::follow(admin.unwrap(), Some(&securing));
         let mut observed = Observed::default();
         let set = build(&cluster, &Defaults::new("driftkv:1")).unwrap().pop().unwrap();
         observed.objects.push(Found {
@@ -121,7 +121,7 @@ fn a_silent_node_is_awaited_and_a_stopped_one_is_not() {
 }
 
 #[test]
-fn an_old_image_never_looks_closed_whether_it_crashes_or_runs_open() {
+fn an_old_image_never_looks_secured_whether_it_crashes_or_runs_unsecured() {
     let mut world = World::new(json!({}));
     world.observed.nodes.get_mut(&1).unwrap().security = None;
     assert!(world.verdict().starts_with("False/Closing"));
@@ -130,7 +130,7 @@ fn an_old_image_never_looks_closed_whether_it_crashes_or_runs_open() {
 }
 
 #[test]
-fn a_stateful_set_without_the_folder_keeps_a_cluster_from_closing_even_without_pods() {
+fn a_stateful_set_without_the_folder_keeps_a_cluster_from_being_secured_even_without_pods() {
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({"mode": "Required"}));
     assert_eq!(world.next(Some(&world.seen()), NOW).mode(), SecurityMode::Required);
@@ -140,7 +140,7 @@ fn a_stateful_set_without_the_folder_keeps_a_cluster_from_closing_even_without_p
 }
 
 #[test]
-fn a_pass_that_sees_nothing_revokes_and_renews_but_neither_closes_nor_opens() {
+fn a_pass_that_sees_nothing_revokes_and_renews_but_turns_security_neither_on_nor_off() {
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({"mode": "Required", "users": []}));
     let next = world.next(None, NOW + 90 * DAY);
@@ -152,7 +152,7 @@ fn a_pass_that_sees_nothing_revokes_and_renews_but_neither_closes_nor_opens() {
 }
 
 #[test]
-fn a_spec_that_has_lost_its_security_opens_nothing() {
+fn a_spec_that_has_lost_its_security_turns_nothing_off() {
     let mut world = World::new(json!({}));
     world.cluster = cluster(Value::Null);
     assert_eq!(world.next(Some(&world.seen()), NOW), world.keys);
@@ -186,7 +186,7 @@ fn keys_from_before_the_last_ca_are_not_followed() {
 }
 
 #[test]
-fn keys_of_others_are_not_used_and_do_not_disturb_an_open_cluster() {
+fn keys_of_others_are_not_used_and_do_not_disturb_an_unsecured_cluster() {
     let world = World::new(json!({}));
     let mut secret = filled(&world.cluster, "demo-keys", None, &stored_files(&world.keys)).unwrap();
     assert_eq!(Stored::of(&world.cluster, Some(&secret)).keys(), Some(&world.keys));
@@ -197,7 +197,7 @@ fn keys_of_others_are_not_used_and_do_not_disturb_an_open_cluster() {
     for (stored, reason) in [(earlier, Reason::WaitingForDeletion), (foreign, Reason::NameTaken)] {
         let next = |cluster: &KVCluster| course::next(cluster, &stored, Some(&Seen::default()), NOW);
         assert_eq!(next(&world.cluster).unwrap_err().reason(), reason);
-        assert!(matches!(next(&cluster(Value::Null)), Ok(Course::Open)));
+        assert!(matches!(next(&cluster(Value::Null)), Ok(Course::Unsecured)));
     }
 }
 
@@ -213,11 +213,12 @@ fn the_operator_falls_back_only_while_nodes_may_lack_tls() {
 }
 
 #[test]
-fn the_admin_token_is_rotated_once_after_closing_is_confirmed() {
+fn the_admin_token_is_rotated_once_after_securing_is_confirmed() {
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({}));
     world.keys = world.next(Some(&world.seen()), NOW);
-    let follow = |world: &World| token::follow(world.admin.clone(), Some(&course::closing(&world.keys, &world.seen())));
+    let follow =
+        |world: &World| token::follow(world.admin.clone(), Some(&course::securing(&world.keys, &world.seen())));
     assert_eq!(follow(&world), world.admin, "nodes still accept clear text");
     for ordinal in 0..3 {
         let folder_hash = world.keys.folder_hash();

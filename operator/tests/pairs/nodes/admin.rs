@@ -30,7 +30,7 @@ impl Admin {
         let mounts = &world.processes[pod].mounts;
         match &speaker.trust {
             Some(trust) => ensure(trust.may_fall_back || mounts.folder.is_some(), "the node speaks no TLS")?,
-            None => ensure(!world.disk(pod).is_closed, "the node needs TLS")?,
+            None => ensure(!world.disk(pod).is_secured, "the node needs TLS")?,
         }
         let age = speaker.tokens.all().iter().position(|token| mounts.accepted.contains(token));
         speaker.note_accepted(age.ok_or_else(|| NodeError("the token is refused".to_owned()))?);
@@ -64,7 +64,7 @@ impl NodeAdmin for Admin {
         let (disk, folder) = (world.disk(pod), world.processes[pod].mounts.folder.as_ref());
         let layout = disk.layout.clone().unwrap_or_default();
         let peer_address = format!("{pod}.{}-nodes.{NAMESPACE}.svc:{PEER_PORT}", stem(pod));
-        let security = |folder_hash| SecurityStatus { is_required: disk.is_closed, folder_hash, ..Default::default() };
+        let security = |folder_hash| SecurityStatus { is_required: disk.is_secured, folder_hash, ..Default::default() };
         Ok(StatusReply {
             incarnation: disk.incarnation,
             name: pod.to_owned(),
@@ -127,7 +127,7 @@ impl NodeAdmin for Admin {
         world.version += 1;
         let (fresh, disk) = (Disk::new(world.version), world.disk_mut(pod));
         ensure(disk.incarnation == incarnation && disk.state() != "serving", "this node has not retired")?;
-        *disk = Disk { is_closed: disk.is_closed, restore: disk.restore.clone(), ..fresh };
+        *disk = Disk { is_secured: disk.is_secured, restore: disk.restore.clone(), ..fresh };
         Ok(())
     }
 

@@ -17,7 +17,7 @@ impl Security {
     /// Refuses a manifest or a directory that needs credentials.
     pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
         let wants_keys = plan.spec.security.as_ref().is_some_and(|spec| spec.mode != SecurityMode::Disabled);
-        if wants_keys || plan.has_closed_node() { Err(unable()) } else { Ok(Security) }
+        if wants_keys || plan.has_secured_node() { Err(unable()) } else { Ok(Security) }
     }
 
     /// Has the nodes of `plan` reached without TLS.
@@ -28,7 +28,7 @@ impl Security {
 
     /// Says that the cluster is unsecured.
     pub fn words(&self, _: &Plan) -> String {
-        super::OPEN.to_owned()
+        super::UNSECURED.to_owned()
     }
 
     /// Never returns.

@@ -20,7 +20,7 @@ const EXPOSED: &str = "exposed";
 
 /// How far a cluster with credentials is secured.
 #[derive(Clone, Debug)]
-pub struct Closing {
+pub struct Securing {
     /// How tools reach the nodes.
     pub trust: Trust,
     /// When it was secured, or 0 if it began so. `None`: its token may still travel in clear text.
@@ -29,23 +29,23 @@ pub struct Closing {
     pub is_confirmed: bool,
     /// Whether any pod may know the present token.
     pub has_pods: bool,
-    /// Whether all running nodes refuse the token of [`dropped_after_closing`].
+    /// Whether all running nodes refuse the token of [`dropped_after_securing`].
     pub is_old_token_refused: bool,
 }
 
-/// `secret` as it should be next. `closing`: `None` for an unsecured cluster.
-pub fn follow(mut secret: Secret, closing: Option<&Closing>) -> Secret {
-    put(&mut secret, CA, closing.map(|closing| closing.trust.ca.as_str()));
-    put(&mut secret, CLEAR_TEXT, closing.filter(|closing| closing.trust.may_fall_back).map(|_| "true"));
-    match closing.and_then(|closing| Some((closing, closing.closed_at?))) {
+/// `secret` as it should be next. `securing`: `None` for an unsecured cluster.
+pub fn follow(mut secret: Secret, securing: Option<&Securing>) -> Secret {
+    put(&mut secret, CA, securing.map(|securing| securing.trust.ca.as_str()));
+    put(&mut secret, CLEAR_TEXT, securing.filter(|securing| securing.trust.may_fall_back).map(|_| "true"));
+    match securing.and_then(|securing| Some((securing, securing.closed_at?))) {
         None => {
             annotate(&mut secret, ANNOTATION_CLOSED_AT, None);
             put(&mut secret, EXPOSED, None);
         }
-        Some((closing, at)) if !is_marked(&secret, at) && closing.is_confirmed => {
-            rotate(&mut secret, at, closing.has_pods)
+        Some((securing, at)) if !is_marked(&secret, at) && securing.is_confirmed => {
+            rotate(&mut secret, at, securing.has_pods)
         }
-        Some((closing, _)) if closing.is_old_token_refused => put(&mut secret, EXPOSED, None),
+        Some((securing, _)) if securing.is_old_token_refused => put(&mut secret, EXPOSED, None),
         Some(_) => {}
     }
     secret
@@ -69,7 +69,7 @@ pub fn trust(secret: &Secret) -> Option<Trust> {
 
 /// The token from before the cluster was secured, once it has left the Secret's list. Nodes accept it until their pods
 /// have that list.
-pub fn dropped_after_closing(secret: &Secret) -> Option<&str> {
+pub fn dropped_after_securing(secret: &Secret) -> Option<&str> {
     secrets::text(secret, EXPOSED).filter(|exposed| !tokens(secret).0.iter().any(|token| token == exposed))
 }
 
