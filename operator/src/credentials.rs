@@ -89,7 +89,7 @@ pub enum Uses {
 
 /// Why there are no credentials. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
-pub enum KeysError {
+pub enum CredentialsError {
     /// The stored credentials cannot be read. The place is given, because the text is secret.
     #[error("the keys are damaged, or of a later release (line {line}, column {column})")]
     Damaged {
@@ -114,36 +114,38 @@ impl ClusterCredentials {
         hosts: &[String],
         now: u64,
         reports: &[Report],
-    ) -> Result<ClusterCredentials, KeysError> {
+    ) -> Result<ClusterCredentials, CredentialsError> {
         let names = certificates::names(hosts.iter().chain(&spec.names));
-        let mut keys = match last {
+        let mut credentials = match last {
             Some(last) => last.clone(),
             None => ClusterCredentials::first(spec, names.clone(), now, reports)?,
         };
-        let was_confirmed = keys.awaited(reports).is_empty();
-        keys.follow_mode(spec.mode, now, reports);
+        let was_confirmed = credentials.awaited(reports).is_empty();
+        credentials.follow_mode(spec.mode, now, reports);
         if spec.mode == SecurityMode::Disabled {
-            return keys.renewed(now);
+            return credentials.renewed(now);
         }
-        keys.users = spec.users.iter().map(|user| keys.holder(user)).collect();
-        if keys.leaving_ca.is_some() {
-            keys.leaving_ca.take_if(|_| was_confirmed);
-        } else if spec.ca_generation > keys.ca_generation || keys.ca.certificate.age(now) >= REPLACE_AFTER_SECONDS {
-            keys.replace_ca(now)?;
-            keys.ca_generation = keys.ca_generation.max(spec.ca_generation);
+        credentials.users = spec.users.iter().map(|user| credentials.holder(user)).collect();
+        if credentials.leaving_ca.is_some() {
+            credentials.leaving_ca.take_if(|_| was_confirmed);
+        } else if spec.ca_generation > credentials.ca_generation
+            || credentials.ca.certificate.age(now) >= REPLACE_AFTER_SECONDS
+        {
+            credentials.replace_ca(now)?;
+            credentials.ca_generation = credentials.ca_generation.max(spec.ca_generation);
         }
-        if keys.node.names != names {
-            keys.node = keys.ca.certify_nodes(names, now)?;
+        if credentials.node.names != names {
+            credentials.node = credentials.ca.certify_nodes(names, now)?;
         }
-        keys = keys.renewed(now)?;
-        if keys.awaited(reports).is_empty() && reports.iter().all(|report| report.has_folder) {
-            keys.users.iter_mut().for_each(Holder::give_newest);
+        credentials = credentials.renewed(now)?;
+        if credentials.awaited(reports).is_empty() && reports.iter().all(|report| report.has_folder) {
+            credentials.users.iter_mut().for_each(Holder::give_newest);
         }
-        Ok(keys)
+        Ok(credentials)
     }
 
     /// The same credentials, but with a new certificate if that is due. This needs no answer from any node.
-    pub fn renewed(mut self, now: u64) -> Result<ClusterCredentials, KeysError> {
+    pub fn renewed(mut self, now: u64) -> Result<ClusterCredentials, CredentialsError> {
         if self.node.certificate.age(now) >= RENEW_AFTER_SECONDS || self.node.certificate.begins_after(now) {
             self.node = self.ca.certify_nodes(self.node.names.clone(), now)?;
             self.bridges.retain(|bridge| bridge.ends_at > now);
@@ -156,7 +158,7 @@ impl ClusterCredentials {
         names: Vec<String>,
         now: u64,
         reports: &[Report],
-    ) -> Result<ClusterCredentials, KeysError> {
+    ) -> Result<ClusterCredentials, CredentialsError> {
         let ca = Authority::new(now)?;
         let is_secured = spec.mode == SecurityMode::Required && reports.iter().all(|report| report.has_folder);
         Ok(ClusterCredentials {
@@ -200,7 +202,7 @@ impl ClusterCredentials {
         holder
     }
 
-    fn replace_ca(&mut self, now: u64) -> Result<(), KeysError> {
+    fn replace_ca(&mut self, now: u64) -> Result<(), CredentialsError> {
         let new = Authority::new(now)?;
         self.bridges.insert(0, self.ca.vouch_for(&new, now)?);
         self.bridges.retain(|bridge| bridge.ends_at > now);
@@ -299,8 +301,9 @@ impl ClusterCredentials {
     }
 
     /// Reads what [`ClusterCredentials::to_text`] wrote.
-    pub fn from_text(text: &str) -> Result<ClusterCredentials, KeysError> {
-        serde_json::from_str(text).map_err(|error| KeysError::Damaged { line: error.line(), column: error.column() })
+    pub fn from_text(text: &str) -> Result<ClusterCredentials, CredentialsError> {
+        serde_json::from_str(text)
+            .map_err(|error| CredentialsError::Damaged { line: error.line(), column: error.column() })
     }
 }
 

@@ -328,7 +328,7 @@ impl KVClusterSpec {
     }
 
     /// Whether nodes should speak TLS and know users.
-    pub fn wants_keys(&self) -> bool {
+    pub fn wants_credentials(&self) -> bool {
         self.security.as_ref().is_some_and(|security| security.mode != SecurityMode::Disabled)
     }
 

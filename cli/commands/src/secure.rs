@@ -64,7 +64,7 @@ pub async fn run(args: &SecureArgs) -> Result<(), Failure> {
             check_mode(last.keys.mode(), spec.mode)?;
             let nodes = nodes::ask(&last, &named, manifest.spec.replicas).await?;
             if !is_replaced {
-                check_keys(out, &last, spec, &nodes)?;
+                check_credentials(out, &last, spec, &nodes)?;
             }
             (last, nodes)
         }
@@ -96,7 +96,7 @@ async fn first(
         return Ok((new, Vec::new()));
     }
     let nodes = nodes::ask(&new, named, manifest.spec.replicas).await?;
-    if let Some(node) = nodes.iter().find(|node| matches!(node.found, Found::OtherKeys)) {
+    if let Some(node) = nodes.iter().find(|node| matches!(node.found, Found::OtherCredentials)) {
         return Err(Failure::usage(format!("{} has keys already, and they are not in {out}", node.name)).hint(format!(
             "Give --out the directory with their {KEYS_FILE}. If that is lost for good, run this without --endpoint.\n\
              That makes a new CA and new tokens, and requests fail until all nodes and applications have them.\n{UNCHANGED}"
@@ -129,8 +129,8 @@ fn kept_admin_token(file: &Path) -> Result<String, Failure> {
 
 /// Refuses to change the CA or the tokens of a directory whose credentials no node knows. The nodes may be those of
 /// another cluster, or the directory an old copy. A certificate that has ended is still renewed.
-fn check_keys(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Node]) -> Result<(), Failure> {
-    let is_foreign = nodes.iter().any(|node| matches!(node.found, Found::OtherKeys | Found::OtherToken))
+fn check_credentials(out: &Path, last: &State, spec: &SecuritySpec, nodes: &[Node]) -> Result<(), Failure> {
+    let is_foreign = nodes.iter().any(|node| matches!(node.found, Found::OtherCredentials | Found::OtherToken))
         && !nodes.iter().any(|node| matches!(node.found, Found::Credentials { .. }));
     let (before, after) = (last.keys.node_files(), last.next(spec, nodes, state::now())?.keys.node_files());
     if !is_foreign || [CA, ACCESS].into_iter().all(|name| before.get(name) == after.get(name)) {

@@ -60,7 +60,7 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
         None => {
             let mut spec = spec(&source, &copies).await?;
             refuse_old_claims(&site, name).await?;
-            security::follow_kept_keys(&site, name, args.users_from, &mut spec).await?;
+            security::follow_kept_credentials(&site, name, args.users_from, &mut spec).await?;
             let object = manifest(name, &site.namespace, spec, &copies, args)?;
             let dry_run = PostParams { dry_run: true, ..PostParams::default() };
             call(&format!("create {what}"), api.create(&dry_run, &object)).await?;

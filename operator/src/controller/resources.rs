@@ -79,7 +79,7 @@ pub struct Shape {
 impl Shape {
     /// The shape of a new cluster with this spec.
     pub fn of(spec: &KVClusterSpec) -> Shape {
-        Shape { has_folder: spec.wants_keys(), ..Shape::new(spec.replicas) }
+        Shape { has_folder: spec.wants_credentials(), ..Shape::new(spec.replicas) }
     }
 
     /// The shape of a new, unsecured cluster.

@@ -57,7 +57,7 @@ const READS_MAX: usize = 8;
 /// The Secrets that a pass needs before it can ask nodes.
 pub struct Security {
     /// `CLUSTER-keys`, unless it could not be read.
-    keys: Result<Option<Secret>, Error>,
+    credentials: Result<Option<Secret>, Error>,
     admin: Option<Secret>,
 }
 
@@ -93,7 +93,7 @@ struct Step<'a> {
 impl Security {
     /// Reads the credentials. `admin`: the Secret with the admin token, if it is known.
     pub async fn read(client: &Client, cluster: &KVCluster, admin: Option<Secret>) -> Security {
-        Security { keys: Secrets::of(client, cluster).get(&Names::new(cluster).keys_secret()).await, admin }
+        Security { credentials: Secrets::of(client, cluster).get(&Names::new(cluster).keys_secret()).await, admin }
     }
 
     /// How nodes are reached. `None`: in clear text.
@@ -103,11 +103,11 @@ impl Security {
 
     /// Whether the cluster has credentials or asks for some, so that the step needs to know its nodes.
     pub fn needs_nodes(&self, cluster: &KVCluster) -> bool {
-        cluster.spec.wants_keys() || matches!(self.stored(cluster), Stored::Credentials(_))
+        cluster.spec.wants_credentials() || matches!(self.stored(cluster), Stored::Credentials(_))
     }
 
     fn stored(&self, cluster: &KVCluster) -> Stored {
-        Stored::of(cluster, self.keys.as_ref().ok().and_then(Option::as_ref))
+        Stored::of(cluster, self.credentials.as_ref().ok().and_then(Option::as_ref))
     }
 
     /// Takes the credentials one step towards the spec, and writes the Secrets that follow from them.
@@ -134,9 +134,9 @@ impl Security {
 impl Step<'_> {
     async fn take(&mut self, security: Security, now: u64) -> Result<(), Error> {
         let stored = security.stored(self.cluster);
-        let (found, admin) = (security.keys?, security.admin);
-        if let Some((found, keys)) = found.as_ref().zip(stored.keys()) {
-            course::refuse_older_spec(self.cluster, found, keys)?;
+        let (found, admin) = (security.credentials?, security.admin);
+        if let Some((found, credentials)) = found.as_ref().zip(stored.credentials()) {
+            course::refuse_older_spec(self.cluster, found, credentials)?;
         }
         match course::next(self.cluster, &stored, self.seen.as_ref(), now)? {
             Course::Unsecured => {
@@ -156,9 +156,9 @@ impl Step<'_> {
                 }
                 Err(Error::Declined { reason: Reason::KeysGone, why })
             }
-            Course::Renew(keys) => self.renew(found, &keys, admin, now).await,
-            Course::Follow(keys) => self.follow(found, &stored, &keys, admin, now).await,
-            Course::Forget(keys) => self.forget(found, &keys, admin).await,
+            Course::Renew(credentials) => self.renew(found, &credentials, admin, now).await,
+            Course::Follow(credentials) => self.follow(found, &stored, &credentials, admin, now).await,
+            Course::Forget(credentials) => self.forget(found, &credentials, admin).await,
         }
     }
 
@@ -166,56 +166,61 @@ impl Step<'_> {
     async fn renew(
         &mut self,
         found: Option<Secret>,
-        keys: &ClusterCredentials,
+        credentials: &ClusterCredentials,
         admin: Option<Secret>,
         now: u64,
     ) -> Result<(), Error> {
-        let (name, files) = (self.names.node_secret(), keys.node_files());
+        let (name, files) = (self.names.node_secret(), credentials.node_files());
         let node = self.secrets.get(&name).await?;
         let has_it = node.as_ref().is_some_and(|node| secrets::text(node, CERTIFICATE) == files.get(CERTIFICATE));
-        let write = self.secrets.change(&self.names.keys_secret(), found.as_ref(), &stored_files(keys))?;
-        let is_due = found.as_ref().and_then(|found| secrets::text(found, KEYS_FILE)) != Some(&keys.to_text());
+        let write = self.secrets.change(&self.names.keys_secret(), found.as_ref(), &stored_files(credentials))?;
+        let is_due = found.as_ref().and_then(|found| secrets::text(found, KEYS_FILE)) != Some(&credentials.to_text());
         let is_paused = pause(self.cluster).is_some();
-        let securing = if is_paused { None } else { self.securing(keys, admin.as_ref()).await };
+        let securing = if is_paused { None } else { self.securing(credentials, admin.as_ref()).await };
         if is_due || !has_it || is_changed(admin.as_ref(), securing.as_ref()) || (write.is_some() && !is_paused) {
             self.commit(write, found).await?;
             self.write(self.secrets.change(&name, node.as_ref(), &files)?).await?;
         }
         self.outcome.has_folder = (!is_paused).then_some(true);
         let admin = if securing.is_some() { self.share(admin, securing).await? } else { admin };
-        self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
-        course::refuse_dropped(self.cluster, keys)
+        self.report(
+            Some(credentials),
+            verdict::judge(self.cluster, credentials, self.seen.as_ref(), admin.as_ref(), now),
+        );
+        course::refuse_dropped(self.cluster, credentials)
     }
 
     async fn follow(
         &mut self,
         found: Option<Secret>,
         stored: &Stored,
-        keys: &ClusterCredentials,
+        credentials: &ClusterCredentials,
         admin: Option<Secret>,
         now: u64,
     ) -> Result<(), Error> {
         let name = self.names.node_secret();
         let node = self.secrets.get(&name).await?;
-        let (node, is_node_right) = match self.secrets.change(&name, node.as_ref(), &keys.node_files()) {
+        let (node, is_node_right) = match self.secrets.change(&name, node.as_ref(), &credentials.node_files()) {
             Ok(write) => (write, true),
             Err(error) => (self.fail(error), false),
         };
-        let (users, former) = self.users(keys, known_users(found.as_ref(), stored)).await;
-        let securing = self.securing(keys, admin.as_ref()).await;
-        let write = self.secrets.change_keys(found.as_ref(), &stored_files(keys), &former)?;
+        let (users, former) = self.users(credentials, known_users(found.as_ref(), stored)).await;
+        let securing = self.securing(credentials, admin.as_ref()).await;
+        let write = self.secrets.change_credentials(found.as_ref(), &stored_files(credentials), &former)?;
         if write.is_some() || node.is_some() || !users.is_empty() || is_changed(admin.as_ref(), securing.as_ref()) {
             self.commit(write, found).await?;
         }
-        self.remember(Some(keys));
-        let dropped =
-            UserSpec::dropped(&stored.keys().map(ClusterCredentials::users).unwrap_or_default(), &keys.users());
+        self.remember(Some(credentials));
+        let dropped = UserSpec::dropped(
+            &stored.credentials().map(ClusterCredentials::users).unwrap_or_default(),
+            &credentials.users(),
+        );
         if !dropped.is_empty() {
             let words = format!("Revoked {}, which spec.security no longer has.", dropped.join(", "));
             self.done.push(Happening::warning(Reason::Revoked, words));
         }
         let is_node_right = self.attempt(node).await && is_node_right;
-        let is_opening = keys.mode() == SecurityMode::Disabled;
+        let is_opening = credentials.mode() == SecurityMode::Disabled;
         self.outcome.has_folder = (is_node_right && !is_opening).then_some(true);
         for write in users {
             self.attempt(Some(write)).await;
@@ -225,7 +230,10 @@ impl Step<'_> {
         if is_opening {
             self.outcome.has_folder = Some(false);
         }
-        self.report(Some(keys), verdict::judge(self.cluster, keys, self.seen.as_ref(), admin.as_ref(), now));
+        self.report(
+            Some(credentials),
+            verdict::judge(self.cluster, credentials, self.seen.as_ref(), admin.as_ref(), now),
+        );
         let mut templated = self.cluster.spec.templates.user_secrets.keys();
         templated.try_for_each(|user| SecretTemplate::of(self.cluster, user).map(drop))
     }
@@ -236,10 +244,10 @@ impl Step<'_> {
     async fn forget(
         &mut self,
         found: Option<Secret>,
-        keys: &ClusterCredentials,
+        credentials: &ClusterCredentials,
         admin: Option<Secret>,
     ) -> Result<(), Error> {
-        let users = known_users(found.as_ref(), &Stored::Credentials(Box::new(keys.clone())));
+        let users = known_users(found.as_ref(), &Stored::Credentials(Box::new(credentials.clone())));
         let mut doomed = Vec::new();
         for name in users.iter().map(|user| self.names.user_secret(user)).chain([self.names.node_secret()]) {
             doomed.extend(self.secrets.removal(self.secrets.get(&name).await?));
@@ -257,9 +265,13 @@ impl Step<'_> {
     /// The writes that the Secrets of users need, and the former users whose Secrets may still exist.
     ///
     /// A Secret that cannot be read or is not ours holds up no other one.
-    async fn users(&mut self, keys: &ClusterCredentials, known: BTreeSet<String>) -> (Vec<Write>, BTreeSet<String>) {
-        let files = keys.user_files(&self.names.client_host(), CLIENT_PORT);
-        let present: BTreeSet<String> = course::users(keys).into_iter().map(|user| user.name).collect();
+    async fn users(
+        &mut self,
+        credentials: &ClusterCredentials,
+        known: BTreeSet<String>,
+    ) -> (Vec<Write>, BTreeSet<String>) {
+        let files = credentials.user_files(&self.names.client_host(), CLIENT_PORT);
+        let present: BTreeSet<String> = course::users(credentials).into_iter().map(|user| user.name).collect();
         let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
         let (secrets, names) = (&self.secrets, &self.names);
         let read = |user: String| async move { (secrets.get(&names.user_secret(&user)).await, user) };
@@ -279,9 +291,9 @@ impl Step<'_> {
     }
 
     /// What the admin Secret needs to know. `None`: that depends on pods which could not be observed.
-    async fn securing(&self, keys: &ClusterCredentials, admin: Option<&Secret>) -> Option<Securing> {
+    async fn securing(&self, credentials: &ClusterCredentials, admin: Option<&Secret>) -> Option<Securing> {
         let seen = self.seen.as_ref()?;
-        let mut securing = course::securing(keys, seen);
+        let mut securing = course::securing(credentials, seen);
         if let Some(exposed) = admin.and_then(token::dropped_after_securing).filter(|_| securing.is_confirmed) {
             let ips = seen.running().filter_map(|pod| pod.ip.as_ref());
             let addresses: Vec<String> = ips.map(|ip| at(ip, ADMIN_PORT)).collect();
@@ -327,13 +339,13 @@ impl Step<'_> {
         None
     }
 
-    fn remember(&mut self, keys: Option<&ClusterCredentials>) {
-        let keys = keys.filter(|keys| keys.mode() != SecurityMode::Disabled);
-        self.outcome.ca_generation = keys.map(ClusterCredentials::ca_generation);
+    fn remember(&mut self, credentials: Option<&ClusterCredentials>) {
+        let credentials = credentials.filter(|credentials| credentials.mode() != SecurityMode::Disabled);
+        self.outcome.ca_generation = credentials.map(ClusterCredentials::ca_generation);
     }
 
-    fn report(&mut self, keys: Option<&ClusterCredentials>, verdict: Verdict) {
-        self.remember(keys);
+    fn report(&mut self, credentials: Option<&ClusterCredentials>, verdict: Verdict) {
+        self.remember(credentials);
         self.outcome.again = self.outcome.again.or(verdict.is_waiting.then_some(AWAITING));
         self.outcome.verdict = Some(verdict);
     }
@@ -355,7 +367,7 @@ impl Outcome {
         // A CRD without `security` has no place for it.
         let has_place = cluster.spec.security.is_some() || course::remembered(cluster).is_some();
         status.ca_generation = self.ca_generation.filter(|_| has_place);
-        let is_unsecured = !cluster.spec.wants_keys() && self.ca_generation.is_none();
+        let is_unsecured = !cluster.spec.wants_credentials() && self.ca_generation.is_none();
         let verdict = match &self.error {
             Some(error) if !is_unsecured => verdict::failure(error),
             _ => self.verdict.unwrap_or_else(verdict::open),
@@ -382,13 +394,13 @@ fn is_changed(admin: Option<&Secret>, securing: Option<&Securing>) -> bool {
     admin.zip(securing).is_some_and(|(admin, securing)| token::follow(admin.clone(), Some(securing)) != *admin)
 }
 
-fn stored_files(keys: &ClusterCredentials) -> Files {
-    Files::from([(KEYS_FILE, keys.to_text())])
+fn stored_files(credentials: &ClusterCredentials) -> Files {
+    Files::from([(KEYS_FILE, credentials.to_text())])
 }
 
 /// Every user that may have a Secret. The operator has no right to list Secrets.
 fn known_users(found: Option<&Secret>, stored: &Stored) -> BTreeSet<String> {
     let former = found.and_then(|found| found.annotations().get(ANNOTATION_FORMER_USERS));
     let former = former.into_iter().flat_map(|names| names.split_whitespace()).map(str::to_owned);
-    former.chain(stored.keys().into_iter().flat_map(course::users).map(|user| user.name)).collect()
+    former.chain(stored.credentials().into_iter().flat_map(course::users).map(|user| user.name)).collect()
 }

@@ -31,8 +31,8 @@ fn report(has_folder: bool, uses: Uses) -> [Report; 1] {
     [Report { name: "n0".to_owned(), has_folder, uses }]
 }
 
-fn confirming(keys: &ClusterCredentials) -> [Report; 1] {
-    report(true, Uses::Folder(keys.folder_hash()))
+fn confirming(credentials: &ClusterCredentials) -> [Report; 1] {
+    report(true, Uses::Folder(credentials.folder_hash()))
 }
 
 fn next(last: &ClusterCredentials, spec: &SecuritySpec, now: u64, reports: &[Report]) -> ClusterCredentials {
@@ -44,8 +44,8 @@ fn first(spec: &SecuritySpec) -> ClusterCredentials {
     ClusterCredentials::next(None, spec, &[], NOW, &[]).unwrap()
 }
 
-fn token(keys: &ClusterCredentials) -> Option<String> {
-    Some(keys.user_files("demo", 7400).get("app")?.get(TOKEN)?.to_owned())
+fn token(credentials: &ClusterCredentials) -> Option<String> {
+    Some(credentials.user_files("demo", 7400).get("app")?.get(TOKEN)?.to_owned())
 }
 
 #[test]
@@ -67,19 +67,19 @@ fn with_late_folders_in_any_order_all_nodes_accept_each_other_and_the_user() {
                 _ => told[node] = used[node],
             }
             let reports: Vec<Report> = told.iter().flat_map(|step| confirming(&steps[*step])).collect();
-            let keys = next(steps.last().unwrap(), &spec, now, &reports);
+            let credentials = next(steps.last().unwrap(), &spec, now, &reports);
             let folders = used.map(|step| steps[step].node_files());
             for folder in &folders {
-                let cas = folders.iter().map(|other| other.get(CA).unwrap().to_owned()).chain([keys.ca_pem()]);
+                let cas = folders.iter().map(|other| other.get(CA).unwrap().to_owned()).chain([credentials.ca_pem()]);
                 assert!(cas.into_iter().all(|ca| accepts(&ca, folder, now)), "seed {seed}");
                 assert!(
-                    folder.get(ACCESS).unwrap().contains(&token_hash(token(&keys).unwrap().as_bytes())),
+                    folder.get(ACCESS).unwrap().contains(&token_hash(token(&credentials).unwrap().as_bytes())),
                     "seed {seed}"
                 );
             }
-            if steps.last() != Some(&keys) {
-                replaced += usize::from(steps.last().unwrap().is_replacing_ca() && !keys.is_replacing_ca());
-                steps.push(keys);
+            if steps.last() != Some(&credentials) {
+                replaced += usize::from(steps.last().unwrap().is_replacing_ca() && !credentials.is_replacing_ca());
+                steps.push(credentials);
             }
         }
     }
@@ -89,59 +89,71 @@ fn with_late_folders_in_any_order_all_nodes_accept_each_other_and_the_user() {
 #[test]
 fn for_twelve_years_a_cluster_renews_itself_and_the_first_ca_works_until_it_ends() {
     let spec = SecuritySpec::default();
-    let mut keys = first(&spec);
-    let (first_ca, first_node) = (keys.ca_pem(), keys.node_files());
+    let mut credentials = first(&spec);
+    let (first_ca, first_node) = (credentials.ca_pem(), credentials.node_files());
     for day in (0..12 * 365).step_by(30) {
         let now = NOW + day * DAY_SECONDS;
-        keys = next(&keys, &spec, now, &confirming(&keys));
-        assert!(keys.certificate_ends_at() >= now + 275 * DAY_SECONDS, "day {day}");
-        assert!(accepts(&keys.ca_pem(), &keys.node_files(), now), "day {day}");
-        assert_eq!(accepts(&first_ca, &keys.node_files(), now), day <= 3_650, "day {day}");
+        credentials = next(&credentials, &spec, now, &confirming(&credentials));
+        assert!(credentials.certificate_ends_at() >= now + 275 * DAY_SECONDS, "day {day}");
+        assert!(accepts(&credentials.ca_pem(), &credentials.node_files(), now), "day {day}");
+        assert_eq!(accepts(&first_ca, &credentials.node_files(), now), day <= 3_650, "day {day}");
     }
-    assert!(!accepts(&keys.ca_pem(), &first_node, NOW), "the first CA has left");
+    assert!(!accepts(&credentials.ca_pem(), &first_node, NOW), "the first CA has left");
 }
 
 #[test]
 fn a_serving_cluster_is_secured_only_when_no_node_lacks_the_folder() {
     let (spec, unsecured) = (SecuritySpec::default(), report(false, Uses::Folder(String::new())));
-    let keys = ClusterCredentials::next(None, &spec, &[], NOW, &unsecured).unwrap();
-    assert_eq!((keys.mode(), token(&keys)), (Optional, None));
-    assert_eq!(next(&keys, &spec, NOW, &unsecured), keys);
-    let keys = next(&keys, &spec, NOW, &confirming(&keys));
-    assert_eq!((keys.mode(), keys.closed_at()), (Required, Some(NOW)));
-    assert_eq!(next(&keys, &spec, NOW, &unsecured).mode(), Required, "it never goes back by itself");
-    assert!(token(&next(&keys, &spec, NOW, &confirming(&keys))).is_some());
+    let credentials = ClusterCredentials::next(None, &spec, &[], NOW, &unsecured).unwrap();
+    assert_eq!((credentials.mode(), token(&credentials)), (Optional, None));
+    assert_eq!(next(&credentials, &spec, NOW, &unsecured), credentials);
+    let credentials = next(&credentials, &spec, NOW, &confirming(&credentials));
+    assert_eq!((credentials.mode(), credentials.closed_at()), (Required, Some(NOW)));
+    assert_eq!(next(&credentials, &spec, NOW, &unsecured).mode(), Required, "it never goes back by itself");
+    assert!(token(&next(&credentials, &spec, NOW, &confirming(&credentials))).is_some());
 }
 
 #[test]
 fn nodes_keep_their_folder_until_each_has_run_under_optional() {
     let unsecured = SecuritySpec { mode: Disabled, ..SecuritySpec::default() };
     let secured = first(&SecuritySpec::default());
-    let keys = next(&secured, &unsecured, NOW, &confirming(&secured));
+    let credentials = next(&secured, &unsecured, NOW, &confirming(&secured));
     for reports in [&confirming(&secured)[..], &report(true, Uses::Stopped), &report(true, Uses::Unknown), &[]] {
-        assert_eq!(next(&keys, &unsecured, NOW, reports).mode(), Optional);
+        assert_eq!(next(&credentials, &unsecured, NOW, reports).mode(), Optional);
     }
-    assert_eq!(next(&keys, &unsecured, NOW, &confirming(&keys)).mode(), Disabled);
+    assert_eq!(next(&credentials, &unsecured, NOW, &confirming(&credentials)).mode(), Disabled);
 }
 
 #[test]
 fn revoking_and_renewing_wait_for_nobody() {
     let (mut spec, silent) = (SecuritySpec::default(), report(true, Uses::Unknown));
-    let keys = first(&spec);
+    let credentials = first(&spec);
     spec.users[0].tokens = vec![2];
-    let revoked = next(&keys, &spec, NOW + 400 * DAY_SECONDS, &silent);
-    assert!(!revoked.node_files().get(ACCESS).unwrap().contains(&token_hash(token(&keys).unwrap().as_bytes())));
-    assert!(token(&revoked).is_some() && accepts(&keys.ca_pem(), &revoked.node_files(), NOW + 400 * DAY_SECONDS));
+    let revoked = next(&credentials, &spec, NOW + 400 * DAY_SECONDS, &silent);
+    assert!(!revoked.node_files().get(ACCESS).unwrap().contains(&token_hash(token(&credentials).unwrap().as_bytes())));
+    assert!(
+        token(&revoked).is_some() && accepts(&credentials.ca_pem(), &revoked.node_files(), NOW + 400 * DAY_SECONDS)
+    );
     spec.users[0].tokens = vec![1];
-    assert_ne!(token(&next(&revoked, &spec, NOW, &silent)), token(&keys), "a number that returns has a new token");
+    assert_ne!(
+        token(&next(&revoked, &spec, NOW, &silent)),
+        token(&credentials),
+        "a number that returns has a new token"
+    );
 }
 
 #[test]
 fn neither_debug_nor_an_error_shows_a_secret() {
-    let keys = first(&SecuritySpec::default());
-    let token = token(&keys).unwrap();
-    let damaged =
-        ClusterCredentials::from_text(&keys.to_text().replace("\"given\": 1", &format!("\"given\": \"{token}\"")));
-    let shown = format!("{keys:?} {:?} {:?} {}", keys.node_files(), keys.user_files("demo", 1), damaged.unwrap_err());
+    let credentials = first(&SecuritySpec::default());
+    let token = token(&credentials).unwrap();
+    let damaged = ClusterCredentials::from_text(
+        &credentials.to_text().replace("\"given\": 1", &format!("\"given\": \"{token}\"")),
+    );
+    let shown = format!(
+        "{credentials:?} {:?} {:?} {}",
+        credentials.node_files(),
+        credentials.user_files("demo", 1),
+        damaged.unwrap_err()
+    );
     assert!(!shown.contains(&token) && !shown.contains("PRIVATE"), "{shown}");
 }

@@ -70,7 +70,7 @@ impl Run<'_> {
             _ if self.state.is_used_by(node) => return None,
             Found::Credentials { .. } | Found::Stopped => "it does not use the newest files yet",
             Found::Unsecured => "it speaks no TLS",
-            Found::OtherKeys => "its certificate is of other keys, or has ended",
+            Found::OtherCredentials => "its certificate is of other keys, or has ended",
             Found::OtherToken => "it refuses the admin token; its --admin-token-file must be node/accepted",
             Found::Unknown(why) => why.strip_prefix(&format!("{}: ", node.name)).unwrap_or(why),
         };
@@ -98,7 +98,7 @@ impl Run<'_> {
     fn to_go_on(&self, is_waiting: bool) -> Vec<String> {
         let (state, mut steps) = (self.state, self.to_hand_out());
         let has_unsecured = self.nodes.iter().any(|node| matches!(node.found, Found::Unsecured));
-        if self.nodes.iter().any(|node| matches!(node.found, Found::OtherKeys)) {
+        if self.nodes.iter().any(|node| matches!(node.found, Found::OtherCredentials)) {
             let check = "Check that --out is the directory of this cluster. Other keys would cut off its applications.";
             steps.insert(0, check.to_owned());
         }

@@ -35,7 +35,7 @@ pub enum Found {
     /// It speaks no TLS.
     Unsecured,
     /// Its certificate is of another CA, or has ended.
-    OtherKeys,
+    OtherCredentials,
     /// It refuses our admin token.
     OtherToken,
     /// It does not run, and will read our own folder when it starts.
@@ -57,7 +57,7 @@ impl Node {
             Found::Unsecured => (false, Uses::Folder(String::new())),
             Found::Stopped => (true, Uses::Stopped),
             // Securing waits for a node without a folder, and turning security off for one that has a folder.
-            Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => {
+            Found::OtherCredentials | Found::OtherToken | Found::Unknown(_) => {
                 (wanted == SecurityMode::Disabled, Uses::Unknown)
             }
         };
@@ -104,7 +104,7 @@ fn found(answer: &Result<StatusReply, admin::Error>, other_token: Option<(String
         Ok(_) => Found::Unsecured,
         Err(error) => match Refusal::of_admin(error) {
             Some(Refusal::NoTls) => Found::Unsecured,
-            Some(Refusal::Certificate) => Found::OtherKeys,
+            Some(Refusal::Certificate) => Found::OtherCredentials,
             Some(_) => Found::OtherToken,
             None => Found::Unknown(error.to_string()),
         },

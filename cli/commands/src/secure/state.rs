@@ -6,7 +6,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use driftkv_operator::credentials::{ClusterCredentials, KeysError, secret};
+use driftkv_operator::credentials::{ClusterCredentials, CredentialsError, secret};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use serde::{Deserialize, Serialize};
 
@@ -77,11 +77,12 @@ impl State {
         let reports: Vec<_> = nodes.iter().map(|node| node.report(spec.mode)).collect();
         let hosts = std::slice::from_ref(&self.host);
         let keys = ClusterCredentials::next(Some(&self.keys), &spec, hosts, now, &reports).map_err(failure)?;
-        let have_keys = nodes.iter().all(|node| matches!(node.found, Found::Credentials { .. } | Found::Stopped));
+        let have_credentials =
+            nodes.iter().all(|node| matches!(node.found, Found::Credentials { .. } | Found::Stopped));
         let may_be_open = match keys.mode() {
             SecurityMode::Disabled => true,
             SecurityMode::Optional if nodes.iter().any(|node| matches!(node.found, Found::Unsecured)) => true,
-            SecurityMode::Optional => self.may_be_open && !have_keys,
+            SecurityMode::Optional => self.may_be_open && !have_credentials,
             SecurityMode::Required => false,
         };
         // The token may have travelled in clear text before the cluster was secured. And whoever has stolen the nodes'
@@ -120,7 +121,7 @@ impl State {
                 *hash == self.keys.folder_hash() && self.other_token().is_none_or(as_wanted)
             }
             Found::Stopped => true,
-            Found::Unsecured | Found::OtherKeys | Found::OtherToken | Found::Unknown(_) => false,
+            Found::Unsecured | Found::OtherCredentials | Found::OtherToken | Found::Unknown(_) => false,
         }
     }
 
@@ -145,7 +146,7 @@ pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
-fn failure(error: KeysError) -> Failure {
+fn failure(error: CredentialsError) -> Failure {
     Failure::failed(error.to_string()).hint("No key was changed.")
 }
 
@@ -189,7 +190,7 @@ mod tests {
     fn a_node_that_cannot_be_asked_confirms_nothing() {
         let optional = State::first("t", &spec(SecurityMode::Optional), &[]).unwrap();
         for mode in [SecurityMode::Required, SecurityMode::Disabled] {
-            for found in [Found::Unknown(String::new()), Found::OtherKeys] {
+            for found in [Found::Unknown(String::new()), Found::OtherCredentials] {
                 let nodes = [using(&optional, &optional), node(found)];
                 assert!(optional.next(&spec(mode), &nodes, now()).unwrap() == optional, "{mode:?}");
             }

@@ -16,8 +16,8 @@ pub struct Security;
 impl Security {
     /// Refuses a manifest or a directory that needs credentials.
     pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
-        let wants_keys = plan.spec.security.as_ref().is_some_and(|spec| spec.mode != SecurityMode::Disabled);
-        if wants_keys || plan.has_secured_node() { Err(unable()) } else { Ok(Security) }
+        let wants_credentials = plan.spec.security.as_ref().is_some_and(|spec| spec.mode != SecurityMode::Disabled);
+        if wants_credentials || plan.has_secured_node() { Err(unable()) } else { Ok(Security) }
     }
 
     /// Has the nodes of `plan` reached without TLS.

@@ -15,7 +15,7 @@ use crate::args::UsersFrom;
 use crate::site::{NOT_ALLOWED, Site, call_opt};
 
 /// Brings `spec` in line with the Secret `CLUSTER-keys` if that was kept, and says what the users get.
-pub(super) async fn follow_kept_keys(
+pub(super) async fn follow_kept_credentials(
     site: &Site,
     cluster: &str,
     chosen: Option<UsersFrom>,
@@ -43,18 +43,18 @@ pub(super) async fn follow_kept_keys(
         return Ok(());
     };
     let way_out = "Put its newest copy there. Or delete it, and the cluster gets a new CA and new tokens.";
-    let keys = ClusterCredentials::from_text(&String::from_utf8_lossy(&file.0))
+    let credentials = ClusterCredentials::from_text(&String::from_utf8_lossy(&file.0))
         .map_err(|error| Failure::failed(format!("the Secret {name}: {error}")).hint(way_out))?;
-    let open = SecuritySpec { mode: keys.mode(), users: keys.users(), ..SecuritySpec::default() };
+    let open = SecuritySpec { mode: credentials.mode(), users: credentials.users(), ..SecuritySpec::default() };
     let mut security = recorded.unwrap_or(open);
-    if keys.ca_generation() < security.ca_generation {
+    if credentials.ca_generation() < security.ca_generation {
         let words = format!("the Secret {name} is a copy from before the CA was replaced, so nothing was created");
         return Err(Failure::conflict(words).hint(way_out));
     }
-    let (then, kept) = (list(&security.users), list(&keys.users()));
-    let words = match chosen.or_else(|| newer(&security, &keys)) {
+    let (then, kept) = (list(&security.users), list(&credentials.users()));
+    let message = match chosen.or_else(|| newer(&security, &credentials)) {
         Some(UsersFrom::Keys) => {
-            security.users = keys.users();
+            security.users = credentials.users();
             format!("{cluster} gets the users of the Secret {name}: {kept}.")
         }
         Some(UsersFrom::Backup) => {
@@ -69,12 +69,12 @@ pub(super) async fn follow_kept_keys(
             )));
         }
     };
-    security.ca_generation = keys.ca_generation();
+    security.ca_generation = credentials.ca_generation();
     note(&one_line(&format!(
         "{words} It keeps its CA, and only a caGeneration above {} replaces that.",
         security.ca_generation
     )));
-    if keys.mode() == SecurityMode::Required {
+    if credentials.mode() == SecurityMode::Required {
         security.mode = SecurityMode::Required;
     }
     spec.insert("security".to_owned(), json!(security));
@@ -83,8 +83,8 @@ pub(super) async fn follow_kept_keys(
 
 /// Which side has the newer users, as the numbers of CAs and tokens show it. Equal users count as those of the
 /// credentials.
-fn newer(recorded: &SecuritySpec, keys: &ClusterCredentials) -> Option<UsersFrom> {
-    let (kept, mut signs) = (keys.users(), vec![keys.ca_generation().cmp(&recorded.ca_generation)]);
+fn newer(recorded: &SecuritySpec, credentials: &ClusterCredentials) -> Option<UsersFrom> {
+    let (kept, mut signs) = (credentials.users(), vec![credentials.ca_generation().cmp(&recorded.ca_generation)]);
     let mut are_equal = kept.len() == recorded.users.len();
     for mut then in recorded.users.iter().cloned() {
         then.tokens.sort_unstable();
@@ -119,7 +119,7 @@ mod tests {
             let user = json!({"name": name, "write": [bucket], "tokens": tokens, "maxBytes": "1Ki"});
             serde_json::from_value(json!({"caGeneration": generation, "users": [user]})).unwrap()
         };
-        let keys = ClusterCredentials::next(None, &spec(2, "shop", &[2, 3], "*"), &[], 1 << 30, &[]).unwrap();
+        let credentials = ClusterCredentials::next(None, &spec(2, "shop", &[2, 3], "*"), &[], 1 << 30, &[]).unwrap();
         for (recorded, expected) in [
             (spec(2, "shop", &[3, 2], "*"), Some(UsersFrom::Keys)),
             (spec(1, "other", &[1], "*"), Some(UsersFrom::Keys)),
@@ -129,7 +129,7 @@ mod tests {
             (spec(2, "other", &[1], "*"), None),
             (spec(1, "shop", &[4], "*"), None),
         ] {
-            assert_eq!(newer(&recorded, &keys), expected, "{recorded:?}");
+            assert_eq!(newer(&recorded, &credentials), expected, "{recorded:?}");
         }
     }
 }

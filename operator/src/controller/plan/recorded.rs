@@ -71,7 +71,7 @@ fn spec(inputs: &Inputs<'_>, claims: &[&VolumeView]) -> KVClusterSpec {
     }
     // Secured volumes need TLS. A spec that is stricter than the nodes stays so, and can use their volumes.
     let mode = mode_of_nodes(inputs);
-    if mode == SecurityMode::Required || (mode == SecurityMode::Optional && !spec.wants_keys()) {
+    if mode == SecurityMode::Required || (mode == SecurityMode::Optional && !spec.wants_credentials()) {
         spec.security.get_or_insert_with(|| SecuritySpec { users: Vec::new(), ..SecuritySpec::default() }).mode = mode;
     }
     spec

@@ -67,8 +67,8 @@ fn keeps_folder(cluster: &KVCluster, set: Option<&Found>, observed: &Observed) -
     let had_keys = cluster.status.as_ref().is_some_and(|last| last.ca_generation.is_some());
     match set {
         // A paused cluster is not changed, but its status says whether it differs from its spec.
-        Some(set) => has_folder(&set.body) || (pause(cluster).is_some() && cluster.spec.wants_keys()),
-        None => cluster.spec.wants_keys() || had_keys || observed.pods.values().any(|pod| pod.has_folder),
+        Some(set) => has_folder(&set.body) || (pause(cluster).is_some() && cluster.spec.wants_credentials()),
+        None => cluster.spec.wants_credentials() || had_keys || observed.pods.values().any(|pod| pod.has_folder),
     }
 }
 

@@ -18,7 +18,7 @@ use crate::controller::nodes::Trust;
 use crate::controller::reason::Reason;
 use crate::controller::token::Securing;
 use crate::crd::KVCluster;
-use crate::credentials::{ClusterCredentials, KEYS_FILE, KeysError};
+use crate::credentials::{ClusterCredentials, CredentialsError, KEYS_FILE};
 use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
 
 /// What the Secret `CLUSTER-keys` holds.
@@ -26,7 +26,7 @@ use crate::spec::{SecurityMode, SecuritySpec, UserSpec};
 pub(super) enum Stored {
     Absent,
     Credentials(Box<ClusterCredentials>),
-    Damaged(KeysError),
+    Damaged(CredentialsError),
     /// It is a copy from before the CA that the cluster has. Following it would make another CA of that generation.
     Outdated,
     /// It was not made by the operator.
@@ -63,15 +63,17 @@ impl Stored {
             return Stored::Earlier;
         }
         match ClusterCredentials::from_text(text(found, KEYS_FILE).unwrap_or_default()) {
-            Ok(keys) if remembered(cluster).is_some_and(|had| keys.ca_generation() < had) => Stored::Outdated,
-            Ok(keys) => Stored::Credentials(Box::new(keys)),
+            Ok(credentials) if remembered(cluster).is_some_and(|had| credentials.ca_generation() < had) => {
+                Stored::Outdated
+            }
+            Ok(credentials) => Stored::Credentials(Box::new(credentials)),
             Err(error) => Stored::Damaged(error),
         }
     }
 
-    pub(super) fn keys(&self) -> Option<&ClusterCredentials> {
+    pub(super) fn credentials(&self) -> Option<&ClusterCredentials> {
         match self {
-            Stored::Credentials(keys) => Some(keys),
+            Stored::Credentials(credentials) => Some(credentials),
             _ => None,
         }
     }
@@ -79,15 +81,17 @@ impl Stored {
 
 /// `seen`: `None` if the pass could not observe the pods. `now`: seconds since 1970.
 pub(super) fn next(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
-    let Some(keys) = stored.keys() else { return without_keys(cluster, stored, seen, now) };
-    if pause(cluster).is_some() || is_dropped(cluster, keys) {
-        return Ok(Course::Renew(Box::new(keys.clone().renewed(now).map_err(unusable)?)));
+    let Some(credentials) = stored.credentials() else { return without_credentials(cluster, stored, seen, now) };
+    if pause(cluster).is_some() || is_dropped(cluster, credentials) {
+        return Ok(Course::Renew(Box::new(credentials.clone().renewed(now).map_err(unusable)?)));
     }
-    if keys.mode() == SecurityMode::Disabled && !cluster.spec.wants_keys() && seen.is_some_and(|seen| !seen.is_mounted)
+    if credentials.mode() == SecurityMode::Disabled
+        && !cluster.spec.wants_credentials()
+        && seen.is_some_and(|seen| !seen.is_mounted)
     {
-        return Ok(Course::Forget(Box::new(keys.clone())));
+        return Ok(Course::Forget(Box::new(credentials.clone())));
     }
-    follow(cluster, Some(keys), seen, now)
+    follow(cluster, Some(credentials), seen, now)
 }
 
 fn follow(
@@ -98,20 +102,25 @@ fn follow(
 ) -> Result<Course, Error> {
     let blind = blind();
     let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
-    let keys = ClusterCredentials::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
-    Ok(Course::Follow(Box::new(keys.map_err(unusable)?)))
+    let credentials = ClusterCredentials::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
+    Ok(Course::Follow(Box::new(credentials.map_err(unusable)?)))
 }
 
-fn without_keys(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
-    let (wants_keys, name) = (cluster.spec.wants_keys(), Names::new(cluster).keys_secret());
+fn without_credentials(
+    cluster: &KVCluster,
+    stored: &Stored,
+    seen: Option<&Seen<'_>>,
+    now: u64,
+) -> Result<Course, Error> {
+    let (wants_credentials, name) = (cluster.spec.wants_credentials(), Names::new(cluster).keys_secret());
     let is_used = seen.is_some_and(|seen| seen.running().any(|pod| pod.has_folder));
-    let may_be_needed = wants_keys || seen.is_none_or(|seen| seen.is_mounted);
-    let is_damaged = matches!(stored, Stored::Damaged(_) | Stored::Outdated) && wants_keys;
+    let may_be_needed = wants_credentials || seen.is_none_or(|seen| seen.is_mounted);
+    let is_damaged = matches!(stored, Stored::Damaged(_) | Stored::Outdated) && wants_credentials;
     let is_lost = is_used || is_damaged || (remembered(cluster).is_some() && may_be_needed);
     let asked = wanted(cluster).ca_generation;
     let had = remembered(cluster).unwrap_or(asked);
     match stored {
-        _ if !wants_keys && !is_lost => Ok(Course::Unsecured),
+        _ if !wants_credentials && !is_lost => Ok(Course::Unsecured),
         Stored::Foreign => Err(Error::NameTaken { what: format!("Secret {name}") }),
         Stored::Earlier => Err(Error::Declined {
             reason: Reason::WaitingForDeletion,
@@ -140,7 +149,7 @@ fn gone(name: &str, stored: &Stored, had: u32) -> String {
     )
 }
 
-fn unusable(error: KeysError) -> Error {
+fn unusable(error: CredentialsError) -> Error {
     Error::Declined { reason: Reason::InvalidSpec, why: format!("spec.security cannot be followed: {error}.") }
 }
 
@@ -156,28 +165,32 @@ pub(super) fn remembered(cluster: &KVCluster) -> Option<u32> {
 }
 
 /// The rules of the CRD forbid this. But an older CRD drops the field, and a new KVCluster may find kept credentials.
-fn is_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> bool {
-    keys.mode() == SecurityMode::Required && cluster.spec.security.is_none()
+fn is_dropped(cluster: &KVCluster, credentials: &ClusterCredentials) -> bool {
+    credentials.mode() == SecurityMode::Required && cluster.spec.security.is_none()
 }
 
 /// Errors: the cluster is secured, and its spec says nothing about security.
-pub(super) fn refuse_dropped(cluster: &KVCluster, keys: &ClusterCredentials) -> Result<(), Error> {
+pub(super) fn refuse_dropped(cluster: &KVCluster, credentials: &ClusterCredentials) -> Result<(), Error> {
     let why = "The cluster is closed, but its spec has no security. It stays closed, and only its certificate is \
                renewed. If the CRD is older than the operator, upgrade it. To open the cluster, set \
                spec.security.mode to Disabled.";
-    match is_dropped(cluster, keys) {
+    match is_dropped(cluster, credentials) {
         true => Err(Error::Declined { reason: Reason::SecurityDropped, why: why.to_owned() }),
         false => Ok(()),
     }
 }
 
-/// Errors: `found` are kept `keys`, and this new KVCluster would drop users or newer tokens from them.
+/// Errors: `found` are kept `credentials`, and this new KVCluster would drop users or newer tokens from them.
 ///
 /// Nobody can tell whether the spec or the copy of the credentials is the older one, so the nodes get neither.
-pub(super) fn refuse_older_spec(cluster: &KVCluster, found: &Secret, keys: &ClusterCredentials) -> Result<(), Error> {
+pub(super) fn refuse_older_spec(
+    cluster: &KVCluster,
+    found: &Secret,
+    credentials: &ClusterCredentials,
+) -> Result<(), Error> {
     let has_consent = found.annotations().get(ANNOTATION_REVOKE).is_some_and(|value| value == "true");
-    let dropped = UserSpec::dropped(&keys.users(), &wanted(cluster).users);
-    if !is_kept(cluster, found) || has_consent || !cluster.spec.wants_keys() || dropped.is_empty() {
+    let dropped = UserSpec::dropped(&credentials.users(), &wanted(cluster).users);
+    if !is_kept(cluster, found) || has_consent || !cluster.spec.wants_credentials() || dropped.is_empty() {
         return Ok(());
     }
     let (name, namespace) = (found.name_any(), Names::new(cluster).namespace);
@@ -191,30 +204,30 @@ pub(super) fn refuse_older_spec(cluster: &KVCluster, found: &Secret, keys: &Clus
 
 /// How the operator reaches the nodes. `shared`: what the admin Secret tells all other tools.
 pub(super) fn trust(stored: &Stored, shared: Option<Trust>) -> Option<Trust> {
-    let Some(keys) = stored.keys() else { return shared };
-    let may_fall_back = match keys.mode() {
+    let Some(credentials) = stored.credentials() else { return shared };
+    let may_fall_back = match credentials.mode() {
         SecurityMode::Disabled => true,
         SecurityMode::Optional => shared.is_none_or(|shared| shared.may_fall_back),
         SecurityMode::Required => shared.is_some_and(|shared| shared.may_fall_back),
     };
-    Some(Trust { ca: keys.ca_pem(), may_fall_back })
+    Some(Trust { ca: credentials.ca_pem(), may_fall_back })
 }
 
 /// What the admin Secret follows.
-pub(super) fn securing(keys: &ClusterCredentials, seen: &Seen<'_>) -> Securing {
-    let is_required = keys.mode() == SecurityMode::Required;
-    let may_fall_back = keys.mode() == SecurityMode::Disabled || !seen.lacking().is_empty();
+pub(super) fn securing(credentials: &ClusterCredentials, seen: &Seen<'_>) -> Securing {
+    let is_required = credentials.mode() == SecurityMode::Required;
+    let may_fall_back = credentials.mode() == SecurityMode::Disabled || !seen.lacking().is_empty();
     Securing {
-        trust: Trust { ca: keys.ca_pem(), may_fall_back },
-        closed_at: (is_required && !may_fall_back).then(|| keys.closed_at().unwrap_or_default()),
-        is_confirmed: keys.awaited(&seen.reports).is_empty(),
+        trust: Trust { ca: credentials.ca_pem(), may_fall_back },
+        closed_at: (is_required && !may_fall_back).then(|| credentials.closed_at().unwrap_or_default()),
+        is_confirmed: credentials.awaited(&seen.reports).is_empty(),
         has_pods: !seen.pods.is_empty(),
         is_old_token_refused: false,
     }
 }
 
 /// The users as the nodes are told of them.
-pub(super) fn users(keys: &ClusterCredentials) -> Vec<User> {
-    let access = keys.node_files().get(ACCESS).and_then(|text| serde_json::from_str::<Access>(text).ok());
+pub(super) fn users(credentials: &ClusterCredentials) -> Vec<User> {
+    let access = credentials.node_files().get(ACCESS).and_then(|text| serde_json::from_str::<Access>(text).ok());
     access.map(|access| access.users).unwrap_or_default()
 }

@@ -101,7 +101,7 @@ impl<'a> Secrets<'a> {
     }
 
     /// Like [`Secrets::change`] for `CLUSTER-keys`, which also names the users whose Secrets are still to be deleted.
-    pub fn change_keys(
+    pub fn change_credentials(
         &self,
         found: Option<&Secret>,
         files: &Files,
@@ -156,7 +156,7 @@ pub(super) fn filled(cluster: &KVCluster, name: &str, found: Option<&Secret>, fi
         return Err(Error::NameTaken { what: format!("Secret {name}") });
     }
     if name == Names::new(cluster).keys_secret() {
-        let stays_kept = is_kept(cluster, &secret) && !cluster.spec.wants_keys();
+        let stays_kept = is_kept(cluster, &secret) && !cluster.spec.wants_credentials();
         annotate(&mut secret, ANNOTATION_KEPT, stays_kept.then(|| "true".to_owned()));
     }
     if !secret.owner_references().iter().any(|owner| Some(&owner.uid) == cluster.metadata.uid.as_ref()) {
@@ -180,11 +180,11 @@ pub fn is_ours(names: &Names, secret: &Secret) -> bool {
     label("app.kubernetes.io/managed-by") == Some(MANAGER) && label(LABEL_CLUSTER) == Some(&names.cluster)
 }
 
-/// Whether `keys` are those of an earlier KVCluster, and have yet to be compared with the users of this one.
-pub(super) fn is_kept(cluster: &KVCluster, keys: &Secret) -> bool {
-    let is_owned = keys.owner_references().iter().any(|owner| Some(&owner.uid) == cluster.metadata.uid.as_ref());
-    let had_keys = cluster.status.as_ref().is_some_and(|status| status.ca_generation.is_some());
-    keys.annotations().contains_key(ANNOTATION_KEPT) || !(is_owned || had_keys)
+/// Whether `credentials` are those of an earlier KVCluster, and have yet to be compared with the users of this one.
+pub(super) fn is_kept(cluster: &KVCluster, credentials: &Secret) -> bool {
+    let is_owned = credentials.owner_references().iter().any(|owner| Some(&owner.uid) == cluster.metadata.uid.as_ref());
+    let had_credentials = cluster.status.as_ref().is_some_and(|status| status.ca_generation.is_some());
+    credentials.annotations().contains_key(ANNOTATION_KEPT) || !(is_owned || had_credentials)
 }
 
 /// The value of one key.

@@ -37,7 +37,7 @@ fn cluster(security: Value) -> KVCluster {
 /// A cluster whose three nodes use its first credentials.
 struct World {
     cluster: KVCluster,
-    keys: ClusterCredentials,
+    credentials: ClusterCredentials,
     observed: Observed,
     admin: Secret,
 }
@@ -45,10 +45,11 @@ struct World {
 impl World {
     fn new(security: Value) -> World {
         let cluster = cluster(security);
-        let Ok(Course::Follow(keys)) = course::next(&cluster, &Stored::Absent, Some(&Seen::default()), NOW) else {
+        let Ok(Course::Follow(credentials)) = course::next(&cluster, &Stored::Absent, Some(&Seen::default()), NOW)
+        else {
             panic!()
         };
-        let securing = course::securing(&keys, &Seen::default());
+        let securing = course::securing(&credentials, &Seen::default());
         let admin =
             filled(&cluster, "demo-admin", None, &[("token", "one".to_owned()), ("accepted", "one".to_owned())].into());
         let admin = token::follow(admin.unwrap(), Some(&securing));
@@ -65,15 +66,18 @@ impl World {
             body: set.body,
         });
         for ordinal in 0..3 {
-            let (name, is_required) = (format!("demo-{ordinal}"), keys.mode() == SecurityMode::Required);
-            let security =
-                Some(SecurityStatus { is_required, folder_hash: keys.folder_hash(), ..SecurityStatus::default() });
+            let (name, is_required) = (format!("demo-{ordinal}"), credentials.mode() == SecurityMode::Required);
+            let security = Some(SecurityStatus {
+                is_required,
+                folder_hash: credentials.folder_hash(),
+                ..SecurityStatus::default()
+            });
             observed.nodes.insert(ordinal, StatusReply { name: name.clone(), security, ..StatusReply::default() });
             observed
                 .pods
                 .insert(ordinal, PodView { ordinal, name, is_running: true, has_folder: true, ..PodView::default() });
         }
-        World { cluster, keys: *keys, observed, admin }
+        World { cluster, credentials: *credentials, observed, admin }
     }
 
     fn seen(&self) -> Seen<'_> {
@@ -81,12 +85,12 @@ impl World {
     }
 
     fn stored(&self) -> Stored {
-        Stored::Credentials(Box::new(self.keys.clone()))
+        Stored::Credentials(Box::new(self.credentials.clone()))
     }
 
     fn next(&self, seen: Option<&Seen<'_>>, now: u64) -> ClusterCredentials {
         match course::next(&self.cluster, &self.stored(), seen, now).unwrap() {
-            Course::Follow(keys) | Course::Renew(keys) => *keys,
+            Course::Follow(credentials) | Course::Renew(credentials) => *credentials,
             other => panic!("{other:?}"),
         }
     }
@@ -101,7 +105,7 @@ impl World {
     }
 
     fn verdict(&self) -> String {
-        let verdict = verdict::judge(&self.cluster, &self.keys, Some(&self.seen()), Some(&self.admin), NOW);
+        let verdict = verdict::judge(&self.cluster, &self.credentials, Some(&self.seen()), Some(&self.admin), NOW);
         format!("{}/{}: {}", verdict.value, verdict.reason, verdict.words)
     }
 }
@@ -145,7 +149,7 @@ fn a_pass_that_sees_nothing_revokes_and_renews_but_turns_security_neither_on_nor
     world.cluster = cluster(json!({"mode": "Required", "users": []}));
     let next = world.next(None, NOW + 90 * DAY);
     assert_eq!((next.mode(), course::users(&next).len()), (SecurityMode::Optional, 0));
-    assert!(next.certificate_ends_at() > world.keys.certificate_ends_at());
+    assert!(next.certificate_ends_at() > world.credentials.certificate_ends_at());
     world.cluster = cluster(Value::Null);
     assert_eq!(world.next(None, NOW).mode(), SecurityMode::Optional);
     assert!(matches!(course::next(&cluster(json!({})), &Stored::Absent, None, NOW), Ok(Course::Wait)));
@@ -155,12 +159,15 @@ fn a_pass_that_sees_nothing_revokes_and_renews_but_turns_security_neither_on_nor
 fn a_spec_that_has_lost_its_security_turns_nothing_off() {
     let mut world = World::new(json!({}));
     world.cluster = cluster(Value::Null);
-    assert_eq!(world.next(Some(&world.seen()), NOW), world.keys);
-    assert_eq!(course::refuse_dropped(&world.cluster, &world.keys).unwrap_err().reason(), Reason::SecurityDropped);
+    assert_eq!(world.next(Some(&world.seen()), NOW), world.credentials);
+    assert_eq!(
+        course::refuse_dropped(&world.cluster, &world.credentials).unwrap_err().reason(),
+        Reason::SecurityDropped
+    );
 }
 
 #[test]
-fn lost_keys_are_noticed_by_the_pods_or_by_the_status() {
+fn lost_credentials_are_noticed_by_the_pods_or_by_the_status() {
     let mut world = World::new(json!({"caGeneration": 3}));
     let course = |world: &World| course::next(&world.cluster, &Stored::Absent, Some(&world.seen()), NOW).unwrap();
     assert!(matches!(course(&world), Course::Gone { ca_generation: 3, .. }));
@@ -173,23 +180,23 @@ fn lost_keys_are_noticed_by_the_pods_or_by_the_status() {
 }
 
 #[test]
-fn keys_from_before_the_last_ca_are_not_followed() {
+fn credentials_from_before_the_last_ca_are_not_followed() {
     let mut world = World::new(json!({}));
-    let old = filled(&world.cluster, "demo-keys", None, &stored_files(&world.keys)).unwrap();
+    let old = filled(&world.cluster, "demo-keys", None, &stored_files(&world.credentials)).unwrap();
     world.cluster.status = Some(KVClusterStatus { ca_generation: Some(2), ..KVClusterStatus::default() });
     let mut course = |asked| {
         world.cluster.spec.security.as_mut().unwrap().ca_generation = asked;
         course::next(&world.cluster, &Stored::of(&world.cluster, Some(&old)), Some(&world.seen()), NOW).unwrap()
     };
     assert!(matches!(course(2), Course::Gone { ca_generation: 2, why } if why.contains("a copy from before")));
-    assert!(matches!(course(3), Course::Follow(keys) if keys.ca_generation() == 3));
+    assert!(matches!(course(3), Course::Follow(credentials) if credentials.ca_generation() == 3));
 }
 
 #[test]
-fn keys_of_others_are_not_used_and_do_not_disturb_an_unsecured_cluster() {
+fn credentials_of_others_are_not_used_and_do_not_disturb_an_unsecured_cluster() {
     let world = World::new(json!({}));
-    let mut secret = filled(&world.cluster, "demo-keys", None, &stored_files(&world.keys)).unwrap();
-    assert_eq!(Stored::of(&world.cluster, Some(&secret)).keys(), Some(&world.keys));
+    let mut secret = filled(&world.cluster, "demo-keys", None, &stored_files(&world.credentials)).unwrap();
+    assert_eq!(Stored::of(&world.cluster, Some(&secret)).credentials(), Some(&world.credentials));
     secret.metadata.owner_references.as_mut().unwrap()[0].uid = "u-0".to_owned();
     let earlier = Stored::of(&world.cluster, Some(&secret));
     secret.metadata.labels = None;
@@ -216,12 +223,12 @@ fn the_operator_falls_back_only_while_nodes_may_lack_tls() {
 fn the_admin_token_is_rotated_once_after_securing_is_confirmed() {
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({}));
-    world.keys = world.next(Some(&world.seen()), NOW);
+    world.credentials = world.next(Some(&world.seen()), NOW);
     let follow =
-        |world: &World| token::follow(world.admin.clone(), Some(&course::securing(&world.keys, &world.seen())));
+        |world: &World| token::follow(world.admin.clone(), Some(&course::securing(&world.credentials, &world.seen())));
     assert_eq!(follow(&world), world.admin, "nodes still accept clear text");
     for ordinal in 0..3 {
-        let folder_hash = world.keys.folder_hash();
+        let folder_hash = world.credentials.folder_hash();
         *world.said(ordinal) = SecurityStatus { is_required: true, folder_hash, ..SecurityStatus::default() };
     }
     world.admin = follow(&world);

@@ -66,10 +66,10 @@ pub(super) fn failure(error: &Error) -> Verdict {
     }
 }
 
-/// The verdict on a cluster whose Secrets follow from `keys`. `admin`: the Secret with the admin token.
+/// The verdict on a cluster whose Secrets follow from `credentials`. `admin`: the Secret with the admin token.
 pub(super) fn judge(
     cluster: &KVCluster,
-    keys: &ClusterCredentials,
+    credentials: &ClusterCredentials,
     seen: Option<&Seen<'_>>,
     admin: Option<&Secret>,
     now: u64,
@@ -79,27 +79,27 @@ pub(super) fn judge(
     };
     let spec = wanted(cluster);
     let is_behind = || {
-        let next = ClusterCredentials::next(Some(keys), &spec, &Names::new(cluster).hosts(), now, &seen.reports);
-        next.ok().as_ref() != Some(keys)
+        let next = ClusterCredentials::next(Some(credentials), &spec, &Names::new(cluster).hosts(), now, &seen.reports);
+        next.ok().as_ref() != Some(credentials)
     };
     let mut verdict = if pause(cluster).is_some() && is_behind() {
         no(Reason::Paused, "Changes of security wait while the cluster has the annotation driftkv.io/paused.")
     } else if spec.mode == SecurityMode::Disabled {
-        opening(keys, seen)
+        opening(credentials, seen)
     } else {
-        stage(cluster, &spec, keys, seen, admin)
+        stage(cluster, &spec, credentials, seen, admin)
     };
-    let is_optional = keys.mode() == SecurityMode::Optional && spec.mode != SecurityMode::Disabled;
-    let remarks = [revocations(&spec, keys, seen), is_optional.then(|| anonymous(seen, now)).flatten()];
+    let is_optional = credentials.mode() == SecurityMode::Optional && spec.mode != SecurityMode::Disabled;
+    let remarks = [revocations(&spec, credentials, seen), is_optional.then(|| anonymous(seen, now)).flatten()];
     verdict.words.extend(remarks.into_iter().flatten().map(|remark| format!(" {remark}")));
     verdict
 }
 
-fn opening(keys: &ClusterCredentials, seen: &Seen<'_>) -> Verdict {
-    if keys.mode() == SecurityMode::Disabled {
+fn opening(credentials: &ClusterCredentials, seen: &Seen<'_>) -> Verdict {
+    if credentials.mode() == SecurityMode::Disabled {
         return not_yet(Reason::Opening, "The cluster is being opened. Its pods are replaced by ones without TLS.");
     }
-    let hash = keys.folder_hash();
+    let hash = credentials.folder_hash();
     let has_confirmed = |name: &&str| seen.said.iter().any(|(node, said)| node == name && said.folder_hash == hash);
     let holders = seen.reports.iter().filter(|report| report.has_folder).map(|report| report.name.as_str());
     let awaited: Vec<&str> = holders.filter(|name| !has_confirmed(name)).collect();
@@ -113,17 +113,17 @@ fn opening(keys: &ClusterCredentials, seen: &Seen<'_>) -> Verdict {
 fn stage(
     cluster: &KVCluster,
     spec: &SecuritySpec,
-    keys: &ClusterCredentials,
+    credentials: &ClusterCredentials,
     seen: &Seen<'_>,
     admin: Option<&Secret>,
 ) -> Verdict {
-    let (lacking, awaited) = (seen.lacking(), keys.awaited(&seen.reports));
+    let (lacking, awaited) = (seen.lacking(), credentials.awaited(&seen.reports));
     let waiting = match awaited.is_empty() {
         true => String::new(),
         false => format!(" Waiting for {}. Kubernetes needs a minute or two to update a pod's Secret.", list(&awaited)),
     };
-    if spec.ca_generation < keys.ca_generation() {
-        let (asked, has) = (spec.ca_generation, keys.ca_generation());
+    if spec.ca_generation < credentials.ca_generation() {
+        let (asked, has) = (spec.ca_generation, credentials.ca_generation());
         let words = format!(
             "spec.security.caGeneration is {asked}, but the CA is of generation {has}. Set it to {has} to keep this \
              CA. Only {} or more replaces it.",
@@ -138,16 +138,16 @@ fn stage(
         let problem = said.problem.trim_end_matches('.');
         return not_yet(Reason::FolderProblem, format!("{name} does not use all of its folder: {problem:.500}."));
     }
-    if keys.is_replacing_ca() || keys.ca_generation() < spec.ca_generation {
+    if credentials.is_replacing_ca() || credentials.ca_generation() < spec.ca_generation {
         return not_yet(
             Reason::ReplacingCa,
             format!("The CA is being replaced, and the old one is still trusted.{waiting}"),
         );
     }
-    if !awaited.is_empty() || keys.mode() != spec.mode {
+    if !awaited.is_empty() || credentials.mode() != spec.mode {
         return not_yet(Reason::AwaitingNodes, format!("Not all nodes have confirmed the newest folder.{waiting}"));
     }
-    if keys.mode() == SecurityMode::Optional {
+    if credentials.mode() == SecurityMode::Optional {
         let words = "The mode is Optional, so callers without a token may do everything on the client port. Set \
                      spec.security.mode to Required once all applications use their Secrets.";
         return no(Reason::TokensOptional, words);
@@ -155,17 +155,19 @@ fn stage(
     match (seen.said.iter().any(|(_, said)| said.is_required), cluster.spec.asleep) {
         (false, true) => unknown(Reason::Asleep, "No node runs. The nodes get the mode Required when they start."),
         (false, false) => not_yet(Reason::AwaitingNodes, "No node runs, so none has confirmed its folder."),
-        _ if !admin.is_some_and(|admin| token::is_rotated(admin, keys.closed_at().unwrap_or_default())) => not_yet(
-            Reason::RotatingAdminToken,
-            "The admin token may have travelled in clear text. It is replaced, and nodes still accept the old one.",
-        ),
+        _ if !admin.is_some_and(|admin| token::is_rotated(admin, credentials.closed_at().unwrap_or_default())) => {
+            not_yet(
+                Reason::RotatingAdminToken,
+                "The admin token may have travelled in clear text. It is replaced, and nodes still accept the old one.",
+            )
+        }
         _ => Verdict { value: "True", ..no(Reason::Closed, "All nodes demand TLS and a token.") },
     }
 }
 
 /// Names the tokens that the spec has revoked, and that the credentials or a node still have.
-fn revocations(spec: &SecuritySpec, keys: &ClusterCredentials, seen: &Seen<'_>) -> Option<String> {
-    let users = users(keys);
+fn revocations(spec: &SecuritySpec, credentials: &ClusterCredentials, seen: &Seen<'_>) -> Option<String> {
+    let users = users(credentials);
     let stored = users.iter().flat_map(|user| user.tokens.iter().map(|token| (&user.name, token.number)));
     let reported = seen.said.iter().flat_map(|(_, said)| &said.tokens).map(|token| (&token.user, token.number));
     let valid: BTreeMap<&String, &Vec<u32>> = spec.users.iter().map(|user| (&user.name, &user.tokens)).collect();
