@@ -33,7 +33,7 @@ type Condition = (What, String);
 /// Causes come before their effects, because the events of one second are told in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum What {
-    /// A fault plan, by its words. The name is its id.
+    /// A fault plan, by its description. The name is its id.
     Plan(String),
     Member,
     Silent,
@@ -122,7 +122,7 @@ fn conditions(picture: &Picture, differences: &Differences) -> BTreeSet<Conditio
     let Some(layout) = &picture.layout else { return all };
     let mut add = |holds: bool, what: What, name: &str| all.extend(holds.then(|| (what, name.to_owned())));
     for plan in &picture.plans {
-        add(true, What::Plan(plans::words(&plan.experiment, &picture.member_names())), &plan.id);
+        add(true, What::Plan(plans::describe(&plan.experiment, &picture.member_names())), &plan.id);
     }
     for node in picture.members() {
         add(true, What::Member, &node.name);

@@ -91,7 +91,7 @@ impl History {
         for plan in &picture.plans {
             if !self.bands.iter().any(|band| band.id == plan.id && band.to_ms.is_none()) {
                 let kind = plan.experiment.faults.first().map_or("", |fault| fault.kind());
-                let text = plans::words(&plan.experiment, &picture.member_names());
+                let text = plans::describe(&plan.experiment, &picture.member_names());
                 self.bands.push(Band { id: plan.id.clone(), kind, text, from_ms: picture.now_ms, to_ms: None });
             }
         }

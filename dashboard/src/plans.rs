@@ -24,7 +24,7 @@ pub fn text(experiment: &Experiment) -> String {
 }
 
 /// All faults of a plan, such as `a cut between a and b, c`.
-pub fn words(experiment: &Experiment, members: &[String]) -> String {
+pub fn describe(experiment: &Experiment, members: &[String]) -> String {
     experiment.faults.iter().map(|fault| planned(fault, members).text).collect::<Vec<_>>().join("; ")
 }
 

@@ -138,7 +138,7 @@ pub fn plans(picture: &Picture, cluster: &dyn Cluster) -> Vec<Plan> {
     let members = picture.member_names();
     let plan = |plans::Active { id, remaining_ms, experiment }: &plans::Active| Plan {
         id: id.clone(),
-        text: plans::words(experiment, &members),
+        text: plans::describe(experiment, &members),
         remaining_ms: *remaining_ms,
         faults: experiment.faults.iter().map(|fault| plans::planned(fault, &members)).collect(),
         command: cluster.command(Line::Apply(&plans::text(experiment))),

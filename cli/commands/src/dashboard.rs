@@ -2,8 +2,8 @@
 //!
 //! Invariants: the address has the secret, so it is never written to a file that others can read. Nodes that do not
 //! answer never end the command. Nothing here can stop `up` from running its nodes.
-//! Not here: the server and its page (`driftkv_dashboard`), the nodes and faults of this program (`dashboard/direct.rs`)
-//! and of the plugin (`kubectl/dashboard.rs`).
+//! Not here: the server and its page (`driftkv_dashboard`), the nodes and faults of this program
+//! (`dashboard/direct.rs`) and of the plugin (`kubectl/dashboard.rs`).
 
 mod direct;
 
@@ -74,8 +74,8 @@ pub async fn beside(args: &UpArgs, plan: &Plan) -> (Option<Served>, String) {
     };
     match served {
         Ok(served) => {
-            let words = remark + &served.line();
-            (Some(served), words)
+            let message = remark + &served.line();
+            (Some(served), message)
         }
         Err(error) => (None, format!("there is no dashboard: {error}\n")),
     }

@@ -1,7 +1,7 @@
 //! Why a command failed: the exit code, a sentence, and what to do about it.
 //! Invariants: every failure ends the process with an `Exit`, and `--help` lists the codes of all.
-//! Its words may quote anybody, but a terminal only shows them.
-//! Not here: the words of a node's refusal (`driftkv_proto::error`).
+//! Its message may quote anybody, but a terminal only shows them.
+//! Not here: the message of a node's refusal (`driftkv_proto::error`).
 
 mod admin;
 mod refusal;

@@ -1,5 +1,5 @@
 //! What people read about the leader of a cluster: who leads, since when, and how far the others are behind.
-//! Invariant: a leaderless cluster gets no words at all.
+//! Invariant: a leaderless cluster gets no text at all.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -76,14 +76,14 @@ pub fn json(status: &StatusReply) -> Value {
 /// Who answered a get, and how old the answer may be.
 pub fn answered(by: &Answerer) -> String {
     let (node, term) = (one_line(&by.node), by.term);
-    let words = match (by.is_leader, by.age_ms) {
+    let message = match (by.is_leader, by.age_ms) {
         (true, _) => format!("answered by {node}, the leader of term {term}"),
         (false, Some(age)) => {
             format!("answered by {node}, a follower: it may miss what was written in the last {}", style::duration(age))
         }
         (false, None) => format!("answered by {node}, a follower that does not know how old its data is"),
     };
-    if by.is_unsafe { format!("{words}\n{UNSAFE}") } else { words }
+    if by.is_unsafe { format!("{message}\n{UNSAFE}") } else { message }
 }
 
 /// The word for a mode.

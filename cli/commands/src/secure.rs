@@ -2,7 +2,7 @@
 //! one step towards the manifest, and says what the person must do before the next one.
 //!
 //! Invariants: a run that is refused changes nothing. One run at a time works on a directory.
-//! Not here: the step (`state`), the question (`nodes`), the files (`store`) and the words (`advice`).
+//! Not here: the step (`state`), the question (`nodes`), the files (`store`) and the messages (`advice`).
 //! `driftkv up` uses the first three too (`up/closed.rs`).
 
 mod advice;

@@ -56,13 +56,13 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
         data_dir::check_ours(&path)?;
         let (plan, before) = make_plan(args, &manifest, &path)?;
         Security::prepare(&plan)?;
-        let words = match before {
+        let message = match before {
             Some(before) => resize::preview(&plan, &before).await,
             None => {
                 format!("{} would be a new cluster of {}\n", plan.name, count(plan.spec.replicas.into(), "node"))
             }
         };
-        return style::print_text(&(words + "dry run: nothing was started\n"));
+        return style::print_text(&(message + "dry run: nothing was started\n"));
     }
     if args.restore && ClusterFile::read(&path)?.is_none() {
         return Err(Failure::usage(format!("{}: there is no cluster to restore", path.display()))
@@ -148,8 +148,8 @@ async fn run_nodes(
     let outcome = match (outcome, restore) {
         (Ok(Some(resumed)), _) => {
             let (_dashboard, address) = dashboard::beside(args, plan).await;
-            let words = format!("{}\n{}{address}", resumed.words, security.words(plan));
-            let resumed = Resumed { words: words.trim_end().to_owned(), ..resumed };
+            let message = format!("{}\n{}{address}", resumed.message, security.message(plan));
+            let resumed = Resumed { message: message.trim_end().to_owned(), ..resumed };
             tokio::select! {
                 () = watch(plan, &mut group, signals, resumed) => {}
                 () = security.follow(plan, args.file.as_deref()) => {}
@@ -209,7 +209,7 @@ async fn watch(plan: &Plan, group: &mut Group, signals: &mut Signals, resumed: R
         end_changes(plan, group);
     }
     say(&plan.table(paint, group.pids()));
-    say(&style::lines(&format!("{}\n{}", resumed.words, plan.next_steps())));
+    say(&style::lines(&format!("{}\n{}", resumed.message, plan.next_steps())));
     let (mut resize, mut is_resizing) = (pin!(resize::run(plan)), resumed.needs_resize);
     loop {
         tokio::select! {

@@ -1,6 +1,6 @@
 //! The damaged keys of all members, and the order to give some of them up.
 //! Invariant: a key counts as lost only if every member that has damaged it says so, and all members have answered.
-//! Not here: which keys to give up, and words for people (`cli/commands/src/damage.rs`).
+//! Not here: which keys to give up, and messages for people (`cli/commands/src/damage.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //!
 //! Invariants: asking repairs nothing and changes nothing. A node that does not answer is shown as such, and is
 //! never taken for one that holds nothing. [`Inspection::new`] is pure.
-//! Not here: the names of writers and the form of one state (`inspect/held.rs`), words for people (`cli`).
+//! Not here: the names of writers and the form of one state (`inspect/held.rs`), messages for people (`cli`).
 
 mod held;
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Recognises the failures that only other credentials can mend.
-//! A handshake that fails has no code of its own, so it is known by the words of `driftkv_proto::security::tls`.
+//! A handshake that fails has no code of its own, so it is known by the messages of `driftkv_proto::security::tls`.
 
 use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::ErrorCode;

@@ -76,7 +76,7 @@ fn fault(wish: &Fault, for_ms: u64) -> Result<faults::Fault, Problem> {
 fn previewed(watcher: &Watcher, picture: &Picture, plan: &Experiment) -> Preview {
     let (disturbed, quorum_loss) = harm(picture, plan);
     let command = watcher.cluster.command(Line::Apply(&plans::text(plan)));
-    Preview { text: plans::words(plan, &picture.member_names()), command, disturbed, quorum_loss }
+    Preview { text: plans::describe(plan, &picture.member_names()), command, disturbed, quorum_loss }
 }
 
 /// The nodes that are disturbed with this plan, and why that needs consent. The active plans count as nodes count them.
@@ -122,7 +122,7 @@ mod tests {
         let plan = planned(&mut Scene::new(5, 8), &drop, 90).unwrap();
         let read = Experiment::parse(&plans::text(&plan)).unwrap();
         assert_eq!((&read.faults, read.for_ms, read.allow_quorum_loss), (&plan.faults, 90_000, false));
-        assert_eq!(plans::words(&plan, &[]), "a loss of 7 % of the messages between n0 and all others");
+        assert_eq!(plans::describe(&plan, &[]), "a loss of 7 % of the messages between n0 and all others");
     }
 
     #[test]

@@ -28,8 +28,8 @@ pub async fn run(which: &Which, args: &BackupArgs) -> Result<(), Failure> {
     let what = format!("the KVBackup {name} of namespace {}", site.namespace);
     match call_opt(&format!("read {what}"), api.get(&name)).await? {
         Some(known) if known.is_over() || known.spec.cluster != cluster => {
-            let words = format!("there is a backup {name} already: {:?}, of {}", known.phase(), known.spec.cluster);
-            return Err(Failure::conflict(words).hint("Choose another name, or leave the name out."));
+            let message = format!("there is a backup {name} already: {:?}, of {}", known.phase(), known.spec.cluster);
+            return Err(Failure::conflict(message).hint("Choose another name, or leave the name out."));
         }
         Some(_) => {}
         None => {
@@ -50,11 +50,11 @@ pub async fn run(which: &Which, args: &BackupArgs) -> Result<(), Failure> {
     print(format!("Asked for backup {name}.\n"))?;
     follow(&args.waiting, async || {
         let backup = call(&format!("read {what}"), api.get(&name)).await?;
-        let words = backup.status.as_ref().map(|status| status.message.clone()).unwrap_or_default();
+        let message = backup.status.as_ref().map(|status| status.message.clone()).unwrap_or_default();
         match backup.phase() {
             BackupPhase::Completed if backup.has_adopted() => Err(name_used(&name)),
-            BackupPhase::Failed => Err(Failure::failed(one_line(&words))),
-            phase => Ok((words, phase == BackupPhase::Completed)),
+            BackupPhase::Failed => Err(Failure::failed(one_line(&message))),
+            phase => Ok((message, phase == BackupPhase::Completed)),
         }
     })
     .await
@@ -86,13 +86,13 @@ pub(super) async fn follow(
     }
     let (began, mut told) = (Instant::now(), String::new());
     loop {
-        let (words, is_over) = match look().await {
+        let (message, is_over) = match look().await {
             Err(failure) if failure.exit == Exit::Unavailable => (failure.message, false),
             seen => seen?,
         };
-        if words != told && !words.is_empty() {
-            print(format!("{}\n", one_line(&words)))?;
-            told = words;
+        if message != told && !message.is_empty() {
+            print(format!("{}\n", one_line(&message)))?;
+            told = message;
         }
         if is_over {
             return Ok(());

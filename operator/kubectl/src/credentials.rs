@@ -42,8 +42,9 @@ pub async fn connector(site: &Site, cluster: &Cluster, port: Port, user: Option<
     let required = cluster.security().filter(|security| security.mode == SecurityMode::Required);
     match (read_admin(site, &name).await, required) {
         (Ok(content), Some(_)) if !content.contains_key(CA) => {
-            let words = format!("{} is closed, but the Secret {name} has no {CA}, so no node was asked", cluster.name);
-            Err(Failure::new(Exit::Unavailable, words).hint(format!("`{}` shows why.", program::command("status"))))
+            let message =
+                format!("{} is closed, but the Secret {name} has no {CA}, so no node was asked", cluster.name);
+            Err(Failure::new(Exit::Unavailable, message).hint(format!("`{}` shows why.", program::command("status"))))
         }
         (Ok(content), _) => of_secret(&name, &content),
         (Err(failure), _) if port == Port::Admin || !failure.message.contains(NOT_ALLOWED) => Err(failure),
@@ -179,13 +180,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_user_without_a_secret_is_told_why() {
-        for (mode, user, exit, words) in [
+        for (mode, user, exit, message) in [
             (None, "app", Exit::Usage, "Leave --as-user out"),
             (Some("Required"), "shop", Exit::Usage, "Its users are: app."),
             (Some("Optional"), "app", Exit::Unavailable, "Secured"),
         ] {
             let failure = ask(&Fake::default(), mode, Port::Client, Some(user)).await.unwrap_err();
-            assert!(failure.exit == exit && failure.hint.contains(words), "{failure:?}");
+            assert!(failure.exit == exit && failure.hint.contains(message), "{failure:?}");
         }
     }
 }

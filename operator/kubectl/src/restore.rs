@@ -36,8 +36,8 @@ pub async fn run(which: &Which, args: &RestoreArgs) -> Result<(), Failure> {
     let Some(first) = copies.values().next() else { return Err(unknown(&source, backup, &objects)) };
     if needs_import && first.spec.is_none() && first.cluster.is_none() {
         import::snapshots(&source, &site, &objects, args).await?;
-        let words = format!("namespace {} has the snapshots now, but they do not carry their spec", site.namespace);
-        return Err(Failure::failed(words).hint(APPLY_ORIGINAL));
+        let message = format!("namespace {} has the snapshots now, but they do not carry their spec", site.namespace);
+        return Err(Failure::failed(message).hint(APPLY_ORIGINAL));
     }
     let name = which.cluster.as_ref().or(first.cluster.as_ref());
     let name =

@@ -1,4 +1,4 @@
-//! The API server that the kubeconfig names. Turns its failures into words that say what to do.
+//! The API server that the kubeconfig names. Turns its failures into messages that say what to do.
 //! Invariants: the client does not retry on its own, because its default takes minutes. Every call
 //! ends within `CALL_MAX`, or the time that --request-timeout sets.
 

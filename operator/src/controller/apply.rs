@@ -23,7 +23,7 @@ use super::resources::Wanted;
 
 /// Carries out `plan`. `done` receives an event for each step, even if a later step fails.
 ///
-/// If the nodes refuse a change of members, the status of `plan` gets their words.
+/// If the nodes refuse a change of members, the status of `plan` gets their message.
 pub async fn apply(
     client: &Client,
     admin: &dyn NodeAdmin,
@@ -55,15 +55,16 @@ pub async fn apply(
     if let Some(rezoning) = &plan.rezone {
         done.push(rezone(admin, names, rezoning).await);
     }
-    if let Some(Step { reason, words, request: Some((ip, request)) }) = plan.members.clone() {
+    if let Some(Step { reason, message, request: Some((ip, request)) }) = plan.members.clone() {
         // A refusal fails no pass. The cluster serves meanwhile, and the next pass asks again.
         match ask(admin, &at(&ip, ADMIN_PORT), request).await {
             Ok(()) => {
-                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %words, "changed members");
-                done.push(Happening::normal(reason, words));
+                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, words = %message, "changed members");
+                done.push(Happening::normal(reason, message));
             }
             Err(error) => {
-                let told = plan.status.conditions.iter_mut().filter(|condition| condition.message.starts_with(&words));
+                let told =
+                    plan.status.conditions.iter_mut().filter(|condition| condition.message.starts_with(&message));
                 told.for_each(|condition| condition.message += &format!(" The nodes have not agreed yet: {error}"));
             }
         }
@@ -125,15 +126,15 @@ async fn patch(client: &Client, names: &Names, part: &Wanted) -> Result<Option<H
     match call(&what, api(client, names, *kind).patch(name, &params, &Patch::Merge(body))).await {
         Err(Error::Rejected { .. }) => Ok(None),
         answer => {
-            let words = format!("Updated {kind} {name} as far as its members need it.");
-            answer.map(|_| Some(Happening::normal(Reason::Applied, words).to(kind, name)))
+            let message = format!("Updated {kind} {name} as far as its members need it.");
+            answer.map(|_| Some(Happening::normal(Reason::Applied, message).to(kind, name)))
         }
     }
 }
 
 /// Takes one step towards a volume of another StorageClass.
 async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<Happening, Error> {
-    let words = match renewal {
+    let message = match renewal {
         Renewal::Keep { cluster_id, claim, incarnation } => {
             keeping::keep(client, cluster_id, claim, *incarnation).await?;
             let volume = claim.volume.as_deref().unwrap_or_default();
@@ -151,8 +152,8 @@ async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<Happ
             format!("PersistentVolume {} has the reclaim policy {} again.", kept.volume, kept.policy)
         }
     };
-    tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %words, "replacing volumes");
-    Ok(Happening::normal(Reason::ReplacingVolumes, words))
+    tracing::info!(cluster = %names.cluster, namespace = %names.namespace, words = %message, "replacing volumes");
+    Ok(Happening::normal(Reason::ReplacingVolumes, message))
 }
 
 async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<Happening, Error> {
@@ -212,8 +213,8 @@ async fn hand_over(admin: &dyn NodeAdmin, names: &Names, next: &HandOver) -> Hap
             Happening::normal(Reason::LeaderMoved, format!("{to} leads instead of {from}, which is replaced next."))
         }
         Err(error) => {
-            let words = format!("{to} did not take over from {from} yet, which is replaced after that: {error}");
-            Happening::warning(Reason::LeaderMoved, words)
+            let message = format!("{to} did not take over from {from} yet, which is replaced after that: {error}");
+            Happening::warning(Reason::LeaderMoved, message)
         }
     }
 }
@@ -226,13 +227,16 @@ async fn rezone(admin: &dyn NodeAdmin, names: &Names, rezoning: &Rezoning) -> Ha
     for ip in &rezoning.ips {
         match admin.edit_layout(&at(ip, ADMIN_PORT), rezoning.request.clone()).await {
             Ok(reply) => {
-                let (version, words) = (reply.version, &rezoning.words);
-                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, version, %words, "changed zones");
-                return Happening::normal(Reason::ZonesChanged, format!("{words}. Layout {version} says so."));
+                let (version, message) = (reply.version, &rezoning.message);
+                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, version, words = %message, "changed zones");
+                return Happening::normal(Reason::ZonesChanged, format!("{message}. Layout {version} says so."));
             }
             Err(error) => refusals.push(error.to_string()),
         }
     }
     let why = refusals.pop().unwrap_or_else(|| "no node serves".to_owned());
-    Happening::warning(Reason::ZonesOutdated, format!("{}, but the layout does not say so yet: {why}", rezoning.words))
+    Happening::warning(
+        Reason::ZonesOutdated,
+        format!("{}, but the layout does not say so yet: {why}", rezoning.message),
+    )
 }

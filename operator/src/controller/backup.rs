@@ -78,16 +78,16 @@ pub async fn pass(
         if step.reason == Reason::BackupRunning && !(step.hold.is_empty() && backup.held(inputs).is_empty()) {
             obstacle.get_or_insert_with(|| format!("backup {}", backup.name));
         }
-        let words = title(backup.name) + &step.words;
+        let message = title(backup.name) + &step.message;
         match backup.object {
             Some(object) => {
                 let id = plan.status.cluster_id.as_deref();
                 objects::write(client, object, &objects::status(object, &step, &snapshots, id, inputs.now)).await?;
             }
-            None => say(inputs, plan, BACKED_UP, step.reason == Reason::BackupDone, step.reason, words.clone()),
+            None => say(inputs, plan, BACKED_UP, step.reason == Reason::BackupDone, step.reason, message.clone()),
         }
         if backup.stage != Some(step.reason) {
-            done.push(Happening { is_warning: has_failed(step.reason), ..Happening::normal(step.reason, words) });
+            done.push(Happening { is_warning: has_failed(step.reason), ..Happening::normal(step.reason, message) });
         }
     }
     let of_this_data =
@@ -113,10 +113,10 @@ fn has_failed(reason: Reason) -> bool {
 }
 
 /// Sets a condition of the cluster.
-fn say(inputs: &Inputs<'_>, plan: &mut Plan, kind: &str, holds: bool, reason: Reason, words: String) {
+fn say(inputs: &Inputs<'_>, plan: &mut Plan, kind: &str, holds: bool, reason: Reason, message: String) {
     let last = inputs.cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let value = if holds { "True" } else { "False" };
-    let new = condition(last, inputs.cluster.metadata.generation, kind, value, reason, words, inputs.now);
+    let new = condition(last, inputs.cluster.metadata.generation, kind, value, reason, message, inputs.now);
     match plan.status.conditions.iter_mut().find(|known| known.type_ == kind) {
         Some(known) => *known = new,
         None => plan.status.conditions.push(new),
@@ -153,7 +153,7 @@ async fn advance(
     let deletion = namesake.map(|object| format!("the deletion of the earlier VolumeSnapshot {}", object.name_any()));
     let mut step = backup.limit(next(inputs, backup, &snapshots, deletion.as_deref().or(obstacle)), inputs.now);
     if let Err(error) = hold(admin, inputs, &step.hold, HoldRequest { id: backup.hold, for_ms: HOLD_MS }).await {
-        step.words = format!("waits, because a node does not take the hold: {error}");
+        step.message = format!("waits, because a node does not take the hold: {error}");
     }
     if !step.take.is_empty() {
         take(client, inputs, backup, &step.take).await?;

@@ -224,8 +224,8 @@ mod tests {
         refused(code, "words")
     }
 
-    fn refused(code: u16, words: &str) -> kube::Error {
-        kube::Error::Api(Status::failure(words, "Reason").with_code(code).boxed())
+    fn refused(code: u16, message: &str) -> kube::Error {
+        kube::Error::Api(Status::failure(message, "Reason").with_code(code).boxed())
     }
 
     #[test]
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn only_a_missing_right_is_told_as_one() {
-        let label = |words: &str| Error::new("x", refused(403, words)).label();
+        let label = |message: &str| Error::new("x", refused(403, message)).label();
         for right in [
             r#"statefulsets.apps "demo" is forbidden: User "system:serviceaccount:a:b" cannot patch resource "statefulsets" in API group "apps" in the namespace "db""#,
             r#"secrets "demo-admin" is forbidden: cannot set an ownerRef on a resource you can't delete: , <nil>"#,

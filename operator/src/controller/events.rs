@@ -181,8 +181,8 @@ mod tests {
 
     #[test]
     fn each_step_of_an_experiment_is_told_once_and_a_refusal_is_a_warning() {
-        let said = |value: &str, reason: Reason, words: &str| {
-            [Condition { message: words.to_owned(), ..condition("ChaosActive", value, reason) }]
+        let said = |value: &str, reason: Reason, message: &str| {
+            [Condition { message: message.to_owned(), ..condition("ChaosActive", value, reason) }]
         };
         let active = said("True", Reason::ChaosInjected, "at 4 of 5 nodes");
         let more = said("True", Reason::ChaosInjected, "at 5 of 5 nodes");
@@ -198,8 +198,8 @@ mod tests {
 
     #[test]
     fn another_problem_is_another_event_even_if_its_reason_is_the_same() {
-        let said = |reason: Reason, words: &str| {
-            [Condition { message: words.to_owned(), ..condition("Degraded", "True", reason) }]
+        let said = |reason: Reason, message: &str| {
+            [Condition { message: message.to_owned(), ..condition("Degraded", "True", reason) }]
         };
         let count =
             |reason: Reason, before: &str, after: &str| transitions(&said(reason, before), &said(reason, after)).len();

@@ -20,12 +20,12 @@ use crate::crd::{KVCluster, Phase};
 /// The status of a KVCluster whose spec cannot be read.
 ///
 /// It keeps everything that was recorded, except the conditions that nobody can know now.
-fn status(recorded: Option<&Value>, metadata: &ObjectMeta, words: &str, now: Timestamp) -> Map<String, Value> {
+fn status(recorded: Option<&Value>, metadata: &ObjectMeta, message: &str, now: Timestamp) -> Map<String, Value> {
     let mut status = recorded.and_then(Value::as_object).cloned().unwrap_or_default();
     let before: Vec<Condition> =
         status.remove("conditions").and_then(|before| serde_json::from_value(before).ok()).unwrap_or_default();
     let set = |kind, value| {
-        plan::condition(&before, metadata.generation, kind, value, Reason::InvalidSpec, words.to_owned(), now)
+        plan::condition(&before, metadata.generation, kind, value, Reason::InvalidSpec, message.to_owned(), now)
     };
     let mut conditions =
         vec![set("Available", "Unknown"), set("Progressing", "False"), set("Degraded", "True"), set("Ready", "False")];
@@ -43,13 +43,13 @@ pub(super) async fn tell(context: &Context, metadata: &ObjectMeta, why: &str) ->
     let name = metadata.name.clone().unwrap_or_default();
     let names = Names { cluster: name.clone(), namespace: metadata.namespace.clone().unwrap_or_default() };
     let uid = metadata.uid.clone().unwrap_or_default();
-    let words = format!(
+    let message = format!(
         "The operator cannot read this KVCluster: {why}. Nothing was changed. If the spec is correct, upgrade the CRD and \
          the operator to the same version."
     );
     let found = call_opt("read the status", raw(&context.client, &names).get(&name)).await?;
     let recorded = found.as_ref().and_then(|found| found.data.get("status"));
-    let status = status(recorded, metadata, &words, context.clock.now());
+    let status = status(recorded, metadata, &message, context.clock.now());
     write_status(&context.client, &names, &uid, &status).await?;
     let about = ObjectReference {
         api_version: Some(KVCluster::api_version(&()).into_owned()),
@@ -59,7 +59,7 @@ pub(super) async fn tell(context: &Context, metadata: &ObjectMeta, why: &str) ->
         uid: Some(uid),
         ..ObjectReference::default()
     };
-    publish(&context.recorder, &about, &[Happening::warning(Reason::InvalidSpec, words)]).await;
+    publish(&context.recorder, &about, &[Happening::warning(Reason::InvalidSpec, message)]).await;
     Ok(Action::await_change())
 }
 
@@ -90,7 +90,7 @@ mod tests {
         let conditions: Vec<Condition> = serde_json::from_value(status.get("conditions").unwrap().clone()).unwrap();
         let said: Vec<String> = conditions.iter().map(|c| format!("{}={} {}", c.type_, c.status, c.reason)).collect();
         let invalid = ["Available=Unknown", "Progressing=False", "Degraded=True", "Ready=False"];
-        let invalid = invalid.map(|words| format!("{words} InvalidSpec"));
+        let invalid = invalid.map(|message| format!("{message} InvalidSpec"));
         assert_eq!(said, [&invalid[..], &["ChaosActive=False R".to_owned()]].concat());
         let since = |kind: &str| conditions.iter().find(|c| c.type_ == kind).unwrap().last_transition_time.0;
         assert!(since("Degraded") < now && since("Available") == now, "only what changed has a new time");

@@ -185,36 +185,40 @@ impl Grpc {
         if let Some(newest) = newest {
             self.speaker.term.raise(newest);
         }
-        Failure { words: format!("{address}: {}", status.message()), code: status.code(), is_fenced: newest.is_some() }
+        Failure {
+            message: format!("{address}: {}", status.message()),
+            code: status.code(),
+            is_fenced: newest.is_some(),
+        }
     }
 }
 
 struct Failure {
-    words: String,
+    message: String,
     code: Code,
     is_fenced: bool,
 }
 
 impl Failure {
-    fn bad(words: String) -> Failure {
-        Failure { words, code: Code::Unavailable, is_fenced: false }
+    fn bad(message: String) -> Failure {
+        Failure { message, code: Code::Unavailable, is_fenced: false }
     }
 }
 
 impl From<Failure> for NodeError {
     fn from(failure: Failure) -> NodeError {
-        NodeError(failure.words)
+        NodeError(failure.message)
     }
 }
 
 impl From<Failure> for FaultsError {
-    fn from(Failure { words, code, is_fenced }: Failure) -> FaultsError {
+    fn from(Failure { message, code, is_fenced }: Failure) -> FaultsError {
         match code {
-            _ if is_fenced => FaultsError::Fenced(words),
+            _ if is_fenced => FaultsError::Fenced(message),
             Code::InvalidArgument | Code::FailedPrecondition | Code::ResourceExhausted | Code::Unimplemented => {
-                FaultsError::Refused(words)
+                FaultsError::Refused(message)
             }
-            _ => FaultsError::Silent(words),
+            _ => FaultsError::Silent(message),
         }
     }
 }

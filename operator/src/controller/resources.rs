@@ -99,7 +99,7 @@ pub fn build(cluster: &KVCluster, defaults: &Defaults) -> Result<Vec<Wanted>, Er
 pub fn build_in(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<Vec<Wanted>, Error> {
     let (wanted, objections) = draft(cluster, defaults, shape)?;
     match objections.into_iter().next() {
-        Some(Objection { reason, words, .. }) => Err(Error::Declined { reason, why: words }),
+        Some(Objection { reason, message, .. }) => Err(Error::Declined { reason, why: message }),
         None => Ok(wanted),
     }
 }
@@ -122,7 +122,7 @@ pub fn draft(cluster: &KVCluster, defaults: &Defaults, shape: Shape) -> Result<(
             network::settle_budget(&mut body, &templates.pod_disruption_budget, shape.is_healing);
         }
         let wanted = finish(cluster, &names, kind, body);
-        objections.extend(refusal.map(|words| Objection::new(&wanted, Reason::InvalidSpec, words)));
+        objections.extend(refusal.map(|message| Objection::new(&wanted, Reason::InvalidSpec, message)));
         all.push(wanted);
     }
     Ok((all, objections))
@@ -196,15 +196,15 @@ pub struct Objection {
     /// `InvalidSpec`, `ApplyRejected` or `FieldDropped`, or why the first pods have no folder.
     pub reason: Reason,
     /// The message, which names the field.
-    pub words: String,
+    pub message: String,
     /// Whether the object has everything that the API server keeps, so that applying it changes nothing.
     pub is_settled: bool,
 }
 
 impl Objection {
     /// An objection to `wanted`.
-    pub fn new(wanted: &Wanted, reason: Reason, words: String) -> Objection {
-        Objection { kind: wanted.kind, name: wanted.name.clone(), reason, words, is_settled: false }
+    pub fn new(wanted: &Wanted, reason: Reason, message: String) -> Objection {
+        Objection { kind: wanted.kind, name: wanted.name.clone(), reason, message, is_settled: false }
     }
 
     /// Whether the object must not be applied.

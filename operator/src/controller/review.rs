@@ -48,12 +48,12 @@ async fn try_apply(client: &Client, inputs: &Inputs<'_>, wanted: &Wanted) -> Res
         answer => serde_json::to_value(answer?).map_err(|error| Error::Unreadable { what, why: error.to_string() })?,
     };
     let Some(field) = lacking(&answer, body) else { return Ok(None) };
-    let words = format!(
+    let message = format!(
         "The API server does not keep {field} of {kind} {name}. Its feature gate may be off, or a webhook changes it. \
          All other fields are applied. Remove it from the spec, or have Kubernetes allow it."
     );
     let is_settled = inputs.observed.object(*kind, name).is_some_and(|found| content(&found.body) == content(&answer));
-    Ok(Some(Objection { is_settled, ..Objection::new(wanted, Reason::FieldDropped, words) }))
+    Ok(Some(Objection { is_settled, ..Objection::new(wanted, Reason::FieldDropped, message) }))
 }
 
 async fn try_create(client: &Client, names: &Names, wanted: &Wanted) -> Result<Option<Objection>, Error> {
@@ -67,8 +67,8 @@ async fn try_create(client: &Client, names: &Names, wanted: &Wanted) -> Result<O
 }
 
 fn rejected(wanted: &Wanted, why: &str) -> Objection {
-    let words = format!("The API server refuses {} {}: {why}", wanted.kind, wanted.name);
-    Objection::new(wanted, Reason::ApplyRejected, words)
+    let message = format!("The API server refuses {} {}: {why}", wanted.kind, wanted.name);
+    Objection::new(wanted, Reason::ApplyRejected, message)
 }
 
 /// An object without what the API server records about it.

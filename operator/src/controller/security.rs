@@ -216,8 +216,8 @@ impl Step<'_> {
             &credentials.users(),
         );
         if !dropped.is_empty() {
-            let words = format!("Revoked {}, which spec.security no longer has.", dropped.join(", "));
-            self.done.push(Happening::warning(Reason::Revoked, words));
+            let message = format!("Revoked {}, which spec.security no longer has.", dropped.join(", "));
+            self.done.push(Happening::warning(Reason::Revoked, message));
         }
         let is_node_right = self.attempt(node).await && is_node_right;
         let is_opening = credentials.mode() == SecurityMode::Disabled;
@@ -357,8 +357,8 @@ impl Outcome {
     /// Any other error needs a person. It makes the cluster Degraded, but must not slow down its passes.
     pub fn tell(self, cluster: &KVCluster, status: &mut KVClusterStatus, now: Timestamp) -> Option<Error> {
         let last = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-        let set = |status: &mut KVClusterStatus, kind: &str, value: &str, reason: Reason, words: &str| {
-            let new = condition(last, cluster.metadata.generation, kind, value, reason, words.to_owned(), now);
+        let set = |status: &mut KVClusterStatus, kind: &str, value: &str, reason: Reason, message: &str| {
+            let new = condition(last, cluster.metadata.generation, kind, value, reason, message.to_owned(), now);
             match status.conditions.iter_mut().find(|known| known.type_ == kind) {
                 Some(known) => *known = new,
                 None => status.conditions.push(new),
@@ -372,7 +372,7 @@ impl Outcome {
             Some(error) if !is_unsecured => verdict::failure(error),
             _ => self.verdict.unwrap_or_else(verdict::open),
         };
-        set(status, SECURED, verdict.value, verdict.reason, &verdict.words);
+        set(status, SECURED, verdict.value, verdict.reason, &verdict.message);
         let error = self.error?;
         let is_degraded = status.conditions.iter().any(|it| it.type_ == "Degraded" && it.status == "True");
         // Without credentials, nodes seem silent and pods cannot start. Those are only consequences.

@@ -111,8 +111,8 @@ pub async fn run(client: Client, args: &Selftest, stop: impl Future<Output = ()>
     Ok(())
 }
 
-fn say(words: impl AsRef<str>) {
-    println!("selftest: {}", words.as_ref());
+fn say(message: impl AsRef<str>) {
+    println!("selftest: {}", message.as_ref());
 }
 
 impl Site<'_> {
@@ -159,7 +159,7 @@ impl Site<'_> {
                 told = now;
             }
             if timeout_at(deadline, sleep(LOOK_AGAIN)).await.is_err() {
-                return Err(Failure::NotReady(format!("{told}; pods: {}", self.pods_in_words().await)));
+                return Err(Failure::NotReady(format!("{told}; pods: {}", self.describe_pods().await)));
             }
         }
     }
@@ -169,10 +169,10 @@ impl Site<'_> {
         Ok(call("list the pods", self.pods.list(&ours)).await?.items)
     }
 
-    async fn pods_in_words(&self) -> String {
+    async fn describe_pods(&self) -> String {
         match self.list_pods().await {
             Ok(pods) if pods.is_empty() => "none".to_owned(),
-            Ok(pods) => pods.iter().map(pod_in_words).collect::<Vec<_>>().join(", "),
+            Ok(pods) => pods.iter().map(describe_pod).collect::<Vec<_>>().join(", "),
             Err(error) => error.to_string(),
         }
     }
@@ -206,7 +206,7 @@ impl Site<'_> {
         }
         let pods = self.list_pods().await?;
         if !pods.is_empty() {
-            return Ok(Some(pods.iter().map(pod_in_words).collect::<Vec<_>>().join(", ")));
+            return Ok(Some(pods.iter().map(describe_pod).collect::<Vec<_>>().join(", ")));
         }
         let left = self.claims_left(are_ours).await?;
         Ok((!left.is_empty()).then(|| left.join(", ")))
@@ -268,11 +268,14 @@ fn conditions(status: Option<&KVClusterStatus>) -> String {
         return "the KVCluster has no status, because no operator watches this namespace or the operator cannot work"
             .to_owned();
     };
-    let words = status.conditions.iter().filter(|of| of.type_ != "Ready" || of.status != "True");
-    words.map(|of| format!("{}={} ({}: {})", of.type_, of.status, of.reason, of.message)).collect::<Vec<_>>().join("; ")
+    let message = status.conditions.iter().filter(|of| of.type_ != "Ready" || of.status != "True");
+    message
+        .map(|of| format!("{}={} ({}: {})", of.type_, of.status, of.reason, of.message))
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
-fn pod_in_words(pod: &Pod) -> String {
+fn describe_pod(pod: &Pod) -> String {
     let status = pod.status.as_ref();
     let phase = status.and_then(|status| status.phase.clone()).unwrap_or_else(|| "without a phase".to_owned());
     let containers = status.and_then(|status| status.container_statuses.as_ref());

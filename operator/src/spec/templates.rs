@@ -1,4 +1,4 @@
-//! What users add to the objects of a cluster, in the words of Kubernetes.
+//! What users add to the objects of a cluster, in the terms of Kubernetes.
 //! The CRD does not repeat the schemas of those objects. The API server checks a template when the
 //! operator applies its object, and the status reports a refusal.
 //! Not here: how templates are merged (`controller/resources/templates.rs`).

@@ -26,7 +26,7 @@ pub async fn run(args: &RestoreArgs) -> Result<(), Failure> {
     let nodes = endpoints.iter().zip(&statuses).map(|(at, status)| Remote::of(at, status));
     let nodes: Vec<Remote> = nodes.collect::<Result<_, _>>()?;
     let is_untouched = statuses.iter().all(|status| matches!(status.state(), NodeState::Restoring | NodeState::Empty));
-    let words = restore(&nodes, &statuses, args.accept_loss).await.map_err(|failure| {
+    let message = restore(&nodes, &statuses, args.accept_loss).await.map_err(|failure| {
         let left = match failure.exit {
             Exit::Unavailable => "The restore may be half done. Repeat this command to finish it.",
             _ if is_untouched => "Nothing was changed. A node that is no copy runs as before without --restore.",
@@ -34,7 +34,7 @@ pub async fn run(args: &RestoreArgs) -> Result<(), Failure> {
         };
         failure.and_hint(left)
     })?;
-    style::print_text(&(words + "\n"))
+    style::print_text(&(message + "\n"))
 }
 
 /// Restores the cluster, or finishes that, and waits until its members serve. Returns what happened, in words.

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_does_not_obey_the_words_of_a_node() {
+    fn a_terminal_does_not_obey_the_messages_of_a_node() {
         assert_eq!(Failure::from(call(Status::aborted("\x1b[2J"))).message, "demo-0 refuses: \\u{1b}[2J");
     }
 }

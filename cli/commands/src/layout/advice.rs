@@ -15,14 +15,14 @@ pub fn no_majority(view: &View) -> String {
     let absent = view.layout.members.iter().filter(|member| !view.serves(member.incarnation));
     let mut names: Vec<&str> = absent.map(|member| member.name.as_str()).collect();
     names.sort_unstable();
-    let mut words = "A majority of the members must run with their data, and reach each other.".to_owned();
+    let mut message = "A majority of the members must run with their data, and reach each other.".to_owned();
     if !names.is_empty() {
-        words += &format!(" These do not serve: {}.", names.join(", "));
+        message += &format!(" These do not serve: {}.", names.join(", "));
     }
     if !program::is_plugin() {
-        words += &format!("\nIf the layout has a wrong address of a node, {READDRESS}.");
+        message += &format!("\nIf the layout has a wrong address of a node, {READDRESS}.");
     }
-    format!("{words}\nIf disks are gone, {}.", rescue(program::is_plugin()))
+    format!("{message}\nIf disks are gone, {}.", rescue(program::is_plugin()))
 }
 
 /// What is left to do when most disks are gone.

@@ -113,11 +113,11 @@ fn goes_on(view: &View, request: &EditLayoutRequest) -> String {
         edits.any(|edit| matches!(edit.duty(), Duty::Leave | Duty::Drain))
     };
     let givers: Vec<String> = view.layout.members.iter().filter(gives_up).map(|member| shell(&member.name)).collect();
-    let words = "waiting; the change goes on even if this command is stopped";
+    let message = "waiting; the change goes on even if this command is stopped";
     if givers.is_empty() {
-        return words.to_owned();
+        return message.to_owned();
     }
-    format!("{words}, and `{}` undoes it", program::command(&format!("layout drain {} --undo", givers.join(" "))))
+    format!("{message}, and `{}` undoes it", program::command(&format!("layout drain {} --undo", givers.join(" "))))
 }
 
 /// Prints how many partitions these members own.

@@ -106,8 +106,8 @@ pub fn line(layout: &Layout, members: &[&StatusReply]) -> Option<String> {
     if !blockers.is_empty() {
         line += &format!("; blocked by {} (not reached)", one_line(&blockers.join(", ")));
     }
-    for words in store::full_disks(members).into_iter().chain(store::damage(members)) {
-        line += &format!("; {}", one_line(&words));
+    for message in store::full_disks(members).into_iter().chain(store::damage(members)) {
+        line += &format!("; {}", one_line(&message));
     }
     if members.iter().any(|status| status.hold.is_some()) {
         line += "; paused by a backup hold";

@@ -56,7 +56,7 @@ pub async fn run(
         Purpose::Delete(part) if !options.is_retry => in_vain(&endpoints.connect()?, &key, part, &options).await,
         _ => None,
     };
-    let (in_vain, has_others) = in_vain.map_or((None, false), |(words, has_others)| (Some(words), has_others));
+    let (in_vain, has_others) = in_vain.map_or((None, false), |(message, has_others)| (Some(message), has_others));
     if has_others {
         // The update could take entries that were not meant, such as a field with the empty name.
         return tell(&key, args.key.output, &purpose, &MapReply::default(), in_vain);
@@ -82,8 +82,8 @@ async fn in_vain(client: &Client, key: &Key, part: &Part, write: &PutOptions) ->
         return None;
     }
     let hint = other::instead_of_entries(client, key, &entries, "delete", &options).await;
-    let words = Paint::stderr().yellow(&format!("nothing to delete: {}", part.absent(key)));
-    Some((format!("{words}\n{hint}"), !entries.is_empty()))
+    let message = Paint::stderr().yellow(&format!("nothing to delete: {}", part.absent(key)));
+    Some((format!("{message}\n{hint}"), !entries.is_empty()))
 }
 
 fn tell(

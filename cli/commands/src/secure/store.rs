@@ -60,7 +60,7 @@ pub fn load(directory: &Path, cluster: &str, spec: &SecuritySpec) -> Result<Opti
                 format!("{} has the keys of {}, and the manifest is of {cluster}", path.display(), state.cluster);
             return Err(Failure::usage(message).hint("Each cluster needs a directory of its own. Nothing was changed."));
         }
-        // The words of the error may quote a secret.
+        // The message of the error may quote a secret.
         Ok(Err(error)) => {
             format!("is damaged, or of a later release (line {}, column {})", error.line(), error.column())
         }

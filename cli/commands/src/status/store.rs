@@ -31,13 +31,13 @@ pub fn aside(known: &[&StatusReply]) -> Vec<String> {
     lines
 }
 
-/// For each node with a full disk, some words that name the folders which are in its way.
+/// For each node with a full disk, a message that names the folders which are in its way.
 pub fn full_disks(known: &[&StatusReply]) -> Vec<String> {
-    let words = |status: &&StatusReply| match folders(status).collect::<Vec<_>>().join(" and ") {
+    let message = |status: &&StatusReply| match folders(status).collect::<Vec<_>>().join(" and ") {
         folders if folders.is_empty() => format!("the disk of {} is full", status.name),
         folders => format!("the disk of {} is full, and has old data in {folders}", status.name),
     };
-    known.iter().filter(|status| is_full(status)).map(words).collect()
+    known.iter().filter(|status| is_full(status)).map(message).collect()
 }
 
 fn is_full(status: &StatusReply) -> bool {

@@ -46,10 +46,10 @@ pub async fn run(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Failure
     }
     let mut tally = Tally::default();
     if let Err(failure) = delete_all(pages, &endpoints.connect()?, args, &mut tally).await {
-        return Err(failure.and_hint(&format!("{}. {REPEAT}", tally.words())));
+        return Err(failure.and_hint(&format!("{}. {REPEAT}", tally.describe())));
     }
     match args.key.output {
-        Output::Text => style::print(format!("deleted {}{}\n", count(tally.deleted, "key"), choice.words()))?,
+        Output::Text => style::print(format!("deleted {}{}\n", count(tally.deleted, "key"), choice.describe()))?,
         output => style::print_value(output, &json!({ "bucket": bucket, "deletedCount": tally.deleted }))?,
     }
     if tally.sloppy > 0 {
@@ -71,7 +71,7 @@ async fn preview(mut pages: Pages, choice: Choice<'_>, args: &DeleteArgs) -> Res
         let lines = page.iter().filter(|_| args.dry_run).map(|listed| keys::line(listed, args.key.output, false));
         style::print(lines.collect::<Result<String, _>>()?)?;
     }
-    let told = format!("this would delete {}{}; nothing was deleted", count(found, "key"), choice.words());
+    let told = format!("this would delete {}{}; nothing was deleted", count(found, "key"), choice.describe());
     if !args.dry_run {
         return Err(Failure::usage(told).hint("Add --yes to delete them, or --dry-run to list them."));
     }
@@ -84,7 +84,7 @@ async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, tally:
     let options = PutOptions { intent: Intent::OverwriteAll, r, w, timeout, ..PutOptions::default() };
     let progress = Progress::start(true, None)?;
     progress.leaves(REPEAT);
-    progress.set(0.0, tally.words());
+    progress.set(0.0, tally.describe());
     let (mut tasks, mut share) = (JoinSet::new(), 0.0);
     while let Some(page) = pages.next().await.map_err(|error| Failure::kv(&error))? {
         let step = (pages.share() - share) / page.len().max(1) as f64;
@@ -98,7 +98,7 @@ async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, tally:
             let (achieved, is_kept) = reply.map_err(|error| Failure::kv(&error))?;
             tally.add(achieved, is_kept);
             share += step;
-            progress.set(share, tally.words());
+            progress.set(share, tally.describe());
         }
     }
     Ok(())
@@ -124,7 +124,7 @@ impl Tally {
         }
     }
 
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         format!("{} deleted", count(self.deleted, "key"))
     }
 }

@@ -50,7 +50,7 @@ pub async fn run(args: &ExportArgs, endpoints: &Endpoints) -> Result<(), Failure
     drop(progress);
     let is_chosen = choice.bucket.is_some() || choice.prefix.is_some();
     if keys == 0 && !args.allow_empty && (is_chosen || sink.target.replaces_content()) {
-        let why = format!("there are no keys{}, so {} was not written", choice.words(), sink.name.display());
+        let why = format!("there are no keys{}, so {} was not written", choice.describe(), sink.name.display());
         return Err(Failure::new(Exit::NotFound, why).hint("If that is right, --allow-empty writes an empty export."));
     }
     let name = sink.name;

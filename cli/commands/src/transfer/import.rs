@@ -69,7 +69,7 @@ pub async fn run(args: &ImportArgs, endpoints: &Endpoints) -> Result<(), Failure
     progress.leaves(REPEAT);
     let written = write_all(&mut source, &client, args, found.keys, &progress, &mut tally).await;
     drop(progress);
-    written.map_err(|failure| failure.and_hint(&format!("{}. {REPEAT}", tally.words(found.keys))))?;
+    written.map_err(|failure| failure.and_hint(&format!("{}. {REPEAT}", tally.describe(found.keys))))?;
     tally.tell()
 }
 
@@ -96,7 +96,7 @@ async fn write_all(
 ) -> Result<(), Failure> {
     let mut tasks = JoinSet::new();
     loop {
-        progress.set(tally.done as f64 / keys.max(1) as f64, tally.words(keys));
+        progress.set(tally.done as f64 / keys.max(1) as f64, tally.describe(keys));
         while tasks.len() < KEYS_IN_FLIGHT
             && let Some((line, record)) = next(source, args)?
         {
@@ -151,7 +151,7 @@ impl Tally {
         None
     }
 
-    fn words(&self, keys: u64) -> String {
+    fn describe(&self, keys: u64) -> String {
         format!("{} of {} done", self.done, count(keys, "key"))
     }
 

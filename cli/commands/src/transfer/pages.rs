@@ -24,7 +24,7 @@ pub struct Choice<'a> {
 
 impl Choice<'_> {
     /// ` of bucket "shop" with the prefix "cart/"`, which follows the word "keys". Empty for all keys.
-    pub fn words(self) -> String {
+    pub fn describe(self) -> String {
         let bucket = self.bucket.map(|bucket| format!(" of bucket \"{}\"", name(bucket.as_bytes())));
         let prefix = self.prefix.map(|prefix| format!(" with the prefix \"{}\"", name(prefix.as_encoded_bytes())));
         bucket.into_iter().chain(prefix).collect()

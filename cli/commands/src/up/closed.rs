@@ -87,7 +87,7 @@ impl Security {
     }
 
     /// Says whether the cluster is unsecured or secured, and where the credentials are.
-    pub fn words(&self, plan: &Plan) -> String {
+    pub fn message(&self, plan: &Plan) -> String {
         let Some(state) = &self.state else {
             return super::UNSECURED.to_owned();
         };
@@ -116,13 +116,13 @@ impl Security {
                 Some(Err(why)) => say(&style::lines(&format!("the keys stay as they are: {why}\n"))),
                 None => {}
             }
-            let words = match self.step(plan, &mut is_awaited).await {
-                Ok(words) => words,
+            let message = match self.step(plan, &mut is_awaited).await {
+                Ok(message) => message,
                 Err(failure) => format!("the keys cannot be changed yet: {failure}\n"),
             };
-            if words != said {
-                say(&style::lines(&words));
-                said = words;
+            if message != said {
+                say(&style::lines(&message));
+                said = message;
             }
         }
     }
@@ -149,7 +149,7 @@ impl Security {
             true => format!("waiting until the new keys are in use at {}\n", awaited.join(", ")),
             false => {
                 self.is_new = false;
-                self.words(plan) + "all nodes use the newest keys\n"
+                self.message(plan) + "all nodes use the newest keys\n"
             }
         })
     }

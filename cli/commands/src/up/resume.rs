@@ -26,7 +26,7 @@ type Dead = BTreeMap<String, Failure>;
 /// How the nodes came up.
 pub struct Resumed {
     /// What to tell the person, in one line or more.
-    pub words: String,
+    pub message: String,
     /// Whether the layout has yet to follow the manifest.
     pub needs_resize: bool,
 }
@@ -79,13 +79,13 @@ async fn attempt(plan: &Plan, dead: &Dead, restore: Option<bool>) -> Result<Resu
     if let Some(failure) = dead.values().next().filter(|_| is_new || restore.is_some()) {
         return Err(failure.clone());
     }
-    let mut words = String::new();
+    let mut message = String::new();
     if let Some(accepts_loss) = restore {
-        words = restore::restore(&live, &statuses, accepts_loss).await? + "\n";
+        message = restore::restore(&live, &statuses, accepts_loss).await? + "\n";
         statuses = settle::wait_for(&live, LIVE_MAX, "answers", |_| true).await?;
     } else if is_new {
         let settled = settle::settle(plan.wanted(), plan.fixed()).await?;
-        return Ok(Resumed { words: sentence(&settled, "nodes"), needs_resize: !plan.surplus().is_empty() });
+        return Ok(Resumed { message: sentence(&settled, "nodes"), needs_resize: !plan.surplus().is_empty() });
     }
     let layout = View::look(&live.iter().map(NodePlan::admin_endpoint).collect::<Vec<_>>()).await?.layout;
     let (members, statuses): (Vec<NodePlan>, Vec<StatusReply>) =
@@ -93,13 +93,13 @@ async fn attempt(plan: &Plan, dead: &Dead, restore: Option<bool>) -> Result<Resu
     let mut needs_resize = resize::is_needed(plan, &layout);
     if members.len() == layout.members.len() {
         let settled = settle::settle(&members, plan.fixed()).await?;
-        words += &sentence(&settled, if members.len() == plan.nodes.len() { "nodes" } else { "members" });
+        message += &sentence(&settled, if members.len() == plan.nodes.len() { "nodes" } else { "members" });
     } else {
         let serves = members.len() * 2 > layout.members.len() && settle::reunite(&members, &statuses).await?;
         needs_resize |= !settle::edits(&members, &statuses, &layout).is_empty();
-        words += &losses(plan, &layout, &members, dead, serves);
+        message += &losses(plan, &layout, &members, dead, serves);
     }
-    Ok(Resumed { words, needs_resize })
+    Ok(Resumed { message, needs_resize })
 }
 
 /// Which members are missing, and what to do about it.

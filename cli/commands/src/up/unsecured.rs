@@ -27,7 +27,7 @@ impl Security {
     }
 
     /// Says that the cluster is unsecured.
-    pub fn words(&self, _: &Plan) -> String {
+    pub fn message(&self, _: &Plan) -> String {
         super::UNSECURED.to_owned()
     }
 

@@ -48,8 +48,8 @@ pub(super) async fn snapshots(
     {
         if began.elapsed() >= args.waiting.timeout {
             let why = copy.error.map(|error| format!(": {error}")).unwrap_or_default();
-            let words = format!("the imported VolumeSnapshot {} is not ready{why}", snapshot::name(backup, ordinal));
-            return Err(Failure::unavailable(words).hint("Repeat the command."));
+            let message = format!("the imported VolumeSnapshot {} is not ready{why}", snapshot::name(backup, ordinal));
+            return Err(Failure::unavailable(message).hint("Repeat the command."));
         }
         sleep(LOOK_EVERY).await;
     }

@@ -48,8 +48,8 @@ pub(super) async fn follow_kept_credentials(
     let open = SecuritySpec { mode: credentials.mode(), users: credentials.users(), ..SecuritySpec::default() };
     let mut security = recorded.unwrap_or(open);
     if credentials.ca_generation() < security.ca_generation {
-        let words = format!("the Secret {name} is a copy from before the CA was replaced, so nothing was created");
-        return Err(Failure::conflict(words).hint(way_out));
+        let message = format!("the Secret {name} is a copy from before the CA was replaced, so nothing was created");
+        return Err(Failure::conflict(message).hint(way_out));
     }
     let (then, kept) = (list(&security.users), list(&credentials.users()));
     let message = match chosen.or_else(|| newer(&security, &credentials)) {
@@ -61,9 +61,9 @@ pub(super) async fn follow_kept_credentials(
             format!("{cluster} gets the users of the backup: {then}. The Secret {name} has {kept}.")
         }
         None => {
-            let words =
+            let message =
                 format!("the Secret {name} and the backup differ in users, rights or quotas, so nothing was created");
-            return Err(Failure::conflict(words).hint(format!(
+            return Err(Failure::conflict(message).hint(format!(
                 "Choose the newer ones, because the others may bring back what you have revoked:\n  \
                  --users-from keys: {kept}\n  --users-from backup: {then}"
             )));
@@ -71,7 +71,7 @@ pub(super) async fn follow_kept_credentials(
     };
     security.ca_generation = credentials.ca_generation();
     note(&one_line(&format!(
-        "{words} It keeps its CA, and only a caGeneration above {} replaces that.",
+        "{message} It keeps its CA, and only a caGeneration above {} replaces that.",
         security.ca_generation
     )));
     if credentials.mode() == SecurityMode::Required {
@@ -102,10 +102,10 @@ fn newer(recorded: &SecuritySpec, credentials: &ClusterCredentials) -> Option<Us
 }
 
 fn list(users: &[UserSpec]) -> String {
-    let words = |UserSpec { name, read, write, tokens, .. }: &UserSpec| {
+    let message = |UserSpec { name, read, write, tokens, .. }: &UserSpec| {
         format!("{name} (tokens {tokens:?}, read {read:?}, write {write:?})")
     };
-    if users.is_empty() { "none".to_owned() } else { users.iter().map(words).collect::<Vec<_>>().join(", ") }
+    if users.is_empty() { "none".to_owned() } else { users.iter().map(message).collect::<Vec<_>>().join(", ") }
 }
 
 #[cfg(test)]

@@ -47,8 +47,8 @@ pub async fn look(backup: Arc<KVBackup>, context: Arc<Context>) -> Result<Action
         let own = asked.own(snapshot::of_backup(&all, asked.name));
         let step = match backup.phase() {
             BackupPhase::Pending => {
-                let words = format!("waits, because this namespace has no KVCluster {cluster}.");
-                asked.limit(BackupPlan::say(Reason::BackupRunning, words), now)
+                let message = format!("waits, because this namespace has no KVCluster {cluster}.");
+                asked.limit(BackupPlan::say(Reason::BackupRunning, message), now)
             }
             _ if asked.stage == Some(Reason::BackupTaken) => finish(&own, now),
             _ => BackupPlan::failure("its cluster was deleted before it was complete"),

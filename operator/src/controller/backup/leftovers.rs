@@ -55,8 +55,9 @@ async fn clear(client: &Client, namespace: &str, leftovers: Vec<Snapshot>) -> Re
             }
             Err(error) => return Err(error),
             Ok(()) => {
-                let words = format!("Deleted VolumeSnapshot {}, which its backup has left unfinished.", snapshot.name);
-                done.push(Happening::normal(Reason::Swept, words).to("VolumeSnapshot", &snapshot.name));
+                let message =
+                    format!("Deleted VolumeSnapshot {}, which its backup has left unfinished.", snapshot.name);
+                done.push(Happening::normal(Reason::Swept, message).to("VolumeSnapshot", &snapshot.name));
             }
         }
     }

@@ -63,8 +63,8 @@ pub(super) fn status(
         _ => BackupPhase::Pending,
     };
     let (is_done, generation) = (phase == BackupPhase::Completed, backup.metadata.generation);
-    let (value, words) = (if is_done { "True" } else { "False" }, title(asked.name) + &step.words);
-    let ready = condition(&last.conditions, generation, "Ready", value, step.reason, words, now);
+    let (value, message) = (if is_done { "True" } else { "False" }, title(asked.name) + &step.message);
+    let ready = condition(&last.conditions, generation, "Ready", value, step.reason, message, now);
     let spec = own.values().find_map(|snapshot| snapshot.spec.clone()).filter(|_| is_done);
     KVBackupStatus {
         phase,
@@ -89,11 +89,11 @@ fn conditions(
     now: Timestamp,
 ) -> Vec<Condition> {
     let last = backup.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
-    let (value, reason, words) = match authorship::is_by_schedule(backup, is_signed) {
+    let (value, reason, message) = match authorship::is_by_schedule(backup, is_signed) {
         true => ("True", Reason::BackupScheduled, "The schedule has made it, and deletes it when it is old."),
         false => ("False", Reason::BackupKept, "No schedule deletes it."),
     };
-    let scheduled = condition(last, backup.metadata.generation, SCHEDULED, value, reason, words.to_owned(), now);
+    let scheduled = condition(last, backup.metadata.generation, SCHEDULED, value, reason, message.to_owned(), now);
     // Flux and Helm stop waiting when they see this one.
     let failure = ready.clone().filter(|_| phase == BackupPhase::Failed);
     let stalled = failure.map(|ready| Condition { type_: "Stalled".to_owned(), status: "True".to_owned(), ..ready });

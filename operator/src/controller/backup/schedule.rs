@@ -35,7 +35,7 @@ pub(super) async fn follow(
     let (Some(spec), now) = (&inputs.cluster.spec.backups, inputs.now) else { return Ok(None) };
     let schedule = Schedule::parse(spec, now);
     let none = |reason, why: &str| (reason, format!("No backups are made, because {why}."));
-    let (reason, words) = match (&schedule, backups) {
+    let (reason, message) = match (&schedule, backups) {
         (Err(why), _) => none(Reason::ScheduleRefused, why),
         (_, None) => none(Reason::ScheduleRefused, "the CRD of KVBackups or the right to list them is missing"),
         _ if inputs.is_asleep() => none(Reason::Asleep, "the cluster sleeps"),
@@ -63,7 +63,7 @@ pub(super) async fn follow(
             }
         }
     };
-    say(inputs, plan, SCHEDULED, reason == Reason::BackupScheduled, reason, words);
+    say(inputs, plan, SCHEDULED, reason == Reason::BackupScheduled, reason, message);
     let said = plan.status.conditions.iter().find(|said| said.type_ == SCHEDULED);
     let since = said.map_or(now, |said| said.last_transition_time.0);
     let due = good_one_due(schedule.as_ref().ok(), backups.unwrap_or_default(), since);
@@ -116,8 +116,8 @@ async fn prune(
             DeleteParams { preconditions, ..DeleteParams::default() },
         );
         call_opt(&format!("delete KVBackup {name}"), api.delete(&name, &params)).await?;
-        let words = format!("Deleted the scheduled backup {name} with its snapshots, as spec.backups.keep says.");
-        done.push(Happening::normal(Reason::Swept, words).to("KVBackup", &name));
+        let message = format!("Deleted the scheduled backup {name} with its snapshots, as spec.backups.keep says.");
+        done.push(Happening::normal(Reason::Swept, message).to("KVBackup", &name));
         // Unready snapshots of one claim must not go together (`plan/leftovers.rs`).
         if own.values().any(|snapshot| !snapshot.is_ready) {
             break;

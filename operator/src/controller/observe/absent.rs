@@ -52,9 +52,9 @@ pub(super) async fn absent(
 /// `made_s`: when the newest of the other pods was created. An older refusal was overcome.
 pub(super) fn refusal(news: &[News], pod: &str, made_s: i64) -> Option<String> {
     let creation = format!("create Pod {pod} in ");
-    let attempts = news.iter().filter(|news| news.words.contains(&creation));
+    let attempts = news.iter().filter(|news| news.message.contains(&creation));
     let last = attempts.max_by_key(|news| (news.at_s, news.reason != REFUSED))?;
-    let (_, why) = last.words.split_once("failed error: ")?;
+    let (_, why) = last.message.split_once("failed error: ")?;
     (last.reason == REFUSED && last.at_s >= made_s).then(|| format!("Kubernetes refuses it: {why}"))
 }
 

@@ -14,7 +14,7 @@ pub(super) struct News {
     /// When it happened last, in seconds since 1970.
     pub(super) at_s: i64,
     pub(super) reason: String,
-    pub(super) words: String,
+    pub(super) message: String,
 }
 
 /// The events about the object with this UID, the newest last.
@@ -40,6 +40,6 @@ fn read(event: Event) -> News {
     News {
         at_s: at.map_or(0, |at| at.as_second()),
         reason: event.reason.unwrap_or_default(),
-        words: event.message.unwrap_or_default(),
+        message: event.message.unwrap_or_default(),
     }
 }

@@ -163,7 +163,7 @@ pub(super) fn failed_setup(news: &[News]) -> Option<String> {
     let is_failure =
         |news: &News| ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"].contains(&news.reason.as_str());
     let last = news.iter().max_by_key(|news| (news.at_s, is_failure(news)))?;
-    is_failure(last).then(|| format!("{}: {}", last.reason, last.words))
+    is_failure(last).then(|| format!("{}: {}", last.reason, last.message))
 }
 
 fn last_exit_code(pod: &Pod) -> Option<i32> {

@@ -141,13 +141,13 @@ pub(super) async fn volumes(
     let waiting =
         volumes.iter_mut().find(|(ordinal, volume)| !volume.is_bound && pods.get(*ordinal).is_some_and(is_waiting));
     if let Some((_, volume)) = waiting {
-        volume.news = about(client, names, &volume.uid).await.pop().map(|news| news.words);
+        volume.news = about(client, names, &volume.uid).await.pop().map(|news| news.message);
     }
     let filling = volumes.iter_mut().filter(|(at, it)| !it.is_bound && it.source.is_some() && pods.contains_key(at));
     for (_, volume) in filling.take(FILLING_MAX) {
         let mut news = about(client, names, &volume.uid).await.into_iter();
         if let Some(failure) = news.rfind(|news| news.reason == "ProvisioningFailed") {
-            (volume.news, volume.has_failed) = (Some(format!("{:.200}", failure.words)), true);
+            (volume.news, volume.has_failed) = (Some(format!("{:.200}", failure.message)), true);
         }
     }
     for (ordinal, volume) in &mut volumes {

@@ -23,7 +23,7 @@ pub(super) fn available(inputs: &Inputs<'_>) -> Claim {
         // The probes of Kubernetes still tell how many nodes serve. The cluster is available only
         // if the quorums survive the loss of the others, whichever keys those own.
         let away = all.saturating_sub(count(ready));
-        let words = format!("{ready} of {all} nodes are ready, but none reports its layout to the operator.");
+        let message = format!("{ready} of {all} nodes are ready, but none reports its layout to the operator.");
         return match (was_formed(inputs), away <= n.saturating_sub(needed)) {
             (false, _) => claim(
                 "Available",
@@ -31,8 +31,8 @@ pub(super) fn available(inputs: &Inputs<'_>) -> Claim {
                 Reason::NotBootstrapped,
                 "The cluster has no layout yet, so it takes no requests.",
             ),
-            (true, true) => claim("Available", true, Reason::QuorumServing, words),
-            (true, false) => claim("Available", false, Reason::QuorumLost, words),
+            (true, true) => claim("Available", true, Reason::QuorumServing, message),
+            (true, false) => claim("Available", false, Reason::QuorumLost, message),
         };
     };
     let filling: BTreeSet<(u32, u64)> =
@@ -48,16 +48,16 @@ pub(super) fn available(inputs: &Inputs<'_>) -> Claim {
         return claim("Available", true, Reason::QuorumServing, format!("{ready} of {all} nodes serve."));
     }
     if spec.sloppy && spec.mode == Mode::Leaderless && ready >= needed as usize {
-        let words = format!(
+        let message = format!(
             "{ready} of {all} nodes serve. For {short} partitions, other nodes stand in for owners that are away."
         );
-        return claim("Available", true, Reason::QuorumServing, words);
+        return claim("Available", true, Reason::QuorumServing, message);
     }
-    let words = format!(
+    let message = format!(
         "{ready} of {all} nodes serve. {short} partitions have fewer than {needed} serving owners, so requests for \
          their keys can fail. status.nodes shows which nodes are away."
     );
-    claim("Available", false, Reason::QuorumLost, words)
+    claim("Available", false, Reason::QuorumLost, message)
 }
 
 /// Whether one machine has so many copies of a partition that the others make no quorum. `None`: the
@@ -79,8 +79,8 @@ pub(super) fn at_risk(inputs: &Inputs<'_>) -> Option<Claim> {
     };
     let (short, machine, lost) = machines.iter().map(|(machine, lost)| (short(lost), machine, lost)).max()?;
     if short == 0 {
-        let words = "Every key keeps its quorum if any one machine is lost.";
-        return Some(claim("AtRisk", false, Reason::CopiesSpread, words));
+        let message = "Every key keeps its quorum if any one machine is lost.";
+        return Some(claim("AtRisk", false, Reason::CopiesSpread, message));
     }
     let nodes: Vec<&str> =
         lost.iter().filter_map(|index| Some(layout.members.get(*index as usize)?.name.as_str())).collect();
@@ -88,9 +88,9 @@ pub(super) fn at_risk(inputs: &Inputs<'_>) -> Option<Claim> {
         true => "Spread the pods over more machines.",
         false => "The quorums of the spec need every copy.",
     };
-    let words = format!(
+    let message = format!(
         "If machine {machine} is lost with {}, {short} partitions have fewer than {needed} owners. {advice}",
         nodes.join(", ")
     );
-    Some(claim("AtRisk", true, Reason::QuorumAtRisk, words))
+    Some(claim("AtRisk", true, Reason::QuorumAtRisk, message))
 }

@@ -107,7 +107,7 @@ impl<'a> Asked<'a> {
         let since = started.or_else(|| self.object?.creation_timestamp());
         let is_waiting = step.reason == Reason::BackupRunning && !is_beginning;
         match is_waiting && since.is_some_and(|since| now.duration_since(since.0) >= WAIT_MAX) {
-            true => BackupPlan::failure(&format!("after a day, it still {}", step.words.trim_end_matches('.'))),
+            true => BackupPlan::failure(&format!("after a day, it still {}", step.message.trim_end_matches('.'))),
             false => step,
         }
     }
@@ -149,7 +149,7 @@ pub struct BackupPlan {
     /// The reason of the condition.
     pub reason: Reason,
     /// Its message, after the name of the backup.
-    pub words: String,
+    pub message: String,
     /// The ordinals of the nodes to put under the hold.
     pub hold: Vec<u32>,
     /// The ordinals of the volumes to take snapshots of.
@@ -158,8 +158,8 @@ pub struct BackupPlan {
 
 impl BackupPlan {
     /// A step that only reports.
-    pub fn say(reason: Reason, words: impl Into<String>) -> BackupPlan {
-        BackupPlan { reason, words: words.into(), hold: Vec::new(), take: Vec::new() }
+    pub fn say(reason: Reason, message: impl Into<String>) -> BackupPlan {
+        BackupPlan { reason, message: message.into(), hold: Vec::new(), take: Vec::new() }
     }
 
     /// The end of a backup that cannot be restored.
@@ -180,8 +180,8 @@ pub fn refusal(name: &str) -> Option<BackupPlan> {
 }
 
 fn name_used(by: &str) -> BackupPlan {
-    let words = format!("was not made, because its name is that of {by}. Nothing was changed. Use a new name.");
-    BackupPlan::say(Reason::BackupNameUsed, words)
+    let message = format!("was not made, because its name is that of {by}. Nothing was changed. Use a new name.");
+    BackupPlan::say(Reason::BackupNameUsed, message)
 }
 
 /// The next step of a backup that is not over. `obstacle`: what it must wait for before it takes a hold.
@@ -208,7 +208,7 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
     if recorded::is_secured_since(inputs, snapshots) {
         return BackupPlan::failure("the cluster was closed while its snapshots were taken");
     }
-    let running = |words: &str| BackupPlan::say(Reason::BackupRunning, words);
+    let running = |message: &str| BackupPlan::say(Reason::BackupRunning, message);
     if let Some(obstacle) = obstacle.filter(|_| snapshots.is_empty() || inputs.is_paused() || inputs.is_asleep()) {
         return running(&format!("waits for {obstacle}."));
     }
@@ -278,7 +278,7 @@ fn of_another(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, ot
         };
         if other.cluster_id.as_ref().is_none_or(|other| *other == id) {
             let mut step = finish(snapshots, inputs.now);
-            step.words += &format!(" {} {}.", KVBackup::ADOPTED, other.created_at);
+            step.message += &format!(" {} {}.", KVBackup::ADOPTED, other.created_at);
             return step;
         }
     }

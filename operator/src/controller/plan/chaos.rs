@@ -161,8 +161,8 @@ fn over(recorded: &ChaosStatus, phase: ChaosPhase, message: &str) -> ChaosStatus
 
 /// The state of an experiment under way, before its nodes are looked at.
 fn carry_on(scene: &Scene<'_>, recorded: &ChaosStatus) -> ChaosStatus {
-    if let Some((node, words)) = scene.refusals.iter().next() {
-        let mut refused = over(recorded, ChaosPhase::Refused, &format!("{node} refused it: {words}"));
+    if let Some((node, message)) = scene.refusals.iter().next() {
+        let mut refused = over(recorded, ChaosPhase::Refused, &format!("{node} refused it: {message}"));
         for target in refused.targets.iter_mut().filter(|target| scene.refusals.contains_key(&target.node)) {
             (target.state, target.message) = (ChaosState::Failed, scene.refusals.get(&target.node).cloned());
         }
@@ -234,7 +234,7 @@ fn verdict(status: &ChaosStatus) -> Verdict {
     let (id, until) = (&status.id, status.ends_at.0);
     let count = |state: ChaosState| status.targets.iter().filter(|target| target.state == state).count();
     let all = status.targets.len();
-    let says = |holds: Option<bool>, reason, words: String| Verdict { holds, reason, message: words };
+    let says = |holds: Option<bool>, reason, message: String| Verdict { holds, reason, message };
     let odd: Vec<String> = status.targets.iter().filter_map(odd).collect();
     let odd = if odd.is_empty() { String::new() } else { format!("; {}", odd.join("; ")) };
     match status.phase {
@@ -253,11 +253,11 @@ fn verdict(status: &ChaosStatus) -> Verdict {
         }
         phase if !status.is_settled() => {
             let open = count(ChaosState::Requested) + count(ChaosState::Injected);
-            let words = format!(
+            let message = format!(
                 "Experiment {id} is ending ({}). {open} of {all} nodes have not confirmed that yet{odd}",
                 status.message
             );
-            says(None, if phase == ChaosPhase::Refused { Reason::ChaosRefused } else { Reason::ChaosEnding }, words)
+            says(None, if phase == ChaosPhase::Refused { Reason::ChaosRefused } else { Reason::ChaosEnding }, message)
         }
         phase => {
             let reason = match phase {

@@ -10,57 +10,58 @@ use crate::controller::kind::Kind;
 use crate::controller::reason::Reason;
 
 pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim {
-    if let Some((reason @ (Reason::NameTaken | Reason::OtherVolumes), words)) = &drift.obstacle {
-        return claim("Degraded", true, *reason, words.clone());
+    if let Some((reason @ (Reason::NameTaken | Reason::OtherVolumes), message)) = &drift.obstacle {
+        return claim("Degraded", true, *reason, message.clone());
     }
-    if let Formation::Refused(reason, words) = formation {
-        return claim("Degraded", true, *reason, words.clone());
+    if let Formation::Refused(reason, message) = formation {
+        return claim("Degraded", true, *reason, message.clone());
     }
-    if let Some(words) = finalizers::terminating(inputs) {
-        return claim("Degraded", true, Reason::ClaimTerminating, words);
+    if let Some(message) = finalizers::terminating(inputs) {
+        return claim("Degraded", true, Reason::ClaimTerminating, message);
     }
-    if let Some(words) = opening::refusal(inputs) {
-        return claim("Degraded", true, Reason::CannotConvert, words);
+    if let Some(message) = opening::refusal(inputs) {
+        return claim("Degraded", true, Reason::CannotConvert, message);
     }
-    if let Some(words) = volumes::left_over(inputs).filter(|_| was_formed(inputs) && !super::renewal::is_asked(inputs))
+    if let Some(message) =
+        volumes::left_over(inputs).filter(|_| was_formed(inputs) && !super::renewal::is_asked(inputs))
     {
-        return claim("Degraded", true, Reason::OtherVolumes, words);
+        return claim("Degraded", true, Reason::OtherVolumes, message);
     }
-    if let Some(words) = stuck(inputs) {
-        return claim("Degraded", true, Reason::NodeStuck, words);
+    if let Some(message) = stuck(inputs) {
+        return claim("Degraded", true, Reason::NodeStuck, message);
     }
     let ready: Vec<u32> = inputs.observed.pods.values().filter(|pod| pod.is_ready).map(|pod| pod.ordinal).collect();
     let silent = ready.first().and_then(|first| inputs.observed.silent.get(first));
     if let (Some(why), true) = (silent, ready.iter().all(|ordinal| inputs.observed.silent.contains_key(ordinal))) {
-        let words = format!(
+        let message = format!(
             "No ready node answers the operator on the admin port (7402). Check your NetworkPolicies. The first error: {why}"
         );
-        return claim("Degraded", true, Reason::NodesSilent, words);
+        return claim("Degraded", true, Reason::NodesSilent, message);
     }
-    if let Some(words) = full_disks(inputs) {
-        return claim("Degraded", true, Reason::DiskFull, words);
+    if let Some(message) = full_disks(inputs) {
+        return claim("Degraded", true, Reason::DiskFull, message);
     }
-    if let Some(words) = full_indexes(inputs) {
-        return claim("Degraded", true, Reason::IndexFull, words);
+    if let Some(message) = full_indexes(inputs) {
+        return claim("Degraded", true, Reason::IndexFull, message);
     }
     let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
     let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
     let is_excused = |ordinal| inputs.is_outsider(ordinal) || opening::progress(inputs, ordinal).is_some();
     let late = inputs.observed.pods.values().find(|pod| pod.is_late && !is_excused(pod.ordinal));
     match not_ready(inputs) {
-        Some(words) if (is_formed || has_set) && lacks_pods(inputs) => {
+        Some(message) if (is_formed || has_set) && lacks_pods(inputs) => {
             let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
-            let words = format!(
-                "{words} If a pod stays away, this says why: kubectl -n {namespace} describe statefulset {cluster}"
+            let message = format!(
+                "{message} If a pod stays away, this says why: kubectl -n {namespace} describe statefulset {cluster}"
             );
-            claim("Degraded", true, Reason::NodesNotReady, words)
+            claim("Degraded", true, Reason::NodesNotReady, message)
         }
-        Some(words) if is_formed && late.is_some() => {
+        Some(message) if is_formed && late.is_some() => {
             let advice = late.map(|pod| lost::advice(inputs, pod)).unwrap_or_default();
-            claim("Degraded", true, Reason::NodesNotReady, words + &advice)
+            claim("Degraded", true, Reason::NodesNotReady, message + &advice)
         }
         _ => match objection(inputs).or_else(|| Some((Reason::OtherVolumes, volumes::unlike_spec(inputs)?))) {
-            Some((reason, words)) => claim("Degraded", true, reason, words),
+            Some((reason, message)) => claim("Degraded", true, reason, message),
             None => claim("Degraded", false, Reason::AsSpecified, "No problem was found."),
         },
     }
@@ -69,7 +70,7 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
 /// The first field that is refused, or else the first that is dropped.
 pub(super) fn objection(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
     let first = inputs.observed.objections.iter().min_by_key(|objection| !objection.is_refusal())?;
-    Some((first.reason, first.words.clone()))
+    Some((first.reason, first.message.clone()))
 }
 
 /// Says which pod cannot run without help, or cannot even be created.

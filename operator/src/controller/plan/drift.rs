@@ -44,7 +44,7 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
         match observed.object(wanted.kind, &wanted.name) {
             None if is_held => {}
             None => match volumes::left_over(inputs).filter(|_| wanted.kind == Kind::StatefulSet && is_new) {
-                Some(words) => drift.obstacle = drift.obstacle.or(Some((Reason::OtherVolumes, words))),
+                Some(message) => drift.obstacle = drift.obstacle.or(Some((Reason::OtherVolumes, message))),
                 None => drift.apply.push(Change { wanted: wanted.clone(), exists: false }),
             },
             Some(found) => match obstacle(found, inputs.uid()) {
@@ -131,24 +131,24 @@ fn change(found: &Found, wanted: &Wanted) -> Option<Change> {
 fn obstacle(found: &Found, uid: &str) -> Option<(Reason, String)> {
     let Found { kind, name, .. } = found;
     if found.is_deleting && found.owner.as_deref() == Some(uid) {
-        let words = format!("{kind} {name} is being deleted. The operator makes it again after that.");
-        return Some((Reason::WaitingForDeletion, words));
+        let message = format!("{kind} {name} is being deleted. The operator makes it again after that.");
+        return Some((Reason::WaitingForDeletion, message));
     }
     if found.is_labelled && (found.is_deleting || found.owner.as_deref().is_some_and(|owner| owner != uid)) {
-        let words = format!(
+        let message = format!(
             "{kind} {name} still exists from an earlier KVCluster of this name. The operator waits until it is \
              deleted. If that takes minutes, look at its finalizers."
         );
-        return Some((Reason::WaitingForDeletion, words));
+        return Some((Reason::WaitingForDeletion, message));
     }
     let is_ours = found.is_labelled && found.owner.as_deref().is_none_or(|owner| owner == uid);
-    let words = || {
+    let message = || {
         format!(
             "{kind} {name} exists, but was not made by the operator. Create the KVCluster under another name, or \
              remove that object if nobody needs it."
         )
     };
-    (!is_ours).then(|| (Reason::NameTaken, words()))
+    (!is_ours).then(|| (Reason::NameTaken, message()))
 }
 
 /// Whether `live` has everything that `wanted` asks for.
@@ -194,7 +194,7 @@ fn path_to_lack(live: &Value, wanted: &Value) -> Option<String> {
     }
 }
 
-/// Whether `live` has every amount that `wanted` asks for, in whatever words.
+/// Whether `live` has every amount that `wanted` asks for, in whatever notation.
 fn has_amounts(live: &Value, wanted: &Value) -> bool {
     let is_there = |(name, wanted): (&String, &Value)| live.get(name).is_some_and(|live| is_same_amount(live, wanted));
     wanted.as_object().is_some_and(|wanted| wanted.iter().all(is_there))

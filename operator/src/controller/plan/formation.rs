@@ -58,12 +58,12 @@ pub(super) fn form(inputs: &Inputs<'_>) -> Formation {
                 format!("{}: {}", inputs.names.node(*ordinal), if id.is_empty() { "empty" } else { &id })
             };
             let all: Vec<String> = nodes.iter().map(of).collect();
-            let words = format!(
+            let message = format!(
                 "The volumes hold data of different clusters, or of another cluster than status.clusterId says ({}). \
                  Nothing was changed. Put back the volumes that belong together.",
                 all.join(", ")
             );
-            Formation::Refused(Reason::MixedClusters, words)
+            Formation::Refused(Reason::MixedClusters, message)
         }
     }
 }
@@ -75,11 +75,11 @@ fn first(inputs: &Inputs<'_>) -> Formation {
     }
     let (spec, nodes) = (&inputs.cluster.spec, &inputs.observed.nodes);
     if let Some(backup) = &spec.restore_from {
-        let words = format!(
+        let message = format!(
             "All volumes are empty, so they were not filled with backup {backup}. Restore it again into a KVCluster \
              with another name, and with a storage.className of the storage driver that took the snapshots."
         );
-        return Formation::Refused(Reason::RestoreRefused, words);
+        return Formation::Refused(Reason::RestoreRefused, message);
     }
     // A node refuses a first layout of another size than it was started for.
     let mut sizes = nodes.values().filter_map(|node| node.started_with.as_ref()).map(|with| with.replicas);
@@ -106,11 +106,11 @@ fn without_copy(inputs: &Inputs<'_>) -> Option<Formation> {
     let is_open = inputs.observed.layout.is_none() && !inputs.cluster.spec.restore_accepts_loss;
     let mut nodes = inputs.observed.nodes.iter().filter(|_| is_open);
     let (ordinal, _) = nodes.find(|(_, node)| node.state() == NodeState::Empty)?;
-    let words = format!(
+    let message = format!(
         "The volume of {} has no copy on it. Restore the backup again into a KVCluster with another name. {ACCEPT}.",
         inputs.names.node(*ordinal)
     );
-    Some(Formation::Refused(Reason::RestoreRefused, words))
+    Some(Formation::Refused(Reason::RestoreRefused, message))
 }
 
 fn restore(inputs: &Inputs<'_>) -> Step {
@@ -135,7 +135,7 @@ fn restore(inputs: &Inputs<'_>) -> Step {
         .max_by_key(|(_, node)| node.layout_version)
         .filter(|(_, node)| node.state() == NodeState::Restoring);
     let request = newest.and_then(|(ordinal, _)| inputs.ip(*ordinal)).map(|ip| (ip, request));
-    Step { reason: Reason::Restoring, words: "The copies of the backup become a cluster.".to_owned(), request }
+    Step { reason: Reason::Restoring, message: "The copies of the backup become a cluster.".to_owned(), request }
 }
 
 /// The node in this pod, as a layout would name it.
@@ -157,7 +157,7 @@ pub(super) fn member(inputs: &Inputs<'_>, ordinal: u32, node: &StatusReply) -> M
 fn missing(inputs: &Inputs<'_>) -> Option<String> {
     let observed = inputs.observed;
     let absent = (0..inputs.replicas()).filter(|ordinal| !observed.nodes.contains_key(ordinal));
-    let words: Vec<String> = absent
+    let message: Vec<String> = absent
         .map(|ordinal| {
             let name = inputs.names.node(ordinal);
             let silent = observed.silent.get(&ordinal).cloned();
@@ -176,7 +176,7 @@ fn missing(inputs: &Inputs<'_>) -> Option<String> {
             }
         })
         .collect();
-    (!words.is_empty()).then(|| format!("Waiting for {}", words.join(", ")))
+    (!message.is_empty()).then(|| format!("Waiting for {}", message.join(", ")))
 }
 
 /// Adopts the data of one cluster. Its layout must know every node that has data.
@@ -184,20 +184,20 @@ fn adopt(inputs: &Inputs<'_>, layout: &Layout) -> Formation {
     let replicas = inputs.cluster.spec.replicas;
     let is_fixed = layout.mode() != Mode::Leaderless;
     if replicas < layout.replication_factor || (is_fixed && layout.members.len() != replicas as usize) {
-        let words = format!(
+        let message = format!(
             "The volumes hold data of a cluster of {0} nodes, but spec.replicas is {replicas}. Nothing was changed. \
              Delete the KVCluster, which keeps the volumes, and apply it again with replicas: {0}.",
             layout.members.len()
         );
-        return Formation::Refused(Reason::OtherSize, words);
+        return Formation::Refused(Reason::OtherSize, message);
     }
     if layout.mode() != inputs.cluster.spec.wire_mode() {
-        let words = "The volumes hold data of a cluster with another spec.mode. Nothing was changed. Delete the \
+        let message = "The volumes hold data of a cluster with another spec.mode. Nothing was changed. Delete the \
                      KVCluster, which keeps the volumes, and apply it again with the mode that it had.";
-        return Formation::Refused(Reason::OtherSize, words.to_owned());
+        return Formation::Refused(Reason::OtherSize, message.to_owned());
     }
-    if let Some(words) = lost::doubt(inputs, layout) {
-        return Formation::Refused(Reason::UnknownNodes, words);
+    if let Some(message) = lost::doubt(inputs, layout) {
+        return Formation::Refused(Reason::UnknownNodes, message);
     }
     let is_named = |node: &StatusReply| layout.members.iter().any(|member| member.incarnation == node.incarnation);
     let empty = inputs.observed.nodes.iter().filter(|(_, node)| node.cluster_id.is_empty() && is_named(node));
@@ -221,11 +221,11 @@ fn gone(inputs: &Inputs<'_>, id: &str) -> Formation {
     if let Some(missing) = missing(inputs) {
         return Formation::Waiting(missing);
     }
-    let words = format!(
+    let message = format!(
         "All volumes are empty, but cluster {id} had data. Nothing was changed. Put its volumes back, or restore \
          a backup. To start without any of that data instead, delete the KVCluster and apply it again."
     );
-    Formation::Refused(Reason::DataGone, words)
+    Formation::Refused(Reason::DataGone, message)
 }
 
 /// The hexadecimal digits of `bytes`.

@@ -182,7 +182,7 @@ fn advice_for_a_copy(inputs: &Inputs<'_>, pod: &PodView) -> String {
     format!("{harmless} {ACCEPT}, and give up the copy. {}", give_up(inputs, pod.ordinal))
 }
 
-/// Whether the scheduler blames the place of a volume. Its words differ between versions of Kubernetes.
+/// Whether the scheduler blames the place of a volume. Its messages differ between versions of Kubernetes.
 fn is_about_a_volume(why: &str) -> bool {
     ["volume node affinity", "PersistentVolume's node affinity", "volume zone", "[VolumeBinding]", "nodeinfo not found"]
         .iter()

@@ -24,7 +24,7 @@ pub struct Step {
     /// The reason for the condition Progressing, and for the event.
     pub reason: Reason,
     /// What happens now, or what it waits for.
-    pub words: String,
+    pub message: String,
     /// What to ask for, with the IP of the node to ask. `None`: the operator only waits.
     pub request: Option<(String, Request)>,
 }
@@ -43,8 +43,8 @@ pub enum Request {
 }
 
 impl Step {
-    pub(super) fn wait(reason: Reason, words: impl Into<String>) -> Step {
-        Step { reason, words: words.into(), request: None }
+    pub(super) fn wait(reason: Reason, message: impl Into<String>) -> Step {
+        Step { reason, message: message.into(), request: None }
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation) -> Option<Step> {
         .or_else(|| moves(inputs, layout))
         .or_else(|| retirement(inputs))?;
     Some(match hindrance(inputs) {
-        Some(why) => Step::wait(step.reason, format!("{} This waits, because {why}.", step.words)),
+        Some(why) => Step::wait(step.reason, format!("{} This waits, because {why}.", step.message)),
         None => step,
     })
 }
@@ -104,9 +104,9 @@ pub(super) fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request
 fn replace(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     let (ordinal, old, node) = lost::strangers(inputs).next()?;
     let new = Member { capacity: old.capacity, ..member(inputs, ordinal, node) };
-    let words = format!("{} has a new, empty volume, and takes the place of its lost one.", old.name);
+    let message = format!("{} has a new, empty volume, and takes the place of its lost one.", old.name);
     let request = EditLayoutRequest { lost: vec![old.incarnation], newcomers: vec![new], ..Default::default() };
-    Some(edit(inputs, layout, Step::wait(Reason::ReplacingNode, words), request))
+    Some(edit(inputs, layout, Step::wait(Reason::ReplacingNode, message), request))
 }
 
 fn assign_duties(inputs: &Inputs<'_>, layout: &Layout, changes: &Changes<'_>) -> Option<Step> {
@@ -119,7 +119,7 @@ fn assign_duties(inputs: &Inputs<'_>, layout: &Layout, changes: &Changes<'_>) ->
         layout.members.iter().filter(stays).partition(|member| layout.draining.contains(&member.incarnation));
     if let Some(Member { name, .. }) = drained.first().filter(|_| owners.len() < layout.replication_factor as usize) {
         let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
-        step.words += &format!(
+        step.message += &format!(
             " Too few owners would remain, because {name} is drained (kubectl driftkv -n {namespace} --cluster {cluster} layout drain {name} --undo)."
         );
     }
@@ -138,9 +138,9 @@ fn start_anew(inputs: &Inputs<'_>, layout: &Layout, missing: &[u32]) -> Option<S
         // A node that was removed before it ever got a layout is still empty.
         let unaware = in_state(inputs, ordinal, NodeState::Empty).filter(|node| had(layout, node.incarnation));
         let node = in_state(inputs, ordinal, NodeState::Retired).or(unaware)?;
-        let words = format!("{} was removed earlier, and starts anew in order to join.", node.name);
+        let message = format!("{} was removed earlier, and starts anew in order to join.", node.name);
         let request = Some((inputs.ip(ordinal)?, Request::StartAnew(node.incarnation)));
-        Some(Step { reason: Reason::Scaling, words, request })
+        Some(Step { reason: Reason::Scaling, message, request })
     })
 }
 
@@ -159,14 +159,14 @@ fn add(inputs: &Inputs<'_>, layout: &Layout, missing: &[u32]) -> Option<Step> {
     };
     if newcomers.is_empty() || awaited.iter().any(is_near) {
         let names: Vec<String> = awaited.iter().map(|ordinal| inputs.names.node(*ordinal)).collect();
-        let words = format!("Waiting for new nodes to start: {}.", names.join(", "));
-        return (!names.is_empty()).then(|| Step::wait(Reason::Scaling, words));
+        let message = format!("Waiting for new nodes to start: {}.", names.join(", "));
+        return (!names.is_empty()).then(|| Step::wait(Reason::Scaling, message));
     }
     let (serving, all) = (serving(inputs).count(), layout.members.len());
     newcomers.truncate(joiners_max(layout, serving));
     if newcomers.is_empty() {
-        let words = format!("No node can join while only {serving} of {all} members serve.");
-        return Some(Step::wait(Reason::Scaling, words));
+        let message = format!("No node can join while only {serving} of {all} members serve.");
+        return Some(Step::wait(Reason::Scaling, message));
     }
     let parts: Vec<String> = newcomers.iter().map(|member| format!("{} joins", member.name)).collect();
     let step = Step::wait(Reason::Scaling, format!("{}.", parts.join(", ")));
@@ -176,15 +176,15 @@ fn add(inputs: &Inputs<'_>, layout: &Layout, missing: &[u32]) -> Option<Step> {
 fn moves(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
     let members: Vec<&StatusReply> = serving(inputs).map(|(_, node)| node).collect();
     let blockers = health::blockers(&members);
-    let mut words = format!("{} copies of partitions still have to move.", layout.slots_left);
+    let mut message = format!("{} copies of partitions still have to move.", layout.slots_left);
     if !blockers.is_empty() {
-        words += &format!(" They wait for nodes that are away: {}.", blockers.join(", "));
+        message += &format!(" They wait for nodes that are away: {}.", blockers.join(", "));
     }
-    (layout.slots_left > 0).then(|| Step::wait(Reason::MovingData, words))
+    (layout.slots_left > 0).then(|| Step::wait(Reason::MovingData, message))
 }
 
 fn retirement(inputs: &Inputs<'_>) -> Option<Step> {
     let last = inputs.replicas().checked_sub(1).filter(|last| *last >= inputs.cluster.spec.replicas)?;
-    let words = format!("The pod {} stays until its node reports that it holds nothing.", inputs.names.node(last));
-    Some(Step::wait(Reason::Scaling, words))
+    let message = format!("The pod {} stays until its node reports that it holds nothing.", inputs.names.node(last));
+    Some(Step::wait(Reason::Scaling, message))
 }

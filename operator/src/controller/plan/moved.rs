@@ -17,23 +17,23 @@ pub(super) fn displaced(inputs: &Inputs<'_>, layout: &Layout) -> Option<Formatio
     let (ordinal, displacement) = nodes.find_map(|(ordinal, node)| Some((*ordinal, node.displacement.as_ref()?)))?;
     let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
     if !is_declared(inputs) {
-        let words = format!(
+        let message = format!(
             "The volume of {} is a copy of that of {}, so its node talks to nobody. Nothing was changed. To run a copy \
              beside its original, use spec.restoreFrom. If the original is gone, declare the move: \
              kubectl -n {namespace} annotate --overwrite kvcluster/{cluster} {ANNOTATION_MOVED}={namespace}",
             inputs.names.node(ordinal),
             displacement.member_address
         );
-        return Some(Formation::Refused(Reason::CopiedVolumes, words));
+        return Some(Formation::Refused(Reason::CopiedVolumes, message));
     }
     let here = |member: &Member| PeerAddress {
         incarnation: member.incarnation,
         peer_address: inputs.names.peer_address(&member.name),
     };
     let request = Request::Meet(MeetRequest { peers: layout.members.iter().map(here).collect() });
-    let words = "The cluster has moved here, and its nodes learn their new addresses.".to_owned();
+    let message = "The cluster has moved here, and its nodes learn their new addresses.".to_owned();
     let request = inputs.ip(ordinal).map(|ip| (ip, request));
-    Some(Formation::Restoring(Step { reason: Reason::Relocating, words, request }))
+    Some(Formation::Restoring(Step { reason: Reason::Relocating, message, request }))
 }
 
 /// Has the members write their new addresses into the layout, because a restart forgets what they were told.

@@ -37,7 +37,7 @@ pub(super) fn cannot_convert(inputs: &Inputs<'_>, pod: &PodView) -> bool {
 }
 
 /// Says which node cannot convert its data, and why. A node tells that only for a moment before it ends, so
-/// the words of the last status stay until it tries again.
+/// the message of the last status stays until it tries again.
 pub(super) fn refusal(inputs: &Inputs<'_>) -> Option<String> {
     let pod = inputs.observed.pods.values().find(|pod| cannot_convert(inputs, pod))?;
     let opener = format!("{} cannot convert its data, and has changed nothing", pod.name);

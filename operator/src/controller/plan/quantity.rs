@@ -26,7 +26,7 @@ mod tests {
     use super::{is_less, is_same};
 
     #[test]
-    fn the_same_amount_in_other_words_is_the_same() {
+    fn the_same_amount_in_other_notation_is_the_same() {
         for (a, b) in [("1000m", "1"), ("0.5", "500m"), ("1024Mi", "1Gi"), ("1.5Gi", "1536Mi"), ("2k", "2000")] {
             assert!(is_same(a, b), "{a} {b}");
         }

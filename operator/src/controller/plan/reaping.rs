@@ -1,5 +1,5 @@
 //! What the condition Reaping says. It exists only while deleted or expired keys wait to be removed.
-//! Invariant: its words change only with the order of magnitude of their number, because each change writes the
+//! Invariant: its message changes only with the order of magnitude of their number, because each change writes the
 //! status.
 
 use std::collections::BTreeMap;
@@ -26,7 +26,10 @@ pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
     let blockers: BTreeMap<&str, &str> =
         blockers.map(|blocker| (blocker.name.as_str(), blocker.reason.as_str())).collect();
     let reason = if blockers.is_empty() { Reason::KeysWaiting } else { Reason::MemberBlocks };
-    Some((reason, blockers.into_iter().fold(waiting, |words, (name, why)| words + " " + &advice(inputs, name, why))))
+    Some((
+        reason,
+        blockers.into_iter().fold(waiting, |message, (name, why)| message + " " + &advice(inputs, name, why)),
+    ))
 }
 
 fn advice(inputs: &Inputs<'_>, name: &str, why: &str) -> String {

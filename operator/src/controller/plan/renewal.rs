@@ -57,11 +57,11 @@ pub(super) enum Renewing {
 
 impl Renewing {
     pub(super) fn step(&self) -> Step {
-        let words = match self {
-            Renewing::Act(_, words) | Renewing::Wait(words) => words.clone(),
+        let message = match self {
+            Renewing::Act(_, message) | Renewing::Wait(message) => message.clone(),
             Renewing::HandOver(next) => format!("{} takes over from {}, whose volume is next.", next.to, next.from),
         };
-        Step::wait(Reason::ReplacingVolumes, words)
+        Step::wait(Reason::ReplacingVolumes, message)
     }
 }
 
@@ -168,9 +168,9 @@ fn begin(inputs: &Inputs<'_>, keeping: &Keeping, ordinal: u32, claim: &VolumeVie
         return wait("it is not known yet that the other nodes can replace it");
     }
     if !keeping.kept.iter().any(|kept| kept.is_retained && claim.volume.as_ref() == Some(&kept.volume)) {
-        let (cluster_id, words) = (hex(&layout.cluster_id), format!("{} is replaced next.", claim.claim));
+        let (cluster_id, message) = (hex(&layout.cluster_id), format!("{} is replaced next.", claim.claim));
         let claim = Box::new(claim.clone());
-        return Renewing::Act(Renewal::Keep { cluster_id, claim, incarnation: member.incarnation }, words);
+        return Renewing::Act(Renewal::Keep { cluster_id, claim, incarnation: member.incarnation }, message);
     }
     handover::before(inputs, pod).map_or_else(|| give_up(claim, pod), Renewing::HandOver)
 }
@@ -182,9 +182,9 @@ fn wait_for_finalizers(inputs: &Inputs<'_>, claim: &VolumeView) -> Option<Renewi
 
 fn give_up(claim: &VolumeView, pod: &PodView) -> Renewing {
     let why = "it gets a volume of the new StorageClass".to_owned();
-    let words = format!("Replacing {}: {why}.", pod.name);
+    let message = format!("Replacing {}: {why}.", pod.name);
     let pod = Replacement { pod: pod.name.clone(), uid: pod.uid.clone(), why };
-    Renewing::Act(Renewal::GiveUp { claim: claim.claim.clone(), uid: claim.uid.clone(), pod }, words)
+    Renewing::Act(Renewal::GiveUp { claim: claim.claim.clone(), uid: claim.uid.clone(), pod }, message)
 }
 
 fn release(kept: &Kept) -> Renewing {

@@ -61,7 +61,7 @@ pub(super) fn delay(inputs: &Inputs<'_>) -> Option<Step> {
 pub(super) fn plan(inputs: &Inputs<'_>, drift: Drift) -> Plan {
     let pods = inputs.observed.pods.len();
     let is_done = pods == 0 && drift.is_none() && drift.patch.is_empty();
-    let (reason, words) = match (is_done, inputs.is_paused()) {
+    let (reason, message) = match (is_done, inputs.is_paused()) {
         (true, _) => {
             (Reason::Asleep, "The cluster sleeps, and its volumes stay. Remove spec.asleep to wake it.".into())
         }
@@ -71,13 +71,13 @@ pub(super) fn plan(inputs: &Inputs<'_>, drift: Drift) -> Plan {
     let is_waiting = matches!(drift.obstacle, Some((Reason::WaitingForDeletion, _)));
     let problem = drift.obstacle.filter(|_| !is_waiting).or_else(|| objection(inputs));
     let (degraded, ready) = match &problem {
-        Some((reason, words)) => (claim("Degraded", true, *reason, words), claim("Ready", false, *reason, words)),
+        Some((reason, message)) => (claim("Degraded", true, *reason, message), claim("Ready", false, *reason, message)),
         None => (
             claim("Degraded", false, Reason::AsSpecified, "No problem was found."),
-            claim("Ready", is_done, reason, &words),
+            claim("Ready", is_done, reason, &message),
         ),
     };
-    let progressing = claim("Progressing", !is_done && !inputs.is_paused(), reason, words);
+    let progressing = claim("Progressing", !is_done && !inputs.is_paused(), reason, message);
     let available =
         claim("Available", false, Reason::Asleep, "The spec asks for no pods, because it has asleep: true.");
     let phase = match (problem, is_done) {

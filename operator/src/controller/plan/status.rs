@@ -118,50 +118,50 @@ fn claims(
     let available = available(inputs);
     let is_rolling = matches!(rollout, Rollout::Replace(_) | Rollout::HandOver(_));
     let mut progressing = match step.filter(|_| !is_rolling && !inputs.is_paused() && drift.obstacle.is_none()) {
-        Some(step) => claim("Progressing", true, step.reason, &step.words),
+        Some(step) => claim("Progressing", true, step.reason, &step.message),
         None => progressing(inputs, drift, formation, rollout),
     };
     let is_busy = progressing.holds == Some(true) && progressing.reason != Reason::Asleep;
     if let Some(delay) = sleep::delay(inputs).filter(|_| is_busy) {
-        progressing.message += &format!(" {}", delay.words);
+        progressing.message += &format!(" {}", delay.message);
     }
     let degraded = degraded(inputs, drift, formation);
-    let ready = if let Some((reason, words)) = objection(inputs) {
-        claim("Ready", false, reason, words)
+    let ready = if let Some((reason, message)) = objection(inputs) {
+        claim("Ready", false, reason, message)
     } else if degraded.holds == Some(true) {
         claim("Ready", false, degraded.reason, degraded.message.clone())
     } else if progressing.holds == Some(true) || progressing.reason == Reason::Paused {
         let is_true = progressing.reason == Reason::Paused && drift.apply.is_empty() && *rollout == Rollout::Done;
         claim("Ready", is_true && step.is_none(), progressing.reason, progressing.message.clone())
     } else if available.holds == Some(true) && inputs.cluster.spec.unsafe_leadership {
-        let words =
+        let message =
             format!("{} Nobody votes for the leader, so a partition makes two and writes are lost.", available.message);
-        claim("Ready", true, Reason::UnsafeLeadership, words)
+        claim("Ready", true, Reason::UnsafeLeadership, message)
     } else {
         claim("Ready", available.holds, available.reason, available.message.clone())
     };
-    let reaping =
-        reaping::verdict(inputs).map(|(reason, words)| claim("Reaping", reason == Reason::KeysWaiting, reason, words));
+    let reaping = reaping::verdict(inputs)
+        .map(|(reason, message)| claim("Reaping", reason == Reason::KeysWaiting, reason, message));
     [available, progressing, degraded, ready].into_iter().chain(at_risk(inputs)).chain(reaping).collect()
 }
 
 fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> Claim {
-    let yes = |reason, words: &str| claim("Progressing", true, reason, words);
+    let yes = |reason, message: &str| claim("Progressing", true, reason, message);
     if inputs.is_paused() {
-        let words = "The annotation driftkv.io/paused stops all changes to objects and nodes. Remove it to continue.";
+        let message = "The annotation driftkv.io/paused stops all changes to objects and nodes. Remove it to continue.";
         let unknown = pause(inputs.cluster).filter(|value| *value != "true");
         let unknown =
             unknown.map(|value| format!(" Its value {value:?} counts as \"true\"; only \"false\" does not pause."));
-        return claim("Progressing", false, Reason::Paused, format!("{words}{}", unknown.unwrap_or_default()));
+        return claim("Progressing", false, Reason::Paused, format!("{message}{}", unknown.unwrap_or_default()));
     }
-    if let Some((reason @ Reason::WaitingForDeletion, words)) = &drift.obstacle {
-        return yes(*reason, words);
+    if let Some((reason @ Reason::WaitingForDeletion, message)) = &drift.obstacle {
+        return yes(*reason, message);
     }
-    if let Some((reason, words)) = &drift.obstacle {
-        return claim("Progressing", false, *reason, words.clone());
+    if let Some((reason, message)) = &drift.obstacle {
+        return claim("Progressing", false, *reason, message.clone());
     }
     match (formation, rollout) {
-        (Formation::Refused(reason, words), _) => claim("Progressing", false, *reason, words.clone()),
+        (Formation::Refused(reason, message), _) => claim("Progressing", false, *reason, message.clone()),
         (_, Rollout::Held(why)) => yes(Reason::WaitingForChaos, why),
         (_, Rollout::Replace(next)) => yes(Reason::RollingUpdate, &format!("Replacing {}: {}.", next.pod, next.why)),
         (_, Rollout::HandOver(next)) => {
@@ -173,7 +173,7 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
         }
         (Formation::Waiting(why), _) if was_formed(inputs) => yes(Reason::Recovering, why),
         (Formation::Waiting(why), _) => yes(Reason::Creating, why),
-        (Formation::Restoring(step), _) => yes(step.reason, &step.words),
+        (Formation::Restoring(step), _) => yes(step.reason, &step.message),
         (Formation::Bootstrap(_), _) => yes(Reason::Bootstrapping, "The operator gives the nodes their first layout."),
         (Formation::Formed, Rollout::Unknown) if drift.makes_nodes() => {
             yes(Reason::Creating, "The operator creates the objects of the cluster.")
@@ -183,9 +183,9 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
         }
         (Formation::Formed, Rollout::Settling(why)) => yes(Reason::Recovering, why),
         (Formation::Formed, Rollout::Done) => match not_ready(inputs) {
-            Some(words) => yes(Reason::Recovering, &words),
+            Some(message) => yes(Reason::Recovering, &message),
             None => match volumes::growing(inputs) {
-                Some(words) => yes(Reason::GrowingVolumes, &words),
+                Some(message) => yes(Reason::GrowingVolumes, &message),
                 None => at_rest(inputs),
             },
         },
@@ -195,8 +195,8 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
 /// The condition Progressing while nothing more can be done.
 fn at_rest(inputs: &Inputs<'_>) -> Claim {
     let obstacle = objection(inputs).or_else(|| Some((Reason::OtherVolumes, volumes::unlike_spec(inputs)?)));
-    let (reason, words) = obstacle.unwrap_or_else(|| (Reason::AsSpecified, "All nodes match the spec.".to_owned()));
-    claim("Progressing", false, reason, words)
+    let (reason, message) = obstacle.unwrap_or_else(|| (Reason::AsSpecified, "All nodes match the spec.".to_owned()));
+    claim("Progressing", false, reason, message)
 }
 
 fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {

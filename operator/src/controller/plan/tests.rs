@@ -238,7 +238,7 @@ pub fn said(plan: &Plan, kind: &str) -> String {
 }
 
 /// The message of a condition.
-pub fn words(plan: &Plan, kind: &str) -> String {
+pub fn message(plan: &Plan, kind: &str) -> String {
     plan.status.conditions.iter().find(|condition| condition.type_ == kind).unwrap().message.clone()
 }
 

@@ -126,8 +126,8 @@ pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
     }
     let small = used(inputs).filter(|volume| can_grow(volume, storage)).take(NAMED_MAX);
     let names: Vec<&str> = small.map(|volume| volume.claim.as_str()).collect();
-    let words = format!("Waiting for the storage driver to enlarge {} to {}.", names.join(", "), storage.size);
-    (!names.is_empty()).then_some(words)
+    let message = format!("Waiting for the storage driver to enlarge {} to {}.", names.join(", "), storage.size);
+    (!names.is_empty()).then_some(message)
 }
 
 /// Says which volume does not grow although its claim asks for more, and what helps.
@@ -153,7 +153,7 @@ pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
     const DESCRIBED_MAX: usize = 3;
     let storage = &inputs.cluster.spec.storage;
     let is_renewed = renewal::is_asked(inputs) && renewal::refusal(inputs).is_none();
-    let (volumes, words): (Vec<&VolumeView>, Vec<String>) = used(inputs)
+    let (volumes, message): (Vec<&VolumeView>, Vec<String>) = used(inputs)
         .filter(|volume| volume.is_bound && !can_grow(volume, storage))
         .filter(|volume| !(is_renewed && volume.is_of_another_class(storage)))
         .filter_map(|volume| Some((volume, format!("{} {}", volume.claim, difference(volume, storage)?))))
@@ -164,7 +164,7 @@ pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
         true => offer_class(inputs, first),
         false => offer_size(inputs, first),
     };
-    Some(format!("The volumes are not as spec.storage says: {}. {offer}", words.join(", ")))
+    Some(format!("The volumes are not as spec.storage says: {}. {offer}", message.join(", ")))
 }
 
 /// What helps if volumes have another StorageClass.

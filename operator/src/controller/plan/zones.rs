@@ -21,7 +21,7 @@ pub struct Rezoning {
     /// The IPs of the nodes that serve.
     pub ips: Vec<String>,
     /// What changes, for the event.
-    pub words: String,
+    pub message: String,
 }
 
 /// The change that the layout needs, if its zones are not those of the pods.
@@ -47,7 +47,7 @@ pub(super) fn next(inputs: &Inputs<'_>, formation: &Formation, rollout: &Rollout
             ..EditLayoutRequest::default()
         },
         ips: serving.filter_map(|(ordinal, _)| observed.pods.get(ordinal)?.ip.clone()).collect(),
-        words: moved.iter().map(word).collect::<Vec<_>>().join(", "),
+        message: moved.iter().map(word).collect::<Vec<_>>().join(", "),
     })
 }
 

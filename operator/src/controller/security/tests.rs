@@ -106,7 +106,7 @@ impl World {
 
     fn verdict(&self) -> String {
         let verdict = verdict::judge(&self.cluster, &self.credentials, Some(&self.seen()), Some(&self.admin), NOW);
-        format!("{}/{}: {}", verdict.value, verdict.reason, verdict.words)
+        format!("{}/{}: {}", verdict.value, verdict.reason, verdict.message)
     }
 }
 
@@ -267,8 +267,8 @@ fn only_an_error_that_may_pass_fails_the_pass() {
 #[test]
 fn an_error_does_not_repeat_what_the_server_says_of_a_secret() {
     for code in [400, 401, 403, 409, 422, 500] {
-        let words = r#"admission webhook "x" denied the request: {"token": "s3cret"}"#;
-        let answer = kube::Error::Api(kube::core::Status::failure(words, "Reason").with_code(code).boxed());
+        let message = r#"admission webhook "x" denied the request: {"token": "s3cret"}"#;
+        let answer = kube::Error::Api(kube::core::Status::failure(message, "Reason").with_code(code).boxed());
         let told = hushed(Error::new("write Secret demo-keys", answer)).to_string();
         assert!(told.contains("demo-keys") && told.contains("admission webhook") && !told.contains("s3cret"), "{told}");
     }

@@ -26,21 +26,21 @@ pub(super) struct Verdict {
     /// `True`, `False` or `Unknown`.
     pub(super) value: &'static str,
     pub(super) reason: Reason,
-    pub(super) words: String,
+    pub(super) message: String,
     /// Whether nodes are about to change it, which causes no event in Kubernetes.
     pub(super) is_waiting: bool,
 }
 
-fn no(reason: Reason, words: impl Into<String>) -> Verdict {
-    Verdict { value: "False", reason, words: words.into(), is_waiting: false }
+fn no(reason: Reason, message: impl Into<String>) -> Verdict {
+    Verdict { value: "False", reason, message: message.into(), is_waiting: false }
 }
 
-fn not_yet(reason: Reason, words: impl Into<String>) -> Verdict {
-    Verdict { is_waiting: true, ..no(reason, words) }
+fn not_yet(reason: Reason, message: impl Into<String>) -> Verdict {
+    Verdict { is_waiting: true, ..no(reason, message) }
 }
 
-fn unknown(reason: Reason, words: impl Into<String>) -> Verdict {
-    Verdict { value: "Unknown", ..no(reason, words) }
+fn unknown(reason: Reason, message: impl Into<String>) -> Verdict {
+    Verdict { value: "Unknown", ..no(reason, message) }
 }
 
 pub(super) fn open() -> Verdict {
@@ -91,7 +91,7 @@ pub(super) fn judge(
     };
     let is_optional = credentials.mode() == SecurityMode::Optional && spec.mode != SecurityMode::Disabled;
     let remarks = [revocations(&spec, credentials, seen), is_optional.then(|| anonymous(seen, now)).flatten()];
-    verdict.words.extend(remarks.into_iter().flatten().map(|remark| format!(" {remark}")));
+    verdict.message.extend(remarks.into_iter().flatten().map(|remark| format!(" {remark}")));
     verdict
 }
 
@@ -103,10 +103,10 @@ fn opening(credentials: &ClusterCredentials, seen: &Seen<'_>) -> Verdict {
     let has_confirmed = |name: &&str| seen.said.iter().any(|(node, said)| node == name && said.folder_hash == hash);
     let holders = seen.reports.iter().filter(|report| report.has_folder).map(|report| report.name.as_str());
     let awaited: Vec<&str> = holders.filter(|name| !has_confirmed(name)).collect();
-    let words = "The cluster is being opened. Its pods keep TLS until each node has run in the mode Optional.";
+    let message = "The cluster is being opened. Its pods keep TLS until each node has run in the mode Optional.";
     match awaited.is_empty() {
-        true => no(Reason::Opening, words),
-        false => not_yet(Reason::Opening, format!("{words} Waiting for {}.", list(awaited))),
+        true => no(Reason::Opening, message),
+        false => not_yet(Reason::Opening, format!("{message} Waiting for {}.", list(awaited))),
     }
 }
 
@@ -124,12 +124,12 @@ fn stage(
     };
     if spec.ca_generation < credentials.ca_generation() {
         let (asked, has) = (spec.ca_generation, credentials.ca_generation());
-        let words = format!(
+        let message = format!(
             "spec.security.caGeneration is {asked}, but the CA is of generation {has}. Set it to {has} to keep this \
              CA. Only {} or more replaces it.",
             has.saturating_add(1)
         );
-        return no(Reason::SecurityOutdated, words);
+        return no(Reason::SecurityOutdated, message);
     }
     if !lacking.is_empty() {
         return not_yet(Reason::Closing, format!("These speak no TLS yet, and are updated: {}.", list(lacking)));
@@ -148,9 +148,9 @@ fn stage(
         return not_yet(Reason::AwaitingNodes, format!("Not all nodes have confirmed the newest folder.{waiting}"));
     }
     if credentials.mode() == SecurityMode::Optional {
-        let words = "The mode is Optional, so callers without a token may do everything on the client port. Set \
+        let message = "The mode is Optional, so callers without a token may do everything on the client port. Set \
                      spec.security.mode to Required once all applications use their Secrets.";
-        return no(Reason::TokensOptional, words);
+        return no(Reason::TokensOptional, message);
     }
     match (seen.said.iter().any(|(_, said)| said.is_required), cluster.spec.asleep) {
         (false, true) => unknown(Reason::Asleep, "No node runs. The nodes get the mode Required when they start."),
@@ -173,9 +173,9 @@ fn revocations(spec: &SecuritySpec, credentials: &ClusterCredentials, seen: &See
     let valid: BTreeMap<&String, &Vec<u32>> = spec.users.iter().map(|user| (&user.name, &user.tokens)).collect();
     let is_revoked = |(user, number): &(&String, u32)| valid.get(user).is_none_or(|all| !all.contains(number));
     let revoked: BTreeSet<_> = stored.chain(reported).filter(is_revoked).collect();
-    let words = revoked.iter().map(|(user, number)| format!("token {number} of {user}"));
+    let message = revoked.iter().map(|(user, number)| format!("token {number} of {user}"));
     (spec.mode != SecurityMode::Disabled && !revoked.is_empty())
-        .then(|| format!("A revocation waits, so nodes still accept {}.", list(words)))
+        .then(|| format!("A revocation waits, so nodes still accept {}.", list(message)))
 }
 
 fn anonymous(seen: &Seen<'_>, now: u64) -> Option<String> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use super::{LABEL_SELFTEST, Selftest, conditions, is_ready, pod_in_words, wanted};
+use super::{LABEL_SELFTEST, Selftest, conditions, describe_pod, is_ready, wanted};
 use crate::crd::KVCluster;
 use crate::spec::{PodsSpec, PullSecret};
 
@@ -68,6 +68,6 @@ fn a_failure_says_which_conditions_and_pods_are_in_the_way() {
         json!({"metadata": {"name": "selftest-1-0"}, "status": {"phase": "Pending", "containerStatuses": [waiting]}}),
     )
     .unwrap();
-    assert_eq!(pod_in_words(&pod), "selftest-1-0 Pending (ErrImagePull)");
-    assert_eq!(pod_in_words(&Pod::default()), " without a phase");
+    assert_eq!(describe_pod(&pod), "selftest-1-0 Pending (ErrImagePull)");
+    assert_eq!(describe_pod(&Pod::default()), " without a phase");
 }

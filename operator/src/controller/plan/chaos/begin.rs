@@ -42,9 +42,9 @@ fn check(scene: &Scene<'_>, experiment: &Experiment) -> Result<(), (Reason, Stri
     }
     let is_past = |recorded: &ChaosStatus| recorded.id == experiment.id || recorded.past_ids.contains(&experiment.id);
     if scene.recorded.is_some_and(is_past) {
-        let words =
+        let message =
             format!("an experiment with the id {} was started before. Change the id to run it again.", experiment.id);
-        return Err((Reason::ChaosIdUsed, words));
+        return Err((Reason::ChaosIdUsed, message));
     }
     let mut missing = scene.missing.to_vec();
     missing.extend(not_started_to_allow(scene));
@@ -59,7 +59,7 @@ fn check(scene: &Scene<'_>, experiment: &Experiment) -> Result<(), (Reason, Stri
         };
         (reason, refusal.placed())
     })?;
-    spares_what_is_left(scene, experiment).map_err(|words| (Reason::ChaosBlastRadius, words))
+    spares_what_is_left(scene, experiment).map_err(|message| (Reason::ChaosBlastRadius, message))
 }
 
 /// Names the nodes that were started before the spec allowed faults.
@@ -69,9 +69,9 @@ fn not_started_to_allow(scene: &Scene<'_>) -> Option<String> {
         view.is_some_and(|view| view.faults.as_ref().is_ok_and(|faults| !faults.is_allowed))
     };
     let deaf: Vec<&str> = scene.members.iter().filter(is_deaf).map(String::as_str).collect();
-    let words =
+    let message =
         || format!("{} was not started with spec.allowFaults yet (the rolling update does that)", deaf.join(", "));
-    (!deaf.is_empty()).then(words)
+    (!deaf.is_empty()).then(message)
 }
 
 /// Refuses an experiment that would disturb more nodes than the quorums tolerate, together with the

@@ -140,7 +140,7 @@ pub fn said(plan: &ChaosPlan) -> String {
     format!("{word}/{}", verdict.reason)
 }
 
-pub fn words(plan: &ChaosPlan) -> &str {
+pub fn message(plan: &ChaosPlan) -> &str {
     &plan.verdict.as_ref().unwrap().message
 }
 

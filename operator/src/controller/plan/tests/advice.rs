@@ -1,19 +1,19 @@
 //! Destructive advice comes last, and only where it is known to help.
 
 use super::volumes::RIGID;
-use super::{World, said, words};
+use super::{World, message, said};
 use crate::controller::observe::Hitch;
 use crate::controller::plan::Request;
 
 /// Checks that `parts` stand in the message of Degraded, in this order.
 fn assert_in_order(world: &World, parts: &[&str]) {
-    let told = words(&world.plan(), "Degraded");
+    let told = message(&world.plan(), "Degraded");
     let places: Vec<Option<usize>> = parts.iter().map(|part| told.find(part)).collect();
     assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{parts:?}: {told}");
 }
 
 fn assert_harmless(world: &World, part: &str) {
-    let told = words(&world.plan(), "Degraded");
+    let told = message(&world.plan(), "Degraded");
     assert!(told.contains(part) && !told.contains("delete"), "{told}");
 }
 
@@ -74,7 +74,7 @@ fn the_volume_of_a_dead_machine_may_be_intact() {
     (pod.is_ready, pod.is_late, pod.is_deleting, pod.is_overdue) = (false, true, true, true);
     pod.machine = Some("m1".to_owned());
     assert_in_order(&world, &["start it again", "kubectl taint node m1", "is then lost", "delete pvc"]);
-    assert!(words(&world.plan(), "Progressing").starts_with("demo-1 was deleted, but does not end"));
+    assert!(message(&world.plan(), "Progressing").starts_with("demo-1 was deleted, but does not end"));
     world.observed.nodes.remove(&2);
     assert_harmless(&world, "kubectl taint node m1");
 }
@@ -99,7 +99,7 @@ fn two_copies_on_one_machine_are_a_risk_and_leave_the_cluster_ready() {
     let plan = on(["a", "b", "a"]);
     let told = ["AtRisk", "Degraded", "Ready"].map(|kind| said(&plan, kind));
     assert_eq!(told, ["True/QuorumAtRisk", "False/AsSpecified", "True/QuorumServing"]);
-    assert!(words(&plan, "AtRisk").starts_with("If machine a is lost with demo-0, demo-2, 2 partitions"));
+    assert!(message(&plan, "AtRisk").starts_with("If machine a is lost with demo-0, demo-2, 2 partitions"));
 }
 
 #[test]

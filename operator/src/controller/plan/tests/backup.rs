@@ -108,7 +108,7 @@ fn snapshots_of_another_cluster_or_time_use_the_name_up_at_every_stage() {
         others.iter().for_each(|other| assert_eq!(next_of(&world, stage, other).reason, Reason::BackupNameUsed));
     }
     let again = next_of(&world, None, &whole(|_| {}));
-    assert!(again.reason == Reason::BackupNameUsed && again.words.contains("a whole backup of demo"), "{again:?}");
+    assert!(again.reason == Reason::BackupNameUsed && again.message.contains("a whole backup of demo"), "{again:?}");
     assert_eq!(next_of(&world, Some(Reason::BackupTaken), &whole(|it| it.hold = None)).reason, Reason::BackupDone);
 }
 
@@ -140,7 +140,7 @@ fn a_restore_names_what_does_not_fit_and_skips_a_copy_only_with_consent() {
     lacking.remove(&1);
     mixed.get_mut(&1).unwrap().hold = Some(HOLD + 2);
     let unready = whole(|it| it.is_ready = false);
-    for (copies, words) in [
+    for (copies, message) in [
         (&whole(|it| it.size = Some("21474836481".to_owned())), "Set spec.storage.size to 20481Mi or more"),
         (&whole(|it| it.nodes = Some(5)), "it has replicas: 5. Set that"),
         (
@@ -153,7 +153,7 @@ fn a_restore_names_what_does_not_fit_and_skips_a_copy_only_with_consent() {
         (&Snapshots::new(), "no VolumeSnapshot b-0"),
     ] {
         let why = restored(&world, copies).unwrap_err();
-        assert!(why.contains(words), "{why}");
+        assert!(why.contains(message), "{why}");
     }
     let imported = whole(|it| (it.nodes, it.hold, it.cluster) = (None, None, None));
     assert_eq!(restored(&world, &imported), Ok(vec![0, 1, 2]));
@@ -178,9 +178,9 @@ fn only_the_hold_of_a_deleted_kvbackup_is_abandoned() {
 fn a_backup_behind_another_hold_says_when_and_how_that_ends() {
     let mut world = World::serving();
     world.node(2).hold = Some(BackupHold { id: 9, until_ms: 599_500 });
-    let words = step(world, 0, &[]).words;
-    assert!(words.contains("at 1970-01-01T00:10:00Z at the latest"), "{words}");
-    assert!(words.ends_with("driftkv backup release 0000000000000009"), "{words}");
+    let message = step(world, 0, &[]).message;
+    assert!(message.contains("at 1970-01-01T00:10:00Z at the latest"), "{message}");
+    assert!(message.ends_with("driftkv backup release 0000000000000009"), "{message}");
 }
 
 #[test]

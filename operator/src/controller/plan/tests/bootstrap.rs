@@ -1,4 +1,4 @@
-use super::{UID, World, said, touches_nothing, words};
+use super::{UID, World, message, said, touches_nothing};
 use crate::controller::plan::formation::hex;
 use crate::crd::Phase;
 
@@ -22,9 +22,9 @@ fn nothing_is_bootstrapped_while_a_node_does_not_answer() {
     let plan = world.plan();
     assert!(touches_nothing(&plan));
     assert_eq!(said(&plan, "Progressing"), "True/Creating");
-    assert!(words(&plan, "Progressing").contains("demo-2"));
+    assert!(message(&plan, "Progressing").contains("demo-2"));
     world.observed.pods.remove(&2);
-    assert!(words(&world.plan(), "Progressing").contains("demo-2 (no pod yet)"));
+    assert!(message(&world.plan(), "Progressing").contains("demo-2 (no pod yet)"));
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_node_with_another_volume_than_the_layout_knows_stops_everything() {
         let plan = world.plan();
         assert!(touches_nothing(&plan));
         assert_eq!(said(&plan, "Degraded"), "True/UnknownNodes");
-        assert!(words(&plan, "Degraded").contains("demo-1"), "{}", words(&plan, "Degraded"));
+        assert!(message(&plan, "Degraded").contains("demo-1"), "{}", message(&plan, "Degraded"));
         assert_eq!((plan.status.phase, said(&plan, "Ready").as_str()), (Phase::Degraded, "False/UnknownNodes"));
     }
 }

@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::{UID, World, said, touches_nothing, words};
+use super::{UID, World, message, said, touches_nothing};
 use crate::controller::kind::Kind;
 use crate::controller::observe::Found;
 use crate::controller::plan::holds;
@@ -38,7 +38,7 @@ fn a_field_that_is_no_longer_asked_for_is_noticed() {
 }
 
 #[test]
-fn quantities_in_the_servers_words_are_no_drift() {
+fn quantities_in_the_servers_notation_are_no_drift() {
     let mut world = World::serving();
     world.cluster.spec.resources = serde_json::from_value(json!({"requests": {"cpu": "1000m"}})).unwrap();
     world.write_objects();
@@ -92,7 +92,7 @@ fn an_object_of_somebody_else_is_not_written() {
     let plan = world.plan();
     assert!(touches_nothing(&plan));
     assert_eq!(said(&plan, "Degraded"), "True/NameTaken");
-    assert!(words(&plan, "Degraded").contains("ConfigMap demo-config-"));
+    assert!(message(&plan, "Degraded").contains("ConfigMap demo-config-"));
 }
 
 #[test]

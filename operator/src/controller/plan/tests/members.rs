@@ -3,7 +3,7 @@
 use driftkv_proto::v1::{Duty, EditLayoutRequest, FormerMember, Layout, Member, Mode, SlotMove, StatusReply};
 use serde_json::json;
 
-use super::{World, replaced, said, words};
+use super::{World, message, replaced, said};
 use crate::controller::kind::Kind;
 use crate::controller::observe::PodView;
 use crate::controller::plan::Request;
@@ -113,7 +113,7 @@ fn the_claim_of_a_pod_that_never_ran_is_not_deleted() {
 fn an_old_release_is_rolled_before_members_change() {
     let mut world = World::growing(4);
     world.node(2).moves = None;
-    assert!(world.request().is_none() && words(&world.plan(), "Ready").contains("demo-2 runs a release"));
+    assert!(world.request().is_none() && message(&world.plan(), "Ready").contains("demo-2 runs a release"));
     world.pod(2).revision = "r0".to_owned();
     assert_eq!(replaced(&world.plan()), Some("demo-2"), "a pod that has yet to join holds nothing up");
 }
@@ -140,7 +140,7 @@ fn a_node_that_has_left_does_not_count_as_serving() {
     let mut world = World::shrinking();
     world.dismiss_last("retired");
     world.pod(3).is_ready = true;
-    assert_eq!(words(&world.plan(), "Available"), "3 of 3 nodes serve.");
+    assert_eq!(message(&world.plan(), "Available"), "3 of 3 nodes serve.");
 }
 
 #[test]
@@ -174,7 +174,7 @@ fn an_empty_node_replaces_its_member_only_on_another_claim() {
     world.claim("standard", "10Gi", true);
     world.remember();
     world.wipe(1);
-    assert!(world.request().is_none() && words(&world.plan(), "Degraded").ends_with("layout replace demo-1"));
+    assert!(world.request().is_none() && message(&world.plan(), "Degraded").ends_with("layout replace demo-1"));
     world.observed.volumes.as_mut().unwrap().get_mut(&1).unwrap().uid = "new".to_owned();
     world.remember();
     let edit = world.edit();
@@ -183,10 +183,10 @@ fn an_empty_node_replaces_its_member_only_on_another_claim() {
     assert_eq!(world.request(), None, "nobody knows the old claim");
     world.cluster.status = status;
     world.layout().replication_factor = 1;
-    assert!(world.request().is_none() && words(&world.plan(), "Degraded").ends_with("--accept-loss"));
+    assert!(world.request().is_none() && message(&world.plan(), "Degraded").ends_with("--accept-loss"));
     world.wipe(2);
     assert!(
-        words(&world.plan(), "Degraded").contains("demo-1, demo-2 are empty, and the other members are no majority")
+        message(&world.plan(), "Degraded").contains("demo-1, demo-2 are empty, and the other members are no majority")
     );
 }
 
@@ -196,7 +196,7 @@ fn a_replacement_that_lacks_data_stops_rollouts_and_evictions() {
     world.layout().moves = vec![SlotMove { to: 100, ..SlotMove::default() }];
     world.write_objects();
     assert_eq!(*world.body(Kind::PodDisruptionBudget, "/spec/maxUnavailable"), 0);
-    assert!(replaced(&world.plan()).is_none() && words(&world.plan(), "Ready").contains("demo-0 still copies"));
+    assert!(replaced(&world.plan()).is_none() && message(&world.plan(), "Ready").contains("demo-0 still copies"));
 }
 
 #[test]
@@ -205,9 +205,9 @@ fn giving_up_the_volume_of_a_dead_machine_is_suggested_only_while_all_others_ser
     world.observed.nodes.remove(&1);
     world.observed.silent.insert(1, "no route".to_owned());
     (world.pod(1).is_ready, world.pod(1).is_late) = (false, true);
-    assert!(words(&world.plan(), "Degraded").ends_with("kubectl -n db delete pod demo-1 --ignore-not-found --force"));
+    assert!(message(&world.plan(), "Degraded").ends_with("kubectl -n db delete pod demo-1 --ignore-not-found --force"));
     world.observed.nodes.remove(&2);
-    assert!(!words(&world.plan(), "Degraded").contains("delete"));
+    assert!(!message(&world.plan(), "Degraded").contains("delete"));
 }
 
 #[test]
@@ -231,7 +231,7 @@ fn a_restore_goes_on_with_an_empty_volume_only_if_the_spec_accepts_the_loss() {
     world.write_objects();
     (1..3).for_each(|ordinal| world.node(ordinal).state = "restoring".to_owned());
     assert_eq!((world.request(), said(&world.plan(), "Degraded").as_str()), (None, "True/RestoreRefused"));
-    assert!(words(&world.plan(), "Degraded").contains("restoreAcceptsLoss"));
+    assert!(message(&world.plan(), "Degraded").contains("restoreAcceptsLoss"));
     world.cluster.spec.restore_accepts_loss = true;
     assert!(matches!(world.request(), Some(Request::Restore(request)) if request.accept_loss));
 }

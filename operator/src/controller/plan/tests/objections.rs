@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{World, said, touches_nothing, words};
+use super::{World, message, said, touches_nothing};
 use crate::controller::kind::Kind;
 use crate::controller::observe::RESTARTED_AT;
 use crate::controller::plan::lacking;
@@ -43,7 +43,7 @@ fn a_lost_volume_is_replaced_whatever_is_refused_or_dropped() {
         assert_eq!(world.edit().lost, [101], "{reason}");
         world.pod(2).stuck = Some("no room".to_owned());
         let plan = world.plan();
-        assert_eq!([said(&plan, "Degraded"), words(&plan, "Ready")], ["True/NodeStuck", "the field x"]);
+        assert_eq!([said(&plan, "Degraded"), message(&plan, "Ready")], ["True/NodeStuck", "the field x"]);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use driftkv_proto::Opening;
 
-use super::{World, replaced, said, touches_nothing, words};
+use super::{World, message, replaced, said, touches_nothing};
 use crate::crd::Phase;
 
 const PROGRESS: &str = "converting the data: copying, 42%";
@@ -33,10 +33,10 @@ fn a_node_that_converts_is_awaited_with_its_progress_and_is_no_problem() {
     let plan = world.plan();
     assert!(touches_nothing(&plan));
     assert_eq!((said(&plan, "Degraded").as_str(), plan.status.phase), ("False/AsSpecified", Phase::Updating));
-    assert!(words(&plan, "Progressing").contains(&format!("demo-2 is not ready ({PROGRESS})")));
+    assert!(message(&plan, "Progressing").contains(&format!("demo-2 is not ready ({PROGRESS})")));
     assert_eq!(plan.status.nodes[2].state, "opening");
     (0..2).for_each(|ordinal| world.pod(ordinal).revision = "r1".to_owned());
-    assert_eq!(words(&world.plan(), "Progressing"), format!("Not ready: demo-2 ({PROGRESS})."));
+    assert_eq!(message(&world.plan(), "Progressing"), format!("Not ready: demo-2 ({PROGRESS})."));
 }
 
 #[test]
@@ -49,12 +49,15 @@ fn a_silent_node_of_an_older_image_is_late_as_before() {
 }
 
 #[test]
-fn the_words_of_a_node_that_cannot_convert_outlast_its_process() {
+fn the_messages_of_a_node_that_cannot_convert_outlast_its_process() {
     let mut world = rolling(Opening::CannotConvert("it needs 3 GiB more".to_owned()));
     let told = "demo-2 cannot convert its data, and has changed nothing: it needs 3 GiB more";
     for _ in 0..3 {
         let plan = world.plan();
-        assert_eq!((said(&plan, "Degraded").as_str(), words(&plan, "Degraded").as_str()), ("True/CannotConvert", told));
+        assert_eq!(
+            (said(&plan, "Degraded").as_str(), message(&plan, "Degraded").as_str()),
+            ("True/CannotConvert", told)
+        );
         assert!(touches_nothing(&plan));
         world.remember();
         end(&mut world);
@@ -65,7 +68,7 @@ fn the_words_of_a_node_that_cannot_convert_outlast_its_process() {
 fn the_rollout_stops_at_a_node_that_cannot_convert_until_the_spec_changes() {
     let mut world = rolling("");
     end(&mut world);
-    assert!(words(&world.plan(), "Degraded").ends_with("kubectl -n db logs demo-2"));
+    assert!(message(&world.plan(), "Degraded").ends_with("kubectl -n db logs demo-2"));
     world.pod(0).stuck = Some("CrashLoopBackOff".to_owned());
     assert!(touches_nothing(&world.plan()), "not even a sick pod is replaced");
     world.pod(0).stuck = None;

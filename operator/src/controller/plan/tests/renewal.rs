@@ -2,7 +2,7 @@
 
 use driftkv_proto::v1::{HintStatus, Leadership, Mode, SlotMove};
 
-use super::{World, said, touches_nothing, words};
+use super::{World, message, said, touches_nothing};
 use crate::controller::keeping::{Keeping, Kept};
 use crate::controller::kind::Kind;
 use crate::controller::plan::Renewal;
@@ -110,7 +110,7 @@ fn a_move_that_is_unsafe_or_cannot_work_is_refused_with_the_reason() {
         change(&mut world);
         world.write_objects();
         let plan = world.plan();
-        let told = words(&plan, "Degraded");
+        let told = message(&plan, "Degraded");
         assert!(touches_nothing(&plan) && told.contains(cause), "{cause}: {told}");
         assert_eq!(told.contains("delete pvc"), cause == "replaceVolumes=true", "{told}");
     }
@@ -152,13 +152,13 @@ fn a_change_of_mind_releases_a_volume_in_use_and_replaces_a_claim_that_never_got
 fn nothing_is_offered_for_a_class_that_is_known_to_be_missing() {
     let mut world = World::renewing();
     (world.observed.has_class, world.kept().denial) = (Some(false), Some("cannot list".to_owned()));
-    let asked = words(&world.plan(), "Degraded");
+    let asked = message(&world.plan(), "Degraded");
     (world.cluster.metadata.annotations, world.observed.keeping) = (None, None);
-    for told in [asked, words(&world.plan(), "Degraded")] {
+    for told in [asked, message(&world.plan(), "Degraded")] {
         assert!(told.ends_with("because StorageClass fast does not exist."), "{told}");
     }
     world.observed.has_class = None;
-    assert!(words(&world.plan(), "Degraded").ends_with("driftkv.io/replace-volumes=fast"));
+    assert!(message(&world.plan(), "Degraded").ends_with("driftkv.io/replace-volumes=fast"));
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_cluster_sleeps_only_after_its_move_and_says_so() {
         world.cluster.spec.asleep = true;
         let plan = world.plan();
         assert_eq!((world.shape().pods, &plan.renew, &plan.members), (3, &awake.renew, &awake.members));
-        let told = words(&plan, "Progressing");
+        let told = message(&plan, "Progressing");
         assert!(told.ends_with(" The cluster goes to sleep after the move to another StorageClass."), "{told}");
     }
     let (mut done, mut refused) = (World::renewing(), World::renewing());

@@ -1,7 +1,7 @@
 use driftkv_proto::v1::{HintStatus, IndexStatus, Leadership, Mode};
 use serde_json::json;
 
-use super::{World, replaced, said, touches_nothing, words};
+use super::{World, message, replaced, said, touches_nothing};
 use crate::controller::kind::Kind;
 use crate::crd::{ChaosPhase, ChaosState};
 
@@ -29,14 +29,14 @@ fn the_leader_goes_last_and_hands_over_first() {
     let layout = world.observed.layout.as_mut().unwrap();
     (layout.mode, layout.leader) = (Mode::Leader.into(), 102);
     let plan = world.plan();
-    assert_eq!(replaced(&plan), Some("demo-1"), "{}", words(&plan, "Progressing"));
+    assert_eq!(replaced(&plan), Some("demo-1"), "{}", message(&plan, "Progressing"));
     world.pod(0).revision = "r1".to_owned();
     world.pod(1).revision = "r1".to_owned();
     let plan = world.plan();
     let next = plan.hand_over.as_ref().unwrap();
     assert_eq!((next.from.as_str(), next.to.as_str(), next.expected_version), ("demo-2", "demo-0", 1));
     assert_eq!(replaced(&plan), None);
-    assert!(words(&plan, "Progressing").starts_with("demo-0 takes over from demo-2"));
+    assert!(message(&plan, "Progressing").starts_with("demo-0 takes over from demo-2"));
     world.node(0).leadership = Some(Leadership { leader: 100, term: 2, ..Leadership::default() });
     assert_eq!(replaced(&world.plan()), Some("demo-2"));
 }
@@ -79,7 +79,7 @@ fn a_healthy_pod_waits_for_whatever_is_not_known_to_be_well_of_the_others() {
         change(&mut world);
         let plan = world.plan();
         assert_eq!(replaced(&plan), None, "{expected}");
-        let progress = words(&plan, "Progressing");
+        let progress = message(&plan, "Progressing");
         assert!(progress.contains(expected) || expected.contains("layout"), "{expected}: {progress}");
     }
 }
@@ -129,7 +129,7 @@ fn a_broken_image_stops_at_the_first_pod_and_is_repaired_by_the_spec() {
     world.observed.nodes.remove(&2);
     let plan = world.plan();
     assert_eq!((replaced(&plan), said(&plan, "Degraded").as_str()), (None, "True/NodeStuck"));
-    assert!(words(&plan, "Degraded").contains("no such image"));
+    assert!(message(&plan, "Degraded").contains("no such image"));
     // The spec is corrected, so the pod of revision r1 is outdated as well.
     *world.body(Kind::StatefulSet, "/status/updateRevision") = json!("r2");
     assert_eq!(replaced(&world.plan()), Some("demo-2"));
@@ -169,8 +169,8 @@ fn a_pause_that_means_nothing_pauses_and_only_false_does_not() {
         annotations.get_or_insert_default().insert("driftkv.io/paused".to_owned(), value.to_owned());
         world.plan()
     };
-    assert!(touches_nothing(&with("yes")) && words(&with("yes"), "Progressing").contains("\"yes\""));
-    assert!(touches_nothing(&with("")) && !words(&with("true"), "Progressing").contains("only"));
+    assert!(touches_nothing(&with("yes")) && message(&with("yes"), "Progressing").contains("\"yes\""));
+    assert!(touches_nothing(&with("")) && !message(&with("true"), "Progressing").contains("only"));
     assert_eq!(replaced(&with("false")), Some("demo-2"));
 }
 
@@ -193,7 +193,7 @@ fn no_pod_is_replaced_while_an_experiment_is_under_way_not_even_a_sick_one() {
         world.experiment(phase, state);
         let plan = world.plan();
         assert_eq!((replaced(&plan), said(&plan, "Progressing").as_str()), (None, "True/WaitingForChaos"), "{phase:?}");
-        assert!(words(&plan, "Progressing").contains("experiment slow is under way (ChaosActive)"));
+        assert!(message(&plan, "Progressing").contains("experiment slow is under way (ChaosActive)"));
         world.experiment(ChaosPhase::Ended, ChaosState::Recovered);
         assert_eq!(replaced(&world.plan()), Some("demo-1"), "it goes on when that is over");
     }
@@ -215,5 +215,5 @@ fn a_full_index_is_told_and_its_hints_do_not_hold_up_the_rollout_that_brings_mor
     world.node(1).index = Some(IndexStatus { bytes: 512 << 20, bytes_max: 512 << 20, is_full: true });
     let plan = world.plan();
     assert_eq!((replaced(&plan), said(&plan, "Degraded").as_str()), (Some("demo-2"), "True/IndexFull"));
-    assert!(words(&plan, "Degraded").contains("demo-1 (512 MiB)"));
+    assert!(message(&plan, "Degraded").contains("demo-1 (512 MiB)"));
 }

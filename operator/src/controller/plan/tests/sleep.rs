@@ -1,6 +1,6 @@
 //! Clusters that go to sleep, sleep, and wake.
 
-use super::{World, said, touches_nothing, words};
+use super::{World, message, said, touches_nothing};
 use crate::crd::{ChaosPhase, ChaosState, Phase};
 
 #[test]
@@ -48,7 +48,7 @@ fn what_is_under_way_ends_before_the_cluster_sleeps() {
         world.cluster.spec.asleep = true;
         let plan = world.plan();
         assert!(world.shape().pods >= 3 && said(&plan, "Ready").starts_with("False"), "{cause}");
-        assert!(words(&plan, "Ready").contains(cause), "{}", words(&plan, "Ready"));
+        assert!(message(&plan, "Ready").contains(cause), "{}", message(&plan, "Ready"));
     }
 }
 

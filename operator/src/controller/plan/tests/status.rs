@@ -2,7 +2,7 @@ use driftkv_proto::v1::{DiskStatus, HintStatus, ReapBlocker, ReapStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
-use super::{World, said, words};
+use super::{World, message, said};
 use crate::controller::error::Error;
 use crate::controller::plan::with_error;
 use crate::crd::{ChaosPhase, ChaosState, Phase, ZoneSource};
@@ -112,7 +112,7 @@ fn stand_ins_keep_a_sloppy_cluster_available() {
     world.write_objects();
     world.pod(0).is_ready = false;
     assert_eq!(said(&world.plan(), "Available"), "True/QuorumServing");
-    assert!(words(&world.plan(), "Available").contains("stand in"));
+    assert!(message(&world.plan(), "Available").contains("stand in"));
     world.cluster.spec.sloppy = false;
     assert_eq!(said(&world.plan(), "Available"), "False/QuorumLost");
 }
@@ -139,8 +139,8 @@ fn a_pod_that_cannot_be_created_is_told_with_the_reason() {
         world.observed.absent.insert(1, "Kubernetes refuses it: exceeded quota".to_owned());
         let plan = world.plan();
         assert_eq!((said(&plan, "Degraded").as_str(), plan.status.phase), ("True/NodeStuck", Phase::Degraded));
-        assert_eq!(words(&plan, "Degraded"), "demo-1 has no pod: Kubernetes refuses it: exceeded quota.");
-        assert!(words(&plan, "Progressing").contains("exceeded quota"), "{}", words(&plan, "Progressing"));
+        assert_eq!(message(&plan, "Degraded"), "demo-1 has no pod: Kubernetes refuses it: exceeded quota.");
+        assert!(message(&plan, "Progressing").contains("exceeded quota"), "{}", message(&plan, "Progressing"));
     }
 }
 
@@ -156,7 +156,7 @@ fn a_pod_that_stays_away_for_unknown_reasons_is_told_with_where_to_look() {
     }
     let plan = world.plan();
     assert_eq!(said(&plan, "Degraded"), "True/NodesNotReady");
-    assert!(words(&plan, "Degraded").ends_with("kubectl -n db describe statefulset demo"));
+    assert!(message(&plan, "Degraded").ends_with("kubectl -n db describe statefulset demo"));
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn a_full_disk_is_told_with_its_node_and_its_volume_until_it_has_space() {
     let plan = world.plan();
     assert_eq!((said(&plan, "Degraded"), said(&plan, "Ready")), ("True/DiskFull".into(), "False/DiskFull".into()));
     assert_eq!((said(&plan, "Available").as_str(), plan.status.phase), ("True/QuorumServing", Phase::Degraded));
-    let told = words(&plan, "Degraded");
+    let told = message(&plan, "Degraded");
     assert!(told.contains("demo-1 needs 102 MiB of free space on its volume data-demo-1"), "{told}");
     world.node(1).disk = Some(DiskStatus { is_full: false, ..disk });
     assert_eq!(said(&world.plan(), "Degraded"), "False/AsSpecified");
@@ -258,7 +258,7 @@ fn keys_that_wait_are_counted_roughly_and_a_member_that_blocks_them_for_long_is_
     assert_eq!(said(&plan(120, 5_000), "Reaping"), "True/KeysWaiting");
     let blocked = plan(120, 99_000);
     assert_eq!(said(&blocked, "Reaping"), "False/MemberBlocks");
-    let told = words(&blocked, "Reaping");
+    let told = message(&blocked, "Reaping");
     assert!(["100 to 999 copies", "demo-2 is down", "data-demo-2"].iter().all(|part| told.contains(part)), "{told}");
     assert_eq!(plan(950, 200_000).status, blocked.status);
 }
@@ -270,5 +270,5 @@ fn nobody_is_told_to_give_up_a_volume_for_reaping_while_two_members_are_away() {
     world.node(0).reaping = Some(ReapStatus { keys_waiting: 1, blocked_by, ..ReapStatus::default() });
     world.observed.nodes.retain(|ordinal, _| *ordinal == 0);
     let plan = world.plan();
-    assert!(words(&plan, "Reaping").ends_with("Bring it back."), "{}", words(&plan, "Reaping"));
+    assert!(message(&plan, "Reaping").ends_with("Bring it back."), "{}", message(&plan, "Reaping"));
 }

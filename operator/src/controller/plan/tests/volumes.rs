@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::{World, replaced, said, touches_nothing, words};
+use super::{World, message, replaced, said, touches_nothing};
 use crate::controller::kind::Kind;
 use crate::controller::observe::VolumeView;
 use crate::controller::plan::Plan;
@@ -50,7 +50,7 @@ fn kinds(plan: &Plan) -> (Vec<Kind>, Vec<Kind>) {
 }
 
 #[test]
-fn a_claim_without_a_volume_is_named_with_its_class_and_the_words_of_kubernetes() {
+fn a_claim_without_a_volume_is_named_with_its_class_and_the_messages_of_kubernetes() {
     let mut world = World::unclaimed();
     let volumes = world.observed.volumes.as_mut().unwrap();
     volumes.get_mut(&0).unwrap().news = Some("storageclass \"gp3\" not found".to_owned());
@@ -58,7 +58,7 @@ fn a_claim_without_a_volume_is_named_with_its_class_and_the_words_of_kubernetes(
     assert_eq!(said(&plan, "Degraded"), "True/NodeStuck");
     let expected = "demo-0 cannot run: it cannot be scheduled: unbound PersistentVolumeClaims. PersistentVolumeClaim \
                     data-demo-0 (StorageClass gp3) has no volume: storageclass \"gp3\" not found";
-    assert_eq!(words(&plan, "Degraded"), expected);
+    assert_eq!(message(&plan, "Degraded"), expected);
     assert!(touches_nothing(&plan));
     assert_eq!(plan.status.volume_size, None);
 }
@@ -75,7 +75,7 @@ fn another_storage_class_makes_the_stateful_set_anew_while_no_node_has_a_volume(
     let plan = world.plan();
     assert!(touches_nothing(&plan));
     assert_eq!((said(&plan, "Degraded").as_str(), plan.status.phase), ("True/OtherVolumes", Phase::Degraded));
-    let advice = words(&plan, "Degraded");
+    let advice = message(&plan, "Degraded");
     assert!(advice.contains("data-demo-0 has StorageClass gp3 instead of standard"), "{advice}");
     assert!(advice.ends_with("kubectl -n db delete pvc data-demo-0 data-demo-1 data-demo-2"), "{advice}");
     world.observed.volumes = Some(BTreeMap::new());
@@ -87,10 +87,10 @@ fn without_a_class_in_the_spec_the_way_to_a_new_claim_is_told() {
     let mut world = World::unclaimed();
     world.cluster.spec.storage.class_name = None;
     world.write_objects();
-    let told = words(&world.plan(), "Degraded");
+    let told = message(&world.plan(), "Degraded");
     assert!(told.ends_with("run: kubectl -n db delete pvc data-demo-0"), "{told}");
     world.volume(0).source = Some("monday-0".to_owned());
-    let told = words(&world.plan(), "Degraded");
+    let told = message(&world.plan(), "Degraded");
     assert!(told.contains("fills it from monday-0") && !told.contains("delete"), "{told}");
 }
 
@@ -159,13 +159,13 @@ fn ready_is_not_claimed_for_volumes_that_are_smaller_or_of_another_class() {
             "slow" => "kubectl -n db annotate --overwrite kvcluster/demo driftkv.io/replace-volumes=standard",
             _ => "kubectl -n db delete pod demo-0 --ignore-not-found",
         };
-        assert!(words(&world.plan(), "Ready").ends_with(end));
+        assert!(message(&world.plan(), "Ready").ends_with(end));
         let plan = world.plan();
         let told = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
         assert_eq!(told, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
-        assert!(words(&plan, "Ready").contains(difference), "{}", words(&plan, "Ready"));
+        assert!(message(&plan, "Ready").contains(difference), "{}", message(&plan, "Ready"));
         assert_eq!(plan.status.volume_size.as_deref(), Some(size));
-        assert_eq!(words(&plan, "Ready").contains("delete"), class != "slow");
+        assert_eq!(message(&plan, "Ready").contains("delete"), class != "slow");
         assert!(touches_nothing(&plan));
     }
     for size in ["10Gi", "10240Mi", "11Gi"] {
@@ -212,5 +212,5 @@ fn a_claim_that_still_asks_for_a_size_that_was_taken_back_is_named() {
     let mut world = World::serving();
     world.claim("any", "10Gi", true);
     world.observed.volumes.as_mut().unwrap().get_mut(&1).unwrap().asked = "300Gi".to_owned();
-    assert!(words(&world.plan(), "Ready").contains("data-demo-1 is being enlarged to 300Gi"));
+    assert!(message(&world.plan(), "Ready").contains("data-demo-1 is being enlarged to 300Gi"));
 }

@@ -27,7 +27,7 @@ fn the_layout_learns_the_zone_of_a_pod_that_moved() {
     assert_eq!((rezone.request.expected_version, rezone.ips.len()), (1, 3));
     let [edit] = rezone.request.edits.as_slice() else { panic!("{rezone:?}") };
     assert_eq!((edit.incarnation, edit.zone.as_deref()), (102, Some("new")));
-    assert_eq!(rezone.words, "demo-2 moved from zone-2 to new");
+    assert_eq!(rezone.message, "demo-2 moved from zone-2 to new");
     assert_eq!((plan.has_all_zones, said(&plan, "Ready").as_str()), (false, "True/QuorumServing"));
     world.observed.layout.as_mut().unwrap().members[2].zone = "new".to_owned();
     let plan = world.plan();

@@ -3,7 +3,7 @@
 
 use driftkv_proto::v1::FaultStatus;
 
-use super::{Act, CRASH, DELAY, Stage, cleared, injected, said, words};
+use super::{Act, CRASH, DELAY, Stage, cleared, injected, message, said};
 use crate::crd::{ChaosPhase, ChaosState};
 
 #[test]
@@ -54,7 +54,7 @@ fn one_that_one_node_refuses_is_ended_at_all() {
     }
     let plan = stage.look();
     assert_eq!((injected(&plan), said(&plan).as_str()), (0, "False/ChaosRefused"));
-    assert!(words(&plan).contains("demo-4 refused it: no room"), "{}", words(&plan));
+    assert!(message(&plan).contains("demo-4 refused it: no room"), "{}", message(&plan));
     assert_eq!(stage.target("demo-4").state, ChaosState::Failed);
 }
 
@@ -70,7 +70,7 @@ fn a_silent_node_is_asked_again_and_one_that_restarted_is_left_out() {
     }
     let plan = stage.look();
     assert_eq!(said(&plan), "True/ChaosInjected");
-    assert!(words(&plan).contains("at 4 of 5 nodes") && words(&plan).contains("demo-2: it does not answer"));
+    assert!(message(&plan).contains("at 4 of 5 nodes") && message(&plan).contains("demo-2: it does not answer"));
     stage.node("demo-2").faults = Ok(FaultStatus { is_allowed: true, ..FaultStatus::default() });
     let plan = stage.look();
     assert_eq!(injected(&plan), 1);

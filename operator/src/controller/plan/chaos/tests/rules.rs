@@ -3,7 +3,7 @@
 
 use driftkv_proto::v1::FaultStatus;
 
-use super::{CRASH, CUT, DELAY, Stage, injected, said, words};
+use super::{CRASH, CUT, DELAY, Stage, injected, message, said};
 use crate::crd::{ChaosPhase, ChaosState};
 
 #[test]
@@ -48,8 +48,8 @@ fn whatever_is_not_understood_injects_nothing_and_names_line_and_column() {
         let mut stage = Stage::new(text);
         let plan = stage.look();
         assert_eq!(said(&plan), "False/ChaosInvalid", "{text}");
-        assert!(words(&plan).contains(expected), "{text}: {}", words(&plan));
-        assert!(words(&plan).starts_with("Nothing was injected"), "{}", words(&plan));
+        assert!(message(&plan).contains(expected), "{text}: {}", message(&plan));
+        assert!(message(&plan).starts_with("Nothing was injected"), "{}", message(&plan));
         assert_eq!((stage.recorded.clone(), plan.acts), (None, vec![]), "{text}");
     }
 }
@@ -62,7 +62,7 @@ fn each_missing_consent_is_named_and_all_of_them_at_once() {
     let plan = stage.look();
     assert_eq!(said(&plan), "False/ChaosNotPermitted");
     for missing in ["one is missing", "two is missing", "demo-3 was not started with spec.allowFaults yet"] {
-        assert!(words(&plan).contains(missing), "{}", words(&plan));
+        assert!(message(&plan).contains(missing), "{}", message(&plan));
     }
     assert!(stage.recorded.is_none() && plan.acts.is_empty());
     stage.missing.clear();
@@ -79,7 +79,7 @@ fn a_consent_that_is_withdrawn_ends_it() {
     stage.put_all("cleared");
     let plan = stage.look();
     assert_eq!(said(&plan), "False/ChaosCleared");
-    assert!(words(&plan).contains("no label"), "{}", words(&plan));
+    assert!(message(&plan).contains("no label"), "{}", message(&plan));
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn more_nodes_than_a_quorum_survives_are_disturbed_only_if_it_says_so() {
         let mut stage = Stage::new(text);
         let plan = stage.look();
         assert_eq!(said(&plan), "False/ChaosBlastRadius", "{text}");
-        assert!(words(&plan).contains("disturbs 2 nodes (demo-0, demo-1)"), "{}", words(&plan));
+        assert!(message(&plan).contains("disturbs 2 nodes (demo-0, demo-1)"), "{}", message(&plan));
         assert!(stage.recorded.is_none());
         stage.annotation = Some(text.replacen("for:", "allowQuorumLoss: true, for:", 1));
         assert_eq!(said(&stage.look()), "Unknown/ChaosRequested");
@@ -102,7 +102,7 @@ fn nodes_that_are_away_already_count_as_disturbed() {
     stage.node("demo-4").is_ready = false;
     let plan = stage.look();
     assert_eq!(said(&plan), "False/ChaosBlastRadius");
-    assert!(words(&plan).contains("not ready: demo-4"), "{}", words(&plan));
+    assert!(message(&plan).contains("not ready: demo-4"), "{}", message(&plan));
     stage.nodes.remove("demo-1");
     stage.node("demo-4").is_ready = true;
     assert_eq!(said(&stage.look()), "Unknown/ChaosRequested", "the one that is away is the one it would disturb");
@@ -127,7 +127,7 @@ fn every_target_is_reported_with_counters_and_the_seed() {
     stage.pass(5);
     let plan = stage.look();
     assert_eq!((said(&plan).as_str(), stage.target("demo-2").state), ("False/ChaosEnded", ChaosState::Failed));
-    assert!(words(&plan).contains("demo-2: its own clock has ended it"), "{}", words(&plan));
+    assert!(message(&plan).contains("demo-2: its own clock has ended it"), "{}", message(&plan));
 }
 
 #[test]
