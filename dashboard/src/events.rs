@@ -10,9 +10,9 @@ use driftkv_proto::v1::Mode;
 
 use crate::api::{Event, Level};
 use crate::differences::Differences;
+use crate::phrases::list;
 use crate::picture::{NO_ANSWER, Picture, Sight};
 use crate::plans;
-use crate::words::list;
 
 const EVENTS_MAX: usize = 200;
 /// On slow links, hints and differences come and go all the time. Such a change is told once it has lasted this long.

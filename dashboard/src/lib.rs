@@ -19,13 +19,13 @@ mod cluster;
 mod differences;
 mod events;
 mod history;
+mod phrases;
 mod picture;
 mod plans;
 mod sentence;
 mod server;
 mod snapshot;
 mod watch;
-mod words;
 
 pub use cluster::{Cluster, Endpoint, Line, Settings, Trouble, Work};
 pub use server::Dashboard;

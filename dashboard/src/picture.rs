@@ -11,8 +11,8 @@ use driftkv_proto::faults::Experiment;
 use driftkv_proto::v1::{DigestsReply, FaultStatus, Layout, Mode, StatusReply};
 
 use crate::Endpoint;
+use crate::phrases::natural;
 use crate::plans::Active;
-use crate::words::natural;
 
 /// The state of a node whose first answer is awaited.
 const ASKED: &str = "asked";

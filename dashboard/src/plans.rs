@@ -5,7 +5,7 @@ use driftkv_proto::faults::{Cut, DropRule, EVERY_NODE, Experiment, Fault, Law, L
 use driftkv_user_io::duration::written;
 
 use crate::api::PlannedFault;
-use crate::words::list;
+use crate::phrases::list;
 
 /// A plan that is active at some node.
 #[derive(Clone, Debug)]

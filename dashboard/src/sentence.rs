@@ -11,9 +11,9 @@ use driftkv_proto::v1::{Layout, Mode, StatusReply};
 use driftkv_user_io::shell::quoted;
 
 use crate::api::{Level, Sentence};
+use crate::phrases::{count, list, they};
 use crate::picture::{NO_ANSWER, Picture, Sight};
 use crate::plans;
-use crate::words::{count, list, they};
 
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@
 //! - `value`: the values of a document, as `kubectl` sends them
 //! - `strict`: their types
 //! - `document`: the fields of a KVCluster
-//! - `rules`: the rules beyond types; beside it `words` and `amount`
+//! - `rules`: the rules beyond types; beside it `patterns` and `amount`
 //!
 //! Not here: running the cluster (`driftkv up`), and applying the manifest to Kubernetes, where the
 //! API server checks the same rules by CEL.
@@ -24,10 +24,10 @@ use strict::Refusal;
 use value::{Placed, Value};
 
 mod document;
+pub(crate) mod patterns;
 mod rules;
 mod strict;
 mod value;
-pub(crate) mod words;
 
 pub use document::Metadata;
 

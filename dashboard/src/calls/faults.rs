@@ -6,10 +6,10 @@ use driftkv_user_io::shell::quoted;
 
 use super::check_faults_are_allowed;
 use crate::api::{Applied, Disturbance, Fault, Heal, Healed, Preview, Problem};
+use crate::phrases::{count, list};
 use crate::picture::Picture;
 use crate::sentence::HEAL;
 use crate::watch::Watcher;
-use crate::words::{count, list};
 use crate::{Line, plans};
 
 pub fn preview(watcher: &Watcher, picture: &Picture, wish: &Disturbance) -> Result<Preview, Problem> {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driftkv_config::buckets::Buckets;
 use driftkv_config::cluster::{ClusterConfig, DISK_BYTES_RESERVED_CEILING, Field};
 
-use super::words::{
+use super::patterns::{
     is_bucket, is_class, is_domain, is_duration, is_endpoint, is_host, is_image, is_key, is_label, is_pattern,
     is_schedule, is_share, is_size, is_value,
 };

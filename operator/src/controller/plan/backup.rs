@@ -20,7 +20,7 @@ use crate::controller::names::BACKUP;
 use crate::controller::reason::Reason;
 use crate::crd::KVBackup;
 use crate::crd::snapshot::{Snapshot, Snapshots, Stage, is_whole};
-use crate::manifest::words::is_label;
+use crate::manifest::patterns::is_label;
 
 /// The type of the condition that reports the backup of the annotation.
 pub const BACKED_UP: &str = "BackedUp";

@@ -13,7 +13,7 @@ use crate::controller::error::Error;
 use crate::controller::names::{ANNOTATION_TEMPLATE, Names};
 use crate::controller::reason::Reason;
 use crate::crd::KVCluster;
-use crate::manifest::words::{is_key, is_value};
+use crate::manifest::patterns::{is_key, is_value};
 
 /// The template of one user's Secret.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
