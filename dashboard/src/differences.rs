@@ -45,10 +45,11 @@ impl Differences {
     pub fn note(&mut self, picture: &Picture) {
         let Some(layout) = &picture.layout else { return };
         let answering = picture.nodes.iter().filter(|node| node.answer().is_some());
-        let told: Vec<_> = answering.filter_map(|node| Some((node, node.digests.as_ref()?))).collect();
-        let found = Divergence::of(told.iter().map(|(_, it)| &*it.it), layout.partitions, layout.replication_factor);
+        let reported: Vec<_> = answering.filter_map(|node| Some((node, node.digests.as_ref()?))).collect();
+        let found =
+            Divergence::of(reported.iter().map(|(_, it)| &*it.it), layout.partitions, layout.replication_factor);
         let mut copies: BTreeMap<u32, Vec<Held>> = found.differing.iter().map(|it| (*it, Vec::new())).collect();
-        for (node, digests) in told {
+        for (node, digests) in reported {
             for digest in digests.it.partitions.iter().filter(|digest| digest.is_built) {
                 copies.entry(digest.partition).and_modify(|all| all.push((node, digests.at_ms, digest.root)));
             }

@@ -15,7 +15,8 @@ use crate::picture::{NO_ANSWER, Picture, Sight};
 use crate::plans;
 
 const EVENTS_MAX: usize = 200;
-/// On slow links, hints and differences come and go all the time. Such a change is told once it has lasted this long.
+/// On slow links, hints and differences come and go all the time. Such a change is reported once it has lasted this
+/// long.
 const STEADY_MS: u64 = 2_500;
 
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ pub struct Events {
 /// Something that holds for a while, and the name of the node that it is about, if there is one.
 type Condition = (What, String);
 
-/// Causes come before their effects, because the events of one second are told in this order.
+/// Causes come before their effects, because the events of one second are reported in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum What {
     /// A fault plan, by its description. The name is its id.
@@ -70,7 +71,7 @@ impl Events {
             let is_news = match what {
                 What::Process(_) => before.iter().any(ran),
                 What::Member | What::Plan(_) | What::Hints => true,
-                // A cut is noticed link by link, and its end is told as a whole.
+                // A cut is noticed link by link, and its end is reported as a whole.
                 What::Broken(other)
                     if [name, other].iter().any(|it| before.contains(&(What::CutOff, (*it).clone()))) =>
                 {
@@ -84,8 +85,8 @@ impl Events {
             changes.entry((what, has_begun)).or_default().extend(is_news.then_some(name.as_str()));
         }
         for ((what, has_begun), names) in changes.into_iter().filter(|(_, names)| !names.is_empty()) {
-            let told = if has_begun { Some(beginning(what, &list(&names))) } else { end(what, &list(&names)) };
-            told.into_iter().for_each(|(level, text)| self.add(picture.now_ms, level, text));
+            let reported = if has_begun { Some(beginning(what, &list(&names))) } else { end(what, &list(&names)) };
+            reported.into_iter().for_each(|(level, text)| self.add(picture.now_ms, level, text));
         }
         self.holding = picture.layout.as_ref().map(|_| now);
     }
@@ -210,55 +211,55 @@ mod tests {
     use crate::picture::scene::Scene;
 
     /// The events of the next second.
-    fn told(events: &mut Events, scene: &mut Scene) -> Vec<String> {
+    fn reported(events: &mut Events, scene: &mut Scene) -> Vec<String> {
         events.list.clear();
         events.note(&scene.next(), &Differences::default());
         events.list.iter().map(|event| event.text.clone()).collect()
     }
 
     /// The events of the next four seconds.
-    fn told_soon(events: &mut Events, scene: &mut Scene) -> Vec<String> {
-        (0..4).flat_map(|_| told(events, scene)).collect()
+    fn reported_soon(events: &mut Events, scene: &mut Scene) -> Vec<String> {
+        (0..4).flat_map(|_| reported(events, scene)).collect()
     }
 
     fn watched(nodes: u32) -> (Events, Scene) {
         let (mut events, mut scene) = (Events::default(), Scene::new(nodes, 8));
-        assert_eq!(told(&mut events, &mut scene), [""; 0], "a cluster that is well is no news");
+        assert_eq!(reported(&mut events, &mut scene), [""; 0], "a cluster that is well is no news");
         (events, scene)
     }
 
     #[test]
-    fn a_cut_is_told_once_with_its_cause_first() {
+    fn a_cut_is_reported_once_with_its_cause_first() {
         let (mut events, mut scene) = watched(5);
         scene.plans = vec!["{for: 9s, faults: [{kind: partition, groups: [[\"*\"], [n0, n1]]}]}"];
         scene.cut(&["n0", "n1"]);
         let words = "a cut that parts n0 and n1 from n2, n3 and n4.";
         let began = [format!("A fault began: {words}"), "n0 and n1 lost contact with the others.".to_owned()];
-        assert_eq!(told(&mut events, &mut scene), began);
-        assert_eq!(told(&mut events, &mut scene), [""; 0]);
+        assert_eq!(reported(&mut events, &mut scene), began);
+        assert_eq!(reported(&mut events, &mut scene), [""; 0]);
         scene.plans.clear();
         scene.cut(&[]);
         let ended = [format!("A fault ended: {words}"), "n0 and n1 regained contact with the others.".to_owned()];
-        assert_eq!(told(&mut events, &mut scene), ended);
+        assert_eq!(reported(&mut events, &mut scene), ended);
     }
 
     #[test]
     fn a_link_that_became_part_of_a_cut_ends_with_it() {
         let (mut events, mut scene) = watched(5);
         scene.statuses[0].peers[3].is_reachable = false;
-        assert_eq!(told(&mut events, &mut scene), ["n0 lost contact with n4."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n0 lost contact with n4."]);
         scene.cut(&["n0"]);
-        assert_eq!(told(&mut events, &mut scene), ["n0 lost contact with the others."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n0 lost contact with the others."]);
         scene.cut(&[]);
-        assert_eq!(told(&mut events, &mut scene), ["n0 regained contact with the others."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n0 regained contact with the others."]);
     }
 
     #[test]
-    fn hints_that_come_and_go_are_not_told() {
+    fn hints_that_come_and_go_are_not_reported() {
         let (mut events, mut scene) = watched(3);
         for hints in [1, 1, 0, 1, 0, 1, 1, 0] {
             scene.statuses[0].hints = vec![HintStatus { name: "n1".to_owned(), hints, ..HintStatus::default() }];
-            assert_eq!(told(&mut events, &mut scene), [""; 0]);
+            assert_eq!(reported(&mut events, &mut scene), [""; 0]);
         }
     }
 
@@ -268,16 +269,16 @@ mod tests {
         scene.cut(&["n0"]);
         scene.statuses[0].hints = vec![HintStatus { name: "n1".to_owned(), hints: 2, ..HintStatus::default() }];
         assert_eq!(
-            told_soon(&mut events, &mut scene),
+            reported_soon(&mut events, &mut scene),
             ["n0 lost contact with the others.", "Hints for n1 began to wait."]
         );
         scene.silent = vec![0];
-        assert_eq!(told_soon(&mut events, &mut scene), ["n0 did not answer."]);
+        assert_eq!(reported_soon(&mut events, &mut scene), ["n0 did not answer."]);
         scene.silent.clear();
         scene.statuses[0].boot = 2;
-        assert_eq!(told(&mut events, &mut scene), ["n0 answered again.", "n0 restarted."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n0 answered again.", "n0 restarted."]);
         scene.statuses[0].hints.clear();
-        assert_eq!(told_soon(&mut events, &mut scene), ["The hints for n1 were handed over."]);
+        assert_eq!(reported_soon(&mut events, &mut scene), ["The hints for n1 were handed over."]);
     }
 
     #[test]
@@ -285,14 +286,14 @@ mod tests {
         let (mut events, _) = watched(3);
         let mut scene = Scene::new(5, 8);
         scene.layout.slots_left = 9;
-        assert_eq!(told(&mut events, &mut scene), ["n3 and n4 joined the cluster.", "Partitions began to move."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n3 and n4 joined the cluster.", "Partitions began to move."]);
         scene.lead(Mode::Leader, &[], 1);
-        assert_eq!(told(&mut events, &mut scene), ["The cluster lost its leader."]);
+        assert_eq!(reported(&mut events, &mut scene), ["The cluster lost its leader."]);
         scene.lead(Mode::Leader, &[2], 7);
         scene.silent = vec![4];
-        assert_eq!(told(&mut events, &mut scene), ["n4 did not answer.", "n2 took the lead, in term 7."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n4 did not answer.", "n2 took the lead, in term 7."]);
         scene.layout.members.pop();
-        assert_eq!(told(&mut events, &mut scene), ["n4 left the cluster."]);
+        assert_eq!(reported(&mut events, &mut scene), ["n4 left the cluster."]);
     }
 
     #[test]

@@ -193,11 +193,12 @@ impl Picture {
     pub fn quorums(&self) -> Option<[u32; 3]> {
         let layout = self.layout.as_ref()?;
         let n = layout.replication_factor;
-        let told = |flag| self.setting(flag)?.parse().ok();
+        let reported = |flag| self.setting(flag)?.parse().ok();
         let [r, w] = match layout.mode() {
-            Mode::Leaderless => {
-                told("--read-quorum").zip(told("--write-quorum")).map(<[u32; 2]>::from).or(self.default_quorums)?
-            }
+            Mode::Leaderless => reported("--read-quorum")
+                .zip(reported("--write-quorum"))
+                .map(<[u32; 2]>::from)
+                .or(self.default_quorums)?,
             Mode::Leader | Mode::UnsafeLeader => [n / 2 + 1; 2],
         };
         Some([n, r, w])
@@ -246,12 +247,12 @@ impl Picture {
 fn active_plans(nodes: &[Sight], now_ms: u64) -> Vec<Active> {
     let mut plans: Vec<Active> = Vec::new();
     for report in nodes.iter().filter_map(|node| node.faults.as_ref()) {
-        for told in report.it.experiments.iter().filter(|told| told.state == "active") {
-            let remaining_ms = (report.at_ms + told.remaining_ms).saturating_sub(now_ms);
-            if let Some(known) = plans.iter_mut().find(|plan| plan.id == told.id) {
+        for reported in report.it.experiments.iter().filter(|reported| reported.state == "active") {
+            let remaining_ms = (report.at_ms + reported.remaining_ms).saturating_sub(now_ms);
+            if let Some(known) = plans.iter_mut().find(|plan| plan.id == reported.id) {
                 known.remaining_ms = known.remaining_ms.max(remaining_ms);
-            } else if let Ok(experiment) = Experiment::parse(&told.text) {
-                plans.push(Active { id: told.id.clone(), remaining_ms, experiment });
+            } else if let Ok(experiment) = Experiment::parse(&reported.text) {
+                plans.push(Active { id: reported.id.clone(), remaining_ms, experiment });
             }
         }
     }

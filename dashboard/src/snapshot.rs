@@ -100,18 +100,18 @@ fn disk(status: &StatusReply) -> Option<Disk> {
     Some(Disk { bytes_stored: status.moves.as_ref().map(|moves| moves.bytes_stored), bytes_total, bytes_free, is_full })
 }
 
-fn store(told: &v1::StoreStatus) -> Store {
+fn store(reported: &v1::StoreStatus) -> Store {
     Store {
-        live_bytes: told.live_bytes,
-        garbage_bytes: told.garbage_bytes,
-        compacted_bytes: told.compacted_bytes,
-        compacted_segments: told.compacted_segments,
-        scrubbed_bytes: told.scrubbed_bytes,
-        last_scrub_ms: Some(told.last_scrub_ms).filter(|at_ms| *at_ms > 0),
-        damage_found: told.damage_found,
-        keys_damaged: told.keys_damaged,
-        keys_lost: told.keys_lost,
-        aside_bytes: told.aside.iter().map(|folder| folder.bytes).sum(),
+        live_bytes: reported.live_bytes,
+        garbage_bytes: reported.garbage_bytes,
+        compacted_bytes: reported.compacted_bytes,
+        compacted_segments: reported.compacted_segments,
+        scrubbed_bytes: reported.scrubbed_bytes,
+        last_scrub_ms: Some(reported.last_scrub_ms).filter(|at_ms| *at_ms > 0),
+        damage_found: reported.damage_found,
+        keys_damaged: reported.keys_damaged,
+        keys_lost: reported.keys_lost,
+        aside_bytes: reported.aside.iter().map(|folder| folder.bytes).sum(),
     }
 }
 

@@ -134,7 +134,7 @@ impl Watcher {
     }
 
     /// Adds an event that the dashboard itself has caused.
-    pub fn tell(&self, level: Level, text: String) {
+    pub fn add_event(&self, level: Level, text: String) {
         self.state().events.add(now_ms(), level, text);
     }
 

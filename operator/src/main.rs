@@ -74,8 +74,8 @@ async fn serve(args: Args) -> Result<(), Failure> {
     let (metrics, traces) = (Metrics::default(), Traces::start(args.otlp_endpoint.as_deref()));
     let listener =
         TcpListener::bind(args.listen).await.map_err(|error| format!("cannot listen on {}: {error}", args.listen))?;
-    let (obstacle, told) = watch::channel("it is starting".to_owned());
-    tokio::spawn(web::serve(listener, metrics.clone(), told));
+    let (obstacle, reported) = watch::channel("it is starting".to_owned());
+    tokio::spawn(web::serve(listener, metrics.clone(), reported));
     let client = run::client().await?;
     tokio::select! {
         () = run::wait_until_listed(&client, &args.namespaces, &obstacle) => {}
@@ -120,7 +120,7 @@ async fn lead(
         run::run(context, &args.namespaces, stop).await;
         return Ok(());
     }
-    let mut election = election(args, &client).telling(context.term.clone());
+    let mut election = election(args, &client).with_term(context.term.clone());
     if !election.win(&mut stop).await {
         return Ok(());
     }

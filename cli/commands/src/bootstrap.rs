@@ -259,10 +259,10 @@ mod tests {
         let (a, b) = (remote("a:2", "a:1"), remote("b:2", "b:1"));
         let mut other = b.clone();
         other.started_with.partitions = 128;
-        let told = |nodes: &[Remote], statuses: &[StatusReply]| check(nodes, statuses).unwrap_err().message;
+        let message = |nodes: &[Remote], statuses: &[StatusReply]| check(nodes, statuses).unwrap_err().message;
         assert!(check(&[a.clone(), b.clone()], &[status(1), status(2)]).is_ok());
-        assert!(told(&[a.clone(), b], &[status(1), status(1)]).contains("a:2 and b:2 are the same node"));
-        assert!(told(&[a.clone(), other], &[status(1), status(2)]).contains("--partitions 128"));
-        assert!(told(&[a], &[status(1)]).contains("1 node named, but they were started for a cluster of 2"));
+        assert!(message(&[a.clone(), b], &[status(1), status(1)]).contains("a:2 and b:2 are the same node"));
+        assert!(message(&[a.clone(), other], &[status(1), status(2)]).contains("--partitions 128"));
+        assert!(message(&[a], &[status(1)]).contains("1 node named, but they were started for a cluster of 2"));
     }
 }

@@ -70,7 +70,7 @@ async fn apply_unless_interrupted(nodes: &[AdminEndpoint], text: &str, experimen
     let mut signals = Signals::new()?;
     let mut applying = pin!(apply(nodes, text, experiment));
     tokio::select! {
-        (told, verdict) = &mut applying => return style::print(told).and(verdict),
+        (summary, verdict) = &mut applying => return style::print(summary).and(verdict),
         () = signals.next() => style::note(&format!("interrupted; clearing experiment {}", experiment.id)),
     }
     // Order: the end of an experiment must not overtake its beginning. The answers take a few seconds at most.
@@ -128,8 +128,8 @@ pub async fn apply(nodes: &[AdminEndpoint], text: &str, experiment: &Experiment)
         let begun = answers.iter().filter(|(_, answer)| answer.as_ref().err().is_none_or(is_silence));
         let cleared = clear(&begun.map(|(node, _)| node.clone()).collect::<Vec<_>>(), &experiment.id).await;
         let left = left_after(&cleared, experiment).unwrap_or_default();
-        let told = report(&answers, "applied, and cleared again because another node refused");
-        return (told, verdict(answers).map_err(|failure| failure.and_hint(&left)));
+        let summary = report(&answers, "applied, and cleared again because another node refused");
+        return (summary, verdict(answers).map_err(|failure| failure.and_hint(&left)));
     }
     let left = match admin::awake(&answers).is_empty() {
         true => left_after(&answers, experiment).unwrap_or_default(),
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_are_summed_and_each_fault_is_told_once() {
+    fn counters_are_summed_and_each_fault_is_reported_once() {
         let fault = |dropped| FaultCounters { fault: "{kind: drop}".to_owned(), dropped, ..FaultCounters::default() };
         let experiment = |dropped| ActiveExperiment {
             id: "cut".to_owned(),

@@ -14,15 +14,15 @@ pub const UNSAFE: &str = "unsafe leadership: nobody votes, so a partition makes 
 /// A line for each node that leads, by what it says itself, and a warning if that can lose writes. If nobody
 /// leads, the line says so.
 pub fn lines(paint: Paint, known: &[&StatusReply]) -> String {
-    let told: Vec<(&StatusReply, &Leadership)> =
+    let reported: Vec<(&StatusReply, &Leadership)> =
         known.iter().filter_map(|status| Some((*status, status.leadership.as_ref()?))).collect();
-    let Some((_, newest)) = told.iter().max_by_key(|(_, leadership)| leadership.term) else {
+    let Some((_, newest)) = reported.iter().max_by_key(|(_, leadership)| leadership.term) else {
         return String::new();
     };
     let mut out = String::new();
     let is_unsafe = newest.mode() == Mode::UnsafeLeader;
     // An old leader that is cut off does not know that it was replaced. Only its answer shows it.
-    let leaders: Vec<&Leadership> = told.iter().filter(|(_, l)| l.leads).map(|(_, l)| *l).collect();
+    let leaders: Vec<&Leadership> = reported.iter().filter(|(_, l)| l.leads).map(|(_, l)| *l).collect();
     for leader in &leaders {
         let (name, term) = (one_line(&leader.name), leader.term);
         let line = format!("leader {name}, {}, term {term}", since(leader.since_ms, now_ms()));
@@ -59,17 +59,17 @@ pub fn of_layout(layout: &Layout) -> String {
 pub fn behind(status: &StatusReply) -> String {
     match &status.leadership {
         None => String::new(),
-        Some(told) if told.leads => "leads".to_owned(),
-        Some(told) => told.age_ms.map_or_else(|| "unknown".to_owned(), style::duration),
+        Some(reported) if reported.leads => "leads".to_owned(),
+        Some(reported) => reported.age_ms.map_or_else(|| "unknown".to_owned(), style::duration),
     }
 }
 
 /// The leadership as one node knows it, for programs.
 pub fn json(status: &StatusReply) -> Value {
-    let Some(told) = &status.leadership else { return Value::Null };
+    let Some(reported) = &status.leadership else { return Value::Null };
     json!({
-        "leader": told.name, "term": told.term, "sinceUnixMs": told.since_ms, "ageMs": told.age_ms,
-        "isLeader": told.leads, "isUnsafe": told.mode() == Mode::UnsafeLeader,
+        "leader": reported.name, "term": reported.term, "sinceUnixMs": reported.since_ms, "ageMs": reported.age_ms,
+        "isLeader": reported.leads, "isUnsafe": reported.mode() == Mode::UnsafeLeader,
     })
 }
 
@@ -141,13 +141,13 @@ mod tests {
 
     #[test]
     fn an_unsafe_cluster_says_so() {
-        let mut told = status(1, 1, 1);
-        told.leadership.as_mut().into_iter().for_each(|l| l.mode = Mode::UnsafeLeader.into());
-        assert!(lines(Paint::off(), &[&told]).ends_with(&format!("{UNSAFE}\n")));
+        let mut reported = status(1, 1, 1);
+        reported.leadership.as_mut().into_iter().for_each(|l| l.mode = Mode::UnsafeLeader.into());
+        assert!(lines(Paint::off(), &[&reported]).ends_with(&format!("{UNSAFE}\n")));
     }
 
     #[test]
-    fn times_are_told_with_their_age() {
+    fn times_are_reported_with_their_age() {
         assert_eq!(since(1_700_000_000_000, 1_700_000_060_000), "since 2023-11-14T22:13:20Z (1m 0s ago)");
     }
 }

@@ -106,12 +106,12 @@ pub fn delete(
         0 if was_missing => paint.yellow(&format!("nothing to delete: {} had no value", key.short_name())) + "\n",
         0 => stored(reply.achieved, reply.was_applied, "deleted"),
         left => {
-            let told = format!("the key still has {} that this delete had not seen", count(left.into(), "value"));
+            let message = format!("the key still has {} that this delete had not seen", count(left.into(), "value"));
             let delete = program::command(&format!("delete {}", key.words()));
             format!(
                 "{}{}\nto delete all: {delete}\n",
                 stored(reply.achieved, reply.was_applied, "tombstone"),
-                paint.yellow(&told)
+                paint.yellow(&message)
             )
         }
     })
@@ -157,13 +157,13 @@ pub fn stored(quorum: Option<v1::Achieved>, was_applied: bool, done: &str) -> St
 fn put_remarks(paint: Paint, key: &Key, reply: &v1::PutReply) -> String {
     let mut out = stored(reply.achieved, reply.was_applied, "written");
     if reply.siblings > 1 {
-        let told = format!(
+        let message = format!(
             "{} siblings now: a put replaces only what its {} has seen",
             reply.siblings,
             program::context_flag()
         );
         let get = program::command(&format!("get {}", key.words()));
-        out += &format!("{}\nto see and resolve them: {get}\n", paint.yellow(&told));
+        out += &format!("{}\nto see and resolve them: {get}\n", paint.yellow(&message));
     } else if reply.context.is_empty() {
         out += "no context: there are values that you have not seen, so get before you put again\n";
     }

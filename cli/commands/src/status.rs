@@ -104,8 +104,8 @@ impl Seen {
             Some(layout) => Some(divergence::find(&awake, layout.partitions, layout.replication_factor).await),
             None => None,
         };
-        let told = faults.into_iter().zip(&answers).filter(|(_, (_, answer))| answer.is_err());
-        let silent = told.filter_map(|((node, faults), _)| Some((node.name, faults.ok()?))).collect();
+        let reported = faults.into_iter().zip(&answers).filter(|(_, (_, answer))| answer.is_err());
+        let silent = reported.filter_map(|((node, faults), _)| Some((node.name, faults.ok()?))).collect();
         Seen { answers, silent, layout, divergence }
     }
 
@@ -116,9 +116,9 @@ impl Seen {
     }
 
     /// The lines below the table: which nodes did not answer, which hints wait, whether the
-    /// replicas agree, and which experiments are active. Leaves out the experiment `told`, and
+    /// replicas agree, and which experiments are active. Leaves out the experiment `skipped`, and
     /// wraps at `width` columns.
-    pub fn remarks(&self, paint: Paint, told: &str, width: usize) -> String {
+    pub fn remarks(&self, paint: Paint, skipped: &str, width: usize) -> String {
         let mut out = concerns(paint, &self.answers, width);
         for line in self.layout.iter().flat_map(|layout| members::remarks(layout, &known(&self.answers))) {
             out += &format!("{}\n", wrapped(&line, width));
@@ -130,7 +130,7 @@ impl Seen {
             out += &format!("{}\n", wrapped(&line, width));
         }
         out += &self.divergence.as_ref().map(|found| divergence::line(found, paint)).unwrap_or_default();
-        for line in experiments(&self.faults(), told) {
+        for line in experiments(&self.faults(), skipped) {
             out += &format!("{}\n", paint.yellow(&wrapped(&line, width)));
         }
         out
@@ -138,14 +138,14 @@ impl Seen {
 
     /// The faults of each node that reports them, with its name.
     fn faults(&self) -> Vec<(&str, &FaultStatus)> {
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         for (node, answer) in &self.answers {
             match answer {
-                Ok(status) => told.extend(status.faults.as_ref().map(|faults| (status.name.as_str(), faults))),
-                Err(_) => told.extend(self.silent.get(&node.name).map(|faults| (node.name.as_str(), faults))),
+                Ok(status) => reported.extend(status.faults.as_ref().map(|faults| (status.name.as_str(), faults))),
+                Err(_) => reported.extend(self.silent.get(&node.name).map(|faults| (node.name.as_str(), faults))),
             }
         }
-        told
+        reported
     }
 
     /// All of it, for programs.
@@ -169,12 +169,12 @@ fn wrapped(line: &str, width: usize) -> String {
     style::wrap(&one_line(line), width, 2).trim_end().to_owned()
 }
 
-/// A title and the faults of each active experiment but `told`, for all nodes together.
-fn experiments(known: &[(&str, &FaultStatus)], told: &str) -> Vec<String> {
+/// A title and the faults of each active experiment but `skipped`, for all nodes together.
+fn experiments(known: &[(&str, &FaultStatus)], skipped: &str) -> Vec<String> {
     let mut active: BTreeMap<&str, (u64, BTreeMap<&str, Vec<&str>>)> = BTreeMap::new();
     for (name, faults) in known {
         for experiment in
-            faults.experiments.iter().filter(|experiment| experiment.state == "active" && experiment.id != told)
+            faults.experiments.iter().filter(|experiment| experiment.state == "active" && experiment.id != skipped)
         {
             let (left_ms, faults) = active.entry(&experiment.id).or_default();
             *left_ms = experiment.remaining_ms.max(*left_ms);
@@ -306,7 +306,7 @@ fn row((node, answer): &Answer<StatusReply>, silent: &Silent, layout: Option<&La
         row.resize(HEADINGS.len() - 2, String::new());
         let role = layout.and_then(|layout| Some(progress::role(layout, named(layout, &node.name)?.incarnation)));
         row.push(role.unwrap_or_default());
-        row.extend(silent.get(&node.name).map(|told| faults(Some(told))));
+        row.extend(silent.get(&node.name).map(|reported| faults(Some(reported))));
         return row;
     };
     if is_apart(status) {
@@ -334,8 +334,8 @@ fn partitions(status: &StatusReply) -> String {
     if status.partitions_dirty == 0 { built } else { format!("{built}, {} dirty", status.partitions_dirty) }
 }
 
-fn faults(told: Option<&FaultStatus>) -> String {
-    match told {
+fn faults(reported: Option<&FaultStatus>) -> String {
+    match reported {
         Some(faults) if faults.is_allowed => {
             let active = faults.experiments.iter().filter(|experiment| experiment.state == "active").count();
             if active == 0 { "allowed".to_owned() } else { format!("{active} active") }
@@ -349,7 +349,7 @@ fn answer_json((node, answer): &Answer<StatusReply>, silent: &Silent) -> Value {
         Ok(status) => node_json(status),
         Err(error) => json!({
             "name": node.name, "admin": node.address, "error": Failure::from(error).message,
-            "faults": silent.get(&node.name).map(|told| faults(Some(told))),
+            "faults": silent.get(&node.name).map(|reported| faults(Some(reported))),
         }),
     }
 }
@@ -402,7 +402,7 @@ mod tests {
     };
 
     #[test]
-    fn a_silent_node_has_its_line_and_waiting_hints_are_told() {
+    fn a_silent_node_has_its_line_and_waiting_hints_are_reported() {
         let node = |name: &str| AdminEndpoint::new(&Default::default(), name, "a:1");
         let peer = PeerStatus { name: "demo-1".to_owned(), rumour: "down".to_owned(), ..PeerStatus::default() };
         let hint = HintStatus { name: "demo-1".to_owned(), hints: 3, bytes: 2048, ..HintStatus::default() };
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_told_with_its_node_and_its_volume() {
+    fn a_full_disk_is_reported_with_its_node_and_its_volume() {
         let disk = DiskStatus {
             path: "/data/demo-1".to_owned(),
             bytes_total: 10 << 30,
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn an_index_is_told_from_three_quarters_of_its_limit_on() {
+    fn an_index_is_reported_from_three_quarters_of_its_limit_on() {
         let seen = |mib: u64, is_full| {
             let index = Some(IndexStatus { bytes: mib << 20, bytes_max: 100 << 20, is_full });
             let status = StatusReply { name: "demo-1".to_owned(), index, ..StatusReply::default() };

@@ -214,7 +214,7 @@ async fn watch(plan: &Plan, group: &mut Group, signals: &mut Signals, resumed: R
     loop {
         tokio::select! {
             () = signals.next() => return say("\nstopping all nodes; Ctrl-C again kills them\n"),
-            event = group.next() => say(&(told(paint, plan, &event) + "\n")),
+            event = group.next() => say(&(describe(paint, plan, &event) + "\n")),
             outcome = &mut resize, if is_resizing => {
                 is_resizing = false;
                 end_changes(plan, group);
@@ -237,7 +237,7 @@ fn end_changes(plan: &Plan, group: &Group) {
 }
 
 /// An event in words. For a node that ended by itself, the log says why.
-fn told(paint: Paint, plan: &Plan, event: &Event) -> String {
+fn describe(paint: Paint, plan: &Plan, event: &Event) -> String {
     let why = |name: &str, end: &End| match plan.log(name).filter(|_| !end.is_killed) {
         Some(log) => {
             format!("\n  {}\n  see {}", process::last_line(log), style::name(log.as_os_str().as_encoded_bytes()))

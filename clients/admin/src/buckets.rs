@@ -63,7 +63,7 @@ pub enum Doubt {
     Differing,
 }
 
-/// Asks the `members` that have told their status, and keeps the `limit` largest buckets.
+/// Asks the `members` that have reported their status, and keeps the `limit` largest buckets.
 ///
 /// Errors: no member with a partition has counted its buckets.
 pub async fn census(layout: &Layout, members: &[Node], limit: u32) -> Result<Census, Error> {

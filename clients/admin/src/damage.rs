@@ -76,15 +76,15 @@ impl Damage {
         let (mut keys, mut unlisted_count) = (BTreeMap::new(), 0_u64);
         for (node, reply) in replies {
             unlisted_count = unlisted_count.saturating_add(reply.count.saturating_sub(reply.keys.len() as u64));
-            for told in reply.keys {
-                let position = told.position;
+            for reported in reply.keys {
+                let position = reported.position;
                 let key = keys.entry(position).or_insert(DamagedKey { position, is_lost: true, ..Default::default() });
-                key.name = key.name.take().or(told.name);
+                key.name = key.name.take().or(reported.name);
                 key.holders.push(node.clone());
-                key.is_lost &= told.is_lost && silent.is_empty();
-                key.waits_for.extend(told.waits_for.into_iter().map(name));
+                key.is_lost &= reported.is_lost && silent.is_empty();
+                key.waits_for.extend(reported.waits_for.into_iter().map(name));
                 // The node may have heard them long ago, and they may keep a hint of the key.
-                key.waits_for.extend(silent.iter().filter(|_| told.is_lost).cloned());
+                key.waits_for.extend(silent.iter().filter(|_| reported.is_lost).cloned());
             }
         }
         Damage { keys: keys.into_values().collect(), unlisted_count, silent, old: Vec::new() }
@@ -119,10 +119,10 @@ mod tests {
 
     use super::{AdminEndpoint, Damage};
 
-    fn damage(told: [DamagedKey; 2], silent: &[&str]) -> Damage {
+    fn damage(reported: [DamagedKey; 2], silent: &[&str]) -> Damage {
         let member = Member { incarnation: 3, name: "n3".to_owned(), ..Member::default() };
         let node = AdminEndpoint::new(&Default::default(), "n", "a:1");
-        let replies = told.map(|key| (node.clone(), DamageReply { keys: vec![key], count: 3 }));
+        let replies = reported.map(|key| (node.clone(), DamageReply { keys: vec![key], count: 3 }));
         let silent = silent.iter().map(ToString::to_string).collect();
         Damage::of(&Layout { members: vec![member], ..Layout::default() }, replies.into(), silent)
     }

@@ -80,13 +80,13 @@ pub struct Divergence {
 impl Divergence {
     /// Compares the digests of the nodes that answered. Each of the `partitions` has `replicas` owners.
     pub fn of<'a>(answers: impl Iterator<Item = &'a DigestsReply>, partitions: u32, replicas: u32) -> Divergence {
-        let mut told: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
+        let mut reported: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
         for digest in answers.flat_map(|digests| &digests.partitions).filter(|digest| digest.is_built) {
-            told.entry(digest.partition).or_default().push((digest.root, digest.keys));
+            reported.entry(digest.partition).or_default().push((digest.root, digest.keys));
         }
         let mut found = Divergence::default();
         for partition in 0..partitions {
-            let owners = told.get(&partition).map(Vec::as_slice).unwrap_or_default();
+            let owners = reported.get(&partition).map(Vec::as_slice).unwrap_or_default();
             let is_alike = owners.windows(2).all(|pair| pair.first() == pair.last());
             if !is_alike {
                 let keys = || owners.iter().map(|(_, keys)| *keys);
@@ -102,7 +102,7 @@ impl Divergence {
     }
 }
 
-/// The state of a node that has not told its status.
+/// The state of a node that has not reported its status.
 pub fn unanswered<T>(answer: &Result<T, Error>) -> &'static str {
     match answer.as_ref().err().and_then(Error::opening) {
         Some(Opening::UnderWay(_)) => "opening",

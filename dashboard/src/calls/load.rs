@@ -104,7 +104,7 @@ impl Loads {
 
 impl Run {
     async fn send(self: Arc<Self>, watcher: Arc<Watcher>) {
-        watcher.tell(Level::Busy, format!("A load of {} requests a second began.", self.rate));
+        watcher.add_event(Level::Busy, format!("A load of {} requests a second began.", self.rate));
         let (mut ticks, mut requests) = (interval(Duration::from_secs(1) / self.rate), JoinSet::new());
         loop {
             ticks.tick().await;
@@ -118,7 +118,7 @@ impl Run {
             }
         }
         let Load { reads, stale_reads, .. } = self.shown();
-        watcher.tell(Level::Ok, format!("The load ended, with {stale_reads} of {reads} reads stale."));
+        watcher.add_event(Level::Ok, format!("The load ended, with {stale_reads} of {reads} reads stale."));
     }
 
     /// A put, or a get if the coin says so or a put of the key is under way.

@@ -33,7 +33,7 @@ fn all_is_well_only_once_every_member_has_answered() {
 }
 
 #[test]
-fn damage_is_told_until_it_has_healed_and_is_graver_if_it_cannot() {
+fn damage_is_reported_until_it_has_healed_and_is_graver_if_it_cannot() {
     let mut scene = Scene::new(3, 8);
     let store =
         |keys_damaged, keys_lost| Some(StoreStatus { keys_damaged, keys_lost, damage_found: 2, ..Default::default() });

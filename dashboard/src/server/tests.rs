@@ -134,7 +134,7 @@ async fn a_large_body_is_refused_before_it_is_sent() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_cannot_be_found_is_told_with_the_advice_of_the_program() {
+async fn a_cluster_that_cannot_be_found_is_reported_with_the_advice_of_the_program() {
     let server = Server::start().await;
     assert_eq!(server.call("place", r#"{"key": "k"}"#).await["problem"]["code"], "NO_LAYOUT");
     let snapshot = server.call("snapshot", "{}").await;

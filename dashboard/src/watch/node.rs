@@ -92,11 +92,11 @@ impl Asker {
     /// A node that stands still reports its faults. One that is down has forgotten them.
     async fn ask_for_faults(&self, client: &AdminClient, error: &Error) {
         let question = |mut client: AdminClient| async move { client.get_faults(GetFaultsRequest {}).await };
-        let told = match error {
+        let reported = match error {
             Error::Silent { .. } => ask_through(client.clone(), &self.node, ANSWER_MAX, question).await.ok(),
             _ => None,
         };
-        self.change(|sight| sight.faults = told.map(|faults| Dated::new(now_ms(), faults)));
+        self.change(|sight| sight.faults = reported.map(|faults| Dated::new(now_ms(), faults)));
     }
 
     fn change(&self, change: impl FnOnce(&mut Sight)) {

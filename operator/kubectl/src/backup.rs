@@ -84,15 +84,15 @@ pub(super) async fn follow(
     if waiting.no_wait {
         return Ok(());
     }
-    let (began, mut told) = (Instant::now(), String::new());
+    let (began, mut reported) = (Instant::now(), String::new());
     loop {
         let (message, is_over) = match look().await {
             Err(failure) if failure.exit == Exit::Unavailable => (failure.message, false),
             seen => seen?,
         };
-        if message != told && !message.is_empty() {
+        if message != reported && !message.is_empty() {
             print(format!("{}\n", one_line(&message)))?;
-            told = message;
+            reported = message;
         }
         if is_over {
             return Ok(());

@@ -42,7 +42,7 @@ pub async fn run(which: &Which, command: &ChaosCommand) -> Result<(), Failure> {
             let site = Site::open(which).await?;
             let cluster = Cluster::find(&site, which.cluster.as_deref()).await?;
             style::print(match output {
-                Output::Text => told(Paint::stdout(), &cluster),
+                Output::Text => describe(Paint::stdout(), &cluster),
                 output => style::for_programs(*output, &value(&cluster))?,
             })
         }
@@ -51,7 +51,7 @@ pub async fn run(which: &Which, command: &ChaosCommand) -> Result<(), Failure> {
 }
 
 /// The status of experiments, for people.
-fn told(paint: Paint, cluster: &Cluster) -> String {
+fn describe(paint: Paint, cluster: &Cluster) -> String {
     let mut out = picture::text(paint, cluster, Timestamp::now(), style::columns());
     if let Some(refusal) = follow::refusal(cluster) {
         out += &format!("{}\n", paint.red(style::wrap(&refusal, style::columns(), 2).trim_end()));

@@ -160,9 +160,9 @@ pub fn ready(cluster: &str, pods: &[Pod]) -> Result<Vec<Pod>, Failure> {
     if !ready.is_empty() {
         return Ok(ready);
     }
-    let told: Vec<String> = pods.iter().map(|pod| format!("{} {}", pod.name_any(), state(pod))).collect();
-    let told = if told.is_empty() { "it has no pods".to_owned() } else { told.join(", ") };
-    Err(Failure::unavailable(format!("no pod of {cluster} is ready: {told}"))
+    let summary: Vec<String> = pods.iter().map(|pod| format!("{} {}", pod.name_any(), state(pod))).collect();
+    let summary = if summary.is_empty() { "it has no pods".to_owned() } else { summary.join(", ") };
+    Err(Failure::unavailable(format!("no pod of {cluster} is ready: {summary}"))
         .hint(format!("`{} status` shows the conditions, which explain why.", driftkv_commands::program::name())))
 }
 

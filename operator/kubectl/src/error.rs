@@ -13,14 +13,14 @@ pub fn unusable(why: impl std::fmt::Display) -> Failure {
 
 /// An error with its causes, each named once.
 pub fn with_causes(error: &dyn std::error::Error) -> String {
-    let mut told = error.to_string();
+    let mut message = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
         let text = cause.to_string();
-        if !told.contains(&text) {
-            told = format!("{told}: {text}");
+        if !message.contains(&text) {
+            message = format!("{message}: {text}");
         }
         source = cause.source();
     }
-    one_line(&told)
+    one_line(&message)
 }

@@ -69,7 +69,7 @@ async fn show(site: &Site, names: &[String], args: &LogsArgs) -> Result<(), Fail
     let tail = args.tail.or_else(|| args.since.is_none().then_some(TAIL_DEFAULT));
     let mut tasks = JoinSet::new();
     let mut merge = Merge::new(args.follow);
-    let (troubles, mut told) = mpsc::channel(TROUBLES_MAX);
+    let (troubles, mut reported) = mpsc::channel(TROUBLES_MAX);
     for name in names {
         let (lines, receiver) = mpsc::channel(merge::HELD_MAX);
         merge.add(name.clone(), receiver);
@@ -83,7 +83,7 @@ async fn show(site: &Site, names: &[String], args: &LogsArgs) -> Result<(), Fail
     loop {
         tokio::select! {
             biased;
-            Some(trouble) = told.recv() => tell(trouble, &mut failures),
+            Some(trouble) = reported.recv() => report(trouble, &mut failures),
             line = merge.next() => match line {
                 Some((node, line)) => {
                     shown += 1;
@@ -95,8 +95,8 @@ async fn show(site: &Site, names: &[String], args: &LogsArgs) -> Result<(), Fail
             },
         }
     }
-    while let Ok(trouble) = told.try_recv() {
-        tell(trouble, &mut failures);
+    while let Ok(trouble) = reported.try_recv() {
+        report(trouble, &mut failures);
     }
     // If nothing was shown, the first failure explains why.
     match failures.into_iter().next() {
@@ -106,7 +106,7 @@ async fn show(site: &Site, names: &[String], args: &LogsArgs) -> Result<(), Fail
 }
 
 /// Reports why the lines of a node are missing or have stopped.
-fn tell(trouble: Failure, failures: &mut Vec<Failure>) {
+fn report(trouble: Failure, failures: &mut Vec<Failure>) {
     style::note(&Paint::stderr().yellow(&trouble.message));
     failures.truncate(1);
     failures.push(trouble);

@@ -100,8 +100,8 @@ mod tests {
         let named = way("https://10.0.0.1", Some("socks5h://bastion:1080"), &variables);
         assert_eq!(named.as_deref(), Some("socks5://bastion:1080/"));
         for wrong in ["http://me:secret@ b", "socks4://me:secret@b:1"] {
-            let told = before(&"https://a".parse().unwrap(), Some(wrong), |_| None).unwrap_err();
-            assert!(told.contains("proxy") && !told.contains("secret"), "{told}");
+            let message = before(&"https://a".parse().unwrap(), Some(wrong), |_| None).unwrap_err();
+            assert!(message.contains("proxy") && !message.contains("secret"), "{message}");
         }
     }
 

@@ -95,22 +95,22 @@ async fn fill(bundle: &mut Bundle, site: &Site, which: &Which, look: &Look, args
     redact::object(&mut json);
     bundle.add("status.json", &style::for_programs(Output::Json, &json)?)?;
     bundle.add("versions.txt", &versions(site).await)?;
-    tell("objects and events");
+    announce("objects and events");
     objects::of_cluster(bundle, site, &look.cluster).await?;
-    tell("logs");
+    announce("logs");
     nodes::logs(bundle, site, &look.pods).await?;
-    tell("what the nodes say");
+    announce("what the nodes say");
     // If the token cannot be read, the status has reported that as a gap already.
     let connector = credentials::connector(site, &look.cluster, Port::Admin, which.as_user.as_deref()).await;
     nodes::answers(bundle, site, &look.pods, connector.unwrap_or_default()).await?;
-    tell("the operator");
+    announce("the operator");
     let pods = objects::of_operator(bundle, site, args.operator_namespace.as_deref()).await?;
     nodes::operator_logs(bundle, site, &pods).await?;
     let readme = readme(bundle, site, look);
     bundle.add("README.txt", &readme)
 }
 
-fn tell(what: &str) {
+fn announce(what: &str) {
     style::note(&Paint::stderr().dim(&format!("reading {what}")));
 }
 

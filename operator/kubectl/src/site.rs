@@ -194,8 +194,8 @@ mod tests {
             );
             std::fs::write(&file, text).unwrap();
             let site = Site::open(&Which { kubeconfig: Some(file.path().to_owned()), ..Which::default() }).await;
-            let told = site.err().map(|failure| failure.message).unwrap_or_default();
-            assert!(!told.contains("feature") && !told.contains("YAML"), "{proxy}: {told}");
+            let message = site.err().map(|failure| failure.message).unwrap_or_default();
+            assert!(!message.contains("feature") && !message.contains("YAML"), "{proxy}: {message}");
         }
     }
 

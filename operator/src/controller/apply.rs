@@ -63,9 +63,9 @@ pub async fn apply(
                 done.push(Happening::normal(reason, message));
             }
             Err(error) => {
-                let told =
+                let reported =
                     plan.status.conditions.iter_mut().filter(|condition| condition.message.starts_with(&message));
-                told.for_each(|condition| condition.message += &format!(" The nodes have not agreed yet: {error}"));
+                reported.for_each(|condition| condition.message += &format!(" The nodes have not agreed yet: {error}"));
             }
         }
     }
@@ -221,7 +221,7 @@ async fn hand_over(admin: &dyn NodeAdmin, names: &Names, next: &HandOver) -> Hap
 
 /// Asks one node after the other to have the new zones agreed on.
 ///
-/// The cluster serves just as well with old zones. So a refusal is told, and fails no pass.
+/// The cluster serves just as well with old zones. So a refusal is reported, and fails no pass.
 async fn rezone(admin: &dyn NodeAdmin, names: &Names, rezoning: &Rezoning) -> Happening {
     let mut refusals = Vec::new();
     for ip in &rezoning.ips {

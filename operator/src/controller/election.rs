@@ -149,7 +149,7 @@ impl Election {
     }
 
     /// Keeps `term` up to date while this process holds the lease.
-    pub fn telling(self, term: Term) -> Election {
+    pub fn with_term(self, term: Term) -> Election {
         Election { term, ..self }
     }
 

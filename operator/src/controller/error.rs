@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_missing_right_is_told_as_one() {
+    fn only_a_missing_right_is_reported_as_one() {
         let label = |message: &str| Error::new("x", refused(403, message)).label();
         for right in [
             r#"statefulsets.apps "demo" is forbidden: User "system:serviceaccount:a:b" cannot patch resource "statefulsets" in API group "apps" in the namespace "db""#,

@@ -68,7 +68,7 @@ pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Happening> 
     }
     happenings.extend(find(after, CHAOS_ACTIVE).and_then(|now| experiment(find(before, CHAOS_ACTIVE), now)));
     let secured = find(after, SECURED).and_then(|now| security(find(before, SECURED), now));
-    happenings.extend(secured.filter(|new| happenings.iter().all(|told| told.note != new.note)));
+    happenings.extend(secured.filter(|new| happenings.iter().all(|reported| reported.note != new.note)));
     happenings
 }
 
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn only_changes_are_told() {
+    fn only_changes_are_reported() {
         let well =
             [condition("Degraded", "False", Reason::AsSpecified), condition("Ready", "True", Reason::QuorumServing)];
         let ill = [condition("Degraded", "True", Reason::NodeStuck), condition("Ready", "False", Reason::NodeStuck)];
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn each_step_of_an_experiment_is_told_once_and_a_refusal_is_a_warning() {
+    fn each_step_of_an_experiment_is_reported_once_and_a_refusal_is_a_warning() {
         let said = |value: &str, reason: Reason, message: &str| {
             [Condition { message: message.to_owned(), ..condition("ChaosActive", value, reason) }]
         };
@@ -188,12 +188,12 @@ mod tests {
         let more = said("True", Reason::ChaosInjected, "at 5 of 5 nodes");
         let refused = said("False", Reason::ChaosInvalid, "line 3");
         let otherwise = said("False", Reason::ChaosInvalid, "line 4");
-        let told = |before: &[Condition], after: &[Condition]| -> Vec<bool> {
+        let reported = |before: &[Condition], after: &[Condition]| -> Vec<bool> {
             transitions(before, after).iter().map(|happening| happening.is_warning).collect()
         };
-        assert_eq!(told(&[], &active), [false]);
-        assert!(told(&active, &more).is_empty() && told(&refused, &refused).is_empty());
-        assert_eq!((told(&active, &refused), told(&refused, &otherwise)), (vec![true], vec![true]));
+        assert_eq!(reported(&[], &active), [false]);
+        assert!(reported(&active, &more).is_empty() && reported(&refused, &refused).is_empty());
+        assert_eq!((reported(&active, &refused), reported(&refused, &otherwise)), (vec![true], vec![true]));
     }
 
     #[test]

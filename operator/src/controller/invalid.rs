@@ -39,7 +39,7 @@ fn status(recorded: Option<&Value>, metadata: &ObjectMeta, message: &str, now: T
 }
 
 /// Writes to the status why the KVCluster cannot be read, and then waits until it changes.
-pub(super) async fn tell(context: &Context, metadata: &ObjectMeta, why: &str) -> Result<Action, Error> {
+pub(super) async fn report(context: &Context, metadata: &ObjectMeta, why: &str) -> Result<Action, Error> {
     let name = metadata.name.clone().unwrap_or_default();
     let names = Names { cluster: name.clone(), namespace: metadata.namespace.clone().unwrap_or_default() };
     let uid = metadata.uid.clone().unwrap_or_default();

@@ -204,7 +204,7 @@ mod tests {
     use crate::crd::KVClusterStatus;
 
     #[test]
-    fn a_page_tells_of_passes_and_clusters_and_forgets_those_that_are_gone() {
+    fn a_page_reports_passes_and_clusters_and_forgets_those_that_are_gone() {
         let metrics = Metrics::default();
         let names = Names { cluster: "demo".to_owned(), namespace: "db".to_owned() };
         metrics.passed(Duration::from_millis(20), Some("deadline"));

@@ -125,14 +125,14 @@ pub async fn reconcile(object: Arc<Guarded>, context: Arc<Context>) -> Result<Ac
     let (began, began_at, mut phases) = (Instant::now(), SystemTime::now(), Phases::default());
     let outcome = match phases.time("read", read(&object, &context)).await {
         Ok(Some(Guarded { 0: Ok(cluster) })) => Box::pin(reconcile_valid(cluster, &context, &mut phases)).await,
-        Ok(Some(Guarded { 0: Err(invalid) })) => invalid::tell(&context, &invalid.metadata, &invalid.error).await,
+        Ok(Some(Guarded { 0: Err(invalid) })) => invalid::report(&context, &invalid.metadata, &invalid.error).await,
         Ok(None) => Ok(Action::await_change()),
         Err(error) => Err(error),
     };
     let (meta, error) = (object.meta(), outcome.as_ref().err());
     context.metrics.passed(began.elapsed(), error.map(Error::label));
     let [namespace, name] = [&meta.namespace, &meta.name].map(|text| text.as_deref().unwrap_or_default());
-    context.traces.tell(namespace, name, began_at, &phases, error);
+    context.traces.record_pass(namespace, name, began_at, &phases, error);
     if outcome.is_ok() {
         context.succeed(object.meta().uid.as_deref().unwrap_or_default());
     }
@@ -181,7 +181,7 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
         Ok(observed) => Box::pin(pass(context, cluster, observed, &secured, &ready, &mut done, phases)).await,
         Err(error) => failed(context, cluster, &before, before.clone(), error),
     };
-    if let Some(error) = secured.tell(cluster, &mut status, context.clock.now()).filter(|_| outcome.is_ok()) {
+    if let Some(error) = secured.update_status(cluster, &mut status, context.clock.now()).filter(|_| outcome.is_ok()) {
         (status, outcome) = failed(context, cluster, &before, status, error);
     }
     status.fit(&before);

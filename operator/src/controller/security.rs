@@ -355,7 +355,7 @@ impl Outcome {
     /// Writes the outcome into `status`. Returns the error if it should fail the pass, because trying again helps.
     ///
     /// Any other error needs a person. It makes the cluster Degraded, but must not slow down its passes.
-    pub fn tell(self, cluster: &KVCluster, status: &mut KVClusterStatus, now: Timestamp) -> Option<Error> {
+    pub fn update_status(self, cluster: &KVCluster, status: &mut KVClusterStatus, now: Timestamp) -> Option<Error> {
         let last = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
         let set = |status: &mut KVClusterStatus, kind: &str, value: &str, reason: Reason, message: &str| {
             let new = condition(last, cluster.metadata.generation, kind, value, reason, message.to_owned(), now);

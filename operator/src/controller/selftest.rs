@@ -147,19 +147,19 @@ impl Site<'_> {
 
     /// Waits until the cluster is Ready and Secured. Errors: at the deadline, what its status and its pods say.
     async fn ready(&self, deadline: Instant) -> Result<(), Failure> {
-        let mut told = String::new();
+        let mut reported = String::new();
         loop {
             let cluster = call("read the KVCluster", self.clusters.get(&self.args.name)).await?;
             if is_ready(&cluster) && is_true(&cluster, SECURED) {
                 return Ok(());
             }
             let now = conditions(cluster.status.as_ref());
-            if now != told {
+            if now != reported {
                 say(format!("waiting: {now}"));
-                told = now;
+                reported = now;
             }
             if timeout_at(deadline, sleep(LOOK_AGAIN)).await.is_err() {
-                return Err(Failure::NotReady(format!("{told}; pods: {}", self.describe_pods().await)));
+                return Err(Failure::NotReady(format!("{reported}; pods: {}", self.describe_pods().await)));
             }
         }
     }

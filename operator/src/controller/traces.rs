@@ -44,9 +44,9 @@ impl Traces {
     ///
     /// If the collector cannot be used, the log says so, and no traces are sent.
     pub fn start(endpoint: Option<&str>) -> Traces {
-        let told = otel::read(endpoint, &[], |name| std::env::var(name).ok());
-        told.ignored.iter().for_each(|what| tracing::warn!("{what}"));
-        let Some(Collector { endpoint, protocol }) = told.collector else { return Traces::default() };
+        let configured = otel::read(endpoint, &[], |name| std::env::var(name).ok());
+        configured.ignored.iter().for_each(|what| tracing::warn!("{what}"));
+        let Some(Collector { endpoint, protocol }) = configured.collector else { return Traces::default() };
         if protocol == Protocol::Http {
             tracing::warn!(%endpoint, "no traces are sent there, because the operator sends them over gRPC only");
             return Traces::default();
@@ -70,7 +70,7 @@ impl Traces {
     }
 
     /// Records a pass over the KVCluster `name` that started at `began` and has just ended.
-    pub fn tell(&self, namespace: &str, name: &str, began: SystemTime, phases: &Phases, error: Option<&Error>) {
+    pub fn record_pass(&self, namespace: &str, name: &str, began: SystemTime, phases: &Phases, error: Option<&Error>) {
         let Some(provider) = &self.provider else { return };
         let tracer = provider.tracer("driftkv-operator");
         let about = [("k8s.namespace.name", namespace), ("driftkv.cluster", name)];
@@ -127,7 +127,7 @@ mod tests {
         let (began, mut phases) = (SystemTime::now(), Phases::default());
         assert_eq!(phases.time("observe", async { 7 }).await, 7);
         phases.time("apply", async {}).await;
-        traces.tell("db", "demo", began, &phases, Some(&Error::Deadline { what: "list pods".to_owned() }));
+        traces.record_pass("db", "demo", began, &phases, Some(&Error::Deadline { what: "list pods".to_owned() }));
         let spans = kept.0.lock().unwrap();
         let names: Vec<&str> = spans.iter().map(|span| span.name.as_ref()).collect();
         assert_eq!(names, ["observe", "apply", "reconcile"]);

@@ -55,7 +55,7 @@ fn with_late_folders_in_any_order_all_nodes_accept_each_other_and_the_user() {
         let (mut random, mut spec, mut now) = (StdRng::seed_from_u64(seed), SecuritySpec::default(), NOW);
         let mut steps = vec![first(&spec)];
         // Each node goes through the steps at its own pace, and reports one that it has had.
-        let (mut used, mut told) = ([0; 3], [0; 3]);
+        let (mut used, mut reported) = ([0; 3], [0; 3]);
         for _ in 0..80 {
             let node = random.random_range(0..3);
             match random.random_range(0..12) {
@@ -63,10 +63,10 @@ fn with_late_folders_in_any_order_all_nodes_accept_each_other_and_the_user() {
                 1 if spec.users[0].tokens.len() < 4 => spec.users[0].tokens.push(steps.len() as u32 + 1),
                 2 if now < NOW + 300 * DAY_SECONDS => now += 31 * DAY_SECONDS,
                 3..7 => used[node] = random.random_range(used[node]..steps.len()).max(steps.len().saturating_sub(3)),
-                7..9 => (used[node], told[node]) = (steps.len() - 1, steps.len() - 1),
-                _ => told[node] = used[node],
+                7..9 => (used[node], reported[node]) = (steps.len() - 1, steps.len() - 1),
+                _ => reported[node] = used[node],
             }
-            let reports: Vec<Report> = told.iter().flat_map(|step| confirming(&steps[*step])).collect();
+            let reports: Vec<Report> = reported.iter().flat_map(|step| confirming(&steps[*step])).collect();
             let credentials = next(steps.last().unwrap(), &spec, now, &reports);
             let folders = used.map(|step| steps[step].node_files());
             for folder in &folders {

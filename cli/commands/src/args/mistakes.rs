@@ -59,8 +59,8 @@ fn advice(error: &Error, words: &[OsString]) -> Vec<String> {
         }
         (ErrorKind::InvalidUtf8, _) => {
             let word = words.iter().find(|word| word.to_str().is_none());
-            let told = |word: &OsString| format!("'{}' is not text in UTF-8", name(word.as_encoded_bytes()));
-            word.map(told).into_iter().collect()
+            let message = |word: &OsString| format!("'{}' is not text in UTF-8", name(word.as_encoded_bytes()));
+            word.map(message).into_iter().collect()
         }
         _ => Vec::new(),
     }
@@ -94,30 +94,30 @@ mod tests {
     }
 
     /// The error for these words, without colours.
-    fn told(words: &[&str]) -> String {
+    fn message(words: &[&str]) -> String {
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         refused(&words).map(|error| error.render().to_string()).unwrap_or_default()
     }
 
     #[test]
     fn a_value_that_looks_like_flags_is_named_whole() {
-        let told_of_value = told(&["put", "celsius", "-x100"]);
-        assert!(told_of_value.contains("to pass '-x100' as a value, use '-- -x100'"), "{told_of_value}");
-        assert!(!told(&["status", "-x100"]).contains("as a value"), "status takes no value");
-        let told_of_flag = told(&["get", "k", "--tiemout", "1s"]);
-        assert!(told_of_flag.contains("'--timeout'") && !told_of_flag.contains("as a value"), "{told_of_flag}");
+        let about_value = message(&["put", "celsius", "-x100"]);
+        assert!(about_value.contains("to pass '-x100' as a value, use '-- -x100'"), "{about_value}");
+        assert!(!message(&["status", "-x100"]).contains("as a value"), "status takes no value");
+        let about_flag = message(&["get", "k", "--tiemout", "1s"]);
+        assert!(about_flag.contains("'--timeout'") && !about_flag.contains("as a value"), "{about_flag}");
     }
 
     #[test]
     fn a_manifest_without_its_flag_is_told_the_flag() {
-        assert!(told(&["up", "m.yaml"]).contains("use '-f m.yaml'"), "{}", told(&["up", "m.yaml"]));
-        assert!(!told(&["status", "m.yaml"]).contains("-f m.yaml"));
+        assert!(message(&["up", "m.yaml"]).contains("use '-f m.yaml'"), "{}", message(&["up", "m.yaml"]));
+        assert!(!message(&["status", "m.yaml"]).contains("-f m.yaml"));
     }
 
     #[test]
     fn a_put_without_a_value_says_how_to_read_stdin() {
-        assert!(told(&["put", "k"]).contains("use '-' as the value"), "{}", told(&["put", "k"]));
-        assert!(!told(&["get"]).contains("stdin"));
+        assert!(message(&["put", "k"]).contains("use '-' as the value"), "{}", message(&["put", "k"]));
+        assert!(!message(&["get"]).contains("stdin"));
     }
 
     #[test]
@@ -129,8 +129,8 @@ mod tests {
             &[b"status", b"--endpoint", b"\xff\x1b[2J"],
         ];
         for words in cases {
-            let told = refused(words).map(|error| error.render().ansi().to_string()).unwrap_or_default();
-            assert!(told.contains("u{1b}[2J") && !told.contains("\x1b[2J"), "{told:?}");
+            let message = refused(words).map(|error| error.render().ansi().to_string()).unwrap_or_default();
+            assert!(message.contains("u{1b}[2J") && !message.contains("\x1b[2J"), "{message:?}");
         }
     }
 }

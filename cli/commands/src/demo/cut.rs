@@ -51,8 +51,8 @@ pub async fn cut(stage: &mut Stage) -> Result<(), Failure> {
     stage.see(&text)?;
     stage.command("driftkv chaos apply -f cut.yaml")?;
     let experiment = Experiment::parse(&text).map_err(|error| Failure::failed(error.to_string()))?;
-    let (told, verdict) = chaos::apply(&stage.plan.admin_endpoints(), &text, &experiment).await;
-    stage.see(&told)?;
+    let (summary, verdict) = chaos::apply(&stage.plan.admin_endpoints(), &text, &experiment).await;
+    stage.see(&summary)?;
     verdict?;
     let is_split = |status: &StatusReply| {
         let is_mine = |name: &str| small.contains(&name) == small.contains(&status.name.as_str());

@@ -26,7 +26,7 @@ fn exit(error: &Error) -> Exit {
     match error {
         Error::Address(error) => exit_of(error),
         Error::Call { status, .. } => exit_of_call(status),
-        Error::Nobody(errors) => telling(errors).map_or(Exit::Unavailable, exit),
+        Error::Nobody(errors) => most_informative(errors).map_or(Exit::Unavailable, exit),
         Error::DifferentClusters { .. } | Error::NoAdminPort { .. } => Exit::Usage,
         Error::Silent { .. }
         | Error::Late { .. }
@@ -102,7 +102,7 @@ fn hint(error: &Error) -> String {
 }
 
 /// The error that speaks for all. While our credentials are refused, it does not matter that another node is down.
-fn telling(errors: &[Error]) -> Option<&Error> {
+fn most_informative(errors: &[Error]) -> Option<&Error> {
     errors.iter().find(|error| exit(error) == Exit::Refused).or(errors.first())
 }
 
@@ -111,7 +111,7 @@ fn hint_for_all(errors: &[Error]) -> String {
         return "`driftkv bootstrap` joins empty nodes into a cluster.".to_owned();
     }
     // A node that refuses has said what to do. Only silence needs a guess.
-    telling(errors).filter(|error| exit(error) != Exit::Unavailable).map_or_else(program::is_it_up, hint)
+    most_informative(errors).filter(|error| exit(error) != Exit::Unavailable).map_or_else(program::is_it_up, hint)
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ pub async fn run(
     let (in_vain, has_others) = in_vain.map_or((None, false), |(message, has_others)| (Some(message), has_others));
     if has_others {
         // The update could take entries that were not meant, such as a field with the empty name.
-        return tell(&key, args.key.output, &purpose, &MapReply::default(), in_vain);
+        return report(&key, args.key.output, &purpose, &MapReply::default(), in_vain);
     }
     let mut advice = kv::how_to_repeat(&options);
     if matches!(purpose, Purpose::Count(_)) {
@@ -70,7 +70,7 @@ pub async fn run(
         failure if error.maybe_applied => failure.and_hint(&advice),
         failure => failure,
     })?;
-    tell(&key, args.key.output, &purpose, &reply, in_vain)
+    report(&key, args.key.output, &purpose, &reply, in_vain)
 }
 
 /// What to say if a short look finds nothing to delete, and whether the map has other entries. A person who has
@@ -86,7 +86,7 @@ async fn in_vain(client: &Client, key: &Key, part: &Part, write: &PutOptions) ->
     Some((format!("{message}\n{hint}"), !entries.is_empty()))
 }
 
-fn tell(
+fn report(
     key: &Key,
     output: Output,
     purpose: &Purpose,

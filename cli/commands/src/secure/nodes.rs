@@ -98,8 +98,8 @@ fn through(connector: &Connector, nodes: &[AdminEndpoint]) -> Vec<AdminEndpoint>
 
 fn found(answer: &Result<StatusReply, admin::Error>, other_token: Option<(String, bool)>) -> Found {
     match answer {
-        Ok(StatusReply { security: Some(told), .. }) => {
-            Found::Credentials { hash: told.folder_hash.clone(), problem: told.problem.clone(), other_token }
+        Ok(StatusReply { security: Some(reported), .. }) => {
+            Found::Credentials { hash: reported.folder_hash.clone(), problem: reported.problem.clone(), other_token }
         }
         Ok(_) => Found::Unsecured,
         Err(error) => match Refusal::of_admin(error) {

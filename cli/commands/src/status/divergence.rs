@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_is_told_with_the_keys_that_are_certainly_missing() {
+    fn what_differs_is_reported_with_the_keys_that_are_certainly_missing() {
         let found = compare(&[node(&[(0, 5, 12), (1, 7, 9)]), node(&[(0, 6, 10), (1, 8, 9)])], 2, 2);
         assert_eq!((found.differing.as_slice(), found.keys_missing), ([0, 1].as_slice(), 2));
         let text = "replicas differ in 2 of 2 partitions, at least 2 keys missing at an owner\n";

@@ -11,16 +11,16 @@ use crate::style::{duration, shell};
 
 /// The lines below the table; none if nothing waits.
 pub fn remarks(known: &[&StatusReply]) -> Vec<String> {
-    let told = || {
+    let reported = || {
         known.iter().filter(|status| status.state() == NodeState::Serving).filter_map(|status| status.reaping.as_ref())
     };
-    let more = if told().any(|node| node.has_more) { "at least " } else { "" };
-    let waiting = match told().map(|node| node.keys_waiting).sum::<u64>() {
+    let more = if reported().any(|node| node.has_more) { "at least " } else { "" };
+    let waiting = match reported().map(|node| node.keys_waiting).sum::<u64>() {
         0 => return Vec::new(),
         1 => format!("{more}1 copy of a deleted or expired key waits to be removed"),
         copies => format!("{more}{copies} copies of deleted or expired keys wait to be removed"),
     };
-    let mut blockers: Vec<&ReapBlocker> = told().flat_map(|node| &node.blocked_by).collect();
+    let mut blockers: Vec<&ReapBlocker> = reported().flat_map(|node| &node.blocked_by).collect();
     blockers.sort_by_key(|blocker| blocker.for_ms);
     let longest: BTreeMap<&str, &ReapBlocker> =
         blockers.into_iter().map(|blocker| (blocker.name.as_str(), blocker)).collect();

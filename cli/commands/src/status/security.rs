@@ -34,14 +34,14 @@ impl<'a> Summary<'a> {
         let mut all = Summary::default();
         for StatusReply { name, security, .. } in known {
             all.modes.entry(mode(security.as_ref())).or_default().push(name);
-            let Some(told) = security else { continue };
-            all.folders.entry(&told.folder_hash).or_default().push(name);
-            all.ends_ms = Some(all.ends_ms.unwrap_or(u64::MAX).min(told.certificate_ends_ms));
-            for token in &told.tokens {
+            let Some(reported) = security else { continue };
+            all.folders.entry(&reported.folder_hash).or_default().push(name);
+            all.ends_ms = Some(all.ends_ms.unwrap_or(u64::MAX).min(reported.certificate_ends_ms));
+            for token in &reported.tokens {
                 let (used_ms, sessions) = all.tokens.entry((&token.user, token.number)).or_default();
                 (*used_ms, *sessions) = (token.last_used_ms.max(*used_ms), *sessions + u64::from(token.sessions));
             }
-            for caller in &told.anonymous {
+            for caller in &reported.anonymous {
                 let seen_ms = all.anonymous.entry(&caller.address).or_default();
                 *seen_ms = caller.last_seen_ms.max(*seen_ms);
             }
@@ -114,16 +114,16 @@ impl<'a> Summary<'a> {
 }
 
 /// The part of one node, for programs.
-pub fn json(told: &SecurityStatus) -> Value {
+pub fn json(reported: &SecurityStatus) -> Value {
     json!({
-        "mode": mode(Some(told)), "folderHash": told.folder_hash, "certificateEndsMs": told.certificate_ends_ms,
-        "externalCertificateEndsMs": Some(told.external_ends_ms).filter(|ms| *ms > 0),
-        "problem": told.problem,
+        "mode": mode(Some(reported)), "folderHash": reported.folder_hash, "certificateEndsMs": reported.certificate_ends_ms,
+        "externalCertificateEndsMs": Some(reported.external_ends_ms).filter(|ms| *ms > 0),
+        "problem": reported.problem,
     })
 }
 
-fn mode(told: Option<&SecurityStatus>) -> &'static str {
-    told.map_or(UNSECURED, |told| if told.is_required { "Required" } else { "Optional" })
+fn mode(reported: Option<&SecurityStatus>) -> &'static str {
+    reported.map_or(UNSECURED, |reported| if reported.is_required { "Required" } else { "Optional" })
 }
 
 #[cfg(test)]

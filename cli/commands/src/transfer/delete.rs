@@ -71,11 +71,11 @@ async fn preview(mut pages: Pages, choice: Choice<'_>, args: &DeleteArgs) -> Res
         let lines = page.iter().filter(|_| args.dry_run).map(|listed| keys::line(listed, args.key.output, false));
         style::print(lines.collect::<Result<String, _>>()?)?;
     }
-    let told = format!("this would delete {}{}; nothing was deleted", count(found, "key"), choice.describe());
+    let message = format!("this would delete {}{}; nothing was deleted", count(found, "key"), choice.describe());
     if !args.dry_run {
-        return Err(Failure::usage(told).hint("Add --yes to delete them, or --dry-run to list them."));
+        return Err(Failure::usage(message).hint("Add --yes to delete them, or --dry-run to list them."));
     }
-    style::note(&format!("dry run: {told}"));
+    style::note(&format!("dry run: {message}"));
     Ok(())
 }
 

@@ -70,7 +70,7 @@ pub async fn run(args: &ImportArgs, endpoints: &Endpoints) -> Result<(), Failure
     let written = write_all(&mut source, &client, args, found.keys, &progress, &mut tally).await;
     drop(progress);
     written.map_err(|failure| failure.and_hint(&format!("{}. {REPEAT}", tally.describe(found.keys))))?;
-    tally.tell()
+    tally.report()
 }
 
 /// The next record that the flags choose, as they change it, with its line.
@@ -155,7 +155,7 @@ impl Tally {
         format!("{} of {} done", self.done, count(keys, "key"))
     }
 
-    fn tell(self) -> Result<(), Failure> {
+    fn report(self) -> Result<(), Failure> {
         let Tally { done, written, unchanged, merged, kept, expired, left_out, refusal } = self;
         style::print(format!("{}: {} written, {unchanged} there before\n", count(done, "key"), written + merged))?;
         if expired > 0 {

@@ -173,22 +173,22 @@ async fn ask(state: &State, plan: &Plan) -> Result<Vec<Node>, Failure> {
 struct Watched {
     path: PathBuf,
     read: Option<Result<String, Failure>>,
-    is_told: bool,
+    is_reported: bool,
 }
 
 impl Watched {
     fn new(path: &Path) -> Watched {
-        Watched { path: path.to_owned(), read: None, is_told: false }
+        Watched { path: path.to_owned(), read: None, is_reported: false }
     }
 
     /// What a new content asks for, or why it cannot be followed. `has_keys`: the nodes run with a folder.
     fn change(&mut self, plan: &Plan, has_keys: bool) -> Option<Result<SecuritySpec, String>> {
         let read = input::text(&self.path, TEXT_BYTES_MAX);
         if self.read.as_ref() != Some(&read) {
-            (self.read, self.is_told) = (Some(read), false);
+            (self.read, self.is_reported) = (Some(read), false);
             return None;
         }
-        if std::mem::replace(&mut self.is_told, true) {
+        if std::mem::replace(&mut self.is_reported, true) {
             return None;
         }
         let file = self.path.display().to_string();

@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_a_long_log_is_shown_and_its_place_told() {
+    fn the_end_of_a_long_log_is_shown_and_its_place_reported() {
         let log = tempfile::NamedTempFile::new().unwrap();
         let lines: String = (0..5000).map(|number| format!("line {number}\n")).collect();
         std::fs::write(log.path(), lines).unwrap();

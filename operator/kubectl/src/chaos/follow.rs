@@ -42,14 +42,14 @@ pub struct Follower {
     text: String,
     id: String,
     before: Option<Condition>,
-    told: String,
+    reported: String,
 }
 
 impl Follower {
     /// Follows the experiment `id` with this `text`. `before` is the KVCluster before the
     /// experiment was asked for.
     pub fn new(before: &Cluster, text: &str, id: &str) -> Follower {
-        Follower { text: text.to_owned(), id: id.to_owned(), before: condition(before), told: String::new() }
+        Follower { text: text.to_owned(), id: id.to_owned(), before: condition(before), reported: String::new() }
     }
 
     /// The line to print, unless it is the same as the last one, and the outcome if there is one.
@@ -86,8 +86,8 @@ impl Follower {
 
     /// Returns `line` if `key` is new.
     fn news(&mut self, key: &str, line: String) -> Option<String> {
-        let is_new = self.told != key;
-        key.clone_into(&mut self.told);
+        let is_new = self.reported != key;
+        key.clone_into(&mut self.reported);
         is_new.then_some(line)
     }
 }

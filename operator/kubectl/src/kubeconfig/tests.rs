@@ -58,10 +58,10 @@ fn a_context_brings_its_cluster_user_and_namespace() {
 
 #[test]
 fn names_that_are_not_there_are_named() {
-    let told = |which: &Which| chosen(which).err().unwrap().message;
-    assert!(told(&Which { context: text("shop"), ..Which::default() }).contains("no context shop"));
-    assert!(told(&Which { context: text("lost"), ..Which::default() }).contains("no cluster nowhere"));
-    assert!(told(&with(Access { user: text("her"), ..Access::default() })).contains("no user her"));
+    let message = |which: &Which| chosen(which).err().unwrap().message;
+    assert!(message(&Which { context: text("shop"), ..Which::default() }).contains("no context shop"));
+    assert!(message(&Which { context: text("lost"), ..Which::default() }).contains("no cluster nowhere"));
+    assert!(message(&with(Access { user: text("her"), ..Access::default() })).contains("no user her"));
 }
 
 #[test]
@@ -100,14 +100,14 @@ fn a_certificate_may_be_written_in_several_lines() {
 }
 
 #[test]
-fn a_mistake_in_a_file_is_told_without_the_lines_around_it() {
+fn a_mistake_in_a_file_is_reported_without_the_lines_around_it() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for user in ["    token: secret\n   client: x", "    token: [secret]"] {
         std::fs::write(&file, format!("users:\n- name: me\n  user:\n{user}\n")).unwrap();
         let which = Which { kubeconfig: Some(file.path().to_owned()), ..Which::default() };
-        let told = read(&which).err().unwrap().message;
+        let message = read(&which).err().unwrap().message;
         let name = file.path().display().to_string();
-        assert!(told.contains(&name) && told.contains("line ") && !told.contains("secret"), "{told}");
+        assert!(message.contains(&name) && message.contains("line ") && !message.contains("secret"), "{message}");
     }
 }
 

@@ -67,15 +67,15 @@ async fn a_certificate_goes_into_the_connection_and_needs_no_header() {
 #[tokio::test]
 async fn a_plugin_that_fails_says_how_and_never_what_it_printed() {
     let home = TempDir::new().unwrap();
-    let told = async |exec: ExecConfig| match Login::with(exec).await {
+    let message = async |exec: ExecConfig| match Login::with(exec).await {
         Err(AuthError::AuthExec(why)) => why,
         _ => String::new(),
     };
     let hint = Some("install\n  it\n".to_owned());
     let missing =
         ExecConfig { command: Some("/nowhere/login".to_owned()), install_hint: hint, ..ExecConfig::default() };
-    assert!(told(missing).await.ends_with(": install it"));
-    assert!(told(plugin(home.path(), r#""secret""#)).await.contains("no credentials"));
+    assert!(message(missing).await.ends_with(": install it"));
+    assert!(message(plugin(home.path(), r#""secret""#)).await.contains("no credentials"));
     let fails = ExecConfig { command: Some("false".to_owned()), ..ExecConfig::default() };
-    assert!(told(fails).await.contains("ended with"));
+    assert!(message(fails).await.contains("ended with"));
 }

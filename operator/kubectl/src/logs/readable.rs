@@ -8,20 +8,20 @@ use serde_json::{Map, Value};
 use super::lines::Line;
 
 /// Fields that are shown before the message or not at all. `target` is the place in our code.
-const TOLD: [&str; 4] = ["timestamp", "level", "message", "target"];
+const REPORTED: [&str; 4] = ["timestamp", "level", "message", "target"];
 
 /// Formats one line, with its line break.
 pub fn line(paint: Paint, node: &str, width: usize, line: &Line) -> String {
     let time = line.time.map(|time| time.strftime("%H:%M:%S%.3f").to_string()).unwrap_or_default();
     let name = paint.one_of_many(&format!("{:width$}", one_line(node)), node);
     let said = serde_json::from_str::<Map<String, Value>>(&line.text).ok();
-    let said = said.and_then(|fields| told(paint, &fields)).unwrap_or_else(|| one_line(&line.text));
+    let said = said.and_then(|fields| describe(paint, &fields)).unwrap_or_else(|| one_line(&line.text));
     format!("{}  {name}  {said}\n", paint.dim(&format!("{time:12}")))
 }
 
 /// Formats such a line: `WARN  peer missed a deadline  peer=demo-1`. `None` if a node did not write
 /// it.
-fn told(paint: Paint, fields: &Map<String, Value>) -> Option<String> {
+fn describe(paint: Paint, fields: &Map<String, Value>) -> Option<String> {
     let text = |field: &str| fields.get(field).and_then(Value::as_str).map(one_line);
     let (level, message) = (text("level")?, text("message")?);
     let level = match level.as_str() {
@@ -29,7 +29,7 @@ fn told(paint: Paint, fields: &Map<String, Value>) -> Option<String> {
         "WARN" => paint.yellow("WARN "),
         _ => format!("{level:5}"),
     };
-    let rest = fields.iter().filter(|(name, _)| !TOLD.contains(&name.as_str()));
+    let rest = fields.iter().filter(|(name, _)| !REPORTED.contains(&name.as_str()));
     let field = |(name, value): (&String, &Value)| {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         format!("  {}={}", one_line(name), one_line(&value))

@@ -79,17 +79,17 @@ impl Source {
     /// Reads until the end of the log. If it is followed, reads until nobody takes lines any more.
     pub async fn read(self, site: Site, lines: Sender<Arrival>, troubles: Sender<Failure>) {
         let mut place = Place::default();
-        let mut told = String::new();
+        let mut reported = String::new();
         loop {
             let outcome = self.once(&site, &lines, &mut place).await;
             if let Err(failure) = outcome {
-                let is_new = told != failure.message;
-                told.clone_from(&failure.message);
+                let is_new = reported != failure.message;
+                reported.clone_from(&failure.message);
                 if is_new {
                     let _ = troubles.send(failure).await;
                 }
-            } else if self.follow && !lines.is_closed() && told != self.pod {
-                told.clone_from(&self.pod);
+            } else if self.follow && !lines.is_closed() && reported != self.pod {
+                reported.clone_from(&self.pod);
                 let ended = Failure::unavailable(format!("{}: its log ended; waiting for more", self.pod));
                 let _ = troubles.send(ended).await;
             }

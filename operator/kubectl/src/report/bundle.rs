@@ -67,7 +67,7 @@ impl Bundle {
     }
 
     /// Adds a part, or records why it is missing.
-    pub fn add_or_tell(&mut self, path: &str, text: Result<String, Failure>) -> Result<(), Failure> {
+    pub fn add_or_report(&mut self, path: &str, text: Result<String, Failure>) -> Result<(), Failure> {
         match text {
             Ok(text) => self.add(path, &text),
             Err(failure) => {
@@ -133,7 +133,7 @@ mod tests {
         let mut bundle = Bundle::begin(&path, "report").unwrap();
         bundle.hide(vec!["0123456789".to_owned()]);
         bundle.add("logs/demo-0.log", "one 0123456789 two").unwrap();
-        bundle.add_or_tell("events.yaml", Err(Failure::failed("list events: not allowed for 0123456789"))).unwrap();
+        bundle.add_or_report("events.yaml", Err(Failure::failed("list events: not allowed for 0123456789"))).unwrap();
         assert_eq!(bundle.gaps(), ["events.yaml: list events: not allowed for [left out]"]);
         assert_eq!(bundle.parts(), [("logs/demo-0.log".to_owned(), 18)]);
         assert!(!path.exists(), "it is there whole or not at all");

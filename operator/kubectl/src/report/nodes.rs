@@ -32,10 +32,10 @@ const OK: &str = "HTTP/1.1 200";
 pub async fn logs(bundle: &mut Bundle, site: &Site, pods: &[Pod]) -> Result<(), Failure> {
     for pod in pods {
         let name = pod.name_any();
-        bundle.add_or_tell(&format!("logs/{name}.log"), log(site, &name, Some(CONTAINER), false).await)?;
+        bundle.add_or_report(&format!("logs/{name}.log"), log(site, &name, Some(CONTAINER), false).await)?;
         if cluster::restarts(pod) > 0 {
             let previous = log(site, &name, Some(CONTAINER), true).await;
-            bundle.add_or_tell(&format!("logs/{name}.previous.log"), previous)?;
+            bundle.add_or_report(&format!("logs/{name}.previous.log"), previous)?;
         }
     }
     Ok(())
@@ -45,11 +45,11 @@ pub async fn logs(bundle: &mut Bundle, site: &Site, pods: &[Pod]) -> Result<(), 
 pub async fn operator_logs(bundle: &mut Bundle, site: &Site, pods: &[(String, String)]) -> Result<(), Failure> {
     for (namespace, name) in pods {
         let there = Site { namespace: namespace.clone(), ..site.clone() };
-        bundle.add_or_tell(&format!("operator/{namespace}/{name}.log"), log(&there, name, None, false).await)?;
+        bundle.add_or_report(&format!("operator/{namespace}/{name}.log"), log(&there, name, None, false).await)?;
         match log(&there, name, None, true).await {
             // The pod was never restarted.
             Err(failure) if matches!(failure.exit, Exit::NotFound | Exit::Failed) => {}
-            previous => bundle.add_or_tell(&format!("operator/{namespace}/{name}.previous.log"), previous)?,
+            previous => bundle.add_or_report(&format!("operator/{namespace}/{name}.previous.log"), previous)?,
         }
     }
     Ok(())
@@ -93,12 +93,12 @@ pub async fn answers(bundle: &mut Bundle, site: &Site, pods: &[Pod], connector: 
     let nodes = forwards.endpoints().admin;
     let layout = forwards.explain(admin::layout(&nodes).await.map_err(Failure::from));
     let layout = layout.and_then(|layout| style::for_programs(Output::Json, &ring::json(&layout, None)));
-    bundle.add_or_tell("nodes/layout.json", layout)?;
+    bundle.add_or_report("nodes/layout.json", layout)?;
     let ask = |mut client: admin::AdminClient| async move { client.get_faults(GetFaultsRequest {}).await };
     let faults = admin::ask_all(&nodes, ask).await;
     bundle.add("nodes/faults.json", &style::for_programs(Output::Json, &chaos::show::json(&faults))?)?;
     for pod in running.iter().map(ResourceExt::name_any) {
-        bundle.add_or_tell(&format!("nodes/{pod}.metrics.txt"), metrics(site, &pod).await)?;
+        bundle.add_or_report(&format!("nodes/{pod}.metrics.txt"), metrics(site, &pod).await)?;
     }
     Ok(())
 }

@@ -37,7 +37,7 @@ const PODS: [&str; 4] = ["", "v1", "Pod", "pods"];
 /// Adds the objects of the cluster and its events.
 pub async fn of_cluster(bundle: &mut Bundle, site: &Site, cluster: &Cluster) -> Result<(), Failure> {
     let mut object = cluster.object.clone();
-    bundle.add_or_tell("kvcluster.yaml", yaml(&mut object))?;
+    bundle.add_or_report("kvcluster.yaml", yaml(&mut object))?;
     let label = format!("{LABEL_CLUSTER}={}", cluster.name);
     for kind in KINDS {
         let found = list(bundle, site, Some(&site.namespace), kind, &label).await;
@@ -146,7 +146,7 @@ fn write(bundle: &mut Bundle, path: &str, found: Result<Vec<Value>, Failure>) ->
     match documents {
         // This Kubernetes does not have the kind.
         Err(failure) if failure.exit == Exit::NotFound => Ok(()),
-        documents => bundle.add_or_tell(path, documents),
+        documents => bundle.add_or_report(path, documents),
     }
 }
 

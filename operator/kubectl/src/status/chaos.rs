@@ -36,8 +36,8 @@ pub fn phase(cluster: &Cluster) -> &str {
 pub fn text(paint: Paint, cluster: &Cluster, now: Timestamp, width: usize) -> String {
     let is_asked = !cluster.text(ANNOTATION_POINTER).is_empty();
     if cluster.object.pointer("/status/chaos").is_none_or(Value::is_null) {
-        let told = "chaos   an experiment is asked for, but has not begun yet";
-        return if is_asked { paint.yellow(told) + "\n" } else { String::new() };
+        let message = "chaos   an experiment is asked for, but has not begun yet";
+        return if is_asked { paint.yellow(message) + "\n" } else { String::new() };
     }
     let id = one_line(cluster.text("/status/chaos/id"));
     let phase = phase(cluster);

@@ -98,7 +98,7 @@ impl Look {
     fn attention(&self, paint: Paint, width: usize) -> String {
         let [newest, seen] = ["/metadata/generation", "/status/observedGeneration"].map(|at| self.cluster.number(at));
         let is_behind = seen.is_some() && seen != newest;
-        let told = match &self.operator {
+        let reported = match &self.operator {
             Operator::Absent(why) => {
                 let behind = if is_behind { ", and nobody has seen the newest spec" } else { "" };
                 format!("nobody acts on this KVCluster: {why}. Its status may be out of date{behind}")
@@ -109,7 +109,7 @@ impl Look {
             }
             Operator::Acts | Operator::Unknown(_) => return String::new(),
         };
-        paint.yellow(&style::wrap(&told, width, 2))
+        paint.yellow(&style::wrap(&reported, width, 2))
     }
 
     fn conditions(&self, paint: Paint, width: usize) -> String {
@@ -138,8 +138,8 @@ impl Look {
         let mut nodes: BTreeMap<(usize, String), Node> = BTreeMap::new();
         let key = |name: &str| (name.len(), name.to_owned());
         let fresh = |name: &str| Node { name: name.to_owned(), ..Node::default() };
-        for told in self.cluster.nodes() {
-            nodes.entry(key(&told.name)).or_insert_with(|| fresh(&told.name)).add_told(&told);
+        for reported in self.cluster.nodes() {
+            nodes.entry(key(&reported.name)).or_insert_with(|| fresh(&reported.name)).add_reported(&reported);
         }
         for pod in &self.pods {
             let name = pod.name_any();
@@ -224,13 +224,13 @@ struct Node {
 
 impl Node {
     /// Adds what the operator saw last.
-    fn add_told(&mut self, told: &NodeStatus) {
-        self.state.clone_from(&told.state);
-        self.zone = told.zone.clone().unwrap_or_default();
-        self.incarnation = told.incarnation.clone().unwrap_or_default();
-        self.version = told.version.clone().unwrap_or_default();
-        self.partitions = told.partitions.into();
-        self.hints_owed = told.hints_owed;
+    fn add_reported(&mut self, reported: &NodeStatus) {
+        self.state.clone_from(&reported.state);
+        self.zone = reported.zone.clone().unwrap_or_default();
+        self.incarnation = reported.incarnation.clone().unwrap_or_default();
+        self.version = reported.version.clone().unwrap_or_default();
+        self.partitions = reported.partitions.into();
+        self.hints_owed = reported.hints_owed;
     }
 
     fn add_pod(&mut self, pod: &Pod, look: &Look) {

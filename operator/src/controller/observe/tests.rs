@@ -97,13 +97,13 @@ fn only_the_node_that_was_meant_is_listened_to() {
 #[test]
 fn zones_come_from_the_best_source_there_is() {
     let name = |text: &str| Some(text.to_owned());
-    let told = |by_node, by_pod| {
+    let reported = |by_node, by_pod| {
         let zone = zone(by_node, by_pod, "machine-7");
         (zone.name, zone.source)
     };
-    assert_eq!(told(name("a"), name("b")), ("a".to_owned(), ZoneSource::Nodes));
-    assert_eq!(told(None, name("b")), ("b".to_owned(), ZoneSource::Pods));
-    assert_eq!(told(None, None), ("machine-7".to_owned(), ZoneSource::NodeNames));
+    assert_eq!(reported(name("a"), name("b")), ("a".to_owned(), ZoneSource::Nodes));
+    assert_eq!(reported(None, name("b")), ("b".to_owned(), ZoneSource::Pods));
+    assert_eq!(reported(None, None), ("machine-7".to_owned(), ZoneSource::NodeNames));
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_pod_is_refused_until_it_or_a_later_one_was_created() {
 }
 
 #[test]
-fn a_pod_that_lost_its_labels_is_told_with_what_it_lacks() {
+fn a_pod_that_lost_its_labels_is_reported_with_what_it_lacks() {
     let pod =
         |labels: Value| serde_json::from_value(json!({"metadata": {"name": "demo-1", "labels": labels}})).unwrap();
     let ours = json!({"app.kubernetes.io/name": "driftkv", "driftkv.io/cluster": "demo"});

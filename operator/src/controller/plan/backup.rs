@@ -319,7 +319,7 @@ pub fn finish(snapshots: &Snapshots, now: Timestamp) -> BackupPlan {
     }
 }
 
-/// What a backup that was completed is now, with `own` as its snapshots. `None`: that cannot be told at the moment.
+/// What a backup that was completed is now, with `own` as its snapshots. `None`: that cannot be known at the moment.
 pub fn review(own: &Snapshots, now: Timestamp) -> Option<BackupPlan> {
     if !has_all(own) || own.values().all(|snapshot| snapshot.is_ready) {
         return Some(finish(own, now));

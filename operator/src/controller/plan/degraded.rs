@@ -87,7 +87,7 @@ fn stuck(inputs: &Inputs<'_>) -> Option<String> {
 }
 
 /// Names the nodes that refuse puts for want of space, and their volumes, if there are any. What is
-/// left is not told, because it changes all the time, and each change would write the status.
+/// left is not reported, because it changes all the time, and each change would write the status.
 fn full_disks(inputs: &Inputs<'_>) -> Option<String> {
     let full = |(ordinal, finding): (u32, Finding<'_>)| {
         let Finding::DiskFull(disk) = finding else { return None };

@@ -30,8 +30,8 @@ impl HandOver {
 /// The ordinal of the node that leads.
 fn leader(inputs: &Inputs<'_>) -> Option<u32> {
     let layout = inputs.observed.layout.as_ref().filter(|layout| layout.mode() == Mode::Leader)?;
-    let told = inputs.observed.nodes.values().filter_map(|node| node.leadership.as_ref());
-    let newest = told.max_by_key(|told| told.term).map_or(layout.leader, |told| told.leader);
+    let reported = inputs.observed.nodes.values().filter_map(|node| node.leadership.as_ref());
+    let newest = reported.max_by_key(|reported| reported.term).map_or(layout.leader, |reported| reported.leader);
     let member = layout.members.iter().find(|member| member.incarnation == newest)?;
     inputs.names.ordinal(&member.name)
 }

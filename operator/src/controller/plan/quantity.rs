@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn smaller_amounts_are_told_whatever_their_units() {
+    fn smaller_amounts_are_reported_whatever_their_units() {
         assert!(is_less("1Gi", "5Gi") && is_less("1G", "1Gi") && is_less("1023Mi", "1Gi"));
         assert!(!is_less("1024Mi", "1Gi") && !is_less("2Gi", "1500Mi") && !is_less("x", "1Gi"));
     }

@@ -14,15 +14,15 @@ const PATIENCE_MS: u64 = 30_000;
 
 pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
     let serving = || inputs.observed.nodes.values().filter(|node| node.state() == NodeState::Serving);
-    let told = || serving().filter_map(|node| node.reaping.as_ref());
-    let least = 10u64.pow(told().map(|node| node.keys_waiting).sum::<u64>().checked_ilog10()?);
-    let most = if told().any(|node| node.has_more) {
+    let reported = || serving().filter_map(|node| node.reaping.as_ref());
+    let least = 10u64.pow(reported().map(|node| node.keys_waiting).sum::<u64>().checked_ilog10()?);
+    let most = if reported().any(|node| node.has_more) {
         "or more".to_owned()
     } else {
         format!("to {}", least.saturating_mul(10) - 1)
     };
     let waiting = format!("{least} {most} copies of deleted or expired keys wait to be removed.");
-    let blockers = told().flat_map(|node| &node.blocked_by).filter(|blocker| blocker.for_ms >= PATIENCE_MS);
+    let blockers = reported().flat_map(|node| &node.blocked_by).filter(|blocker| blocker.for_ms >= PATIENCE_MS);
     let blockers: BTreeMap<&str, &str> =
         blockers.map(|blocker| (blocker.name.as_str(), blocker.reason.as_str())).collect();
     let reason = if blockers.is_empty() { Reason::KeysWaiting } else { Reason::MemberBlocks };

@@ -252,16 +252,16 @@ fn the_condition_names_a_problem_and_recent_callers_without_a_token() {
 
 #[test]
 fn only_an_error_that_may_pass_fails_the_pass() {
-    let tell = |cluster: KVCluster, error| {
+    let update_status = |cluster: KVCluster, error| {
         let mut status = KVClusterStatus::default();
         let outcome = Outcome { error, ca_generation: Some(1), ..Outcome::default() };
-        (outcome.tell(&cluster, &mut status, Timestamp::UNIX_EPOCH).is_some(), status)
+        (outcome.update_status(&cluster, &mut status, Timestamp::UNIX_EPOCH).is_some(), status)
     };
-    let (fails, status) = tell(cluster(json!({})), Some(Error::Deadline { what: "get".to_owned() }));
+    let (fails, status) = update_status(cluster(json!({})), Some(Error::Deadline { what: "get".to_owned() }));
     assert!(fails && status.conditions[0].status == "Unknown" && status.conditions[0].observed_generation == Some(4));
-    let (fails, status) = tell(cluster(json!({})), Some(Error::NameTaken { what: "Secret".to_owned() }));
+    let (fails, status) = update_status(cluster(json!({})), Some(Error::NameTaken { what: "Secret".to_owned() }));
     assert!(!fails && status.phase == Phase::Degraded);
-    assert_eq!(tell(cluster(Value::Null), None).1.ca_generation, None, "an older CRD would refuse the field");
+    assert_eq!(update_status(cluster(Value::Null), None).1.ca_generation, None, "an older CRD would refuse the field");
 }
 
 #[test]
@@ -269,7 +269,10 @@ fn an_error_does_not_repeat_what_the_server_says_of_a_secret() {
     for code in [400, 401, 403, 409, 422, 500] {
         let message = r#"admission webhook "x" denied the request: {"token": "s3cret"}"#;
         let answer = kube::Error::Api(kube::core::Status::failure(message, "Reason").with_code(code).boxed());
-        let told = hushed(Error::new("write Secret demo-keys", answer)).to_string();
-        assert!(told.contains("demo-keys") && told.contains("admission webhook") && !told.contains("s3cret"), "{told}");
+        let reported = hushed(Error::new("write Secret demo-keys", answer)).to_string();
+        assert!(
+            reported.contains("demo-keys") && reported.contains("admission webhook") && !reported.contains("s3cret"),
+            "{reported}"
+        );
     }
 }

@@ -148,9 +148,9 @@ fn every_field_takes_the_types_that_the_crd_takes() {
                 Value::Null => !is_item && !is_required(outer, name),
                 value => is_of_type(inner(outer, name), &value),
             };
-            let told = parse(&schema, path, text);
-            if is_taken == matches!(told, Err(ManifestError::Syntax { .. })) {
-                wrong.push(format!("{}: {text}: the CRD says {is_taken}, but {told:?}", path.join(".")));
+            let parsed = parse(&schema, path, text);
+            if is_taken == matches!(parsed, Err(ManifestError::Syntax { .. })) {
+                wrong.push(format!("{}: {text}: the CRD says {is_taken}, but {parsed:?}", path.join(".")));
             }
         }
     }
@@ -239,9 +239,9 @@ fn every_text_takes_the_forms_that_the_crd_takes() {
             let is_long_enough = (least..=most).contains(&word.chars().count());
             let has_form =
                 patterns.iter().all(|(may_be_empty, form)| (*may_be_empty && word.is_empty()) || form.is_match(word));
-            let told = parse(&schema, &path, &json!(word).to_string());
-            if told.is_ok() != (is_long_enough && has_form) {
-                wrong.push(format!("{}: {word:?}: {told:?}", path.join(".")));
+            let parsed = parse(&schema, &path, &json!(word).to_string());
+            if parsed.is_ok() != (is_long_enough && has_form) {
+                wrong.push(format!("{}: {word:?}: {parsed:?}", path.join(".")));
             }
         }
     }

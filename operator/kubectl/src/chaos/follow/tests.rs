@@ -42,7 +42,7 @@ fn follower(before: &Cluster) -> Follower {
 }
 
 #[test]
-fn each_step_is_told_once_until_every_node_has_said_that_it_ended() {
+fn each_step_is_reported_once_until_every_node_has_said_that_it_ended() {
     let mut follower = follower(&cluster("", Value::Null, None));
     let asked = cluster(TEXT, Value::Null, None);
     assert_eq!(follower.look(&asked, SECOND, start()), (Some("asked for".to_owned()), None));
@@ -83,7 +83,7 @@ fn the_end_of_the_experiment_before_is_no_refusal_of_this_one() {
 }
 
 #[test]
-fn what_others_do_and_what_nobody_does_is_told() {
+fn what_others_do_and_what_nobody_does_is_reported() {
     let before = cluster("", Value::Null, None);
     let other = cluster("{id: other, for: 1s}", Value::Null, None);
     assert!(matches!(follower(&before).look(&other, SECOND, start()).1, Some(Outcome::Cleared(_))));

@@ -50,7 +50,7 @@ async fn shown(lengths: &[usize]) -> Vec<String> {
     let kubelet = Kubelet(lengths.iter().copied().collect());
     let site = Site { client: Client::new(kubelet, "shop"), namespace: "shop".to_owned() };
     let (lines, mut taken) = mpsc::channel(16);
-    let (troubles, _told) = mpsc::channel(16);
+    let (troubles, _reported) = mpsc::channel(16);
     let reading = tokio::spawn(source(None, None).read(site, lines, troubles));
     let mut shown = Vec::new();
     while shown.len() < 5 {

@@ -7,14 +7,14 @@ use crate::controller::plan::Request;
 
 /// Checks that `parts` stand in the message of Degraded, in this order.
 fn assert_in_order(world: &World, parts: &[&str]) {
-    let told = message(&world.plan(), "Degraded");
-    let places: Vec<Option<usize>> = parts.iter().map(|part| told.find(part)).collect();
-    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{parts:?}: {told}");
+    let reported = message(&world.plan(), "Degraded");
+    let places: Vec<Option<usize>> = parts.iter().map(|part| reported.find(part)).collect();
+    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{parts:?}: {reported}");
 }
 
 fn assert_harmless(world: &World, part: &str) {
-    let told = message(&world.plan(), "Degraded");
-    assert!(told.contains(part) && !told.contains("delete"), "{told}");
+    let reported = message(&world.plan(), "Degraded");
+    assert!(reported.contains(part) && !reported.contains("delete"), "{reported}");
 }
 
 fn stuck(why: &str) -> World {
@@ -97,8 +97,8 @@ fn two_copies_on_one_machine_are_a_risk_and_leave_the_cluster_ready() {
     };
     assert_eq!(said(&on(["a", "b", "c"]), "AtRisk"), "False/CopiesSpread");
     let plan = on(["a", "b", "a"]);
-    let told = ["AtRisk", "Degraded", "Ready"].map(|kind| said(&plan, kind));
-    assert_eq!(told, ["True/QuorumAtRisk", "False/AsSpecified", "True/QuorumServing"]);
+    let reported = ["AtRisk", "Degraded", "Ready"].map(|kind| said(&plan, kind));
+    assert_eq!(reported, ["True/QuorumAtRisk", "False/AsSpecified", "True/QuorumServing"]);
     assert!(message(&plan, "AtRisk").starts_with("If machine a is lost with demo-0, demo-2, 2 partitions"));
 }
 

@@ -51,12 +51,12 @@ fn a_silent_node_of_an_older_image_is_late_as_before() {
 #[test]
 fn the_messages_of_a_node_that_cannot_convert_outlast_its_process() {
     let mut world = rolling(Opening::CannotConvert("it needs 3 GiB more".to_owned()));
-    let told = "demo-2 cannot convert its data, and has changed nothing: it needs 3 GiB more";
+    let reported = "demo-2 cannot convert its data, and has changed nothing: it needs 3 GiB more";
     for _ in 0..3 {
         let plan = world.plan();
         assert_eq!(
             (said(&plan, "Degraded").as_str(), message(&plan, "Degraded").as_str()),
-            ("True/CannotConvert", told)
+            ("True/CannotConvert", reported)
         );
         assert!(touches_nothing(&plan));
         world.remember();

@@ -110,9 +110,9 @@ fn a_move_that_is_unsafe_or_cannot_work_is_refused_with_the_reason() {
         change(&mut world);
         world.write_objects();
         let plan = world.plan();
-        let told = message(&plan, "Degraded");
-        assert!(touches_nothing(&plan) && told.contains(cause), "{cause}: {told}");
-        assert_eq!(told.contains("delete pvc"), cause == "replaceVolumes=true", "{told}");
+        let reported = message(&plan, "Degraded");
+        assert!(touches_nothing(&plan) && reported.contains(cause), "{cause}: {reported}");
+        assert_eq!(reported.contains("delete pvc"), cause == "replaceVolumes=true", "{reported}");
     }
 }
 
@@ -154,8 +154,8 @@ fn nothing_is_offered_for_a_class_that_is_known_to_be_missing() {
     (world.observed.has_class, world.kept().denial) = (Some(false), Some("cannot list".to_owned()));
     let asked = message(&world.plan(), "Degraded");
     (world.cluster.metadata.annotations, world.observed.keeping) = (None, None);
-    for told in [asked, message(&world.plan(), "Degraded")] {
-        assert!(told.ends_with("because StorageClass fast does not exist."), "{told}");
+    for reported in [asked, message(&world.plan(), "Degraded")] {
+        assert!(reported.ends_with("because StorageClass fast does not exist."), "{reported}");
     }
     world.observed.has_class = None;
     assert!(message(&world.plan(), "Degraded").ends_with("driftkv.io/replace-volumes=fast"));
@@ -192,8 +192,8 @@ fn a_cluster_sleeps_only_after_its_move_and_says_so() {
         world.cluster.spec.asleep = true;
         let plan = world.plan();
         assert_eq!((world.shape().pods, &plan.renew, &plan.members), (3, &awake.renew, &awake.members));
-        let told = message(&plan, "Progressing");
-        assert!(told.ends_with(" The cluster goes to sleep after the move to another StorageClass."), "{told}");
+        let reported = message(&plan, "Progressing");
+        assert!(reported.ends_with(" The cluster goes to sleep after the move to another StorageClass."), "{reported}");
     }
     let (mut done, mut refused) = (World::renewing(), World::renewing());
     (0..3).for_each(|ordinal| done.renew(ordinal));

@@ -208,7 +208,7 @@ fn objects_are_put_right_in_the_middle_of_an_experiment() {
 }
 
 #[test]
-fn a_full_index_is_told_and_its_hints_do_not_hold_up_the_rollout_that_brings_more_memory() {
+fn a_full_index_is_reported_and_its_hints_do_not_hold_up_the_rollout_that_brings_more_memory() {
     let mut world = World::outdated();
     world.node(0).hints.push(HintStatus { target: 101, hints: 4, ..HintStatus::default() });
     assert_eq!(replaced(&world.plan()), None);

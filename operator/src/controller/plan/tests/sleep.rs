@@ -25,8 +25,8 @@ fn a_cluster_sleeps_without_pods_and_remembers_its_data() {
     world.remember();
     let plan = world.plan();
     assert!(touches_nothing(&plan));
-    let told = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
-    assert_eq!(told, ["False/Asleep", "False/Asleep", "False/AsSpecified", "True/Asleep"]);
+    let reported = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
+    assert_eq!(reported, ["False/Asleep", "False/Asleep", "False/AsSpecified", "True/Asleep"]);
     assert_eq!((plan.status.phase, plan.status.cluster_id), (Phase::Asleep, before.cluster_id));
     assert_eq!(plan.status.nodes.iter().filter(|node| node.claim_uid.is_some()).count(), 3);
     world.cluster.spec.asleep = false;

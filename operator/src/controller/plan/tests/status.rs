@@ -131,7 +131,7 @@ fn a_node_that_is_away_for_a_moment_is_recovering_and_for_long_is_degraded() {
 }
 
 #[test]
-fn a_pod_that_cannot_be_created_is_told_with_the_reason() {
+fn a_pod_that_cannot_be_created_is_reported_with_the_reason() {
     for mut world in [World::empty(), World::serving()] {
         world.observed.pods.remove(&1);
         world.observed.nodes.remove(&1);
@@ -145,7 +145,7 @@ fn a_pod_that_cannot_be_created_is_told_with_the_reason() {
 }
 
 #[test]
-fn a_pod_that_stays_away_for_unknown_reasons_is_told_with_where_to_look() {
+fn a_pod_that_stays_away_for_unknown_reasons_is_reported_with_where_to_look() {
     let mut world = World::empty();
     world.observed.pods.clear();
     world.observed.nodes.clear();
@@ -160,21 +160,21 @@ fn a_pod_that_stays_away_for_unknown_reasons_is_told_with_where_to_look() {
 }
 
 #[test]
-fn a_full_disk_is_told_with_its_node_and_its_volume_until_it_has_space() {
+fn a_full_disk_is_reported_with_its_node_and_its_volume_until_it_has_space() {
     let mut world = World::serving();
     let disk = DiskStatus { bytes_free: 90 << 20, bytes_reserved: 102 << 20, is_full: true, ..DiskStatus::default() };
     world.node(1).disk = Some(disk.clone());
     let plan = world.plan();
     assert_eq!((said(&plan, "Degraded"), said(&plan, "Ready")), ("True/DiskFull".into(), "False/DiskFull".into()));
     assert_eq!((said(&plan, "Available").as_str(), plan.status.phase), ("True/QuorumServing", Phase::Degraded));
-    let told = message(&plan, "Degraded");
-    assert!(told.contains("demo-1 needs 102 MiB of free space on its volume data-demo-1"), "{told}");
+    let reported = message(&plan, "Degraded");
+    assert!(reported.contains("demo-1 needs 102 MiB of free space on its volume data-demo-1"), "{reported}");
     world.node(1).disk = Some(DiskStatus { is_full: false, ..disk });
     assert_eq!(said(&world.plan(), "Degraded"), "False/AsSpecified");
 }
 
 #[test]
-fn each_node_is_told_with_what_others_owe_it() {
+fn each_node_is_reported_with_what_others_owe_it() {
     let mut world = World::serving();
     world.node(0).hints.push(HintStatus { target: 101, hints: 3, ..HintStatus::default() });
     world.node(2).hints.push(HintStatus { target: 101, hints: 4, ..HintStatus::default() });
@@ -202,7 +202,7 @@ fn where_zones_came_from_is_remembered() {
 }
 
 #[test]
-fn zones_of_data_that_was_adopted_are_told_if_they_are_still_those_of_the_layout() {
+fn zones_of_data_that_was_adopted_are_reported_if_they_are_still_those_of_the_layout() {
     let mut world = World::serving();
     world.observed.zones = World::empty().observed.zones;
     assert_eq!(world.plan().status.zones_from, Some(ZoneSource::Nodes));
@@ -211,13 +211,13 @@ fn zones_of_data_that_was_adopted_are_told_if_they_are_still_those_of_the_layout
 }
 
 #[test]
-fn an_error_is_told_without_claiming_what_was_not_seen() {
+fn an_error_is_reported_without_claiming_what_was_not_seen() {
     let now = Timestamp::from_second(7).unwrap();
     let last = World::serving().plan().status;
     let error = Error::Deadline { what: "list pods".to_owned() };
     let before = last.conditions.clone();
     let status = with_error(Some(2), &before, last, &error, now);
-    let told: Vec<String> =
+    let reported: Vec<String> =
         status.conditions.iter().map(|c| format!("{} {} {}", c.type_, c.status, c.reason)).collect();
     let expected = [
         "Available Unknown ApiUnavailable",
@@ -225,7 +225,7 @@ fn an_error_is_told_without_claiming_what_was_not_seen() {
         "Degraded True ApiUnavailable",
         "Ready False ApiUnavailable",
     ];
-    assert_eq!(told, expected);
+    assert_eq!(reported, expected);
     assert_eq!(status.observed_generation, 2);
     assert!(status.conditions.iter().all(|condition| condition.observed_generation == Some(2)));
 }
@@ -258,8 +258,11 @@ fn keys_that_wait_are_counted_roughly_and_a_member_that_blocks_them_for_long_is_
     assert_eq!(said(&plan(120, 5_000), "Reaping"), "True/KeysWaiting");
     let blocked = plan(120, 99_000);
     assert_eq!(said(&blocked, "Reaping"), "False/MemberBlocks");
-    let told = message(&blocked, "Reaping");
-    assert!(["100 to 999 copies", "demo-2 is down", "data-demo-2"].iter().all(|part| told.contains(part)), "{told}");
+    let reported = message(&blocked, "Reaping");
+    assert!(
+        ["100 to 999 copies", "demo-2 is down", "data-demo-2"].iter().all(|part| reported.contains(part)),
+        "{reported}"
+    );
     assert_eq!(plan(950, 200_000).status, blocked.status);
 }
 

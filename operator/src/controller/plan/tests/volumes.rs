@@ -83,15 +83,15 @@ fn another_storage_class_makes_the_stateful_set_anew_while_no_node_has_a_volume(
 }
 
 #[test]
-fn without_a_class_in_the_spec_the_way_to_a_new_claim_is_told() {
+fn without_a_class_in_the_spec_the_way_to_a_new_claim_is_reported() {
     let mut world = World::unclaimed();
     world.cluster.spec.storage.class_name = None;
     world.write_objects();
-    let told = message(&world.plan(), "Degraded");
-    assert!(told.ends_with("run: kubectl -n db delete pvc data-demo-0"), "{told}");
+    let reported = message(&world.plan(), "Degraded");
+    assert!(reported.ends_with("run: kubectl -n db delete pvc data-demo-0"), "{reported}");
     world.volume(0).source = Some("monday-0".to_owned());
-    let told = message(&world.plan(), "Degraded");
-    assert!(told.contains("fills it from monday-0") && !told.contains("delete"), "{told}");
+    let reported = message(&world.plan(), "Degraded");
+    assert!(reported.contains("fills it from monday-0") && !reported.contains("delete"), "{reported}");
 }
 
 #[test]
@@ -161,8 +161,8 @@ fn ready_is_not_claimed_for_volumes_that_are_smaller_or_of_another_class() {
         };
         assert!(message(&world.plan(), "Ready").ends_with(end));
         let plan = world.plan();
-        let told = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
-        assert_eq!(told, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
+        let reported = ["Available", "Progressing", "Degraded", "Ready"].map(|kind| said(&plan, kind));
+        assert_eq!(reported, ["True/QuorumServing", "False/OtherVolumes", "True/OtherVolumes", "False/OtherVolumes"]);
         assert!(message(&plan, "Ready").contains(difference), "{}", message(&plan, "Ready"));
         assert_eq!(plan.status.volume_size.as_deref(), Some(size));
         assert_eq!(message(&plan, "Ready").contains("delete"), class != "slow");
