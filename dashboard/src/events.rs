@@ -68,7 +68,7 @@ impl Events {
         for condition @ (what, name) in now.symmetric_difference(&before) {
             let ran = |(other, of): &Condition| matches!(other, What::Process(_)) && of == name;
             let has_begun = now.contains(condition);
-            let is_news = match what {
+            let is_change = match what {
                 What::Process(_) => before.iter().any(ran),
                 What::Member | What::Plan(_) | What::Hints => true,
                 // A cut is noticed link by link, and its end is reported as a whole.
@@ -82,7 +82,7 @@ impl Events {
             };
             // The nodes that restart together share one event, whatever their boots are.
             let what = if matches!(what, What::Process(_)) { &What::Process(0) } else { what };
-            changes.entry((what, has_begun)).or_default().extend(is_news.then_some(name.as_str()));
+            changes.entry((what, has_begun)).or_default().extend(is_change.then_some(name.as_str()));
         }
         for ((what, has_begun), names) in changes.into_iter().filter(|(_, names)| !names.is_empty()) {
             let reported = if has_begun { Some(beginning(what, &list(&names))) } else { end(what, &list(&names)) };

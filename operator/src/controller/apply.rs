@@ -12,7 +12,7 @@ use serde_json::json;
 use driftkv_proto::ADMIN_PORT;
 
 use super::error::{Error, call, call_opt};
-use super::events::Happening;
+use super::events::NewEvent;
 use super::keeping;
 use super::names::{MANAGER, Names};
 use super::nodes::{NodeAdmin, NodeError};
@@ -29,7 +29,7 @@ pub async fn apply(
     admin: &dyn NodeAdmin,
     names: &Names,
     plan: &mut Plan,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<(), Error> {
     for change in &plan.apply {
         done.push(put(client, names, change).await?);
@@ -60,7 +60,7 @@ pub async fn apply(
         match ask(admin, &at(&ip, ADMIN_PORT), request).await {
             Ok(()) => {
                 tracing::info!(cluster = %names.cluster, namespace = %names.namespace, words = %message, "changed members");
-                done.push(Happening::normal(reason, message));
+                done.push(NewEvent::normal(reason, message));
             }
             Err(error) => {
                 let reported =
@@ -71,8 +71,8 @@ pub async fn apply(
     }
     for (claim, size) in &plan.enlarge {
         enlarge(client, names, claim, size, false).await?;
-        let happening = Happening::normal(Reason::GrowingVolumes, format!("Asked for {size} in {claim}."));
-        done.push(happening.to("PersistentVolumeClaim", claim));
+        let new_event = NewEvent::normal(Reason::GrowingVolumes, format!("Asked for {size} in {claim}."));
+        done.push(new_event.to("PersistentVolumeClaim", claim));
     }
     Ok(())
 }
@@ -100,18 +100,18 @@ pub(super) async fn enlarge(
     call_opt(&format!("enlarge PersistentVolumeClaim {claim}"), api.patch(claim, &params, &patch)).await.map(drop)
 }
 
-async fn put(client: &Client, names: &Names, change: &Change) -> Result<Happening, Error> {
+async fn put(client: &Client, names: &Names, change: &Change) -> Result<NewEvent, Error> {
     let (kind, name) = (change.wanted.kind, &change.wanted.name);
     let params = PatchParams::apply(MANAGER).force();
     let what = format!("apply {kind} {name}");
     call(&what, api(client, names, kind).patch(name, &params, &Patch::Apply(&change.wanted.body))).await?;
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %kind, %name, existed = change.exists, "applied");
     Ok(match change.exists {
-        true => Happening::normal(
+        true => NewEvent::normal(
             Reason::Applied,
             format!("Updated {kind} {name}, which differed from what the spec asks for."),
         ),
-        false => Happening::normal(Reason::Created, format!("Created {kind} {name}.")),
+        false => NewEvent::normal(Reason::Created, format!("Created {kind} {name}.")),
     }
     .to(kind, name))
 }
@@ -119,7 +119,7 @@ async fn put(client: &Client, names: &Names, change: &Change) -> Result<Happenin
 /// Changes some fields of an object that cannot be applied as a whole.
 ///
 /// The refusal may be about these very fields. The status has it already, so it fails no pass.
-async fn patch(client: &Client, names: &Names, part: &Wanted) -> Result<Option<Happening>, Error> {
+async fn patch(client: &Client, names: &Names, part: &Wanted) -> Result<Option<NewEvent>, Error> {
     let Wanted { kind, name, body } = part;
     let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
     let what = format!("patch {kind} {name}");
@@ -127,13 +127,13 @@ async fn patch(client: &Client, names: &Names, part: &Wanted) -> Result<Option<H
         Err(Error::Rejected { .. }) => Ok(None),
         answer => {
             let message = format!("Updated {kind} {name} as far as its members need it.");
-            answer.map(|_| Some(Happening::normal(Reason::Applied, message).to(kind, name)))
+            answer.map(|_| Some(NewEvent::normal(Reason::Applied, message).to(kind, name)))
         }
     }
 }
 
 /// Takes one step towards a volume of another StorageClass.
-async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<Happening, Error> {
+async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<NewEvent, Error> {
     let message = match renewal {
         Renewal::Keep { cluster_id, claim, incarnation } => {
             keeping::keep(client, cluster_id, claim, *incarnation).await?;
@@ -153,10 +153,10 @@ async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<Happ
         }
     };
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, words = %message, "replacing volumes");
-    Ok(Happening::normal(Reason::ReplacingVolumes, message))
+    Ok(NewEvent::normal(Reason::ReplacingVolumes, message))
 }
 
-async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<Happening, Error> {
+async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<NewEvent, Error> {
     let Doomed { kind, name, uid, why, keeps_pods } = doomed;
     let mut params = by_uid(uid);
     if *keeps_pods {
@@ -165,16 +165,16 @@ async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<Happen
     let what = format!("delete {kind} {name}");
     call_opt(&what, api(client, names, *kind).delete(name, &params)).await?;
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %kind, %name, "swept");
-    Ok(Happening::normal(Reason::Swept, format!("Deleted {kind} {name}, {why}.")).to(kind, name))
+    Ok(NewEvent::normal(Reason::Swept, format!("Deleted {kind} {name}, {why}.")).to(kind, name))
 }
 
 /// Deletes the pod, and leaves it its usual time to end.
-async fn replace(client: &Client, names: &Names, replacement: &Replacement) -> Result<Happening, Error> {
+async fn replace(client: &Client, names: &Names, replacement: &Replacement) -> Result<NewEvent, Error> {
     let Replacement { pod, uid, why } = replacement;
     let pods: Api<Pod> = Api::namespaced(client.clone(), &names.namespace);
     call_opt(&format!("delete pod {pod}"), pods.delete(pod, &by_uid(uid))).await?;
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %pod, %why, "replacing");
-    Ok(Happening::normal(Reason::PodReplaced, format!("Replacing {pod}: {why}.")).to("Pod", pod))
+    Ok(NewEvent::normal(Reason::PodReplaced, format!("Replacing {pod}: {why}.")).to("Pod", pod))
 }
 
 fn by_uid(uid: &str) -> DeleteParams {
@@ -186,7 +186,7 @@ fn by_uid(uid: &str) -> DeleteParams {
 /// Sends the layout to all nodes at once.
 ///
 /// Errors: a node refuses or does not answer. The next pass asks it again.
-async fn give_layout(admin: &dyn NodeAdmin, bootstrap: &Bootstrap) -> Result<Happening, Error> {
+async fn give_layout(admin: &dyn NodeAdmin, bootstrap: &Bootstrap) -> Result<NewEvent, Error> {
     let gifts = bootstrap.ips.iter().map(|ip| {
         let request = bootstrap.request.clone();
         async move { admin.bootstrap(&at(ip, ADMIN_PORT), request).await }
@@ -201,20 +201,20 @@ async fn give_layout(admin: &dyn NodeAdmin, bootstrap: &Bootstrap) -> Result<Hap
         bootstrap.ips.len(),
     );
     tracing::info!(nodes, resumed = bootstrap.is_resumed, "bootstrapped");
-    Ok(Happening::normal(Reason::Bootstrapped, format!("{begun}: {nodes} nodes received their first layout.")))
+    Ok(NewEvent::normal(Reason::Bootstrapped, format!("{begun}: {nodes} nodes received their first layout.")))
 }
 
 /// Has another node lead. If it refuses, the next pass asks again, because the leader goes on meanwhile.
-async fn hand_over(admin: &dyn NodeAdmin, names: &Names, next: &HandOver) -> Happening {
+async fn hand_over(admin: &dyn NodeAdmin, names: &Names, next: &HandOver) -> NewEvent {
     let HandOver { from, to, ip, .. } = next;
     match admin.lead(&at(ip, ADMIN_PORT), next.request()).await {
         Ok(reply) => {
             tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %from, %to, version = reply.version, "handed over");
-            Happening::normal(Reason::LeaderMoved, format!("{to} leads instead of {from}, which is replaced next."))
+            NewEvent::normal(Reason::LeaderMoved, format!("{to} leads instead of {from}, which is replaced next."))
         }
         Err(error) => {
             let message = format!("{to} did not take over from {from} yet, which is replaced after that: {error}");
-            Happening::warning(Reason::LeaderMoved, message)
+            NewEvent::warning(Reason::LeaderMoved, message)
         }
     }
 }
@@ -222,21 +222,18 @@ async fn hand_over(admin: &dyn NodeAdmin, names: &Names, next: &HandOver) -> Hap
 /// Asks one node after the other to have the new zones agreed on.
 ///
 /// The cluster serves just as well with old zones. So a refusal is reported, and fails no pass.
-async fn rezone(admin: &dyn NodeAdmin, names: &Names, rezoning: &Rezoning) -> Happening {
+async fn rezone(admin: &dyn NodeAdmin, names: &Names, rezoning: &Rezoning) -> NewEvent {
     let mut refusals = Vec::new();
     for ip in &rezoning.ips {
         match admin.edit_layout(&at(ip, ADMIN_PORT), rezoning.request.clone()).await {
             Ok(reply) => {
                 let (version, message) = (reply.version, &rezoning.message);
                 tracing::info!(cluster = %names.cluster, namespace = %names.namespace, version, words = %message, "changed zones");
-                return Happening::normal(Reason::ZonesChanged, format!("{message}. Layout {version} says so."));
+                return NewEvent::normal(Reason::ZonesChanged, format!("{message}. Layout {version} says so."));
             }
             Err(error) => refusals.push(error.to_string()),
         }
     }
     let why = refusals.pop().unwrap_or_else(|| "no node serves".to_owned());
-    Happening::warning(
-        Reason::ZonesOutdated,
-        format!("{}, but the layout does not say so yet: {why}", rezoning.message),
-    )
+    NewEvent::warning(Reason::ZonesOutdated, format!("{}, but the layout does not say so yet: {why}", rezoning.message))
 }

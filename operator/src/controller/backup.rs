@@ -16,7 +16,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt};
 
 use super::error::Error;
-use super::events::Happening;
+use super::events::NewEvent;
 use super::metrics::BackupFigures;
 use super::nodes::{NodeAdmin, NodeError};
 use super::observe::{all_claims, at};
@@ -40,7 +40,7 @@ pub async fn pass(
     inputs: &Inputs<'_>,
     signer: &Signer,
     plan: &mut Plan,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<BackupFigures, Error> {
     let mut listed = objects::list(client, inputs.names).await?;
     for object in listed.iter_mut().flatten() {
@@ -87,7 +87,7 @@ pub async fn pass(
             None => say(inputs, plan, BACKED_UP, step.reason == Reason::BackupDone, step.reason, message.clone()),
         }
         if backup.stage != Some(step.reason) {
-            done.push(Happening { is_warning: has_failed(step.reason), ..Happening::normal(step.reason, message) });
+            done.push(NewEvent { is_warning: has_failed(step.reason), ..NewEvent::normal(step.reason, message) });
         }
     }
     let of_this_data =

@@ -15,7 +15,7 @@ use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, ListParams, Preconditions};
 
 use super::error::{Error, call, call_opt};
-use super::events::{Happening, transitions};
+use super::events::{NewEvent, transitions};
 use super::names::{ANNOTATION_EXPERIMENT, ANNOTATION_PAUSED, LABEL_CHAOS, Names, pause};
 use super::nodes::{FaultsError, NodeAdmin};
 use super::observe::at;
@@ -39,7 +39,7 @@ pub async fn pass(
     context: &Context,
     admin: &dyn NodeAdmin,
     cluster: &mut KVCluster,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<Option<Duration>, Error> {
     let names = Names::new(cluster);
     let mut refusals = BTreeMap::new();
@@ -177,7 +177,7 @@ async fn record(
     names: &Names,
     cluster: &mut KVCluster,
     next: &ChaosPlan,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<(), Error> {
     let before = cluster.status.clone().unwrap_or_default();
     let after = with_chaos(cluster.metadata.generation, &before, next, context.clock.now());
@@ -198,7 +198,7 @@ async fn act(
     names: &Names,
     acts: &[Act],
     addresses: &BTreeMap<String, String>,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<BTreeMap<String, String>, Error> {
     let asked = acts.iter().map(|act| async move {
         match act {
@@ -236,7 +236,7 @@ async fn act(
     Ok(refusals)
 }
 
-async fn kill(context: &Context, names: &Names, pod: &str, uid: &str) -> Result<Happening, Error> {
+async fn kill(context: &Context, names: &Names, pod: &str, uid: &str) -> Result<NewEvent, Error> {
     let pods: Api<Pod> = Api::namespaced(context.client.clone(), &names.namespace);
     let params = DeleteParams {
         grace_period_seconds: Some(KILL_GRACE_S),
@@ -249,5 +249,5 @@ async fn kill(context: &Context, names: &Names, pod: &str, uid: &str) -> Result<
         Err(error) => return Err(error),
     }
     tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %pod, "killed, as an experiment asks");
-    Ok(Happening::normal(Reason::ChaosKill, format!("Killed {pod}, as the experiment asks.")).to("Pod", pod))
+    Ok(NewEvent::normal(Reason::ChaosKill, format!("Killed {pod}, as the experiment asks.")).to("Pod", pod))
 }

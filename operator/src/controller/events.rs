@@ -16,7 +16,7 @@ const NOTE_BYTES_MAX: usize = 1_000;
 
 /// Something that happened, and becomes an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Happening {
+pub struct NewEvent {
     /// Whether it is a problem.
     pub is_warning: bool,
     /// The reason, one of [`Reason`].
@@ -28,20 +28,20 @@ pub struct Happening {
     pub object: Option<(String, String)>,
 }
 
-impl Happening {
+impl NewEvent {
     /// An event that is no problem.
-    pub fn normal(reason: Reason, note: impl Into<String>) -> Happening {
-        Happening { is_warning: false, reason: reason.to_string(), note: note.into(), object: None }
+    pub fn normal(reason: Reason, note: impl Into<String>) -> NewEvent {
+        NewEvent { is_warning: false, reason: reason.to_string(), note: note.into(), object: None }
     }
 
     /// An event that somebody should look at.
-    pub fn warning(reason: Reason, note: impl Into<String>) -> Happening {
-        Happening { is_warning: true, ..Happening::normal(reason, note) }
+    pub fn warning(reason: Reason, note: impl Into<String>) -> NewEvent {
+        NewEvent { is_warning: true, ..NewEvent::normal(reason, note) }
     }
 
     /// The same event, about another object than the KVCluster.
-    pub fn to(self, kind: impl ToString, name: &str) -> Happening {
-        Happening { object: Some((kind.to_string(), name.to_owned())), ..self }
+    pub fn to(self, kind: impl ToString, name: &str) -> NewEvent {
+        NewEvent { object: Some((kind.to_string(), name.to_owned())), ..self }
     }
 }
 
@@ -49,36 +49,36 @@ impl Happening {
 ///
 /// These are a new problem, a new reason or other advice in Degraded, Ready turning true, and each
 /// step of an experiment or of security.
-pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<Happening> {
+pub fn transitions(before: &[Condition], after: &[Condition]) -> Vec<NewEvent> {
     let find = |all: &[Condition], kind: &str| all.iter().find(|condition| condition.type_ == kind).cloned();
-    let mut happenings = Vec::new();
+    let mut new_events = Vec::new();
     if let Some(now) = find(after, "Degraded") {
         let was = find(before, "Degraded");
         let is_new = was.as_ref().is_none_or(|was| was.status != now.status || is_other_problem(was, &now));
         if is_new && now.status == "True" {
-            happenings.push(Happening { is_warning: true, reason: now.reason, note: now.message, object: None });
+            new_events.push(NewEvent { is_warning: true, reason: now.reason, note: now.message, object: None });
         }
     }
     if let Some(now) = find(after, "Ready") {
         let was_true = find(before, "Ready").is_some_and(|was| was.status == "True");
         if now.status == "True" && !was_true {
             let note = format!("Ready: {}", now.message);
-            happenings.push(Happening { is_warning: false, reason: now.reason, note, object: None });
+            new_events.push(NewEvent { is_warning: false, reason: now.reason, note, object: None });
         }
     }
-    happenings.extend(find(after, CHAOS_ACTIVE).and_then(|now| experiment(find(before, CHAOS_ACTIVE), now)));
+    new_events.extend(find(after, CHAOS_ACTIVE).and_then(|now| experiment(find(before, CHAOS_ACTIVE), now)));
     let secured = find(after, SECURED).and_then(|now| security(find(before, SECURED), now));
-    happenings.extend(secured.filter(|new| happenings.iter().all(|reported| reported.note != new.note)));
-    happenings
+    new_events.extend(secured.filter(|new| new_events.iter().all(|reported| reported.note != new.note)));
+    new_events
 }
 
 /// The event for a new reason of `Secured`. A cluster that has always been unsecured causes none.
-fn security(was: Option<Condition>, now: Condition) -> Option<Happening> {
+fn security(was: Option<Condition>, now: Condition) -> Option<NewEvent> {
     let is_one_of = |reasons: &[Reason]| reasons.iter().any(|reason| reason.to_string() == now.reason);
     let is_warning =
         is_one_of(&[Reason::FolderProblem, Reason::KeysGone, Reason::SecurityDropped, Reason::SecurityOutdated]);
     let is_new = was.map_or(!is_one_of(&[Reason::Open]), |was| was.reason != now.reason);
-    is_new.then_some(Happening { is_warning, reason: now.reason, note: now.message, object: None })
+    is_new.then_some(NewEvent { is_warning, reason: now.reason, note: now.message, object: None })
 }
 
 /// Whether the condition names another problem than before.
@@ -102,7 +102,7 @@ fn without_times(message: &str) -> Vec<&str> {
 }
 
 /// The event for a new step of an experiment. A refusal is also new if only its message changed.
-fn experiment(was: Option<Condition>, now: Condition) -> Option<Happening> {
+fn experiment(was: Option<Condition>, now: Condition) -> Option<NewEvent> {
     let is_bad = [
         Reason::ChaosInvalid,
         Reason::ChaosNotPermitted,
@@ -115,18 +115,18 @@ fn experiment(was: Option<Condition>, now: Condition) -> Option<Happening> {
     let is_new = was.is_none_or(|was| {
         was.status != now.status || was.reason != now.reason || (is_bad && was.message != now.message)
     });
-    is_new.then_some(Happening { is_warning: is_bad, reason: now.reason, note: now.message, object: None })
+    is_new.then_some(NewEvent { is_warning: is_bad, reason: now.reason, note: now.message, object: None })
 }
 
 /// Writes the events, in order.
-pub async fn publish(recorder: &Recorder, about: &ObjectReference, happenings: &[Happening]) {
-    for happening in happenings {
+pub async fn publish(recorder: &Recorder, about: &ObjectReference, new_events: &[NewEvent]) {
+    for new_event in new_events {
         let event = Event {
-            type_: if happening.is_warning { EventType::Warning } else { EventType::Normal },
-            reason: happening.reason.clone(),
-            note: Some(cut(&happening.note)),
-            action: action(&happening.note),
-            secondary: happening.object.as_ref().map(|(kind, name)| ObjectReference {
+            type_: if new_event.is_warning { EventType::Warning } else { EventType::Normal },
+            reason: new_event.reason.clone(),
+            note: Some(cut(&new_event.note)),
+            action: action(&new_event.note),
+            secondary: new_event.object.as_ref().map(|(kind, name)| ObjectReference {
                 kind: Some(kind.clone()),
                 name: Some(name.clone()),
                 namespace: about.namespace.clone(),
@@ -134,7 +134,7 @@ pub async fn publish(recorder: &Recorder, about: &ObjectReference, happenings: &
             }),
         };
         if let Err(error) = call("write an event", recorder.publish(&event, about)).await {
-            tracing::warn!(%error, reason = %happening.reason, "an event was not written");
+            tracing::warn!(%error, reason = %new_event.reason, "an event was not written");
         }
     }
 }
@@ -189,7 +189,7 @@ mod tests {
         let refused = said("False", Reason::ChaosInvalid, "line 3");
         let otherwise = said("False", Reason::ChaosInvalid, "line 4");
         let reported = |before: &[Condition], after: &[Condition]| -> Vec<bool> {
-            transitions(before, after).iter().map(|happening| happening.is_warning).collect()
+            transitions(before, after).iter().map(|new_event| new_event.is_warning).collect()
         };
         assert_eq!(reported(&[], &active), [false]);
         assert!(reported(&active, &more).is_empty() && reported(&refused, &refused).is_empty());

@@ -10,7 +10,7 @@ use kube::runtime::controller::Action;
 use serde_json::{Map, Value, json};
 
 use super::error::{Error, call_opt};
-use super::events::{Happening, publish};
+use super::events::{NewEvent, publish};
 use super::names::Names;
 use super::plan;
 use super::reason::Reason;
@@ -59,7 +59,7 @@ pub(super) async fn report(context: &Context, metadata: &ObjectMeta, why: &str) 
         uid: Some(uid),
         ..ObjectReference::default()
     };
-    publish(&context.recorder, &about, &[Happening::warning(Reason::InvalidSpec, message)]).await;
+    publish(&context.recorder, &about, &[NewEvent::warning(Reason::InvalidSpec, message)]).await;
     Ok(Action::await_change())
 }
 

@@ -5,7 +5,7 @@
 //! Not here: what follows from it (`plan`).
 
 mod absent;
-mod news;
+mod events;
 mod pods;
 #[cfg(test)]
 mod tests;

@@ -24,7 +24,7 @@ use super::chaos;
 use super::clock::Clock;
 use super::election::Term;
 use super::error::{Error, call, call_opt, pause};
-use super::events::{Happening, publish, transitions};
+use super::events::{NewEvent, publish, transitions};
 use super::homes::Homes;
 use super::invalid;
 use super::kind::Kind;
@@ -234,7 +234,7 @@ async fn secure(
     cluster: &KVCluster,
     security: Security,
     observed: Option<&Observed>,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Outcome {
     let glanced = match observed.is_none() && security.needs_nodes(cluster) {
         true => glance(&context.client, admin, &Names::new(cluster), &context.clock).await.ok(),
@@ -261,7 +261,7 @@ async fn pass(
     mut observed: Observed,
     secured: &Outcome,
     ready: &Ready,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
     phases: &mut Phases,
 ) -> (KVClusterStatus, Result<Action, Error>) {
     let (names, before) = (&Names::new(cluster), &cluster.status.clone().unwrap_or_default());

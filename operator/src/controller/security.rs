@@ -31,7 +31,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{Client, ResourceExt};
 
 use super::error::Error;
-use super::events::Happening;
+use super::events::NewEvent;
 use super::names::{ANNOTATION_FORMER_USERS, Names, pause};
 use super::nodes::{NodeAdmin, Trust};
 use super::observe::{Observed, at};
@@ -86,7 +86,7 @@ struct Step<'a> {
     nodes: &'a dyn NodeAdmin,
     /// `None`: pods and nodes could not be observed.
     seen: Option<Seen<'a>>,
-    done: &'a mut Vec<Happening>,
+    done: &'a mut Vec<NewEvent>,
     outcome: Outcome,
 }
 
@@ -118,7 +118,7 @@ impl Security {
         nodes: &dyn NodeAdmin,
         observed: Option<&Observed>,
         now: Timestamp,
-        done: &mut Vec<Happening>,
+        done: &mut Vec<NewEvent>,
     ) -> Outcome {
         let seen = observed.map(|observed| Seen::of(cluster, observed));
         let outcome = Outcome { ca_generation: course::remembered(cluster), ..Outcome::default() };
@@ -217,7 +217,7 @@ impl Step<'_> {
         );
         if !dropped.is_empty() {
             let message = format!("Revoked {}, which spec.security no longer has.", dropped.join(", "));
-            self.done.push(Happening::warning(Reason::Revoked, message));
+            self.done.push(NewEvent::warning(Reason::Revoked, message));
         }
         let is_node_right = self.attempt(node).await && is_node_right;
         let is_opening = credentials.mode() == SecurityMode::Disabled;
@@ -321,9 +321,9 @@ impl Step<'_> {
     async fn write(&mut self, write: Option<Write>) -> Result<Option<Secret>, Error> {
         let Some(write) = write else { return Ok(None) };
         let written = self.secrets.write(&write).await?;
-        let happening = write.happening();
-        tracing::info!(cluster = %self.names.cluster, namespace = %self.names.namespace, words = %happening.note, "security");
-        self.done.push(happening);
+        let new_event = write.new_event();
+        tracing::info!(cluster = %self.names.cluster, namespace = %self.names.namespace, words = %new_event.note, "security");
+        self.done.push(new_event);
         self.outcome.again = Some(MOVING);
         Ok(written)
     }

@@ -150,8 +150,8 @@ impl World {
         for pod in self.running(cluster) {
             let disk = self.disk_mut(&pod);
             let has_left = layout.former.iter().any(|former| former.incarnation == disk.incarnation);
-            let is_news = disk.layout.as_ref().is_none_or(|own| own.version < layout.version);
-            if is_news && (has_left || has_member(layout, disk.incarnation)) {
+            let is_change = disk.layout.as_ref().is_none_or(|own| own.version < layout.version);
+            if is_change && (has_left || has_member(layout, disk.incarnation)) {
                 disk.layout = Some(layout.clone());
                 disk.hold.take_if(|_| disk.copy_of.is_some());
                 disk.copy_of = None;

@@ -66,7 +66,7 @@ impl Follower {
             _ if waited >= SILENT_MAX => Some(Outcome::Silent),
             _ => None,
         };
-        let line = outcome.is_none().then(|| self.news("asked for", "asked for".to_owned())).flatten();
+        let line = outcome.is_none().then(|| self.if_changed("asked for", "asked for".to_owned())).flatten();
         (line, outcome)
     }
 
@@ -81,11 +81,11 @@ impl Follower {
         };
         let steps = steps(now, &message);
         let line = format!("{steps}{}", picture::ending(now, at));
-        (self.news(&steps, line), outcome)
+        (self.if_changed(&steps, line), outcome)
     }
 
     /// Returns `line` if `key` is new.
-    fn news(&mut self, key: &str, line: String) -> Option<String> {
+    fn if_changed(&mut self, key: &str, line: String) -> Option<String> {
         let is_new = self.reported != key;
         key.clone_into(&mut self.reported);
         is_new.then_some(line)

@@ -74,16 +74,16 @@ impl Merge {
     /// Takes the next line for each node whose last line was shown. Returns whether anything
     /// arrived.
     fn fill(&mut self, context: &mut Context<'_>) -> bool {
-        let mut has_news = false;
+        let mut has_new_lines = false;
         for node in self.nodes.iter_mut().filter(|node| node.head.is_none() && !node.has_ended) {
             match node.lines.poll_recv(context) {
                 Poll::Pending => continue,
                 Poll::Ready(Some(line)) => node.head = Some(line),
                 Poll::Ready(None) => node.has_ended = true,
             }
-            has_news = true;
+            has_new_lines = true;
         }
-        has_news
+        has_new_lines
     }
 
     /// The node with the oldest line. A line without a time comes first. Among equal times, the

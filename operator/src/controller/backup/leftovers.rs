@@ -8,7 +8,7 @@ use kube::Client;
 use kube::api::ListParams;
 
 use crate::controller::error::Error;
-use crate::controller::events::Happening;
+use crate::controller::events::NewEvent;
 use crate::controller::plan::Inputs;
 use crate::controller::plan::backup::Asked;
 use crate::controller::plan::leftovers::{in_turn, leaving_claims, of_deleted, of_failed};
@@ -22,7 +22,7 @@ pub(super) async fn of_cluster(
     inputs: &Inputs<'_>,
     backups: &[Asked<'_>],
     has_all_objects: bool,
-) -> Result<Vec<Happening>, Error> {
+) -> Result<Vec<NewEvent>, Error> {
     let (namespace, mut leftovers) = (&inputs.names.namespace, Vec::new());
     let ours = ListParams::default().labels(&format!("{LABEL_CLUSTER}={}", inputs.names.cluster));
     let (objects, leaving) = (snapshots::readable(client, namespace, ours).await?, leaving_claims(inputs));
@@ -46,7 +46,7 @@ pub(super) async fn of_backup(
     clear(client, namespace, of_failed(backup, &snapshots, &[], now)).await.map(drop)
 }
 
-async fn clear(client: &Client, namespace: &str, leftovers: Vec<Snapshot>) -> Result<Vec<Happening>, Error> {
+async fn clear(client: &Client, namespace: &str, leftovers: Vec<Snapshot>) -> Result<Vec<NewEvent>, Error> {
     let mut done = Vec::new();
     for snapshot in leftovers {
         match snapshots::delete(client, namespace, &snapshot).await {
@@ -57,7 +57,7 @@ async fn clear(client: &Client, namespace: &str, leftovers: Vec<Snapshot>) -> Re
             Ok(()) => {
                 let message =
                     format!("Deleted VolumeSnapshot {}, which its backup has left unfinished.", snapshot.name);
-                done.push(Happening::normal(Reason::Swept, message).to("VolumeSnapshot", &snapshot.name));
+                done.push(NewEvent::normal(Reason::Swept, message).to("VolumeSnapshot", &snapshot.name));
             }
         }
     }

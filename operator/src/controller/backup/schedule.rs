@@ -9,7 +9,7 @@ use kube::{Client, ResourceExt};
 
 use super::{objects, say};
 use crate::controller::error::{Error, call, call_opt};
-use crate::controller::events::Happening;
+use crate::controller::events::NewEvent;
 use crate::controller::names::MANAGER;
 use crate::controller::observe::all_claims;
 use crate::controller::plan::authorship::{SCHEDULED, Signer};
@@ -30,7 +30,7 @@ pub(super) async fn follow(
     signer: &Signer,
     backups: Option<&[KVBackup]>,
     plan: &mut Plan,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<Option<Timestamp>, Error> {
     let (Some(spec), now) = (&inputs.cluster.spec.backups, inputs.now) else { return Ok(None) };
     let schedule = Schedule::parse(spec, now);
@@ -87,7 +87,7 @@ async fn prune(
     inputs: &Inputs<'_>,
     backups: &[KVBackup],
     keep: u32,
-    done: &mut Vec<Happening>,
+    done: &mut Vec<NewEvent>,
 ) -> Result<Option<Spared>, Error> {
     if surplus(backups, keep, |_| true).is_empty() {
         return Ok(None);
@@ -117,7 +117,7 @@ async fn prune(
         );
         call_opt(&format!("delete KVBackup {name}"), api.delete(&name, &params)).await?;
         let message = format!("Deleted the scheduled backup {name} with its snapshots, as spec.backups.keep says.");
-        done.push(Happening::normal(Reason::Swept, message).to("KVBackup", &name));
+        done.push(NewEvent::normal(Reason::Swept, message).to("KVBackup", &name));
         // Unready snapshots of one claim must not go together (`plan/leftovers.rs`).
         if own.values().any(|snapshot| !snapshot.is_ready) {
             break;

@@ -12,7 +12,7 @@ use super::super::error::{Error, call};
 use super::super::kind::Kind;
 use super::super::names::Names;
 use super::Observed;
-use super::news::{News, about};
+use super::events::{ObservedEvent, about};
 
 /// The reason of the events that report pods and claims that the API server refused.
 const REFUSED: &str = "FailedCreate";
@@ -34,9 +34,9 @@ pub(super) async fn absent(
     if missing.is_empty() {
         return Ok(absent);
     }
-    let news = about(client, names, &set.uid).await;
+    let events = about(client, names, &set.uid).await;
     let made_s = observed.pods.values().map(|pod| pod.made_s).max().unwrap_or_default();
-    let refused = |ordinal: &u32| Some((*ordinal, refusal(&news, &names.node(*ordinal), made_s)?));
+    let refused = |ordinal: &u32| Some((*ordinal, refusal(&events, &names.node(*ordinal), made_s)?));
     absent.extend(missing.iter().filter_map(refused));
     let unexplained: Vec<u32> = missing.into_iter().filter(|ordinal| !absent.contains_key(ordinal)).collect();
     for ordinal in unexplained.into_iter().take(NAMESAKES_MAX) {
@@ -50,10 +50,10 @@ pub(super) async fn absent(
 /// How the API server refused `pod`, if that is why it does not exist.
 ///
 /// `made_s`: when the newest of the other pods was created. An older refusal was overcome.
-pub(super) fn refusal(news: &[News], pod: &str, made_s: i64) -> Option<String> {
+pub(super) fn refusal(events: &[ObservedEvent], pod: &str, made_s: i64) -> Option<String> {
     let creation = format!("create Pod {pod} in ");
-    let attempts = news.iter().filter(|news| news.message.contains(&creation));
-    let last = attempts.max_by_key(|news| (news.at_s, news.reason != REFUSED))?;
+    let attempts = events.iter().filter(|event| event.message.contains(&creation));
+    let last = attempts.max_by_key(|event| (event.at_s, event.reason != REFUSED))?;
     let (_, why) = last.message.split_once("failed error: ")?;
     (last.reason == REFUSED && last.at_s >= made_s).then(|| format!("Kubernetes refuses it: {why}"))
 }

@@ -10,7 +10,7 @@ use kube::{Client, ResourceExt};
 
 use super::super::names::{LABEL_ZONE, Names};
 use super::super::resources::FOLDER;
-use super::news::{News, about};
+use super::events::{ObservedEvent, about};
 
 /// The annotation that `kubectl rollout restart` puts into the template of the pods.
 pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
@@ -159,10 +159,11 @@ pub(super) async fn explain_waits(client: &Client, names: &Names, pods: &mut BTr
 }
 
 /// What the newest event says, if it reports that a pod cannot be set up. An older one was overcome.
-pub(super) fn failed_setup(news: &[News]) -> Option<String> {
-    let is_failure =
-        |news: &News| ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"].contains(&news.reason.as_str());
-    let last = news.iter().max_by_key(|news| (news.at_s, is_failure(news)))?;
+pub(super) fn failed_setup(events: &[ObservedEvent]) -> Option<String> {
+    let is_failure = |event: &ObservedEvent| {
+        ["FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox"].contains(&event.reason.as_str())
+    };
+    let last = events.iter().max_by_key(|event| (event.at_s, is_failure(event)))?;
     is_failure(last).then(|| format!("{}: {}", last.reason, last.message))
 }
 

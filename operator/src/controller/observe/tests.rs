@@ -6,7 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::absent::{refusal, stranger};
-use super::news::News;
+use super::events::ObservedEvent;
 use super::pods::{PodView, failed_setup, view};
 use super::{Hitch, Known, VolumeView, at, meant, volumes, zone};
 use crate::controller::names::Names;
@@ -113,19 +113,22 @@ fn addresses_of_both_families_can_be_dialled() {
 
 #[test]
 fn a_pod_is_refused_until_it_or_a_later_one_was_created() {
-    let news =
-        |at_s: i64, reason: &str, message: &str| News { at_s, reason: reason.to_owned(), message: message.to_owned() };
+    let event = |at_s: i64, reason: &str, message: &str| ObservedEvent {
+        at_s,
+        reason: reason.to_owned(),
+        message: message.to_owned(),
+    };
     let message = "create Pod demo-1 in StatefulSet demo failed error: pods \"demo-1\" is forbidden: exceeded quota";
-    let refused = news(10, "FailedCreate", message);
-    let claimed = news(10, "SuccessfulCreate", "create Claim data-demo-1 Pod demo-1 in StatefulSet demo success");
-    let made = news(11, "SuccessfulCreate", "create Pod demo-1 in StatefulSet demo successful");
+    let refused = event(10, "FailedCreate", message);
+    let claimed = event(10, "SuccessfulCreate", "create Claim data-demo-1 Pod demo-1 in StatefulSet demo success");
+    let made = event(11, "SuccessfulCreate", "create Pod demo-1 in StatefulSet demo successful");
     let why = "Kubernetes refuses it: pods \"demo-1\" is forbidden: exceeded quota";
     let known = [claimed, refused.clone()];
     assert_eq!(refusal(&known, "demo-1", 10).as_deref(), Some(why));
     assert_eq!(refusal(&known, "demo-1", 11), None, "another pod was created since");
     assert_eq!(refusal(&known, "demo-11", 0), None);
     assert_eq!(refusal(&[refused.clone(), made], "demo-1", 0), None);
-    let combined = News { message: format!("(combined from similar events): {message}"), ..refused };
+    let combined = ObservedEvent { message: format!("(combined from similar events): {message}"), ..refused };
     assert_eq!(refusal(&[combined], "demo-1", 0).as_deref(), Some(why));
 }
 
@@ -195,9 +198,10 @@ fn a_sidecar_is_named_and_a_pod_that_is_being_deleted_is_not_stuck() {
 
 #[test]
 fn a_mount_that_failed_counts_until_something_else_happens() {
-    let news = |at_s: i64, reason: &str| News { at_s, reason: reason.to_owned(), message: "words".to_owned() };
-    assert_eq!(failed_setup(&[news(1, "FailedMount"), news(1, "Scheduled")]).unwrap(), "FailedMount: words");
-    assert_eq!(failed_setup(&[news(1, "FailedMount"), news(2, "Pulling")]), None);
+    let event =
+        |at_s: i64, reason: &str| ObservedEvent { at_s, reason: reason.to_owned(), message: "words".to_owned() };
+    assert_eq!(failed_setup(&[event(1, "FailedMount"), event(1, "Scheduled")]).unwrap(), "FailedMount: words");
+    assert_eq!(failed_setup(&[event(1, "FailedMount"), event(2, "Pulling")]), None);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use super::super::names::{
 use super::super::plan::is_less;
 use super::super::snapshots;
 use super::Observed;
-use super::news::about;
+use super::events::about;
 use super::pods::PodView;
 use crate::crd::{KVCluster, snapshot};
 use crate::spec::StorageSpec;
@@ -83,10 +83,10 @@ pub struct VolumeView {
     pub is_bound: bool,
     /// When the claim was created.
     pub created_at: Timestamp,
-    /// Whether `news` is a failure to make the volume from its source.
+    /// Whether `last_event` is a failure to make the volume from its source.
     pub has_failed: bool,
     /// The last event of a claim that keeps a pod from running.
-    pub news: Option<String>,
+    pub last_event: Option<String>,
 }
 
 impl VolumeView {
@@ -141,13 +141,13 @@ pub(super) async fn volumes(
     let waiting =
         volumes.iter_mut().find(|(ordinal, volume)| !volume.is_bound && pods.get(*ordinal).is_some_and(is_waiting));
     if let Some((_, volume)) = waiting {
-        volume.news = about(client, names, &volume.uid).await.pop().map(|news| news.message);
+        volume.last_event = about(client, names, &volume.uid).await.pop().map(|event| event.message);
     }
     let filling = volumes.iter_mut().filter(|(at, it)| !it.is_bound && it.source.is_some() && pods.contains_key(at));
     for (_, volume) in filling.take(FILLING_MAX) {
-        let mut news = about(client, names, &volume.uid).await.into_iter();
-        if let Some(failure) = news.rfind(|news| news.reason == "ProvisioningFailed") {
-            (volume.news, volume.has_failed) = (Some(format!("{:.200}", failure.message)), true);
+        let mut events = about(client, names, &volume.uid).await.into_iter();
+        if let Some(failure) = events.rfind(|event| event.reason == "ProvisioningFailed") {
+            (volume.last_event, volume.has_failed) = (Some(format!("{:.200}", failure.message)), true);
         }
     }
     for (ordinal, volume) in &mut volumes {

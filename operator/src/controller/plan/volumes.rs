@@ -246,7 +246,7 @@ pub(super) fn smallest(inputs: &Inputs<'_>) -> Option<String> {
 pub(super) fn awaited(inputs: &Inputs<'_>, pod: &PodView) -> Option<String> {
     let volume = inputs.observed.volumes.as_ref()?.get(&pod.ordinal)?;
     let class = volume.class.as_ref().map_or("no StorageClass".to_owned(), |class| format!("StorageClass {class}"));
-    let news = volume.news.as_ref().map(|news| format!(": {news}")).unwrap_or_default();
+    let event = volume.last_event.as_ref().map(|event| format!(": {event}")).unwrap_or_default();
     let is_unsure = volume.class.is_some() && inputs.cluster.spec.storage.class_name.is_none();
     let (namespace, claim) = (&inputs.names.namespace, &volume.claim);
     let advice = match &volume.source {
@@ -262,7 +262,7 @@ pub(super) fn awaited(inputs: &Inputs<'_>, pod: &PodView) -> Option<String> {
         }),
     };
     (!volume.is_bound && pod.machine.is_none()).then(|| {
-        format!("PersistentVolumeClaim {} ({class}) has no volume{news}{}", volume.claim, advice.unwrap_or_default())
+        format!("PersistentVolumeClaim {} ({class}) has no volume{event}{}", volume.claim, advice.unwrap_or_default())
     })
 }
 

@@ -12,7 +12,7 @@ use kube::{Client, Resource, ResourceExt};
 use super::annotation::annotate;
 use super::template::SecretTemplate;
 use crate::controller::error::{Error, call, call_opt};
-use crate::controller::events::Happening;
+use crate::controller::events::NewEvent;
 use crate::controller::names::{
     ANNOTATION_FORMER_USERS, ANNOTATION_KEPT, ANNOTATION_REVOKE, LABEL_CLUSTER, MANAGER, Names,
 };
@@ -122,14 +122,14 @@ impl<'a> Secrets<'a> {
 }
 
 impl Write {
-    pub fn happening(&self) -> Happening {
+    pub fn new_event(&self) -> NewEvent {
         let (reason, verb, secret) = match self {
             Write::Create(secret) => (Reason::Created, "Created", secret),
             Write::Replace(secret) => (Reason::Applied, "Updated", secret),
             Write::Delete(secret) => (Reason::Swept, "Deleted", secret),
         };
         let name = secret.name_any();
-        Happening::normal(reason, format!("{verb} Secret {name}.")).to("Secret", &name)
+        NewEvent::normal(reason, format!("{verb} Secret {name}.")).to("Secret", &name)
     }
 }
 

@@ -129,7 +129,7 @@ fn a_volume_that_cannot_be_filled_is_named_with_the_failure_and_its_claim_stays(
     world.cluster.spec.storage.class_name = None;
     world.write_objects();
     assert_harmless(&world, "The storage driver fills it from monday-0");
-    (world.volume(0).has_failed, world.volume(0).news) = (true, Some("the snapshot is gone".to_owned()));
+    (world.volume(0).has_failed, world.volume(0).last_event) = (true, Some("the snapshot is gone".to_owned()));
     assert_harmless(&world, "data-demo-0 (StorageClass gp3) has no volume: the snapshot is gone. If that lasts");
     assert_in_order(&world, &["the data behind monday-0", "restore again under another name"]);
 }

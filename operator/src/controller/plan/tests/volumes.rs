@@ -53,7 +53,7 @@ fn kinds(plan: &Plan) -> (Vec<Kind>, Vec<Kind>) {
 fn a_claim_without_a_volume_is_named_with_its_class_and_the_messages_of_kubernetes() {
     let mut world = World::unclaimed();
     let volumes = world.observed.volumes.as_mut().unwrap();
-    volumes.get_mut(&0).unwrap().news = Some("storageclass \"gp3\" not found".to_owned());
+    volumes.get_mut(&0).unwrap().last_event = Some("storageclass \"gp3\" not found".to_owned());
     let plan = world.plan();
     assert_eq!(said(&plan, "Degraded"), "True/NodeStuck");
     let expected = "demo-0 cannot run: it cannot be scheduled: unbound PersistentVolumeClaims. PersistentVolumeClaim \

@@ -10,7 +10,7 @@ use super::super::names::Names;
 
 /// One event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct News {
+pub(super) struct ObservedEvent {
     /// When it happened last, in seconds since 1970.
     pub(super) at_s: i64,
     pub(super) reason: String,
@@ -18,14 +18,14 @@ pub(super) struct News {
 }
 
 /// The events about the object with this UID, the newest last.
-pub(super) async fn about(client: &Client, names: &Names, uid: &str) -> Vec<News> {
+pub(super) async fn about(client: &Client, names: &Names, uid: &str) -> Vec<ObservedEvent> {
     let api: Api<Event> = Api::namespaced(client.clone(), &names.namespace);
     let of_it = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
     match call("list events", api.list(&of_it)).await {
         Ok(events) => {
-            let mut news: Vec<News> = events.items.into_iter().map(read).collect();
-            news.sort_by_key(|news| news.at_s);
-            news
+            let mut observed: Vec<ObservedEvent> = events.items.into_iter().map(read).collect();
+            observed.sort_by_key(|observed| observed.at_s);
+            observed
         }
         Err(error) => {
             tracing::debug!(%error, "events were not read");
@@ -34,10 +34,10 @@ pub(super) async fn about(client: &Client, names: &Names, uid: &str) -> Vec<News
     }
 }
 
-fn read(event: Event) -> News {
+fn read(event: Event) -> ObservedEvent {
     let repeated = event.series.and_then(|series| series.last_observed_time).or(event.event_time).map(|time| time.0);
     let at = event.last_timestamp.or(event.metadata.creation_timestamp).map(|time| time.0).max(repeated);
-    News {
+    ObservedEvent {
         at_s: at.map_or(0, |at| at.as_second()),
         reason: event.reason.unwrap_or_default(),
         message: event.message.unwrap_or_default(),
