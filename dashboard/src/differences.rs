@@ -13,7 +13,7 @@ use crate::picture::{Picture, Sight};
 /// How much later than the first sight of a difference all owners must have answered again.
 const WINDOW_MS: u64 = 1_200;
 /// A lasting difference is still shown for so many windows in which all owners change.
-const DOUBTS_MAX: u32 = 3;
+const INCONCLUSIVE_MAX: u32 = 3;
 
 /// What the comparisons so far have shown.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ struct Open {
     since_ms: u64,
     roots: Vec<(String, u64)>,
     /// The windows since the last one that proved a difference. `None`: the first one is not over.
-    doubts: Option<u32>,
+    inconclusive: Option<u32>,
 }
 
 /// One owner of a partition, when it answered, and its root.
@@ -59,19 +59,25 @@ impl Differences {
             let open = self.open.entry(partition).or_insert_with(|| Open::new(picture.now_ms, &copies, None));
             open.note(picture.now_ms, &copies);
         }
-        let with = |is: fn(u32) -> bool| self.open.iter().filter(move |(_, it)| it.doubts.is_some_and(is));
+        let with = |is: fn(u32) -> bool| self.open.iter().filter(move |(_, it)| it.inconclusive.is_some_and(is));
         self.is_known = found.not_compared.len() < layout.partitions as usize;
         self.is_complete = found.not_compared.is_empty();
-        self.differing = with(|doubts| doubts < DOUBTS_MAX).map(|(partition, _)| *partition).collect();
+        self.differing =
+            with(|inconclusive| inconclusive < INCONCLUSIVE_MAX).map(|(partition, _)| *partition).collect();
         self.not_compared = found.not_compared;
-        self.not_compared.extend(with(|doubts| doubts >= DOUBTS_MAX).map(|(partition, _)| *partition));
+        self.not_compared
+            .extend(with(|inconclusive| inconclusive >= INCONCLUSIVE_MAX).map(|(partition, _)| *partition));
         self.not_compared.sort_unstable();
     }
 }
 
 impl Open {
-    fn new(since_ms: u64, copies: &[Held], doubts: Option<u32>) -> Open {
-        Open { since_ms, roots: copies.iter().map(|(node, _, root)| (node.name.clone(), *root)).collect(), doubts }
+    fn new(since_ms: u64, copies: &[Held], inconclusive: Option<u32>) -> Open {
+        Open {
+            since_ms,
+            roots: copies.iter().map(|(node, _, root)| (node.name.clone(), *root)).collect(),
+            inconclusive,
+        }
     }
 
     fn note(&mut self, now_ms: u64, copies: &[Held]) {
@@ -81,11 +87,11 @@ impl Open {
         let stood_still =
             |(node, _, root): &Held| self.roots.iter().any(|(name, old)| *name == node.name && old == root);
         let is_apart = |(node, ..): &Held| copies.iter().any(|(other, ..)| node.misses(other));
-        let doubts = match copies.iter().any(|copy| stood_still(copy) || is_apart(copy)) {
+        let inconclusive = match copies.iter().any(|copy| stood_still(copy) || is_apart(copy)) {
             true => 0,
-            false => self.doubts.map_or(DOUBTS_MAX, |doubts| DOUBTS_MAX.min(doubts + 1)),
+            false => self.inconclusive.map_or(INCONCLUSIVE_MAX, |inconclusive| INCONCLUSIVE_MAX.min(inconclusive + 1)),
         };
-        *self = Open::new(now_ms, copies, Some(doubts));
+        *self = Open::new(now_ms, copies, Some(inconclusive));
     }
 }
 

@@ -44,13 +44,13 @@ pub fn of(picture: &Picture, differing: usize) -> Sentence {
     };
     let case = Case { picture, layout, differing };
     let findings = [
-        case.stranger(),
+        case.other_cluster(),
         case.absence(),
         case.network(),
         case.leader(),
-        case.room(),
+        case.space(),
         case.damage(),
-        case.keys(),
+        case.credentials(),
         case.moves(),
         case.repair(),
         case.plan(),
@@ -123,7 +123,7 @@ impl Case<'_> {
         self.those(|status| health::findings(status).any(test))
     }
 
-    fn stranger(&self) -> Option<Sentence> {
+    fn other_cluster(&self) -> Option<Sentence> {
         let names = self.those(|it| health::is_foreign(it, &self.layout.cluster_id))?;
         let text = format!("{} to another cluster.", they(&names, "belongs", "belong"));
         Some(say(Level::Critical, text).advise("Check the addresses and the data directories.", STATUS))
@@ -227,7 +227,7 @@ impl Case<'_> {
         Some(if self.picture.plans.is_empty() { sentence } else { sentence.injected() })
     }
 
-    fn room(&self) -> Option<Sentence> {
+    fn space(&self) -> Option<Sentence> {
         if let Some(names) = self.affected(|it| matches!(it, Finding::DiskFull(_))) {
             let text = format!("{} puts for want of disk space.", they(&names, "refuses", "refuse"));
             return Some(say(Level::Critical, text).advise("Give the volume more space, or add nodes.", STATUS));
@@ -252,7 +252,7 @@ impl Case<'_> {
         Some(say(Level::Warning, text).advise("They heal when their other owners answer.", DAMAGE))
     }
 
-    fn keys(&self) -> Option<Sentence> {
+    fn credentials(&self) -> Option<Sentence> {
         let mut secured = self.picture.answers().filter_map(|it| it.security.as_ref());
         if secured.any(|it| health::is_renewal_overdue(it.certificate_ends_ms, self.picture.now_ms)) {
             let advice = "`driftkv secure` or the operator renews it. After its end, new connections fail.";

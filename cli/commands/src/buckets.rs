@@ -23,7 +23,7 @@ pub async fn run(args: &BucketsArgs, endpoints: &Endpoints) -> Result<(), Failur
 }
 
 fn text(paint: Paint, census: &Census, copies: u32) -> String {
-    let mark = if census.doubts.is_empty() { "" } else { "~" };
+    let mark = if census.caveats.is_empty() { "" } else { "~" };
     let row =
         |name: String, size: Size| vec![name, format!("{mark}{}", size.keys), format!("{mark}{}", bytes(size.bytes))];
     let mut rows: Vec<_> = census.buckets.iter().map(|it| row(style::word(it.name.as_bytes()), it.size)).collect();
@@ -33,7 +33,7 @@ fn text(paint: Paint, census: &Census, copies: u32) -> String {
     let total = census.total();
     let each = if copies == 1 { String::new() } else { format!(", in each of {copies} copies") };
     out += &format!("{mark}{} and {mark}{}{each}\n", count(total.keys, "key"), bytes(total.bytes));
-    if !census.doubts.is_empty() {
+    if !census.caveats.is_empty() {
         out += &paint.yellow(&one_line(&format!("this is an estimate: {}", reasons(census).join("; "))));
         out.push('\n');
     }
@@ -43,10 +43,10 @@ fn text(paint: Paint, census: &Census, copies: u32) -> String {
 fn json(census: &Census, copies: u32) -> Value {
     json!({
         "buckets": census.buckets, "other": census.other, "total": census.total(), "copies": copies,
-        "isEstimate": !census.doubts.is_empty(), "reasons": reasons(census),
+        "isEstimate": !census.caveats.is_empty(), "reasons": reasons(census),
     })
 }
 
 fn reasons(census: &Census) -> Vec<String> {
-    census.doubts.iter().map(ToString::to_string).collect()
+    census.caveats.iter().map(ToString::to_string).collect()
 }

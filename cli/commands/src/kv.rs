@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_in_doubt_tells_how_to_repeat_it() {
+    fn a_write_with_an_unknown_outcome_tells_how_to_repeat_it() {
         let args = put(&["--request-id", "000102030405060708090a0b0c0d0e0f"]);
         let options = options(&args.key, &args.write, Intent::WithContext).unwrap();
         let failure = |in_doubt| write_failure(&KvError::no_answer(Code::Unavailable, "gone", in_doubt), &options);

@@ -268,15 +268,15 @@ fn hints(known: &[&StatusReply]) -> Vec<String> {
     for (name, finding) in diagnose(known) {
         if let Finding::HintsWaiting(hint) = finding {
             let target = if hint.name.is_empty() { "the heirs of a former member" } else { &hint.name };
-            let (hints, size, keepers) = waiting.entry(target).or_default();
+            let (hints, size, holders) = waiting.entry(target).or_default();
             *hints += hint.hints;
             *size += hint.bytes;
-            keepers.push(format!("{} at {name}", hint.hints));
+            holders.push(format!("{} at {name}", hint.hints));
         }
     }
-    let line = |(name, (hints, size, keepers)): (&str, (u64, u64, Vec<String>))| {
+    let line = |(name, (hints, size, holders)): (&str, (u64, u64, Vec<String>))| {
         let verb = if hints == 1 { "waits" } else { "wait" };
-        format!("{} ({}) {verb} for {name}: {}", count(hints, "hint"), bytes(size), keepers.join(", "))
+        format!("{} ({}) {verb} for {name}: {}", count(hints, "hint"), bytes(size), holders.join(", "))
     };
     waiting.into_iter().map(line).collect()
 }

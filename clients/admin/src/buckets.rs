@@ -1,6 +1,6 @@
 //! The keys and bytes of each bucket in a cluster. `driftkv buckets` and the dashboard share it.
 //! Each member counts its own records, and their sum is divided by the number of copies.
-//! Invariants: figures that may be off come with a [`Doubt`]. Time and memory follow the limit, and not the
+//! Invariants: figures that may be off come with a [`Caveat`]. Time and memory follow the limit, and not the
 //! number of buckets.
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub struct Census {
     /// All other buckets together.
     pub other: Size,
     /// Why the figures are an estimate. Empty: no reason is known.
-    pub doubts: Vec<Doubt>,
+    pub caveats: Vec<Caveat>,
 }
 
 /// What one bucket holds.
@@ -50,7 +50,7 @@ pub struct Size {
 
 /// Why a census is an estimate. It prints as a sentence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum Caveat {
     /// The member of this name has not answered.
     Silent(String),
     /// The member of this name does not know the call.
@@ -72,7 +72,7 @@ pub async fn census(layout: &Layout, members: &[Node], limit: u32) -> Result<Cen
     let answers = ask_all(&ports, move |mut client| async move { client.buckets(request).await }).await;
     let mut answers: BTreeMap<u64, _> =
         members.iter().zip(answers).map(|((_, status), (_, answer))| (status.incarnation, answer)).collect();
-    let (mut replies, mut copies, mut doubts, mut failures) = (Vec::new(), 0, Vec::new(), Vec::new());
+    let (mut replies, mut copies, mut caveats, mut failures) = (Vec::new(), 0, Vec::new(), Vec::new());
     for (index, member) in (0..).zip(&layout.members) {
         let name = member.name.clone();
         match answers.remove(&member.incarnation).unwrap_or_else(|| Err(Error::OutOfReach { node: name.clone() })) {
@@ -81,7 +81,7 @@ pub async fn census(layout: &Layout, members: &[Node], limit: u32) -> Result<Cen
                 replies.push(reply);
             }
             Err(failure) => {
-                doubts.push(if is_unknown_call(&failure) { Doubt::Old(name) } else { Doubt::Silent(name) });
+                caveats.push(if is_unknown_call(&failure) { Caveat::Old(name) } else { Caveat::Silent(name) });
                 failures.push(failure);
             }
         }
@@ -90,8 +90,8 @@ pub async fn census(layout: &Layout, members: &[Node], limit: u32) -> Result<Cen
         return Err(Error::Nobody(failures));
     }
     let deletes = |(_, status): &Node| status.moves.as_ref().is_some_and(|moves| moves.partitions_deleting > 0);
-    doubts.extend((!is_settled(layout) || members.iter().any(deletes)).then_some(Doubt::Moving));
-    Ok(Census::of(&replies, Share { partitions: layout.partitions.into(), copies }, limit as usize, doubts))
+    caveats.extend((!is_settled(layout) || members.iter().any(deletes)).then_some(Caveat::Moving));
+    Ok(Census::of(&replies, Share { partitions: layout.partitions.into(), copies }, limit as usize, caveats))
 }
 
 /// Whether a node runs a release that does not have the call.
@@ -125,7 +125,7 @@ impl Size {
 }
 
 impl Census {
-    fn of(replies: &[BucketsReply], share: Share, limit: usize, mut doubts: Vec<Doubt>) -> Census {
+    fn of(replies: &[BucketsReply], share: Share, limit: usize, mut caveats: Vec<Caveat>) -> Census {
         // With each sum goes the number of cut lists that name the bucket.
         let mut sums: BTreeMap<&str, (Size, usize)> = BTreeMap::new();
         let (mut other, mut cut_count) = (Size::default(), 0);
@@ -143,12 +143,12 @@ impl Census {
         shown.sort_by_key(|(_, (sum, _))| std::cmp::Reverse(sum.bytes));
         let rest = shown.split_off(limit.min(shown.len()));
         let other = rest.into_iter().fold(other, |other, (_, (sum, _))| other.plus(sum));
-        doubts.extend(shown.iter().any(|(_, (_, named_count))| *named_count < cut_count).then_some(Doubt::Unnamed));
-        if doubts.is_empty() && !shown.iter().all(|(_, (sum, _))| share.divides(sum.keys)) {
-            doubts.push(Doubt::Differing);
+        caveats.extend(shown.iter().any(|(_, (_, named_count))| *named_count < cut_count).then_some(Caveat::Unnamed));
+        if caveats.is_empty() && !shown.iter().all(|(_, (sum, _))| share.divides(sum.keys)) {
+            caveats.push(Caveat::Differing);
         }
         let bucket = |(name, (sum, _)): (&str, _)| BucketSize { name: name.to_owned(), size: share.one_copy(sum) };
-        Census { buckets: shown.into_iter().map(bucket).collect(), other: share.one_copy(other), doubts }
+        Census { buckets: shown.into_iter().map(bucket).collect(), other: share.one_copy(other), caveats }
     }
 
     /// All buckets together.
@@ -157,14 +157,14 @@ impl Census {
     }
 }
 
-impl std::fmt::Display for Doubt {
+impl std::fmt::Display for Caveat {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Doubt::Silent(node) => write!(f, "{node} does not answer"),
-            Doubt::Old(node) => write!(f, "{node} runs an older release, which does not count buckets"),
-            Doubt::Moving => f.write_str("partitions are moving"),
-            Doubt::Unnamed => f.write_str("the nodes have more buckets than they name"),
-            Doubt::Differing => f.write_str("some writes have not reached all owners yet"),
+            Caveat::Silent(node) => write!(f, "{node} does not answer"),
+            Caveat::Old(node) => write!(f, "{node} runs an older release, which does not count buckets"),
+            Caveat::Moving => f.write_str("partitions are moving"),
+            Caveat::Unnamed => f.write_str("the nodes have more buckets than they name"),
+            Caveat::Differing => f.write_str("some writes have not reached all owners yet"),
         }
     }
 }
@@ -173,7 +173,7 @@ impl std::fmt::Display for Doubt {
 mod tests {
     use driftkv_proto::v1::{BucketSize, BucketsReply};
 
-    use super::{Census, Doubt, Share, Size};
+    use super::{Caveat, Census, Share, Size};
 
     /// Each key has ten bytes.
     fn reply(buckets: &[(&str, u64)], other_keys: u64) -> BucketsReply {
@@ -192,26 +192,26 @@ mod tests {
         let census = Census::of(&replies, Share { partitions: 8, copies: 16 }, 2, Vec::new());
         assert_eq!(keys(&census), [("b", 6), ("c", 2)]);
         assert_eq!((census.other, census.total().keys), (Size { keys: 1, bytes: 10 }, 9));
-        assert_eq!(census.doubts, []);
+        assert_eq!(census.caveats, []);
     }
 
     #[test]
     fn the_share_of_a_silent_member_is_made_up_for() {
-        let doubts = vec![Doubt::Silent("n".to_owned())];
-        let census = Census::of(&[reply(&[("a", 30)], 0)], Share { partitions: 8, copies: 6 }, 9, doubts.clone());
-        assert_eq!((keys(&census), &census.doubts), (vec![("a", 40)], &doubts));
+        let caveats = vec![Caveat::Silent("n".to_owned())];
+        let census = Census::of(&[reply(&[("a", 30)], 0)], Share { partitions: 8, copies: 6 }, 9, caveats.clone());
+        assert_eq!((keys(&census), &census.caveats), (vec![("a", 40)], &caveats));
     }
 
     #[test]
-    fn a_cut_list_is_doubted_only_if_it_lacks_a_bucket_that_is_shown() {
+    fn a_cut_list_has_a_caveat_only_if_it_lacks_a_bucket_that_is_shown() {
         let replies = [reply(&[("a", 9), ("b", 2)], 2), reply(&[("a", 9), ("c", 2)], 2)];
-        let doubts = |limit| Census::of(&replies, Share { partitions: 1, copies: 2 }, limit, Vec::new()).doubts;
-        assert_eq!((doubts(1), doubts(2)), (vec![], vec![Doubt::Unnamed]));
+        let caveats = |limit| Census::of(&replies, Share { partitions: 1, copies: 2 }, limit, Vec::new()).caveats;
+        assert_eq!((caveats(1), caveats(2)), (vec![], vec![Caveat::Unnamed]));
     }
 
     #[test]
-    fn a_key_with_one_copy_is_shown_and_doubted() {
+    fn a_key_with_one_copy_is_shown_with_a_caveat() {
         let census = Census::of(&[reply(&[("a", 1)], 0)], Share { partitions: 1, copies: 3 }, 9, Vec::new());
-        assert_eq!((keys(&census), &census.doubts), (vec![("a", 1)], &vec![Doubt::Differing]));
+        assert_eq!((keys(&census), &census.caveats), (vec![("a", 1)], &vec![Caveat::Differing]));
     }
 }

@@ -11,7 +11,7 @@ use crate::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// The node wants TLS or a token that it knows.
-    Stranger,
+    Unauthenticated,
     /// The token is valid, but its user may not do this.
     NoRight,
     /// The node's certificate is not of our CA, or not valid now.
@@ -24,9 +24,9 @@ impl Refusal {
     /// The refusal in `error`, if it is one.
     pub fn of(error: &KvError) -> Option<Refusal> {
         match error.code {
-            ErrorCode::Unauthenticated => Some(Refusal::Stranger),
+            ErrorCode::Unauthenticated => Some(Refusal::Unauthenticated),
             ErrorCode::PermissionDenied => Some(Refusal::NoRight),
-            ErrorCode::Unspecified if error.grpc == Code::Unauthenticated => Some(Refusal::Stranger),
+            ErrorCode::Unspecified if error.grpc == Code::Unauthenticated => Some(Refusal::Unauthenticated),
             ErrorCode::Unspecified if error.message.contains("certificate is not accepted") => {
                 Some(Refusal::Certificate)
             }

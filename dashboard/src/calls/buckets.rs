@@ -24,6 +24,6 @@ pub async fn count(watcher: &Watcher, picture: Picture) -> Result<BucketSizes, P
     let failed =
         |error| Problem::new("NO_ANSWER", format!("No member has counted its buckets. {error}")).of_command(&command);
     let census = census(layout, &members, SHOWN_MAX).await.map_err(failed)?;
-    let reasons = census.doubts.iter().map(ToString::to_string).collect();
+    let reasons = census.caveats.iter().map(ToString::to_string).collect();
     Ok(BucketSizes { total: census.total(), other: census.other, buckets: census.buckets, reasons, command })
 }

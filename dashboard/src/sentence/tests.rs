@@ -33,7 +33,7 @@ fn all_is_well_only_once_every_member_has_answered() {
 }
 
 #[test]
-fn damage_is_reported_until_it_has_healed_and_is_graver_if_it_cannot() {
+fn damage_is_reported_until_it_has_healed_and_is_more_severe_if_it_cannot() {
     let mut scene = Scene::new(3, 8);
     let store =
         |keys_damaged, keys_lost| Some(StoreStatus { keys_damaged, keys_lost, damage_found: 2, ..Default::default() });
@@ -46,7 +46,7 @@ fn damage_is_reported_until_it_has_healed_and_is_graver_if_it_cannot() {
 }
 
 #[test]
-fn silence_is_the_graver_the_more_owners_it_takes() {
+fn silence_is_the_more_severe_the_more_owners_it_takes() {
     let mut scene = Scene::new(5, 10);
     scene.silent = vec![1];
     scene.statuses[3].hints = hints("n1", 3);

@@ -127,7 +127,7 @@ impl Site<'_> {
         let left = deadline.saturating_duration_since(Instant::now());
         requests::through_quorums(&connector, &address, left).await.map_err(Failure::Request)?;
         say(format!("{address} took writes with W=2 and answered reads with R=2"));
-        requests::as_stranger(&address, left).await.map_err(Failure::Request)?;
+        requests::unauthenticated(&address, left).await.map_err(Failure::Request)?;
         say("it refused a caller without TLS and token");
         Ok(())
     }

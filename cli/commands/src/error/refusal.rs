@@ -16,7 +16,7 @@ pub fn mend(refusal: Refusal) -> String {
             .to_owned();
     };
     match refusal {
-        Refusal::Stranger => format!(
+        Refusal::Unauthenticated => format!(
             "The token in {folder} was revoked, or is newer than the nodes' files. Fetch that folder again.\n\
                  Admin ports take only the folder admin, and --admin-token-file or DRIFTKV_ADMIN_TOKEN replaces its token."
         ),

@@ -48,10 +48,12 @@ pub async fn add(args: &AddArgs, connector: &Connector, mut view: View) -> Resul
         settings::check(&view, status, args.allow_other_settings)?;
         request.newcomers.push(Remote::of(at, status)?.member(stand_in()));
     }
-    if nodes.len() > view.room() && view.has_majority() {
-        let room = count(view.room() as u64, "node");
-        return Err(Failure::usage(format!("only {room} can join at once, so that those that serve stay a majority"))
-            .hint("Add the others afterwards. Nothing was changed."));
+    if nodes.len() > view.joiners_max() && view.has_majority() {
+        let joiners_max = count(view.joiners_max() as u64, "node");
+        return Err(Failure::usage(format!(
+            "only {joiners_max} can join at once, so that those that serve stay a majority"
+        ))
+        .hint("Add the others afterwards. Nothing was changed."));
     }
     let preview = order::propose(&view, EditLayoutRequest { dry_run: true, ..request.clone() }).await;
     preview.map_err(|failure| with_way_out(failure, &view, &nodes))?;

@@ -79,7 +79,7 @@ pub async fn ask(state: &State, named: &[AdminEndpoint], replicas: u32) -> Resul
     let node = |(at, answer): &Answer<StatusReply>| {
         let accepts = match tried.iter().find(|(other, _)| other.address == at.address) {
             Some((_, Ok(_))) => Some(true),
-            Some((_, Err(error))) => (Refusal::of_admin(error) == Some(Refusal::Stranger)).then_some(false),
+            Some((_, Err(error))) => (Refusal::of_admin(error) == Some(Refusal::Unauthenticated)).then_some(false),
             None => None,
         };
         Node { name: at.name.clone(), found: found(answer, state.other_token().cloned().zip(accepts)) }

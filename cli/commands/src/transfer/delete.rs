@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const REPEAT: &str = "Other keys may be gone too. The same command deletes the rest.";
 
 #[derive(Default)]
-struct Tally {
+struct Totals {
     deleted: u64,
     /// Of these, the keys that fallbacks answered for.
     sloppy: u64,
@@ -44,19 +44,19 @@ pub async fn run(args: &DeleteArgs, endpoints: &Endpoints) -> Result<(), Failure
     if args.dry_run || !args.yes {
         return preview(pages, choice, args).await;
     }
-    let mut tally = Tally::default();
-    if let Err(failure) = delete_all(pages, &endpoints.connect()?, args, &mut tally).await {
-        return Err(failure.and_hint(&format!("{}. {REPEAT}", tally.describe())));
+    let mut totals = Totals::default();
+    if let Err(failure) = delete_all(pages, &endpoints.connect()?, args, &mut totals).await {
+        return Err(failure.and_hint(&format!("{}. {REPEAT}", totals.describe())));
     }
     match args.key.output {
-        Output::Text => style::print(format!("deleted {}{}\n", count(tally.deleted, "key"), choice.describe()))?,
-        output => style::print_value(output, &json!({ "bucket": bucket, "deletedCount": tally.deleted }))?,
+        Output::Text => style::print(format!("deleted {}{}\n", count(totals.deleted, "key"), choice.describe()))?,
+        output => style::print_value(output, &json!({ "bucket": bucket, "deletedCount": totals.deleted }))?,
     }
-    if tally.sloppy > 0 {
-        let keys = count(tally.sloppy, "key");
+    if totals.sloppy > 0 {
+        let keys = count(totals.sloppy, "key");
         style::note(&format!("fallbacks stood in for {keys}; run the command again when all nodes are back"));
     }
-    match tally.kept {
+    match totals.kept {
         0 => Ok(()),
         kept => Err(Failure::conflict(format!("{} got a new value meanwhile", count(kept, "key")))
             .hint("Stop the writers, and run the command again.")),
@@ -79,12 +79,12 @@ async fn preview(mut pages: Pages, choice: Choice<'_>, args: &DeleteArgs) -> Res
     Ok(())
 }
 
-async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, tally: &mut Tally) -> Result<(), Failure> {
+async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, totals: &mut Totals) -> Result<(), Failure> {
     let (r, w, timeout) = (args.write.r.unwrap_or(0), args.write.w.unwrap_or(0), args.key.timeout.or(Some(TIMEOUT)));
     let options = PutOptions { intent: Intent::OverwriteAll, r, w, timeout, ..PutOptions::default() };
     let progress = Progress::start(true, None)?;
     progress.leaves(REPEAT);
-    progress.set(0.0, tally.describe());
+    progress.set(0.0, totals.describe());
     let (mut tasks, mut share) = (JoinSet::new(), 0.0);
     while let Some(page) = pages.next().await.map_err(|error| Failure::kv(&error))? {
         let step = (pages.share() - share) / page.len().max(1) as f64;
@@ -96,9 +96,9 @@ async fn delete_all(mut pages: Pages, client: &Client, args: &DeleteArgs, tally:
             let Some(ended) = tasks.join_next().await else { break };
             let reply = ended.map_err(|error| Failure::failed(error.to_string()))?;
             let (achieved, is_kept) = reply.map_err(|error| Failure::kv(&error))?;
-            tally.add(achieved, is_kept);
+            totals.add(achieved, is_kept);
             share += step;
-            progress.set(share, tally.describe());
+            progress.set(share, totals.describe());
         }
     }
     Ok(())
@@ -114,7 +114,7 @@ async fn delete(client: Client, listed: ListedKey, options: PutOptions) -> Resul
     Ok((reply.achieved, crate::show::values_left(&reply) > 0))
 }
 
-impl Tally {
+impl Totals {
     fn add(&mut self, achieved: Option<Achieved>, is_kept: bool) {
         if is_kept {
             self.kept += 1;

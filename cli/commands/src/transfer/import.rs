@@ -32,7 +32,7 @@ const NOTHING: &str = "Nothing was written.";
 const REPEAT: &str = "Other keys may be written too. It is safe to repeat the import with the same file.";
 
 #[derive(Default)]
-struct Tally {
+struct Totals {
     done: u64,
     written: u64,
     unchanged: u64,
@@ -65,12 +65,12 @@ pub async fn run(args: &ImportArgs, endpoints: &Endpoints) -> Result<(), Failure
             count(found.keys, "key")
         ));
     }
-    let (mut source, mut tally) = (source.again()?, Tally::default());
+    let (mut source, mut totals) = (source.again()?, Totals::default());
     progress.leaves(REPEAT);
-    let written = write_all(&mut source, &client, args, found.keys, &progress, &mut tally).await;
+    let written = write_all(&mut source, &client, args, found.keys, &progress, &mut totals).await;
     drop(progress);
-    written.map_err(|failure| failure.and_hint(&format!("{}. {REPEAT}", tally.describe(found.keys))))?;
-    tally.report()
+    written.map_err(|failure| failure.and_hint(&format!("{}. {REPEAT}", totals.describe(found.keys))))?;
+    totals.report()
 }
 
 /// The next record that the flags choose, as they change it, with its line.
@@ -92,11 +92,11 @@ async fn write_all(
     args: &ImportArgs,
     keys: u64,
     progress: &Progress,
-    tally: &mut Tally,
+    totals: &mut Totals,
 ) -> Result<(), Failure> {
     let mut tasks = JoinSet::new();
     loop {
-        progress.set(tally.done as f64 / keys.max(1) as f64, tally.describe(keys));
+        progress.set(totals.done as f64 / keys.max(1) as f64, totals.describe(keys));
         while tasks.len() < KEYS_IN_FLIGHT
             && let Some((line, record)) = next(source, args)?
         {
@@ -105,11 +105,11 @@ async fn write_all(
         }
         let Some(ended) = tasks.join_next().await else { break };
         let (line, key, outcome) = ended.map_err(|error| Failure::failed(error.to_string()))?;
-        if let Some(why) = tally.add(outcome.map_err(|error| source.at(line, failure(&error)))?) {
+        if let Some(why) = totals.add(outcome.map_err(|error| source.at(line, failure(&error)))?) {
             progress.note(&left_out(source, line, &key, &why));
         }
     }
-    if tally.done == keys { Ok(()) } else { Err(source.about("the file has changed since it was checked")) }
+    if totals.done == keys { Ok(()) } else { Err(source.about("the file has changed since it was checked")) }
 }
 
 /// The line that names a key which is not imported.
@@ -127,7 +127,7 @@ fn failure(error: &KvError) -> Failure {
     }
 }
 
-impl Tally {
+impl Totals {
     /// Counts a key. Returns why it was left out, if the person should read that.
     fn add(&mut self, outcome: Outcome) -> Option<String> {
         self.done += 1;
@@ -156,7 +156,7 @@ impl Tally {
     }
 
     fn report(self) -> Result<(), Failure> {
-        let Tally { done, written, unchanged, merged, kept, expired, left_out, refusal } = self;
+        let Totals { done, written, unchanged, merged, kept, expired, left_out, refusal } = self;
         style::print(format!("{}: {} written, {unchanged} there before\n", count(done, "key"), written + merged))?;
         if expired > 0 {
             let keys = count(expired, "key");

@@ -81,7 +81,7 @@ async fn create(client: &Client, inputs: &Inputs<'_>, signer: &Signer) -> Result
     }
 }
 
-/// Deletes the surplus backups. Returns the gravest reason for which one stays.
+/// Deletes the surplus backups. Returns the most severe reason for which one stays.
 async fn prune(
     client: &Client,
     inputs: &Inputs<'_>,

@@ -63,11 +63,11 @@ async fn namesake(client: &Client, names: &Names, pod: &str) -> Result<Option<St
     let api: Api<Pod> = Api::namespaced(client.clone(), &names.namespace);
     let of_that_name = ListParams::default().fields(&format!("metadata.name={pod}"));
     let found = call("look for a pod by its name", api.list(&of_that_name)).await?;
-    Ok(found.items.first().and_then(|found| stranger(names, found)))
+    Ok(found.items.first().and_then(|found| foreign_pod(names, found)))
 }
 
 /// Says which labels `pod` lacks. `None`: it has all, or is being deleted.
-pub(super) fn stranger(names: &Names, pod: &Pod) -> Option<String> {
+pub(super) fn foreign_pod(names: &Names, pod: &Pod) -> Option<String> {
     let selector = names.selector();
     let missing = selector.iter().filter(|(key, value)| pod.labels().get(*key) != Some(*value));
     let missing: Vec<String> = missing.map(|(key, value)| format!("{key}={value}")).collect();

@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::absent::{refusal, stranger};
+use super::absent::{foreign_pod, refusal};
 use super::events::ObservedEvent;
 use super::pods::{PodView, failed_setup, view};
 use super::{Hitch, Known, VolumeView, at, meant, volumes, zone};
@@ -137,8 +137,8 @@ fn a_pod_that_lost_its_labels_is_reported_with_what_it_lacks() {
     let pod =
         |labels: Value| serde_json::from_value(json!({"metadata": {"name": "demo-1", "labels": labels}})).unwrap();
     let ours = json!({"app.kubernetes.io/name": "driftkv", "driftkv.io/cluster": "demo"});
-    assert_eq!(stranger(&names(), &pod(ours)), None);
-    let why = stranger(&names(), &pod(json!({"app.kubernetes.io/name": "driftkv"}))).unwrap();
+    assert_eq!(foreign_pod(&names(), &pod(ours)), None);
+    let why = foreign_pod(&names(), &pod(json!({"app.kubernetes.io/name": "driftkv"}))).unwrap();
     assert!(why.contains("lacks the label driftkv.io/cluster=demo,"), "{why}");
 }
 

@@ -202,7 +202,7 @@ pub fn next(inputs: &Inputs<'_>, backup: &Asked<'_>, snapshots: &Snapshots, obst
         return BackupPlan::failure(&format!("the hold ended before its snapshots were taken{trouble}"));
     }
     // The hold would keep the member from being replaced, and the backup waits for that member.
-    if let Some((_, member, _)) = lost::strangers(inputs).next().filter(|_| !backup.held(inputs).is_empty()) {
+    if let Some((_, member, _)) = lost::successors(inputs).next().filter(|_| !backup.held(inputs).is_empty()) {
         return BackupPlan::failure(&format!("{} has lost its volume meanwhile", member.name));
     }
     if recorded::is_secured_since(inputs, snapshots) {

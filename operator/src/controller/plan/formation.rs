@@ -196,7 +196,7 @@ fn adopt(inputs: &Inputs<'_>, layout: &Layout) -> Formation {
                      KVCluster, which keeps the volumes, and apply it again with the mode that it had.";
         return Formation::Refused(Reason::OtherSize, message.to_owned());
     }
-    if let Some(message) = lost::doubt(inputs, layout) {
+    if let Some(message) = lost::needs_decision(inputs, layout) {
         return Formation::Refused(Reason::UnknownNodes, message);
     }
     let is_named = |node: &StatusReply| layout.members.iter().any(|member| member.incarnation == node.incarnation);

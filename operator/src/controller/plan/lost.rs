@@ -15,7 +15,7 @@ use super::restore::ACCEPT;
 use crate::controller::observe::PodView;
 
 /// The members in whose pods another incarnation answers, each with its ordinal and that answer.
-pub(super) fn strangers<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &'a Member, &'a StatusReply)> {
+pub(super) fn successors<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, &'a Member, &'a StatusReply)> {
     let nodes = inputs.observed.nodes.iter();
     let named = nodes.filter_map(|(ordinal, node)| Some((*ordinal, inputs.member(*ordinal)?, node)));
     named.filter(|(_, member, node)| member.incarnation != node.incarnation)
@@ -38,8 +38,8 @@ fn claim(inputs: &Inputs<'_>, ordinal: u32) -> Option<String> {
     Some(inputs.observed.volumes.as_ref()?.get(&ordinal)?.uid.clone())
 }
 
-/// What a person must decide. `None`: every stranger can replace its member.
-pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
+/// What a person must decide. `None`: every successor can replace its member.
+pub(super) fn needs_decision(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
     if let Some(ordinal) = unknown(inputs, layout) {
         let is_free = is_dispensable(inputs, ordinal) || inputs.is_outsider(ordinal);
         let last = is_free
@@ -50,7 +50,7 @@ pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
             last.unwrap_or_default()
         ));
     }
-    let empty: Vec<&str> = strangers(inputs).map(|(_, member, _)| member.name.as_str()).collect();
+    let empty: Vec<&str> = successors(inputs).map(|(_, member, _)| member.name.as_str()).collect();
     let (first, all) = (empty.first()?, empty.join(", "));
     let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
     let command = |name: &str| format!("kubectl driftkv -n {namespace} --cluster {cluster} layout replace {name}");
@@ -72,7 +72,7 @@ pub(super) fn doubt(inputs: &Inputs<'_>, layout: &Layout) -> Option<String> {
         ));
     }
     let is_new = |ordinal| home(inputs, ordinal).zip(claim(inputs, ordinal)).is_some_and(|(old, new)| old != new);
-    let (_, Member { name, .. }, _) = strangers(inputs).find(|(ordinal, ..)| !is_new(*ordinal))?;
+    let (_, Member { name, .. }, _) = successors(inputs).find(|(ordinal, ..)| !is_new(*ordinal))?;
     Some(format!(
         "The volume of {name} is empty, but its claim is not known to be a new one, so the data may come back. \
          Nothing was changed. Put the data back, or have it copied from the other nodes: {}",

@@ -102,7 +102,7 @@ pub(super) fn edit(inputs: &Inputs<'_>, layout: &Layout, mut step: Step, request
 }
 
 fn replace(inputs: &Inputs<'_>, layout: &Layout) -> Option<Step> {
-    let (ordinal, old, node) = lost::strangers(inputs).next()?;
+    let (ordinal, old, node) = lost::successors(inputs).next()?;
     let new = Member { capacity: old.capacity, ..member(inputs, ordinal, node) };
     let message = format!("{} has a new, empty volume, and takes the place of its lost one.", old.name);
     let request = EditLayoutRequest { lost: vec![old.incarnation], newcomers: vec![new], ..Default::default() };

@@ -135,10 +135,10 @@ pub(super) fn obstacle(inputs: &Inputs<'_>, candidate: u32) -> Option<String> {
         if node.index.is_some_and(|index| index.is_full) {
             continue;
         }
-        for keeper in others.iter().copied().chain(itself) {
-            let owed = keeper.hints.iter().find(|hint| hint.target == node.incarnation && hint.hints > 0);
+        for holder in others.iter().copied().chain(itself) {
+            let owed = holder.hints.iter().find(|hint| hint.target == node.incarnation && hint.hints > 0);
             if let Some(owed) = owed {
-                return Some(format!("{} still owes {} {} hints", keeper.name, node.name, owed.hints));
+                return Some(format!("{} still owes {} {} hints", holder.name, node.name, owed.hints));
             }
         }
     }

@@ -183,7 +183,8 @@ fn container(cluster: &KVCluster, names: &Names, image: &str, shape: Shape) -> C
     let mounts =
         [mount("config", CONFIG_DIR, true), mount("admin-token", TOKEN_DIR, true), mount(CLAIM, VOLUME_DIR, false)];
     let folder = has_folder.then(|| mount(folder::FOLDER, folder::DIRECTORY, true));
-    // Strangers can crowd the client port, where a probe is one of them. The NetworkPolicy guards the admin port.
+    // Unauthenticated clients can crowd the client port, where a probe is one of them. The NetworkPolicy guards the
+    // admin port.
     let ready_port = if has_folder { ADMIN_PORT } else { CLIENT_PORT };
     Container {
         name: "node".to_owned(),

@@ -26,7 +26,7 @@ pub(super) async fn through_quorums(connector: &Connector, address: &str, within
 }
 
 /// Errors: the cluster does not refuse a read in clear text.
-pub(super) async fn as_stranger(address: &str, within: Duration) -> Result<(), String> {
+pub(super) async fn unauthenticated(address: &str, within: Duration) -> Result<(), String> {
     let client = Connector::default().client([address]).map_err(|error| format!("{address}: {error}"))?;
     match client.get(BUCKET, "key-0", GetOptions { timeout: Some(within), ..GetOptions::default() }).await {
         Err(error) if error.code == ErrorCode::Unauthenticated => Ok(()),

@@ -28,7 +28,7 @@ fn end(world: &mut World) {
 #[test]
 fn a_node_that_converts_is_awaited_with_its_progress_and_is_no_problem() {
     let mut world = rolling(Opening::UnderWay(PROGRESS.to_owned()));
-    // An earlier attempt lacked room.
+    // An earlier attempt lacked space.
     world.pod(2).last_exit_code = Some(4);
     let plan = world.plan();
     assert!(touches_nothing(&plan));

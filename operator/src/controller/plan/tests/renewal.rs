@@ -72,7 +72,7 @@ fn a_claim_is_deleted_only_after_its_volume_was_kept() {
 
 #[test]
 fn no_claim_is_deleted_while_anything_is_in_doubt() {
-    let doubts: [fn(&mut World); 9] = [
+    let risks: [fn(&mut World); 9] = [
         |world| world.pod(0).is_ready = false,
         |world| drop(world.observed.nodes.remove(&2)),
         |world| world.peer(0, 1).anti_entropy_rounds = 0,
@@ -85,9 +85,9 @@ fn no_claim_is_deleted_while_anything_is_in_doubt() {
             drop(world.cluster.metadata.annotations.as_mut().unwrap().insert("driftkv.io/paused".into(), "".into()))
         },
     ];
-    for (index, doubt) in doubts.into_iter().enumerate() {
+    for (index, risk) in risks.into_iter().enumerate() {
         let mut world = World::keeping();
-        doubt(&mut world);
+        risk(&mut world);
         assert_eq!(world.plan().renew, None, "{index}");
     }
 }
