@@ -21,7 +21,7 @@
 //! - Objects are written by server-side apply under one field manager, and deleted by UID.
 //! - The operator never writes the spec or the metadata of a KVCluster. They belong to its user.
 //! - A cluster that had data is never bootstrapped again. A member's claim is deleted only if a person
-//!   asks for new volumes, and its volume stays until the successor has all data (`keeping`).
+//!   asks for new volumes, and its volume stays until the successor has all data (`retained`).
 //! - A settled cluster is read, but not written.
 //!
 //! Reading order:
@@ -40,9 +40,7 @@ pub mod election;
 pub mod error;
 pub mod events;
 pub mod fence;
-pub mod homes;
 mod invalid;
-pub mod keeping;
 pub mod kind;
 pub mod logs;
 pub mod metrics;
@@ -50,10 +48,12 @@ pub mod names;
 pub mod newest;
 pub mod nodes;
 pub mod observe;
+pub mod placements;
 pub mod plan;
 pub mod reason;
 pub mod reconcile;
 pub mod resources;
+pub mod retained;
 pub mod review;
 pub mod run;
 pub mod security;

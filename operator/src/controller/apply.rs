@@ -13,13 +13,13 @@ use driftkv_proto::ADMIN_PORT;
 
 use super::error::{Error, call, call_opt};
 use super::events::NewEvent;
-use super::keeping;
 use super::names::{MANAGER, Names};
 use super::nodes::{NodeAdmin, NodeError};
 use super::observe::{api, at};
-use super::plan::{Bootstrap, Change, Doomed, HandOver, Plan, Renewal, Replacement, Request, Rezoning, Step};
+use super::plan::{Bootstrap, Change, Deletion, HandOver, Migration, Plan, Replacement, Request, Rezoning, Step};
 use super::reason::Reason;
 use super::resources::Wanted;
+use super::retained;
 
 /// Carries out `plan`. `done` receives an event for each step, even if a later step fails.
 ///
@@ -49,8 +49,8 @@ pub async fn apply(
     if let Some(replacement) = &plan.replace {
         done.push(replace(client, names, replacement).await?);
     }
-    if let Some(renewal) = &plan.renew {
-        done.push(renew(client, names, renewal).await?);
+    if let Some(migration) = &plan.migrate {
+        done.push(migrate(client, names, migration).await?);
     }
     if let Some(rezoning) = &plan.rezone {
         done.push(rezone(admin, names, rezoning).await);
@@ -133,22 +133,22 @@ async fn patch(client: &Client, names: &Names, part: &Wanted) -> Result<Option<N
 }
 
 /// Takes one step towards a volume of another StorageClass.
-async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<NewEvent, Error> {
-    let message = match renewal {
-        Renewal::Keep { cluster_id, claim, incarnation } => {
-            keeping::keep(client, cluster_id, claim, *incarnation).await?;
+async fn migrate(client: &Client, names: &Names, migration: &Migration) -> Result<NewEvent, Error> {
+    let message = match migration {
+        Migration::Keep { cluster_id, claim, incarnation } => {
+            retained::keep(client, cluster_id, claim, *incarnation).await?;
             let volume = claim.volume.as_deref().unwrap_or_default();
             format!("PersistentVolume {volume} of {} is kept until its successor is complete.", claim.claim)
         }
-        Renewal::GiveUp { claim, uid, pod } => {
+        Migration::GiveUp { claim, uid, pod } => {
             // Order: a pod that is deleted first comes back on the old claim.
             let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &names.namespace);
             call_opt(&format!("delete PersistentVolumeClaim {claim}"), claims.delete(claim, &by_uid(uid))).await?;
             replace(client, names, pod).await?;
             format!("Deleted {claim} and {}: {}.", pod.pod, pod.why)
         }
-        Renewal::Release(kept) => {
-            keeping::release(client, kept).await?;
+        Migration::Release(kept) => {
+            retained::release(client, kept).await?;
             format!("PersistentVolume {} has the reclaim policy {} again.", kept.volume, kept.policy)
         }
     };
@@ -156,8 +156,8 @@ async fn renew(client: &Client, names: &Names, renewal: &Renewal) -> Result<NewE
     Ok(NewEvent::normal(Reason::ReplacingVolumes, message))
 }
 
-async fn sweep(client: &Client, names: &Names, doomed: &Doomed) -> Result<NewEvent, Error> {
-    let Doomed { kind, name, uid, why, keeps_pods } = doomed;
+async fn sweep(client: &Client, names: &Names, doomed: &Deletion) -> Result<NewEvent, Error> {
+    let Deletion { kind, name, uid, why, keeps_pods } = doomed;
     let mut params = by_uid(uid);
     if *keeps_pods {
         params.propagation_policy = Some(PropagationPolicy::Orphan);

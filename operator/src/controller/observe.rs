@@ -25,16 +25,16 @@ use serde_json::Value;
 
 use super::clock::Clock;
 use super::error::{Error, call, call_opt};
-use super::keeping::{self, Keeping};
 use super::kind::Kind;
 use super::names::{ANNOTATION_REPLACE, LABEL_CLUSTER, LABEL_ZONE, MANAGER, Names};
 use super::nodes::NodeAdmin;
 use super::plan::hex;
 use super::resources::{Objection, Wanted};
+use super::retained::{self, RetainedVolumes};
 use crate::crd::{KVCluster, ZoneSource};
 
 pub use pods::{PodView, RESTARTED_AT};
-pub use volumes::{Hitch, VolumeView, all_claims, class_exists};
+pub use volumes::{ResizeProblem, VolumeView, all_claims, class_exists};
 
 /// An object that exists on the API server.
 #[derive(Clone, Debug, PartialEq)]
@@ -97,7 +97,7 @@ pub struct Observed {
     /// Whether the Secret that pods mount is gone with the keys, so that no new pod could start.
     pub is_node_secret_lost: bool,
     /// What replacing volumes needs to know. `None`: nobody has asked for that, or volumes were not read.
-    pub keeping: Option<Keeping>,
+    pub retained: Option<RetainedVolumes>,
     /// Whether the StorageClass of the spec exists. It is read only before a restore, and while a claim has another
     /// class. `None`: it was not read, or the operator may not read it.
     pub has_class: Option<bool>,
@@ -179,7 +179,7 @@ pub async fn observe(
         let template = set.and_then(|set| set.body.pointer("/spec/volumeClaimTemplates/0"));
         observed.volumes =
             volumes::volumes(client, names, &observed.pods, &cluster.spec.storage, template, clock.now()).await?;
-        observed.keeping = kept(client, cluster, names, &observed).await?;
+        observed.retained = kept(client, cluster, names, &observed).await?;
         observed.has_class = volumes::has_class(client, cluster, &observed).await?;
     }
     if has_newcomers || !known.zones || !observed.pods.values().all(|pod| known.is_at_home(pod)) {
@@ -204,7 +204,7 @@ async fn kept(
     cluster: &KVCluster,
     names: &Names,
     observed: &Observed,
-) -> Result<Option<Keeping>, Error> {
+) -> Result<Option<RetainedVolumes>, Error> {
     let is_asked = cluster.annotations().contains_key(ANNOTATION_REPLACE);
     // A volume is still kept while no node reports its layout.
     let recorded = || cluster.status.as_ref()?.cluster_id.clone();
@@ -214,7 +214,7 @@ async fn kept(
     };
     let storage = &cluster.spec.storage;
     let next = volumes.values().find(|volume| volume.is_of_another_class(storage)).map(|volume| volume.claim.as_str());
-    keeping::look(client, names, &id, next).await.map(Some)
+    retained::look(client, names, &id, next).await.map(Some)
 }
 
 /// Adds the object that has the name of `wanted`, if the lists missed it. It may belong to somebody else,

@@ -23,12 +23,12 @@ mod handover;
 pub mod leftovers;
 mod lost;
 mod members;
+mod migration;
 mod moved;
 mod opening;
 mod quantity;
 mod reaping;
 pub mod recorded;
-mod renewal;
 pub mod restore;
 pub mod retention;
 mod rollout;
@@ -52,14 +52,14 @@ use super::observe::Observed;
 use super::reason::Reason;
 use super::resources::Wanted;
 use crate::crd::{KVCluster, KVClusterStatus};
-use renewal::Renewing;
+use migration::Migrating;
 
 pub use drift::{holds, lacking};
 pub use formation::{Formation, hex};
 pub use handover::HandOver;
 pub use members::{Request, Step};
+pub use migration::Migration;
 pub(super) use quantity::is_less;
-pub use renewal::Renewal;
 pub use rollout::Rollout;
 pub use shape::shape;
 pub use sleep::rest;
@@ -80,7 +80,7 @@ pub struct Plan {
     /// Merge patches for refused objects, with only the fields that follow the members.
     pub patch: Vec<Wanted>,
     /// Objects that the cluster no longer needs.
-    pub sweep: Vec<Doomed>,
+    pub sweep: Vec<Deletion>,
     /// The first layout, for nodes that are empty.
     pub bootstrap: Option<Bootstrap>,
     /// The pod to delete. Kubernetes makes it again as the spec says.
@@ -92,7 +92,7 @@ pub struct Plan {
     /// The claims that should ask for more, each with the size.
     pub enlarge: Vec<(String, String)>,
     /// The next step towards volumes of another StorageClass.
-    pub renew: Option<Renewal>,
+    pub migrate: Option<Migration>,
     /// The zones that the layout must learn.
     pub rezone: Option<Rezoning>,
     /// Whether the layout has the zones of all pods.
@@ -114,7 +114,7 @@ pub struct Change {
 
 /// An object to delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Doomed {
+pub struct Deletion {
     /// The kind of the object.
     pub kind: Kind,
     /// The name of the object.
@@ -242,8 +242,8 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
     let is_held = inputs.observed.nodes.values().any(|node| inputs.hold_of(node).is_some());
     let rezone = zones::next(inputs, &formation, &rollout).filter(|_| members.is_none() && !is_held);
     let is_at_rest = formation == Formation::Formed && rollout == Rollout::Done && members.is_none();
-    let renewing = renewal::next(inputs, is_at_rest && rezone.is_none() && !is_held);
-    let step = members.clone().or_else(|| renewing.as_ref().map(Renewing::step)).or_else(|| sleep::delay(inputs));
+    let migrating = migration::next(inputs, is_at_rest && rezone.is_none() && !is_held);
+    let step = members.clone().or_else(|| migrating.as_ref().map(Migrating::step)).or_else(|| sleep::delay(inputs));
     let step = step.filter(|_| members.is_some() || is_at_rest);
     let status = status::status(inputs, &drift, &formation, &rollout, step.as_ref());
     let requeue = match (&drift.obstacle, &formation) {
@@ -281,9 +281,9 @@ pub fn plan(inputs: &Inputs<'_>) -> Plan {
         _ if is_written => plan.members = members,
         _ => {}
     }
-    match renewing {
-        Some(Renewing::Act(renewal, _)) => plan.renew = Some(renewal),
-        Some(Renewing::HandOver(hand_over)) => plan.hand_over = Some(hand_over),
+    match migrating {
+        Some(Migrating::Act(migration, _)) => plan.migrate = Some(migration),
+        Some(Migrating::HandOver(hand_over)) => plan.hand_over = Some(hand_over),
         _ => {}
     }
     plan
@@ -301,7 +301,7 @@ impl Plan {
             hand_over: None,
             members: None,
             enlarge: Vec::new(),
-            renew: None,
+            migrate: None,
             rezone: None,
             has_all_zones: false,
             status,

@@ -25,7 +25,6 @@ use super::clock::Clock;
 use super::election::Term;
 use super::error::{Error, call, call_opt, pause};
 use super::events::{NewEvent, publish, transitions};
-use super::homes::Homes;
 use super::invalid;
 use super::kind::Kind;
 use super::metrics::Metrics;
@@ -33,6 +32,7 @@ use super::names::{MANAGER, Names};
 use super::newest::Newest;
 use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, glance, look_for, observe};
+use super::placements::Placements;
 use super::plan::authorship::Signer;
 use super::plan::{self, Inputs, with_error};
 use super::resources::{Defaults, Objection, Shape, Wanted, draft};
@@ -70,7 +70,7 @@ pub struct Context {
     /// The terms that the nodes of each KVCluster need, if they are above that of the lease.
     terms: Terms,
     /// Where the pods were when the layout last had all their zones.
-    homes: Homes,
+    placements: Placements,
     /// How many passes failed in a row, by the UID of the KVCluster.
     failures: Mutex<BTreeMap<String, u32>>,
 }
@@ -80,7 +80,7 @@ impl Context {
     pub fn new(client: Client, admin: Arc<dyn NodeAdmin>, defaults: Defaults) -> Context {
         let recorder = Recorder::new(client.clone(), MANAGER.into());
         let (metrics, traces) = (Metrics::default(), Traces::default());
-        let (newest, homes, failures) = (Newest::default(), Homes::default(), Mutex::default());
+        let (newest, placements, failures) = (Newest::default(), Placements::default(), Mutex::default());
         let (term, terms, allows_chaos) = (Term::default(), Terms::default(), false);
         Context {
             client,
@@ -95,7 +95,7 @@ impl Context {
             backup_asked: watch::Sender::new(()),
             newest,
             terms,
-            homes,
+            placements,
             failures,
         }
     }
@@ -153,7 +153,7 @@ async fn read(object: &Guarded, context: &Context) -> Result<Option<Guarded>, Er
         None => {
             context.newest.forget(uid);
             context.terms.forget(uid);
-            context.homes.forget(uid);
+            context.placements.forget(uid);
         }
     }
     Ok(read)
@@ -285,7 +285,7 @@ async fn pass(
         plan = plan::plan(&inputs);
     }
     if plan.has_all_zones {
-        context.homes.remember(uid, &observed);
+        context.placements.remember(uid, &observed);
     }
     let acts = async {
         backup::claim_copies(client, &inputs, &mut plan).await?;
@@ -312,7 +312,7 @@ async fn pass(
 /// Returns what exists.
 async fn look(context: &Context, admin: &dyn NodeAdmin, cluster: &KVCluster) -> Result<Observed, Error> {
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
-    let known = Known { machines: context.homes.of(uid), ..Known::of(cluster) };
+    let known = Known { machines: context.placements.of(uid), ..Known::of(cluster) };
     let (first, _) = draft(cluster, &context.defaults, Shape::of(&cluster.spec))?;
     observe(&context.client, admin, cluster, &first, known, &context.clock).await
 }

@@ -6,12 +6,12 @@
 //! - Every pass takes this step, even if it could observe nothing. A failure here stops no other step.
 //! - A Secret that is not ours is not touched, and one that is as it should be is not written.
 //!
-//! Reading order: `seen` (what pods and nodes show), `course` (which credentials are next), `secrets` (how they are
+//! Reading order: `seen` (what pods and nodes show), `decision` (which credentials are next), `secrets` (how they are
 //! stored), `verdict` (what the status says).
 //! Not here: the credentials themselves (`credentials.rs`), and the admin token (`token`).
 
 pub(super) mod annotation;
-mod course;
+mod decision;
 pub(super) mod secrets;
 mod seen;
 mod template;
@@ -41,7 +41,7 @@ use super::token::{self, Securing};
 use crate::crd::{KVCluster, KVClusterStatus, Phase};
 use crate::credentials::{ClusterCredentials, KEYS_FILE};
 use crate::spec::{SecurityMode, UserSpec};
-use course::{Course, Stored};
+use decision::{Decision, Stored};
 use secrets::{Secrets, Write};
 use seen::Seen;
 use template::SecretTemplate;
@@ -98,7 +98,7 @@ impl Security {
 
     /// How nodes are reached. `None`: in clear text.
     pub fn trust(&self, cluster: &KVCluster) -> Option<Trust> {
-        course::trust(&self.stored(cluster), self.admin.as_ref().and_then(token::trust))
+        decision::trust(&self.stored(cluster), self.admin.as_ref().and_then(token::trust))
     }
 
     /// Whether the cluster has credentials or asks for some, so that the step needs to know its nodes.
@@ -121,7 +121,7 @@ impl Security {
         done: &mut Vec<NewEvent>,
     ) -> Outcome {
         let seen = observed.map(|observed| Seen::of(cluster, observed));
-        let outcome = Outcome { ca_generation: course::remembered(cluster), ..Outcome::default() };
+        let outcome = Outcome { ca_generation: decision::remembered(cluster), ..Outcome::default() };
         let (names, secrets) = (Names::new(cluster), Secrets::of(client, cluster));
         let mut step = Step { cluster, names, secrets, nodes, seen, done, outcome };
         if let Err(error) = Box::pin(step.take(self, now.as_second().unsigned_abs())).await {
@@ -136,18 +136,18 @@ impl Step<'_> {
         let stored = security.stored(self.cluster);
         let (found, admin) = (security.credentials?, security.admin);
         if let Some((found, credentials)) = found.as_ref().zip(stored.credentials()) {
-            course::refuse_older_spec(self.cluster, found, credentials)?;
+            decision::refuse_older_spec(self.cluster, found, credentials)?;
         }
-        match course::next(self.cluster, &stored, self.seen.as_ref(), now)? {
-            Course::Unsecured => {
+        match decision::next(self.cluster, &stored, self.seen.as_ref(), now)? {
+            Decision::Unsecured => {
                 self.report(None, verdict::open());
                 self.share(admin, None).await.map(drop)
             }
-            Course::Wait => {
+            Decision::Wait => {
                 self.outcome.verdict = Some(verdict::waiting(self.cluster));
                 Ok(())
             }
-            Course::Gone { ca_generation, mut why } => {
+            Decision::Gone { ca_generation, mut why } => {
                 let name = self.names.node_secret();
                 (self.outcome.ca_generation, self.outcome.is_node_secret_lost) = (Some(ca_generation), true);
                 match self.secrets.get(&name).await? {
@@ -156,9 +156,9 @@ impl Step<'_> {
                 }
                 Err(Error::Declined { reason: Reason::KeysGone, why })
             }
-            Course::Renew(credentials) => self.renew(found, &credentials, admin, now).await,
-            Course::Follow(credentials) => self.follow(found, &stored, &credentials, admin, now).await,
-            Course::Forget(credentials) => self.forget(found, &credentials, admin).await,
+            Decision::Renew(credentials) => self.renew(found, &credentials, admin, now).await,
+            Decision::Follow(credentials) => self.follow(found, &stored, &credentials, admin, now).await,
+            Decision::Forget(credentials) => self.forget(found, &credentials, admin).await,
         }
     }
 
@@ -187,7 +187,7 @@ impl Step<'_> {
             Some(credentials),
             verdict::judge(self.cluster, credentials, self.seen.as_ref(), admin.as_ref(), now),
         );
-        course::refuse_dropped(self.cluster, credentials)
+        decision::refuse_dropped(self.cluster, credentials)
     }
 
     async fn follow(
@@ -271,7 +271,7 @@ impl Step<'_> {
         known: BTreeSet<String>,
     ) -> (Vec<Write>, BTreeSet<String>) {
         let files = credentials.user_files(&self.names.client_host(), CLIENT_PORT);
-        let present: BTreeSet<String> = course::users(credentials).into_iter().map(|user| user.name).collect();
+        let present: BTreeSet<String> = decision::users(credentials).into_iter().map(|user| user.name).collect();
         let all: Vec<String> = files.keys().chain(known.difference(&present)).cloned().collect();
         let (secrets, names) = (&self.secrets, &self.names);
         let read = |user: String| async move { (secrets.get(&names.user_secret(&user)).await, user) };
@@ -293,7 +293,7 @@ impl Step<'_> {
     /// What the admin Secret needs to know. `None`: that depends on pods which could not be observed.
     async fn securing(&self, credentials: &ClusterCredentials, admin: Option<&Secret>) -> Option<Securing> {
         let seen = self.seen.as_ref()?;
-        let mut securing = course::securing(credentials, seen);
+        let mut securing = decision::securing(credentials, seen);
         if let Some(exposed) = admin.and_then(token::dropped_after_securing).filter(|_| securing.is_confirmed) {
             let ips = seen.running().filter_map(|pod| pod.ip.as_ref());
             let addresses: Vec<String> = ips.map(|ip| at(ip, ADMIN_PORT)).collect();
@@ -365,7 +365,7 @@ impl Outcome {
             }
         };
         // A CRD without `security` has no place for it.
-        let has_place = cluster.spec.security.is_some() || course::remembered(cluster).is_some();
+        let has_place = cluster.spec.security.is_some() || decision::remembered(cluster).is_some();
         status.ca_generation = self.ca_generation.filter(|_| has_place);
         let is_unsecured = !cluster.spec.wants_credentials() && self.ca_generation.is_none();
         let verdict = match &self.error {
@@ -402,5 +402,5 @@ fn stored_files(credentials: &ClusterCredentials) -> Files {
 fn known_users(found: Option<&Secret>, stored: &Stored) -> BTreeSet<String> {
     let former = found.and_then(|found| found.annotations().get(ANNOTATION_FORMER_USERS));
     let former = former.into_iter().flat_map(|names| names.split_whitespace()).map(str::to_owned);
-    former.chain(stored.credentials().into_iter().flat_map(course::users).map(|user| user.name)).collect()
+    former.chain(stored.credentials().into_iter().flat_map(decision::users).map(|user| user.name)).collect()
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::absent::{foreign_pod, refusal};
 use super::events::ObservedEvent;
 use super::pods::{PodView, failed_setup, view};
-use super::{Hitch, Known, VolumeView, at, meant, volumes, zone};
+use super::{Known, ResizeProblem, VolumeView, at, meant, volumes, zone};
 use crate::controller::names::Names;
 use crate::crd::{KVCluster, ZoneSource};
 
@@ -206,17 +206,17 @@ fn a_mount_that_failed_counts_until_something_else_happens() {
 
 #[test]
 fn a_growth_has_a_hitch_if_it_is_infeasible_or_has_waited_for_long() {
-    let hitch = |kind: &str, since: i64, stage: &str| {
+    let resize_problem = |kind: &str, since: i64, stage: &str| {
         let condition =
             json!({"type": kind, "status": "True", "message": "words", "lastTransitionTime": at_second(since)});
         let claim = json!({"status": {"conditions": [condition], "allocatedResourceStatuses": {"storage": stage}}});
-        volumes::hitch(&serde_json::from_value(claim).unwrap(), Timestamp::from_second(200).unwrap())
+        volumes::resize_problem(&serde_json::from_value(claim).unwrap(), Timestamp::from_second(200).unwrap())
     };
-    let failed = Some(Hitch::Failed("words".to_owned()));
-    assert_eq!(hitch("ControllerResizeError", 199, "ControllerResizeInfeasible"), failed);
-    assert_eq!(hitch("ControllerResizeError", 199, "ControllerResizeInProgress"), None);
-    assert_eq!(hitch("NodeResizeError", 1, "NodeResizeInProgress"), failed);
-    assert_eq!(hitch("FileSystemResizePending", 150, "NodeResizePending"), None);
-    assert_eq!(hitch("FileSystemResizePending", 1, "NodeResizePending"), Some(Hitch::NeedsRestart));
-    assert_eq!(hitch("Resizing", 1, "ControllerResizeInProgress"), None);
+    let failed = Some(ResizeProblem::Failed("words".to_owned()));
+    assert_eq!(resize_problem("ControllerResizeError", 199, "ControllerResizeInfeasible"), failed);
+    assert_eq!(resize_problem("ControllerResizeError", 199, "ControllerResizeInProgress"), None);
+    assert_eq!(resize_problem("NodeResizeError", 1, "NodeResizeInProgress"), failed);
+    assert_eq!(resize_problem("FileSystemResizePending", 150, "NodeResizePending"), None);
+    assert_eq!(resize_problem("FileSystemResizePending", 1, "NodeResizePending"), Some(ResizeProblem::NeedsRestart));
+    assert_eq!(resize_problem("Resizing", 1, "ControllerResizeInProgress"), None);
 }

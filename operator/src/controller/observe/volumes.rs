@@ -34,7 +34,7 @@ const ROUTINE_FINALIZERS: [&str; 3] = ["kubernetes.io/pvc-protection", "topolvm.
 
 /// Why a volume does not reach the size that its claim asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Hitch {
+pub enum ResizeProblem {
     /// The storage driver cannot enlarge it, and says this.
     Failed(String),
     /// The storage driver finishes only when the pod starts again.
@@ -68,7 +68,7 @@ pub struct VolumeView {
     /// Why it may not ask for the size of the spec.
     pub refusal: Option<String>,
     /// Why it does not get the size that it asks for.
-    pub hitch: Option<Hitch>,
+    pub resize_problem: Option<ResizeProblem>,
     /// Why Kubernetes would refuse a new claim in its place. Only the first claim that needs one is tried.
     pub successor_refusal: Option<String>,
     /// The name of its PersistentVolume.
@@ -134,7 +134,7 @@ pub(super) async fn volumes(
     let (mut volumes, size) = (BTreeMap::new(), &storage.size);
     for claim in &claims {
         if let Some(ordinal) = names.ordinal_of_claim(&claim.name_any()) {
-            volumes.insert(ordinal, VolumeView { hitch: hitch(claim, now), ..view(claim) });
+            volumes.insert(ordinal, VolumeView { resize_problem: resize_problem(claim, now), ..view(claim) });
         }
     }
     // The message of the status describes one pod, so one claim is enough.
@@ -219,18 +219,21 @@ async fn try_successor(
 }
 
 /// What the status of a growing claim says against its growth.
-pub(super) fn hitch(claim: &PersistentVolumeClaim, now: Timestamp) -> Option<Hitch> {
+pub(super) fn resize_problem(claim: &PersistentVolumeClaim, now: Timestamp) -> Option<ResizeProblem> {
     let status = claim.status.as_ref()?;
     let holding = || status.conditions.iter().flatten().filter(|condition| condition.status == "True");
     let error = holding().find(|condition| condition.type_.ends_with("ResizeError"));
     let stage = status.allocated_resource_statuses.as_ref().and_then(|stages| stages.get("storage"));
     if let Some(stage) = stage.filter(|stage| stage.ends_with("Infeasible") || stage.ends_with("Failed")) {
-        return Some(Hitch::Failed(error.and_then(|error| error.message.clone()).unwrap_or_else(|| stage.clone())));
+        return Some(ResizeProblem::Failed(
+            error.and_then(|error| error.message.clone()).unwrap_or_else(|| stage.clone()),
+        ));
     }
     let lasting = error.or_else(|| holding().find(|condition| condition.type_ == "FileSystemResizePending"))?;
     let age_s = now.as_second().saturating_sub(lasting.last_transition_time.as_ref()?.0.as_second());
-    let hitch = error.map_or(Hitch::NeedsRestart, |error| Hitch::Failed(error.message.clone().unwrap_or_default()));
-    (age_s >= PATIENCE_S).then_some(hitch)
+    let resize_problem = error
+        .map_or(ResizeProblem::NeedsRestart, |error| ResizeProblem::Failed(error.message.clone().unwrap_or_default()));
+    (age_s >= PATIENCE_S).then_some(resize_problem)
 }
 
 /// Whether the pod has waited for a machine for too long, which a claim may be the cause of.

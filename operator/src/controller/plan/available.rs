@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Inputs;
-use super::conditions::{Claim, claim, count, was_formed};
+use super::conditions::{ConditionDraft, count, draft, was_formed};
 use crate::controller::reason::Reason;
 use crate::spec::Mode;
 
 /// Whether every key has enough serving owners for the quorums of the spec.
-pub(super) fn available(inputs: &Inputs<'_>) -> Claim {
+pub(super) fn available(inputs: &Inputs<'_>) -> ConditionDraft {
     let spec = &inputs.cluster.spec;
     let [n, r, w] = spec.quorums();
     let needed = r.max(w);
@@ -25,14 +25,14 @@ pub(super) fn available(inputs: &Inputs<'_>) -> Claim {
         let away = all.saturating_sub(count(ready));
         let message = format!("{ready} of {all} nodes are ready, but none reports its layout to the operator.");
         return match (was_formed(inputs), away <= n.saturating_sub(needed)) {
-            (false, _) => claim(
+            (false, _) => draft(
                 "Available",
                 false,
                 Reason::NotBootstrapped,
                 "The cluster has no layout yet, so it takes no requests.",
             ),
-            (true, true) => claim("Available", true, Reason::QuorumServing, message),
-            (true, false) => claim("Available", false, Reason::QuorumLost, message),
+            (true, true) => draft("Available", true, Reason::QuorumServing, message),
+            (true, false) => draft("Available", false, Reason::QuorumLost, message),
         };
     };
     let filling: BTreeSet<(u32, u64)> =
@@ -45,24 +45,24 @@ pub(super) fn available(inputs: &Inputs<'_>) -> Claim {
     let copies = rows.map(|(partition, row)| row.iter().filter(|owner| is_serving(partition, **owner)).count());
     let short = copies.filter(|copies| *copies < needed as usize).count();
     if short == 0 {
-        return claim("Available", true, Reason::QuorumServing, format!("{ready} of {all} nodes serve."));
+        return draft("Available", true, Reason::QuorumServing, format!("{ready} of {all} nodes serve."));
     }
     if spec.sloppy && spec.mode == Mode::Leaderless && ready >= needed as usize {
         let message = format!(
             "{ready} of {all} nodes serve. For {short} partitions, other nodes stand in for owners that are away."
         );
-        return claim("Available", true, Reason::QuorumServing, message);
+        return draft("Available", true, Reason::QuorumServing, message);
     }
     let message = format!(
         "{ready} of {all} nodes serve. {short} partitions have fewer than {needed} serving owners, so requests for \
          their keys can fail. status.nodes shows which nodes are away."
     );
-    claim("Available", false, Reason::QuorumLost, message)
+    draft("Available", false, Reason::QuorumLost, message)
 }
 
 /// Whether one machine has so many copies of a partition that the others make no quorum. `None`: the
 /// layout or the machines are not known.
-pub(super) fn at_risk(inputs: &Inputs<'_>) -> Option<Claim> {
+pub(super) fn at_risk(inputs: &Inputs<'_>) -> Option<ConditionDraft> {
     let layout = inputs.observed.layout.as_ref()?;
     let [_, r, w] = inputs.cluster.spec.quorums();
     let needed = r.max(w) as usize;
@@ -80,7 +80,7 @@ pub(super) fn at_risk(inputs: &Inputs<'_>) -> Option<Claim> {
     let (short, machine, lost) = machines.iter().map(|(machine, lost)| (short(lost), machine, lost)).max()?;
     if short == 0 {
         let message = "Every key keeps its quorum if any one machine is lost.";
-        return Some(claim("AtRisk", false, Reason::CopiesSpread, message));
+        return Some(draft("AtRisk", false, Reason::CopiesSpread, message));
     }
     let nodes: Vec<&str> =
         lost.iter().filter_map(|index| Some(layout.members.get(*index as usize)?.name.as_str())).collect();
@@ -92,5 +92,5 @@ pub(super) fn at_risk(inputs: &Inputs<'_>) -> Option<Claim> {
         "If machine {machine} is lost with {}, {short} partitions have fewer than {needed} owners. {advice}",
         nodes.join(", ")
     );
-    Some(claim("AtRisk", true, Reason::QuorumAtRisk, message))
+    Some(draft("AtRisk", true, Reason::QuorumAtRisk, message))
 }

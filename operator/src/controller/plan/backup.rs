@@ -136,7 +136,7 @@ pub fn obstacle(inputs: &Inputs<'_>, plan: &Plan) -> Option<&'static str> {
     let changes_members = plan.members.as_ref().is_some_and(|step| step.request.is_some());
     if inputs.is_paused() || inputs.is_asleep() {
         Some("its cluster, which is paused or asleep")
-    } else if plan.rezone.is_some() || plan.renew.is_some() || changes_members {
+    } else if plan.rezone.is_some() || plan.migrate.is_some() || changes_members {
         Some("a change of the layout")
     } else {
         recorded::is_untried(inputs, plan).then_some("a node that runs with the new spec")

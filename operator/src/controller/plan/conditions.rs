@@ -6,20 +6,20 @@ use crate::controller::reason::Reason;
 
 /// What a condition says, before it gets its transition time.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Claim {
+pub(super) struct ConditionDraft {
     pub(super) kind: &'static str,
     pub(super) holds: Option<bool>,
     pub(super) reason: Reason,
     pub(super) message: String,
 }
 
-pub(super) fn claim(
+pub(super) fn draft(
     kind: &'static str,
     holds: impl Into<Option<bool>>,
     reason: Reason,
     message: impl Into<String>,
-) -> Claim {
-    Claim { kind, holds: holds.into(), reason, message: message.into() }
+) -> ConditionDraft {
+    ConditionDraft { kind, holds: holds.into(), reason, message: message.into() }
 }
 
 pub(super) fn count(number: usize) -> u32 {

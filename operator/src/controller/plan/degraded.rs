@@ -3,32 +3,32 @@
 
 use driftkv_admin::health::{Finding, findings};
 
-use super::conditions::{Claim, claim, was_formed};
+use super::conditions::{ConditionDraft, draft, was_formed};
 use super::drift::Drift;
 use super::{Formation, Inputs, finalizers, lost, opening, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::reason::Reason;
 
-pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> Claim {
+pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation) -> ConditionDraft {
     if let Some((reason @ (Reason::NameTaken | Reason::OtherVolumes), message)) = &drift.obstacle {
-        return claim("Degraded", true, *reason, message.clone());
+        return draft("Degraded", true, *reason, message.clone());
     }
     if let Formation::Refused(reason, message) = formation {
-        return claim("Degraded", true, *reason, message.clone());
+        return draft("Degraded", true, *reason, message.clone());
     }
     if let Some(message) = finalizers::terminating(inputs) {
-        return claim("Degraded", true, Reason::ClaimTerminating, message);
+        return draft("Degraded", true, Reason::ClaimTerminating, message);
     }
     if let Some(message) = opening::refusal(inputs) {
-        return claim("Degraded", true, Reason::CannotConvert, message);
+        return draft("Degraded", true, Reason::CannotConvert, message);
     }
     if let Some(message) =
-        volumes::left_over(inputs).filter(|_| was_formed(inputs) && !super::renewal::is_asked(inputs))
+        volumes::left_over(inputs).filter(|_| was_formed(inputs) && !super::migration::is_asked(inputs))
     {
-        return claim("Degraded", true, Reason::OtherVolumes, message);
+        return draft("Degraded", true, Reason::OtherVolumes, message);
     }
     if let Some(message) = stuck(inputs) {
-        return claim("Degraded", true, Reason::NodeStuck, message);
+        return draft("Degraded", true, Reason::NodeStuck, message);
     }
     let ready: Vec<u32> = inputs.observed.pods.values().filter(|pod| pod.is_ready).map(|pod| pod.ordinal).collect();
     let silent = ready.first().and_then(|first| inputs.observed.silent.get(first));
@@ -36,13 +36,13 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
         let message = format!(
             "No ready node answers the operator on the admin port (7402). Check your NetworkPolicies. The first error: {why}"
         );
-        return claim("Degraded", true, Reason::NodesSilent, message);
+        return draft("Degraded", true, Reason::NodesSilent, message);
     }
     if let Some(message) = full_disks(inputs) {
-        return claim("Degraded", true, Reason::DiskFull, message);
+        return draft("Degraded", true, Reason::DiskFull, message);
     }
     if let Some(message) = full_indexes(inputs) {
-        return claim("Degraded", true, Reason::IndexFull, message);
+        return draft("Degraded", true, Reason::IndexFull, message);
     }
     let is_formed = matches!(formation, Formation::Formed) || was_formed(inputs);
     let has_set = inputs.observed.object(Kind::StatefulSet, &inputs.names.cluster).is_some();
@@ -54,15 +54,15 @@ pub(super) fn degraded(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation
             let message = format!(
                 "{message} If a pod stays away, this says why: kubectl -n {namespace} describe statefulset {cluster}"
             );
-            claim("Degraded", true, Reason::NodesNotReady, message)
+            draft("Degraded", true, Reason::NodesNotReady, message)
         }
         Some(message) if is_formed && late.is_some() => {
             let advice = late.map(|pod| lost::advice(inputs, pod)).unwrap_or_default();
-            claim("Degraded", true, Reason::NodesNotReady, message + &advice)
+            draft("Degraded", true, Reason::NodesNotReady, message + &advice)
         }
         _ => match objection(inputs).or_else(|| Some((Reason::OtherVolumes, volumes::unlike_spec(inputs)?))) {
-            Some((reason, message)) => claim("Degraded", true, reason, message),
-            None => claim("Degraded", false, Reason::AsSpecified, "No problem was found."),
+            Some((reason, message)) => draft("Degraded", true, reason, message),
+            None => draft("Degraded", false, Reason::AsSpecified, "No problem was found."),
         },
     }
 }

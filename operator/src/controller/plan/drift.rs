@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::conditions::was_formed;
 use super::quantity::is_same;
-use super::{Change, Doomed, Inputs, volumes};
+use super::{Change, Deletion, Inputs, volumes};
 use crate::controller::kind::Kind;
 use crate::controller::observe::{Found, RESTARTED_AT};
 use crate::controller::reason::Reason;
@@ -24,9 +24,9 @@ pub(super) struct Drift {
     pub(super) patch: Vec<Wanted>,
     /// Whether the StatefulSet must stay as it is, because it or something that its pods need is refused.
     pub(super) is_set_held: bool,
-    pub(super) orphans: Vec<Doomed>,
+    pub(super) orphans: Vec<Deletion>,
     /// The StatefulSet, if it cannot be changed to what the spec asks for and must be created again.
-    pub(super) outdated: Option<Doomed>,
+    pub(super) outdated: Option<Deletion>,
     /// The first object that must not be written, with the reason and a message.
     pub(super) obstacle: Option<(Reason, String)>,
 }
@@ -52,7 +52,7 @@ pub(super) fn compare(inputs: &Inputs<'_>) -> Drift {
                 None if is_held => drift.patch.extend(patch(found, wanted)),
                 None if volumes::is_outdated(inputs, found) => {
                     let set = doomed(found, "because the spec asks for other volumes");
-                    drift.outdated = Some(Doomed { keeps_pods: observed.layout.is_some(), ..set });
+                    drift.outdated = Some(Deletion { keeps_pods: observed.layout.is_some(), ..set });
                 }
                 None if objection.is_some_and(|objection| objection.is_settled) => {}
                 None => drift.apply.extend(change(found, wanted)),
@@ -112,8 +112,8 @@ fn keep_restart(inputs: &Inputs<'_>, wanted: &Wanted) -> Wanted {
     wanted
 }
 
-fn doomed(found: &Found, why: &'static str) -> Doomed {
-    Doomed { kind: found.kind, name: found.name.clone(), uid: found.uid.clone(), why, keeps_pods: false }
+fn doomed(found: &Found, why: &'static str) -> Deletion {
+    Deletion { kind: found.kind, name: found.name.clone(), uid: found.uid.clone(), why, keeps_pods: false }
 }
 
 /// What to apply to `found`. `None`: it has everything that is asked for.

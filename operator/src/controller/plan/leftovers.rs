@@ -9,14 +9,14 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::DynamicObject;
 
 use super::backup::{Asked, is_of_an_object, is_overdue};
-use super::{Inputs, renewal};
+use super::{Inputs, migration};
 use crate::controller::reason::Reason;
 use crate::crd::KVBackup;
 use crate::crd::snapshot::{self, Snapshot, Snapshots, Stage};
 
 /// The claims that are being deleted, or that a move has yet to delete.
 pub fn leaving_claims<'a>(inputs: &Inputs<'a>) -> Vec<&'a str> {
-    let (storage, is_moving) = (&inputs.cluster.spec.storage, renewal::is_under_way(inputs));
+    let (storage, is_moving) = (&inputs.cluster.spec.storage, migration::is_under_way(inputs));
     let claims = inputs.observed.volumes.iter().flat_map(|volumes| volumes.values());
     let leaving = claims.filter(|claim| claim.is_deleting || (is_moving && claim.is_of_another_class(storage)));
     leaving.map(|claim| claim.claim.as_str()).collect()

@@ -6,11 +6,11 @@
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::conditions::claim;
+use super::conditions::draft;
 use super::degraded::objection;
 use super::drift::Drift;
 use super::status::assemble;
-use super::{Inputs, MOVING, Plan, SETTLED, Step, renewal};
+use super::{Inputs, MOVING, Plan, SETTLED, Step, migration};
 use crate::controller::kind::Kind;
 use crate::controller::names::Names;
 use crate::controller::observe::Observed;
@@ -35,7 +35,7 @@ fn hindrance(inputs: &Inputs<'_>) -> Option<String> {
     if inputs.observed.is_node_secret_lost {
         return Some("the return of its keys, without which it could not wake".to_owned());
     }
-    if renewal::is_under_way(inputs) {
+    if migration::is_under_way(inputs) {
         return Some("the move to another StorageClass".to_owned());
     }
     if inputs.observed.layout.as_ref().is_some_and(|layout| layout.slots_left > 0) {
@@ -71,15 +71,15 @@ pub(super) fn plan(inputs: &Inputs<'_>, drift: Drift) -> Plan {
     let is_waiting = matches!(drift.obstacle, Some((Reason::WaitingForDeletion, _)));
     let problem = drift.obstacle.filter(|_| !is_waiting).or_else(|| objection(inputs));
     let (degraded, ready) = match &problem {
-        Some((reason, message)) => (claim("Degraded", true, *reason, message), claim("Ready", false, *reason, message)),
+        Some((reason, message)) => (draft("Degraded", true, *reason, message), draft("Ready", false, *reason, message)),
         None => (
-            claim("Degraded", false, Reason::AsSpecified, "No problem was found."),
-            claim("Ready", is_done, reason, &message),
+            draft("Degraded", false, Reason::AsSpecified, "No problem was found."),
+            draft("Ready", is_done, reason, &message),
         ),
     };
-    let progressing = claim("Progressing", !is_done && !inputs.is_paused(), reason, message);
+    let progressing = draft("Progressing", !is_done && !inputs.is_paused(), reason, message);
     let available =
-        claim("Available", false, Reason::Asleep, "The spec asks for no pods, because it has asleep: true.");
+        draft("Available", false, Reason::Asleep, "The spec asks for no pods, because it has asleep: true.");
     let phase = match (problem, is_done) {
         (Some(_), _) => Phase::Degraded,
         (None, true) => Phase::Asleep,

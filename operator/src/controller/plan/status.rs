@@ -12,7 +12,7 @@ use super::authorship::SCHEDULED;
 use super::available::{at_risk, available};
 use super::backup::BACKED_UP;
 use super::chaos::{ChaosPlan, Verdict};
-use super::conditions::{Claim, claim, count, was_formed};
+use super::conditions::{ConditionDraft, count, draft, was_formed};
 use super::degraded::{degraded, not_ready, objection};
 use super::drift::Drift;
 use super::formation::hex;
@@ -35,12 +35,12 @@ pub(super) fn status(
     rollout: &Rollout,
     step: Option<&Step>,
 ) -> KVClusterStatus {
-    let claims = claims(inputs, drift, formation, rollout, step);
-    assemble(inputs, phase(inputs, formation, &claims), claims)
+    let drafts = drafts(inputs, drift, formation, rollout, step);
+    assemble(inputs, phase(inputs, formation, &drafts), drafts)
 }
 
 /// The status with these conditions.
-pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, claims: Vec<Claim>) -> KVClusterStatus {
+pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, drafts: Vec<ConditionDraft>) -> KVClusterStatus {
     let observed = inputs.observed;
     let last = inputs.cluster.status.clone().unwrap_or_default();
     let layout = observed.layout.as_ref();
@@ -56,7 +56,7 @@ pub(super) fn assemble(inputs: &Inputs<'_>, phase: Phase, claims: Vec<Claim>) ->
         selector: Some(inputs.names.pod_query()),
         ready_replicas: count(observed.pods.values().filter(|pod| pod.is_ready && !pod.is_deleting).count()),
         updated_replicas: count(updated.count()),
-        conditions: conditions(inputs.cluster, claims, inputs.now),
+        conditions: conditions(inputs.cluster, drafts, inputs.now),
         nodes: (0..nodes).map(|ordinal| node(inputs, ordinal)).collect(),
         endpoints: Some(inputs.names.endpoints(inputs.cluster.spec.replicas)),
         layout_version: layout.map_or(last.layout_version, |layout| layout.version),
@@ -77,9 +77,9 @@ fn are_zones_of(inputs: &Inputs<'_>, layout: &Layout) -> bool {
     layout.members.iter().all(|member| zone(&member.name).is_some_and(|zone| zone.name == member.zone))
 }
 
-fn phase(inputs: &Inputs<'_>, formation: &Formation, claims: &[Claim]) -> Phase {
-    let claim = |kind: &str| claims.iter().find(|claim| claim.kind == kind);
-    let reason = |kind: &str| claim(kind).map(|claim| claim.reason);
+fn phase(inputs: &Inputs<'_>, formation: &Formation, drafts: &[ConditionDraft]) -> Phase {
+    let draft = |kind: &str| drafts.iter().find(|draft| draft.kind == kind);
+    let reason = |kind: &str| draft(kind).map(|draft| draft.reason);
     match formation {
         _ if matches!(reason("Degraded"), Some(reason) if needs_a_person(reason)) => Phase::Degraded,
         Formation::Waiting(_) if !was_formed(inputs) => Phase::Pending,
@@ -108,17 +108,17 @@ fn needs_a_person(reason: Reason) -> bool {
     !matches!(reason, Reason::AsSpecified | Reason::NodesNotReady)
 }
 
-fn claims(
+fn drafts(
     inputs: &Inputs<'_>,
     drift: &Drift,
     formation: &Formation,
     rollout: &Rollout,
     step: Option<&Step>,
-) -> Vec<Claim> {
+) -> Vec<ConditionDraft> {
     let available = available(inputs);
     let is_rolling = matches!(rollout, Rollout::Replace(_) | Rollout::HandOver(_));
     let mut progressing = match step.filter(|_| !is_rolling && !inputs.is_paused() && drift.obstacle.is_none()) {
-        Some(step) => claim("Progressing", true, step.reason, &step.message),
+        Some(step) => draft("Progressing", true, step.reason, &step.message),
         None => progressing(inputs, drift, formation, rollout),
     };
     let is_busy = progressing.holds == Some(true) && progressing.reason != Reason::Asleep;
@@ -127,41 +127,41 @@ fn claims(
     }
     let degraded = degraded(inputs, drift, formation);
     let ready = if let Some((reason, message)) = objection(inputs) {
-        claim("Ready", false, reason, message)
+        draft("Ready", false, reason, message)
     } else if degraded.holds == Some(true) {
-        claim("Ready", false, degraded.reason, degraded.message.clone())
+        draft("Ready", false, degraded.reason, degraded.message.clone())
     } else if progressing.holds == Some(true) || progressing.reason == Reason::Paused {
         let is_true = progressing.reason == Reason::Paused && drift.apply.is_empty() && *rollout == Rollout::Done;
-        claim("Ready", is_true && step.is_none(), progressing.reason, progressing.message.clone())
+        draft("Ready", is_true && step.is_none(), progressing.reason, progressing.message.clone())
     } else if available.holds == Some(true) && inputs.cluster.spec.unsafe_leadership {
         let message =
             format!("{} Nobody votes for the leader, so a partition makes two and writes are lost.", available.message);
-        claim("Ready", true, Reason::UnsafeLeadership, message)
+        draft("Ready", true, Reason::UnsafeLeadership, message)
     } else {
-        claim("Ready", available.holds, available.reason, available.message.clone())
+        draft("Ready", available.holds, available.reason, available.message.clone())
     };
     let reaping = reaping::verdict(inputs)
-        .map(|(reason, message)| claim("Reaping", reason == Reason::KeysWaiting, reason, message));
+        .map(|(reason, message)| draft("Reaping", reason == Reason::KeysWaiting, reason, message));
     [available, progressing, degraded, ready].into_iter().chain(at_risk(inputs)).chain(reaping).collect()
 }
 
-fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> Claim {
-    let yes = |reason, message: &str| claim("Progressing", true, reason, message);
+fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollout: &Rollout) -> ConditionDraft {
+    let yes = |reason, message: &str| draft("Progressing", true, reason, message);
     if inputs.is_paused() {
         let message = "The annotation driftkv.io/paused stops all changes to objects and nodes. Remove it to continue.";
         let unknown = pause(inputs.cluster).filter(|value| *value != "true");
         let unknown =
             unknown.map(|value| format!(" Its value {value:?} counts as \"true\"; only \"false\" does not pause."));
-        return claim("Progressing", false, Reason::Paused, format!("{message}{}", unknown.unwrap_or_default()));
+        return draft("Progressing", false, Reason::Paused, format!("{message}{}", unknown.unwrap_or_default()));
     }
     if let Some((reason @ Reason::WaitingForDeletion, message)) = &drift.obstacle {
         return yes(*reason, message);
     }
     if let Some((reason, message)) = &drift.obstacle {
-        return claim("Progressing", false, *reason, message.clone());
+        return draft("Progressing", false, *reason, message.clone());
     }
     match (formation, rollout) {
-        (Formation::Refused(reason, message), _) => claim("Progressing", false, *reason, message.clone()),
+        (Formation::Refused(reason, message), _) => draft("Progressing", false, *reason, message.clone()),
         (_, Rollout::Held(why)) => yes(Reason::WaitingForChaos, why),
         (_, Rollout::Replace(next)) => yes(Reason::RollingUpdate, &format!("Replacing {}: {}.", next.pod, next.why)),
         (_, Rollout::HandOver(next)) => {
@@ -193,10 +193,10 @@ fn progressing(inputs: &Inputs<'_>, drift: &Drift, formation: &Formation, rollou
 }
 
 /// The condition Progressing while nothing more can be done.
-fn at_rest(inputs: &Inputs<'_>) -> Claim {
+fn at_rest(inputs: &Inputs<'_>) -> ConditionDraft {
     let obstacle = objection(inputs).or_else(|| Some((Reason::OtherVolumes, volumes::unlike_spec(inputs)?)));
     let (reason, message) = obstacle.unwrap_or_else(|| (Reason::AsSpecified, "All nodes match the spec.".to_owned()));
-    claim("Progressing", false, reason, message)
+    draft("Progressing", false, reason, message)
 }
 
 fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
@@ -232,12 +232,12 @@ fn node(inputs: &Inputs<'_>, ordinal: u32) -> NodeStatus {
     }
 }
 
-fn conditions(cluster: &KVCluster, claims: Vec<Claim>, now: Timestamp) -> Vec<Condition> {
+fn conditions(cluster: &KVCluster, drafts: Vec<ConditionDraft>, now: Timestamp) -> Vec<Condition> {
     let last = cluster.status.as_ref().map(|status| status.conditions.as_slice()).unwrap_or_default();
     let generation = cluster.metadata.generation;
-    let said = claims
+    let said = drafts
         .into_iter()
-        .map(|claim| condition(last, generation, claim.kind, word(claim.holds), claim.reason, claim.message, now));
+        .map(|draft| condition(last, generation, draft.kind, word(draft.holds), draft.reason, draft.message, now));
     said.chain(carried(last, generation)).collect()
 }
 

@@ -7,9 +7,9 @@ mod backup;
 mod bootstrap;
 mod drift;
 mod members;
+mod migration;
 mod objections;
 mod opening;
-mod renewal;
 mod rollout;
 mod schedule;
 mod sleep;
@@ -246,7 +246,7 @@ pub fn message(plan: &Plan, kind: &str) -> String {
 pub fn touches_nothing(plan: &Plan) -> bool {
     plan.apply.is_empty()
         && plan.patch.is_empty()
-        && plan.renew.is_none()
+        && plan.migrate.is_none()
         && plan.sweep.is_empty()
         && plan.bootstrap.is_none()
         && plan.replace.is_none()

@@ -8,14 +8,14 @@
 //! - Volumes that cannot become what the spec asks for are used. The status offers to replace them
 //!   only if their StorageClass is the obstacle, and a dry run has accepted the new claim.
 //!
-//! Not here: replacing volumes, which a person must ask for (`renewal`).
+//! Not here: replacing volumes, which a person must ask for (`migration`).
 
 use super::conditions::was_formed;
 use super::quantity::{is_less, is_same};
-use super::{Inputs, lost, renewal};
+use super::{Inputs, lost, migration};
 use crate::controller::kind::Kind;
 use crate::controller::names::{ANNOTATION_APPLIED, ANNOTATION_REPLACE};
-use crate::controller::observe::{Found, Hitch, PodView, VolumeView};
+use crate::controller::observe::{Found, PodView, ResizeProblem, VolumeView};
 use crate::controller::resources::Wanted;
 use crate::spec::StorageSpec;
 
@@ -76,7 +76,7 @@ pub(super) fn left_over(inputs: &Inputs<'_>) -> Option<String> {
     let is_restoring = |volume: &VolumeView| {
         let stands_in = volume.wanted_class.is_some() && volume.wanted_class == storage.class_name;
         // The new class may be unable to use the snapshot, so a move begins only after the restore.
-        stands_in || (volume.source.is_some() && renewal::is_asked(inputs))
+        stands_in || (volume.source.is_some() && migration::is_asked(inputs))
     };
     let others: Vec<(&VolumeView, String)> = used(inputs)
         .filter(|volume| !volume.is_bound && !is_restoring(volume))
@@ -133,14 +133,15 @@ pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
 /// Says which volume does not grow although its claim asks for more, and what helps.
 fn stalled(inputs: &Inputs<'_>) -> Option<String> {
     let mut growing = used(inputs).filter(|volume| is_less(&volume.size, &volume.asked));
-    let (VolumeView { claim, asked, .. }, hitch) = growing.find_map(|volume| Some((volume, volume.hitch.as_ref()?)))?;
+    let (VolumeView { claim, asked, .. }, resize_problem) =
+        growing.find_map(|volume| Some((volume, volume.resize_problem.as_ref()?)))?;
     let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
-    Some(match hitch {
-        Hitch::Failed(why) => format!(
+    Some(match resize_problem {
+        ResizeProblem::Failed(why) => format!(
             "The storage driver cannot enlarge {claim} to {asked}: {why:.250}. Remove that cause. Or lower \
              storage.size, and then the claim, where Kubernetes allows that: kubectl -n {namespace} edit pvc {claim}"
         ),
-        Hitch::NeedsRestart => format!(
+        ResizeProblem::NeedsRestart => format!(
             "{claim} gets {asked} only when its pod starts again. This restarts one pod after the other: \
              kubectl -n {namespace} rollout restart statefulset/{cluster}"
         ),
@@ -152,7 +153,7 @@ pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
     /// The command at the end of the message must not be cut off.
     const DESCRIBED_MAX: usize = 3;
     let storage = &inputs.cluster.spec.storage;
-    let is_renewed = renewal::is_asked(inputs) && renewal::refusal(inputs).is_none();
+    let is_renewed = migration::is_asked(inputs) && migration::refusal(inputs).is_none();
     let (volumes, message): (Vec<&VolumeView>, Vec<String>) = used(inputs)
         .filter(|volume| volume.is_bound && !can_grow(volume, storage))
         .filter(|volume| !(is_renewed && volume.is_of_another_class(storage)))
@@ -171,9 +172,9 @@ pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
 fn offer_class(inputs: &Inputs<'_>, volume: &VolumeView) -> String {
     let (namespace, cluster) = (&inputs.names.namespace, &inputs.names.cluster);
     let class = inputs.cluster.spec.storage.class_name.as_deref().unwrap_or_default();
-    match renewal::refusal(inputs) {
+    match migration::refusal(inputs) {
         Some(why) => {
-            let is_denied = inputs.observed.keeping.as_ref().is_some_and(|keeping| keeping.denial.is_some());
+            let is_denied = inputs.observed.retained.as_ref().is_some_and(|retained| retained.denial.is_some());
             let may_help = is_denied && inputs.observed.has_class != Some(false);
             let last = replaceable(inputs, volume).filter(|_| may_help).map(|next| {
                 // Nobody should give up a volume for a class that was mistyped.

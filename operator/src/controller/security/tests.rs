@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::course::{self, Course, Stored};
+use super::decision::{self, Decision, Stored};
 use super::secrets::{filled, hushed, text};
 use super::seen::Seen;
 use super::{Outcome, stored_files, verdict};
@@ -45,11 +45,11 @@ struct World {
 impl World {
     fn new(security: Value) -> World {
         let cluster = cluster(security);
-        let Ok(Course::Follow(credentials)) = course::next(&cluster, &Stored::Absent, Some(&Seen::default()), NOW)
+        let Ok(Decision::Follow(credentials)) = decision::next(&cluster, &Stored::Absent, Some(&Seen::default()), NOW)
         else {
             panic!()
         };
-        let securing = course::securing(&credentials, &Seen::default());
+        let securing = decision::securing(&credentials, &Seen::default());
         let admin =
             filled(&cluster, "demo-admin", None, &[("token", "one".to_owned()), ("accepted", "one".to_owned())].into());
         let admin = token::follow(admin.unwrap(), Some(&securing));
@@ -89,8 +89,8 @@ impl World {
     }
 
     fn next(&self, seen: Option<&Seen<'_>>, now: u64) -> ClusterCredentials {
-        match course::next(&self.cluster, &self.stored(), seen, now).unwrap() {
-            Course::Follow(credentials) | Course::Renew(credentials) => *credentials,
+        match decision::next(&self.cluster, &self.stored(), seen, now).unwrap() {
+            Decision::Follow(credentials) | Decision::Renew(credentials) => *credentials,
             other => panic!("{other:?}"),
         }
     }
@@ -148,11 +148,11 @@ fn a_pass_that_sees_nothing_revokes_and_renews_but_turns_security_neither_on_nor
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({"mode": "Required", "users": []}));
     let next = world.next(None, NOW + 90 * DAY);
-    assert_eq!((next.mode(), course::users(&next).len()), (SecurityMode::Optional, 0));
+    assert_eq!((next.mode(), decision::users(&next).len()), (SecurityMode::Optional, 0));
     assert!(next.certificate_ends_at() > world.credentials.certificate_ends_at());
     world.cluster = cluster(Value::Null);
     assert_eq!(world.next(None, NOW).mode(), SecurityMode::Optional);
-    assert!(matches!(course::next(&cluster(json!({})), &Stored::Absent, None, NOW), Ok(Course::Wait)));
+    assert!(matches!(decision::next(&cluster(json!({})), &Stored::Absent, None, NOW), Ok(Decision::Wait)));
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn a_spec_that_has_lost_its_security_turns_nothing_off() {
     world.cluster = cluster(Value::Null);
     assert_eq!(world.next(Some(&world.seen()), NOW), world.credentials);
     assert_eq!(
-        course::refuse_dropped(&world.cluster, &world.credentials).unwrap_err().reason(),
+        decision::refuse_dropped(&world.cluster, &world.credentials).unwrap_err().reason(),
         Reason::SecurityDropped
     );
 }
@@ -169,14 +169,14 @@ fn a_spec_that_has_lost_its_security_turns_nothing_off() {
 #[test]
 fn lost_credentials_are_noticed_by_the_pods_or_by_the_status() {
     let mut world = World::new(json!({"caGeneration": 3}));
-    let course = |world: &World| course::next(&world.cluster, &Stored::Absent, Some(&world.seen()), NOW).unwrap();
-    assert!(matches!(course(&world), Course::Gone { ca_generation: 3, .. }));
+    let decision = |world: &World| decision::next(&world.cluster, &Stored::Absent, Some(&world.seen()), NOW).unwrap();
+    assert!(matches!(decision(&world), Decision::Gone { ca_generation: 3, .. }));
     world.observed = Observed::default();
-    assert!(matches!(course(&world), Course::Follow(_)), "a new cluster");
+    assert!(matches!(decision(&world), Decision::Follow(_)), "a new cluster");
     world.cluster.status = Some(KVClusterStatus { ca_generation: Some(3), ..KVClusterStatus::default() });
-    assert!(matches!(course(&world), Course::Gone { ca_generation: 3, .. }));
+    assert!(matches!(decision(&world), Decision::Gone { ca_generation: 3, .. }));
     world.cluster.spec.security.as_mut().unwrap().ca_generation = 4;
-    assert!(matches!(course(&world), Course::Follow(_)));
+    assert!(matches!(decision(&world), Decision::Follow(_)));
 }
 
 #[test]
@@ -184,12 +184,12 @@ fn credentials_from_before_the_last_ca_are_not_followed() {
     let mut world = World::new(json!({}));
     let old = filled(&world.cluster, "demo-keys", None, &stored_files(&world.credentials)).unwrap();
     world.cluster.status = Some(KVClusterStatus { ca_generation: Some(2), ..KVClusterStatus::default() });
-    let mut course = |asked| {
+    let mut decision = |asked| {
         world.cluster.spec.security.as_mut().unwrap().ca_generation = asked;
-        course::next(&world.cluster, &Stored::of(&world.cluster, Some(&old)), Some(&world.seen()), NOW).unwrap()
+        decision::next(&world.cluster, &Stored::of(&world.cluster, Some(&old)), Some(&world.seen()), NOW).unwrap()
     };
-    assert!(matches!(course(2), Course::Gone { ca_generation: 2, why } if why.contains("a copy from before")));
-    assert!(matches!(course(3), Course::Follow(credentials) if credentials.ca_generation() == 3));
+    assert!(matches!(decision(2), Decision::Gone { ca_generation: 2, why } if why.contains("a copy from before")));
+    assert!(matches!(decision(3), Decision::Follow(credentials) if credentials.ca_generation() == 3));
 }
 
 #[test]
@@ -202,9 +202,9 @@ fn credentials_of_others_are_not_used_and_do_not_disturb_an_unsecured_cluster() 
     secret.metadata.labels = None;
     let foreign = Stored::of(&world.cluster, Some(&secret));
     for (stored, reason) in [(earlier, Reason::WaitingForDeletion), (foreign, Reason::NameTaken)] {
-        let next = |cluster: &KVCluster| course::next(cluster, &stored, Some(&Seen::default()), NOW);
+        let next = |cluster: &KVCluster| decision::next(cluster, &stored, Some(&Seen::default()), NOW);
         assert_eq!(next(&world.cluster).unwrap_err().reason(), reason);
-        assert!(matches!(next(&cluster(Value::Null)), Ok(Course::Unsecured)));
+        assert!(matches!(next(&cluster(Value::Null)), Ok(Decision::Unsecured)));
     }
 }
 
@@ -212,11 +212,11 @@ fn credentials_of_others_are_not_used_and_do_not_disturb_an_unsecured_cluster() 
 fn the_operator_falls_back_only_while_nodes_may_lack_tls() {
     let (optional, required) = (World::new(json!({"mode": "Optional"})), World::new(json!({})));
     let shared = |may_fall_back| Some(Trust { ca: "shared".to_owned(), may_fall_back });
-    let falls_back = |world: &World, shared| course::trust(&world.stored(), shared).unwrap().may_fall_back;
+    let falls_back = |world: &World, shared| decision::trust(&world.stored(), shared).unwrap().may_fall_back;
     assert_eq!([None, shared(true), shared(false)].map(|shared| falls_back(&optional, shared)), [true, true, false]);
     assert!(!falls_back(&required, None) && !falls_back(&required, token::trust(&required.admin)));
-    assert_eq!(course::trust(&Stored::Absent, shared(false)), shared(false), "keys that are gone");
-    assert_eq!(course::trust(&Stored::Absent, None), None);
+    assert_eq!(decision::trust(&Stored::Absent, shared(false)), shared(false), "keys that are gone");
+    assert_eq!(decision::trust(&Stored::Absent, None), None);
 }
 
 #[test]
@@ -224,8 +224,9 @@ fn the_admin_token_is_rotated_once_after_securing_is_confirmed() {
     let mut world = World::new(json!({"mode": "Optional"}));
     world.cluster = cluster(json!({}));
     world.credentials = world.next(Some(&world.seen()), NOW);
-    let follow =
-        |world: &World| token::follow(world.admin.clone(), Some(&course::securing(&world.credentials, &world.seen())));
+    let follow = |world: &World| {
+        token::follow(world.admin.clone(), Some(&decision::securing(&world.credentials, &world.seen())))
+    };
     assert_eq!(follow(&world), world.admin, "nodes still accept clear text");
     for ordinal in 0..3 {
         let folder_hash = world.credentials.folder_hash();

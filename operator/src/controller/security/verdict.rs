@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Secret;
 
-use super::course::{users, wanted};
+use super::decision::{users, wanted};
 use super::seen::Seen;
 use crate::controller::error::Error;
 use crate::controller::names::{Names, pause};

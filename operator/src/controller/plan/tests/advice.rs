@@ -2,7 +2,7 @@
 
 use super::volumes::RIGID;
 use super::{World, message, said};
-use crate::controller::observe::Hitch;
+use crate::controller::observe::ResizeProblem;
 use crate::controller::plan::Request;
 
 /// Checks that `parts` stand in the message of Degraded, in this order.
@@ -42,9 +42,9 @@ fn a_growth_that_has_stalled_is_a_problem() {
     world.claim("standard", "1Gi", true);
     (0..3).for_each(|ordinal| world.volume(ordinal).asked = "10Gi".to_owned());
     assert_eq!(said(&world.plan(), "Ready"), "False/GrowingVolumes");
-    world.volume(1).hitch = Some(Hitch::Failed("the pool is full".to_owned()));
+    world.volume(1).resize_problem = Some(ResizeProblem::Failed("the pool is full".to_owned()));
     assert_harmless(&world, "cannot enlarge data-demo-1 to 10Gi: the pool is full");
-    world.volume(1).hitch = Some(Hitch::NeedsRestart);
+    world.volume(1).resize_problem = Some(ResizeProblem::NeedsRestart);
     assert_harmless(&world, "kubectl -n db rollout restart statefulset/demo");
     assert_eq!(said(&world.plan(), "Progressing"), "False/OtherVolumes");
 }

@@ -37,7 +37,7 @@ pub(super) enum Stored {
 
 /// What a pass does.
 #[derive(Debug)]
-pub(super) enum Course {
+pub(super) enum Decision {
     /// The cluster has no credentials, and needs none.
     Unsecured,
     /// It gets its first credentials in a later pass.
@@ -80,16 +80,16 @@ impl Stored {
 }
 
 /// `seen`: `None` if the pass could not observe the pods. `now`: seconds since 1970.
-pub(super) fn next(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, now: u64) -> Result<Course, Error> {
+pub(super) fn next(cluster: &KVCluster, stored: &Stored, seen: Option<&Seen<'_>>, now: u64) -> Result<Decision, Error> {
     let Some(credentials) = stored.credentials() else { return without_credentials(cluster, stored, seen, now) };
     if pause(cluster).is_some() || is_dropped(cluster, credentials) {
-        return Ok(Course::Renew(Box::new(credentials.clone().renewed(now).map_err(unusable)?)));
+        return Ok(Decision::Renew(Box::new(credentials.clone().renewed(now).map_err(unusable)?)));
     }
     if credentials.mode() == SecurityMode::Disabled
         && !cluster.spec.wants_credentials()
         && seen.is_some_and(|seen| !seen.is_mounted)
     {
-        return Ok(Course::Forget(Box::new(credentials.clone())));
+        return Ok(Decision::Forget(Box::new(credentials.clone())));
     }
     follow(cluster, Some(credentials), seen, now)
 }
@@ -99,11 +99,11 @@ fn follow(
     last: Option<&ClusterCredentials>,
     seen: Option<&Seen<'_>>,
     now: u64,
-) -> Result<Course, Error> {
+) -> Result<Decision, Error> {
     let blind = blind();
     let reports = seen.map_or(blind.as_slice(), |seen| &seen.reports);
     let credentials = ClusterCredentials::next(last, &wanted(cluster), &Names::new(cluster).hosts(), now, reports);
-    Ok(Course::Follow(Box::new(credentials.map_err(unusable)?)))
+    Ok(Decision::Follow(Box::new(credentials.map_err(unusable)?)))
 }
 
 fn without_credentials(
@@ -111,7 +111,7 @@ fn without_credentials(
     stored: &Stored,
     seen: Option<&Seen<'_>>,
     now: u64,
-) -> Result<Course, Error> {
+) -> Result<Decision, Error> {
     let (wants_credentials, name) = (cluster.spec.wants_credentials(), Names::new(cluster).keys_secret());
     let is_used = seen.is_some_and(|seen| seen.running().any(|pod| pod.has_folder));
     let may_be_needed = wants_credentials || seen.is_none_or(|seen| seen.is_mounted);
@@ -120,7 +120,7 @@ fn without_credentials(
     let asked = wanted(cluster).ca_generation;
     let had = remembered(cluster).unwrap_or(asked);
     match stored {
-        _ if !wants_credentials && !is_lost => Ok(Course::Unsecured),
+        _ if !wants_credentials && !is_lost => Ok(Decision::Unsecured),
         Stored::Foreign => Err(Error::NameTaken { what: format!("Secret {name}") }),
         Stored::Earlier => Err(Error::Declined {
             reason: Reason::WaitingForDeletion,
@@ -129,8 +129,8 @@ fn without_credentials(
                  it is deleted."
             ),
         }),
-        _ if is_lost && asked <= had => Ok(Course::Gone { ca_generation: had, why: gone(&name, stored, had) }),
-        _ if pause(cluster).is_some() || seen.is_none() => Ok(Course::Wait),
+        _ if is_lost && asked <= had => Ok(Decision::Gone { ca_generation: had, why: gone(&name, stored, had) }),
+        _ if pause(cluster).is_some() || seen.is_none() => Ok(Decision::Wait),
         _ => follow(cluster, None, seen, now),
     }
 }

@@ -10,9 +10,9 @@ use super::observe::{Machines, Observed};
 
 /// The machines of all clusters, by the UID of the KVCluster.
 #[derive(Debug, Default)]
-pub struct Homes(Mutex<BTreeMap<String, Machines>>);
+pub struct Placements(Mutex<BTreeMap<String, Machines>>);
 
-impl Homes {
+impl Placements {
     /// What was remembered of a cluster.
     pub fn of(&self, uid: &str) -> Machines {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(uid).cloned().unwrap_or_default()

@@ -7,24 +7,24 @@
 //!   are healthy, if no finalizer would keep it, and if a dry run has accepted the new claim.
 //! - A volume without its claim is released only when all members serve and have all their data.
 //!
-//! Not here: the calls (`controller/keeping.rs`).
+//! Not here: the calls (`controller/retained.rs`).
 
 use kube::ResourceExt;
 
 use super::formation::hex;
 use super::members::serving;
 use super::{HandOver, Inputs, Replacement, Step, finalizers, handover, lost, rollout, volumes};
-use crate::controller::keeping::{Keeping, Kept};
 use crate::controller::names::ANNOTATION_REPLACE;
 use crate::controller::observe::{PodView, VolumeView};
 use crate::controller::reason::Reason;
+use crate::controller::retained::{Kept, RetainedVolumes};
 
 /// With fewer copies, a write may have only one while a node is replaced.
 const COPIES_MIN: u32 = 3;
 
 /// One step towards a volume of another StorageClass.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Renewal {
+pub enum Migration {
     /// Make the volume of a claim outlive it.
     Keep {
         /// The id of the cluster, in hexadecimal.
@@ -49,17 +49,17 @@ pub enum Renewal {
 
 /// What happens next, with the message for the status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Renewing {
-    Act(Renewal, String),
+pub(super) enum Migrating {
+    Act(Migration, String),
     HandOver(HandOver),
     Wait(String),
 }
 
-impl Renewing {
+impl Migrating {
     pub(super) fn step(&self) -> Step {
         let message = match self {
-            Renewing::Act(_, message) | Renewing::Wait(message) => message.clone(),
-            Renewing::HandOver(next) => format!("{} takes over from {}, whose volume is next.", next.to, next.from),
+            Migrating::Act(_, message) | Migrating::Wait(message) => message.clone(),
+            Migrating::HandOver(next) => format!("{} takes over from {}, whose volume is next.", next.to, next.from),
         };
         Step::wait(Reason::ReplacingVolumes, message)
     }
@@ -89,7 +89,7 @@ pub(super) fn refusal(inputs: &Inputs<'_>) -> Option<String> {
         return Some(format!("Kubernetes would refuse the new claim: {why:.250}"));
     }
     let unread = || inputs.observed.has_class.is_none().then(|| format!("it may not get StorageClass {class}"));
-    let why = inputs.observed.keeping.as_ref()?.denial.clone().or_else(unread)?;
+    let why = inputs.observed.retained.as_ref()?.denial.clone().or_else(unread)?;
     Some(format!("it needs the rights that the chart grants with replaceVolumes=true ({why:.300})"))
 }
 
@@ -97,27 +97,27 @@ pub(super) fn refusal(inputs: &Inputs<'_>) -> Option<String> {
 pub(super) fn is_under_way(inputs: &Inputs<'_>) -> bool {
     let storage = &inputs.cluster.spec.storage;
     let is_left = volumes::used(inputs).any(|claim| claim.is_of_another_class(storage));
-    let is_kept = inputs.observed.keeping.as_ref().is_some_and(|keeping| !keeping.kept.is_empty());
+    let is_kept = inputs.observed.retained.as_ref().is_some_and(|retained| !retained.kept.is_empty());
     is_kept || (is_left && is_asked(inputs) && refusal(inputs).is_none())
 }
 
 /// The next step. `None`: there is nothing to replace or to release, or the operator refuses.
 ///
 /// `is_at_rest`: all objects, pods and members match the spec, and no backup holds them.
-pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Renewing> {
-    let keeping = inputs.observed.keeping.as_ref()?;
+pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Migrating> {
+    let retained = inputs.observed.retained.as_ref()?;
     let claims = inputs.observed.volumes.as_ref()?;
     let storage = &inputs.cluster.spec.storage;
     let is_allowed = is_asked(inputs) && refusal(inputs).is_none();
     let is_due = |claim: &VolumeView| is_allowed && claim.is_of_another_class(storage);
     let is_calm = is_at_rest && inputs.experiment().is_none();
-    if let Some(kept) = keeping.kept.first() {
+    if let Some(kept) = retained.kept.first() {
         // A node that leaves meanwhile needs no new volume.
         let stays = kept.ordinal < inputs.cluster.spec.replicas;
         return Some(match claims.get(&kept.ordinal) {
             Some(claim) if claim.volume.as_ref() == Some(&kept.volume) => {
                 match (is_due(claim) && stays) || claim.is_deleting {
-                    true => begin(inputs, keeping, kept.ordinal, claim, is_calm),
+                    true => begin(inputs, retained, kept.ordinal, claim, is_calm),
                     false => release(kept),
                 }
             }
@@ -127,7 +127,7 @@ pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Renewing> {
                 wait_for_finalizers(inputs, claim).unwrap_or_else(|| give_up(claim, pod))
             }
             _ if is_calm && is_complete(inputs, kept) => release(kept),
-            _ => Renewing::Wait(format!(
+            _ => Migrating::Wait(format!(
                 "PersistentVolume {} is kept until {} has all its data again.",
                 kept.volume,
                 inputs.names.node(kept.ordinal)
@@ -138,12 +138,18 @@ pub(super) fn next(inputs: &Inputs<'_>, is_at_rest: bool) -> Option<Renewing> {
     let due: Vec<&PodView> =
         pods.filter(|pod| claims.get(&pod.ordinal).is_some_and(|it| it.is_bound && is_due(it))).collect();
     let ordinal = handover::candidate(inputs, &due)?.ordinal;
-    Some(begin(inputs, keeping, ordinal, claims.get(&ordinal)?, is_calm))
+    Some(begin(inputs, retained, ordinal, claims.get(&ordinal)?, is_calm))
 }
 
 /// Keeps the volume of a healthy node, or gives up its claim if the volume is kept.
-fn begin(inputs: &Inputs<'_>, keeping: &Keeping, ordinal: u32, claim: &VolumeView, is_calm: bool) -> Renewing {
-    let wait = |why: &str| Renewing::Wait(format!("{} is replaced next, but {why}.", claim.claim));
+fn begin(
+    inputs: &Inputs<'_>,
+    retained: &RetainedVolumes,
+    ordinal: u32,
+    claim: &VolumeView,
+    is_calm: bool,
+) -> Migrating {
+    let wait = |why: &str| Migrating::Wait(format!("{} is replaced next, but {why}.", claim.claim));
     let observed = inputs.observed;
     let (true, Some(layout), Some(member), Some(pod)) =
         (is_calm, &observed.layout, inputs.member(ordinal), observed.pods.get(&ordinal))
@@ -167,29 +173,29 @@ fn begin(inputs: &Inputs<'_>, keeping: &Keeping, ordinal: u32, claim: &VolumeVie
     if !lost::is_dispensable(inputs, ordinal) || lost::recorded_home(inputs, ordinal).as_ref() != Some(&claim.uid) {
         return wait("it is not known yet that the other nodes can replace it");
     }
-    if !keeping.kept.iter().any(|kept| kept.is_retained && claim.volume.as_ref() == Some(&kept.volume)) {
+    if !retained.kept.iter().any(|kept| kept.is_retained && claim.volume.as_ref() == Some(&kept.volume)) {
         let (cluster_id, message) = (hex(&layout.cluster_id), format!("{} is replaced next.", claim.claim));
         let claim = Box::new(claim.clone());
-        return Renewing::Act(Renewal::Keep { cluster_id, claim, incarnation: member.incarnation }, message);
+        return Migrating::Act(Migration::Keep { cluster_id, claim, incarnation: member.incarnation }, message);
     }
-    handover::before(inputs, pod).map_or_else(|| give_up(claim, pod), Renewing::HandOver)
+    handover::before(inputs, pod).map_or_else(|| give_up(claim, pod), Migrating::HandOver)
 }
 
-fn wait_for_finalizers(inputs: &Inputs<'_>, claim: &VolumeView) -> Option<Renewing> {
+fn wait_for_finalizers(inputs: &Inputs<'_>, claim: &VolumeView) -> Option<Migrating> {
     let why = finalizers::explain(inputs.names, claim)?;
-    Some(Renewing::Wait(format!("{} is replaced next, but its deletion could not finish. {why}", claim.claim)))
+    Some(Migrating::Wait(format!("{} is replaced next, but its deletion could not finish. {why}", claim.claim)))
 }
 
-fn give_up(claim: &VolumeView, pod: &PodView) -> Renewing {
+fn give_up(claim: &VolumeView, pod: &PodView) -> Migrating {
     let why = "it gets a volume of the new StorageClass".to_owned();
     let message = format!("Replacing {}: {why}.", pod.name);
     let pod = Replacement { pod: pod.name.clone(), uid: pod.uid.clone(), why };
-    Renewing::Act(Renewal::GiveUp { claim: claim.claim.clone(), uid: claim.uid.clone(), pod }, message)
+    Migrating::Act(Migration::GiveUp { claim: claim.claim.clone(), uid: claim.uid.clone(), pod }, message)
 }
 
-fn release(kept: &Kept) -> Renewing {
-    Renewing::Act(
-        Renewal::Release(kept.clone()),
+fn release(kept: &Kept) -> Migrating {
+    Migrating::Act(
+        Migration::Release(kept.clone()),
         format!("PersistentVolume {} need not be kept any more.", kept.volume),
     )
 }

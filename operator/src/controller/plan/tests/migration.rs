@@ -3,13 +3,13 @@
 use driftkv_proto::v1::{HintStatus, Leadership, Mode, SlotMove};
 
 use super::{World, message, said, touches_nothing};
-use crate::controller::keeping::{Keeping, Kept};
 use crate::controller::kind::Kind;
-use crate::controller::plan::Renewal;
+use crate::controller::plan::Migration;
+use crate::controller::retained::{Kept, RetainedVolumes};
 
 impl World {
     /// The volumes have the class `slow`, and a person has asked for `fast`.
-    fn renewing() -> World {
+    fn migrating() -> World {
         let mut world = World::serving();
         world.cluster.spec.storage.class_name = Some("fast".to_owned());
         world.annotate("fast");
@@ -19,22 +19,22 @@ impl World {
             let volume = world.volume(ordinal);
             (volume.uid, volume.volume) = (format!("claim-{ordinal}"), Some(format!("pv-{ordinal}")));
         }
-        world.observed.keeping = Some(Keeping::default());
+        world.observed.retained = Some(RetainedVolumes::default());
         world.observed.has_class = Some(true);
         world.remember();
         world
     }
 
-    /// Like [`World::renewing`], after the volume of demo-2 was kept.
-    fn keeping() -> World {
-        let mut world = World::renewing();
+    /// Like [`World::migrating`], after the volume of demo-2 was kept.
+    fn retained() -> World {
+        let mut world = World::migrating();
         let (volume, policy) = ("pv-2".to_owned(), "Delete".to_owned());
         world.kept().kept.push(Kept { volume, ordinal: 2, incarnation: 102, policy, is_retained: true });
         world
     }
 
-    fn kept(&mut self) -> &mut Keeping {
-        self.observed.keeping.as_mut().unwrap()
+    fn kept(&mut self) -> &mut RetainedVolumes {
+        self.observed.retained.as_mut().unwrap()
     }
 
     fn lead(&mut self, mode: Mode, leader: u64) {
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// Gives a node a new claim of the class `fast`.
-    fn renew(&mut self, ordinal: u32) {
+    fn migrate(&mut self, ordinal: u32) {
         let claim = self.volume(ordinal);
         (claim.uid, claim.volume) = (format!("new-claim-{ordinal}"), Some(format!("new-pv-{ordinal}")));
         claim.class = Some("fast".to_owned());
@@ -59,15 +59,15 @@ impl World {
 
 #[test]
 fn a_claim_is_deleted_only_after_its_volume_was_kept() {
-    let plan = World::renewing().plan();
-    assert!(matches!(&plan.renew, Some(Renewal::Keep { claim, incarnation: 102, .. }) if claim.uid == "claim-2"));
+    let plan = World::migrating().plan();
+    assert!(matches!(&plan.migrate, Some(Migration::Keep { claim, incarnation: 102, .. }) if claim.uid == "claim-2"));
     assert_eq!([said(&plan, "Degraded"), said(&plan, "Ready")], ["False/AsSpecified", "False/ReplacingVolumes"]);
-    let mut world = World::keeping();
+    let mut world = World::retained();
     assert!(
-        matches!(world.plan().renew, Some(Renewal::GiveUp { uid, pod, .. }) if uid == "claim-2" && pod.uid == "pod-2")
+        matches!(world.plan().migrate, Some(Migration::GiveUp { uid, pod, .. }) if uid == "claim-2" && pod.uid == "pod-2")
     );
     world.kept().kept[0].is_retained = false;
-    assert!(matches!(world.plan().renew, Some(Renewal::Keep { .. })));
+    assert!(matches!(world.plan().migrate, Some(Migration::Keep { .. })));
 }
 
 #[test]
@@ -86,9 +86,9 @@ fn no_claim_is_deleted_while_anything_is_in_doubt() {
         },
     ];
     for (index, risk) in risks.into_iter().enumerate() {
-        let mut world = World::keeping();
+        let mut world = World::retained();
         risk(&mut world);
-        assert_eq!(world.plan().renew, None, "{index}");
+        assert_eq!(world.plan().migrate, None, "{index}");
     }
 }
 
@@ -106,7 +106,7 @@ fn a_move_that_is_unsafe_or_cannot_work_is_refused_with_the_reason() {
         ("driftkv.io/replace-volumes=fast", |world| world.annotate("slow")),
     ];
     for (cause, change) in cases {
-        let mut world = World::renewing();
+        let mut world = World::migrating();
         change(&mut world);
         world.write_objects();
         let plan = world.plan();
@@ -118,42 +118,42 @@ fn a_move_that_is_unsafe_or_cannot_work_is_refused_with_the_reason() {
 
 #[test]
 fn an_old_volume_is_released_only_when_its_successor_has_all_data() {
-    let mut world = World::keeping();
+    let mut world = World::retained();
     let volume = world.volume(2);
     (volume.uid, volume.volume, volume.class) = ("new".to_owned(), Some("pv-3".to_owned()), Some("fast".to_owned()));
     world.observed.nodes.remove(&2);
-    assert_eq!(world.plan().renew, None);
+    assert_eq!(world.plan().migrate, None);
     world.wipe(2);
-    assert_eq!((world.plan().renew, world.edit().lost), (None, vec![102]));
+    assert_eq!((world.plan().migrate, world.edit().lost), (None, vec![102]));
     *world.node(2) = driftkv_proto::v1::StatusReply { incarnation: 902, ..world.node(0).clone() };
     world.layout().members[2].incarnation = 902;
     world.layout().moves = vec![SlotMove { to: 902, ..SlotMove::default() }];
     world.write_objects();
-    assert_eq!(world.plan().renew, None);
+    assert_eq!(world.plan().migrate, None);
     world.layout().moves.clear();
     world.write_objects();
-    assert!(matches!(world.plan().renew, Some(Renewal::Release(kept)) if kept.volume == "pv-2"));
+    assert!(matches!(world.plan().migrate, Some(Migration::Release(kept)) if kept.volume == "pv-2"));
 }
 
 #[test]
 fn a_change_of_mind_releases_a_volume_in_use_and_replaces_a_claim_that_never_got_one() {
-    let mut world = World::keeping();
+    let mut world = World::retained();
     world.cluster.spec.storage.class_name = Some("slow".to_owned());
     world.annotate("slow");
     world.write_objects();
-    assert!(matches!(world.plan().renew, Some(Renewal::Release(_))));
+    assert!(matches!(world.plan().migrate, Some(Migration::Release(_))));
     let volume = world.volume(2);
     (volume.is_bound, volume.volume, volume.class) = (false, None, Some("fast".to_owned()));
     world.observed.nodes.remove(&2);
-    assert!(matches!(world.plan().renew, Some(Renewal::GiveUp { claim, .. }) if claim == "data-demo-2"));
+    assert!(matches!(world.plan().migrate, Some(Migration::GiveUp { claim, .. }) if claim == "data-demo-2"));
 }
 
 #[test]
 fn nothing_is_offered_for_a_class_that_is_known_to_be_missing() {
-    let mut world = World::renewing();
+    let mut world = World::migrating();
     (world.observed.has_class, world.kept().denial) = (Some(false), Some("cannot list".to_owned()));
     let asked = message(&world.plan(), "Degraded");
-    (world.cluster.metadata.annotations, world.observed.keeping) = (None, None);
+    (world.cluster.metadata.annotations, world.observed.retained) = (None, None);
     for reported in [asked, message(&world.plan(), "Degraded")] {
         assert!(reported.ends_with("because StorageClass fast does not exist."), "{reported}");
     }
@@ -163,40 +163,40 @@ fn nothing_is_offered_for_a_class_that_is_known_to_be_missing() {
 
 #[test]
 fn the_volume_of_a_leader_goes_last_and_after_a_hand_over() {
-    let mut world = World::renewing();
+    let mut world = World::migrating();
     world.lead(Mode::Leader, 102);
-    assert!(matches!(world.plan().renew, Some(Renewal::Keep { incarnation: 101, .. })));
-    (0..2).for_each(|ordinal| world.renew(ordinal));
-    assert!(matches!(world.plan().renew, Some(Renewal::Keep { incarnation: 102, .. })));
-    world.observed.keeping = World::keeping().observed.keeping;
+    assert!(matches!(world.plan().migrate, Some(Migration::Keep { incarnation: 101, .. })));
+    (0..2).for_each(|ordinal| world.migrate(ordinal));
+    assert!(matches!(world.plan().migrate, Some(Migration::Keep { incarnation: 102, .. })));
+    world.observed.retained = World::retained().observed.retained;
     let plan = world.plan();
-    assert_eq!((plan.renew, plan.hand_over.map(|next| next.to)), (None, Some("demo-0".to_owned())));
+    assert_eq!((plan.migrate, plan.hand_over.map(|next| next.to)), (None, Some("demo-0".to_owned())));
     world.node(0).leadership = Some(Leadership { leader: 100, term: 2, ..Leadership::default() });
-    assert!(matches!(world.plan().renew, Some(Renewal::GiveUp { uid, .. }) if uid == "claim-2"));
+    assert!(matches!(world.plan().migrate, Some(Migration::GiveUp { uid, .. }) if uid == "claim-2"));
     world.remember();
-    world.renew(2);
+    world.migrate(2);
     world.wipe(2);
-    assert_eq!((world.plan().renew, world.edit().lost), (None, vec![102]));
+    assert_eq!((world.plan().migrate, world.edit().lost), (None, vec![102]));
 }
 
 #[test]
 fn a_cluster_sleeps_only_after_its_move_and_says_so() {
-    let (mut podless, mut last) = (World::keeping(), World::keeping());
+    let (mut podless, mut last) = (World::retained(), World::retained());
     podless.observed.volumes.as_mut().unwrap().remove(&2);
     podless.observed.pods.remove(&2);
     podless.observed.nodes.remove(&2);
-    (0..3).for_each(|ordinal| last.renew(ordinal));
+    (0..3).for_each(|ordinal| last.migrate(ordinal));
     last.wipe(2);
-    for mut world in [World::renewing(), World::keeping(), podless, last] {
+    for mut world in [World::migrating(), World::retained(), podless, last] {
         let awake = world.plan();
         world.cluster.spec.asleep = true;
         let plan = world.plan();
-        assert_eq!((world.shape().pods, &plan.renew, &plan.members), (3, &awake.renew, &awake.members));
+        assert_eq!((world.shape().pods, &plan.migrate, &plan.members), (3, &awake.migrate, &awake.members));
         let reported = message(&plan, "Progressing");
         assert!(reported.ends_with(" The cluster goes to sleep after the move to another StorageClass."), "{reported}");
     }
-    let (mut done, mut refused) = (World::renewing(), World::renewing());
-    (0..3).for_each(|ordinal| done.renew(ordinal));
+    let (mut done, mut refused) = (World::migrating(), World::migrating());
+    (0..3).for_each(|ordinal| done.migrate(ordinal));
     refused.observed.has_class = Some(false);
     for mut world in [done, refused] {
         world.cluster.spec.asleep = true;

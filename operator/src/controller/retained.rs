@@ -2,7 +2,7 @@
 //! A kept volume has the reclaim policy `Retain`. Its label and annotations say whose it is and which
 //! policy it had, so a new operator needs nothing else to go on.
 //! Invariant: the operator deletes no PersistentVolume. It only gives the old policy back.
-//! Not here: when to keep and to release (`plan/renewal.rs`).
+//! Not here: when to keep and to release (`plan/migration.rs`).
 
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
@@ -37,7 +37,7 @@ pub struct Kept {
 
 /// What the operator knows about replacing volumes. It looks only if a person has asked for that.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Keeping {
+pub struct RetainedVolumes {
     /// The volumes that are kept for this cluster.
     pub kept: Vec<Kept>,
     /// How the API server said that the operator lacks a right, if it does.
@@ -45,7 +45,7 @@ pub struct Keeping {
 }
 
 /// Reads the kept volumes of the cluster `id`, and tries the right to delete `claim`.
-pub async fn look(client: &Client, names: &Names, id: &str, claim: Option<&str>) -> Result<Keeping, Error> {
+pub async fn look(client: &Client, names: &Names, id: &str, claim: Option<&str>) -> Result<RetainedVolumes, Error> {
     let reads = async {
         let ours = ListParams::default().labels(&format!("{LABEL_KEPT}={id}"));
         let volumes = call("list PersistentVolumes", volumes(client).list(&ours)).await?;
@@ -54,13 +54,13 @@ pub async fn look(client: &Client, names: &Names, id: &str, claim: Option<&str>)
             let params = DeleteParams::default().dry_run();
             call_opt(&format!("try to delete PersistentVolumeClaim {claim}"), claims.delete(claim, &params)).await?;
         }
-        Ok(Keeping { kept: volumes.iter().filter_map(|volume| view(names, volume)).collect(), denial: None })
+        Ok(RetainedVolumes { kept: volumes.iter().filter_map(|volume| view(names, volume)).collect(), denial: None })
     };
     match reads.await {
         Err(error @ (Error::Forbidden { .. } | Error::Rejected { .. })) => {
-            Ok(Keeping { denial: Some(error.to_string()), ..Keeping::default() })
+            Ok(RetainedVolumes { denial: Some(error.to_string()), ..RetainedVolumes::default() })
         }
-        keeping => keeping,
+        retained => retained,
     }
 }
 
