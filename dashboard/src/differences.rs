@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use driftkv_admin::health::Divergence;
 
-use crate::picture::{Picture, Sight};
+use crate::picture::{Picture, WatchedNode};
 
 /// How much later than the first sight of a difference all owners must have answered again.
 const WINDOW_MS: u64 = 1_200;
@@ -38,7 +38,7 @@ struct Open {
 }
 
 /// One owner of a partition, when it answered, and its root.
-type Held<'a> = (&'a Sight, u64, u64);
+type Held<'a> = (&'a WatchedNode, u64, u64);
 
 impl Differences {
     /// Compares the digests of the next picture.

@@ -11,7 +11,7 @@ use driftkv_proto::v1::Mode;
 use crate::api::{Event, Level};
 use crate::differences::Differences;
 use crate::phrases::list;
-use crate::picture::{NO_ANSWER, Picture, Sight};
+use crate::picture::{NO_ANSWER, Picture, WatchedNode};
 use crate::plans;
 
 const EVENTS_MAX: usize = 200;
@@ -149,12 +149,12 @@ fn conditions(picture: &Picture, differences: &Differences) -> BTreeSet<Conditio
 
 /// Whether the picture could show that a condition has ended.
 fn is_observed((what, name): &Condition, picture: &Picture, differences: &Differences) -> bool {
-    let is = |name: &str, test: fn(&Sight) -> bool| picture.members().filter(|node| node.name == name).all(test);
+    let is = |name: &str, test: fn(&WatchedNode) -> bool| picture.members().filter(|node| node.name == name).all(test);
     match what {
         What::Plan(_) | What::Member | What::Moving | What::Leaderless => true,
         What::Silent | What::Process(_) | What::Full | What::Leads(_) => is(name, |node| node.answer().is_some()),
         What::State(_) => is(name, |node| node.answer().is_some() || node.has_failed()),
-        What::CutOff => is(name, Sight::serves) && picture.answers().count() > 1,
+        What::CutOff => is(name, WatchedNode::serves) && picture.answers().count() > 1,
         What::Broken(other) => {
             let ends = picture.node(name).zip(picture.node(other));
             ends.is_none_or(|(a, b)| a.serves() && b.serves() && !a.misses(b))

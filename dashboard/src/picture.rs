@@ -25,21 +25,21 @@ pub struct Picture {
     /// The newest that any node has shown.
     pub layout: Option<Arc<Layout>>,
     /// In the natural order of their names.
-    pub nodes: Vec<Sight>,
+    pub nodes: Vec<WatchedNode>,
     pub plans: Vec<Active>,
     /// R and W, for nodes that do not report them.
     pub default_quorums: Option<[u32; 2]>,
 }
 
-/// One node. It answers if `hearing` says so. Otherwise its status is old.
+/// One node. It answers if `poll` says so. Otherwise its status is old.
 #[derive(Clone, Debug, Default)]
-pub struct Sight {
+pub struct WatchedNode {
     pub name: String,
     pub endpoint: Option<Endpoint>,
     /// The connections to its two ports.
     pub admin: Option<AdminClient>,
     pub client: Option<Client>,
-    pub hearing: Hearing,
+    pub poll: Poll,
     pub status: Option<Dated<StatusReply>>,
     pub digests: Option<Dated<DigestsReply>>,
     /// Even a paused node reports them.
@@ -48,7 +48,7 @@ pub struct Sight {
 
 /// How the last question to a node has ended.
 #[derive(Clone, Debug, Default)]
-pub enum Hearing {
+pub enum Poll {
     #[default]
     Awaited,
     Answered,
@@ -71,10 +71,10 @@ pub struct Reach<'a> {
     pub broken: Vec<[&'a str; 2]>,
 }
 
-impl Hearing {
+impl Poll {
     /// Nobody can ask this node.
-    pub fn out_of_reach(name: &str) -> Hearing {
-        Hearing::Failed(Error::OutOfReach { node: name.to_owned() })
+    pub fn out_of_reach(name: &str) -> Poll {
+        Poll::Failed(Error::OutOfReach { node: name.to_owned() })
     }
 }
 
@@ -84,7 +84,7 @@ impl<T> Dated<T> {
     }
 }
 
-impl Sight {
+impl WatchedNode {
     /// What it said last, however long ago.
     pub fn last(&self) -> Option<&StatusReply> {
         self.status.as_ref().map(|status| &*status.it)
@@ -92,12 +92,12 @@ impl Sight {
 
     /// Its status, if it answers.
     pub fn answer(&self) -> Option<&StatusReply> {
-        self.last().filter(|_| matches!(self.hearing, Hearing::Answered))
+        self.last().filter(|_| matches!(self.poll, Poll::Answered))
     }
 
     pub fn state(&self) -> &str {
-        match &self.hearing {
-            Hearing::Failed(error) => unanswered::<()>(&Err(error.clone())),
+        match &self.poll {
+            Poll::Failed(error) => unanswered::<()>(&Err(error.clone())),
             _ => self.answer().map_or(ASKED, |status| &status.state),
         }
     }
@@ -107,11 +107,11 @@ impl Sight {
     }
 
     pub fn has_failed(&self) -> bool {
-        matches!(self.hearing, Hearing::Failed(_))
+        matches!(self.poll, Poll::Failed(_))
     }
 
     pub fn is_awaited(&self) -> bool {
-        matches!(self.hearing, Hearing::Awaited)
+        matches!(self.poll, Poll::Awaited)
     }
 
     /// The peers that it did not reach when it answered last.
@@ -121,39 +121,39 @@ impl Sight {
     }
 
     /// Whether either of the two does not reach the other.
-    pub fn misses(&self, other: &Sight) -> bool {
+    pub fn misses(&self, other: &WatchedNode) -> bool {
         self.unreached().any(|name| name == other.name) || other.unreached().any(|name| name == self.name)
     }
 }
 
 impl Picture {
     /// Puts together what was seen. Of several `nodes` of one name, one that answers is kept.
-    pub fn new(now_ms: u64, layout: Option<Arc<Layout>>, mut nodes: Vec<Sight>) -> Picture {
+    pub fn new(now_ms: u64, layout: Option<Arc<Layout>>, mut nodes: Vec<WatchedNode>) -> Picture {
         let members = layout.iter().flat_map(|layout| &layout.members);
-        nodes.extend(members.map(|it| Sight {
+        nodes.extend(members.map(|it| WatchedNode {
             name: it.name.clone(),
-            hearing: Hearing::out_of_reach(&it.name),
-            ..Sight::default()
+            poll: Poll::out_of_reach(&it.name),
+            ..WatchedNode::default()
         }));
         let is_outsider = |status: &StatusReply| layout.as_ref().is_some_and(|it| !view::has(it, status.incarnation));
-        let rank = |node: &Sight| (node.answer().is_none(), node.answer().is_some_and(is_outsider));
+        let rank = |node: &WatchedNode| (node.answer().is_none(), node.answer().is_some_and(is_outsider));
         nodes.sort_by(|a, b| (natural(&a.name), rank(a)).cmp(&(natural(&b.name), rank(b))));
         nodes.dedup_by(|a, b| a.name == b.name);
         let plans = active_plans(&nodes, now_ms);
         Picture { now_ms, layout, nodes, plans, default_quorums: None }
     }
 
-    pub fn node(&self, name: &str) -> Option<&Sight> {
+    pub fn node(&self, name: &str) -> Option<&WatchedNode> {
         self.nodes.iter().find(|node| node.name == name)
     }
 
     /// Whether the first answer of some node is still awaited.
     pub fn is_awaited(&self) -> bool {
-        self.nodes.iter().any(Sight::is_awaited)
+        self.nodes.iter().any(WatchedNode::is_awaited)
     }
 
     /// The nodes that have the name of a member.
-    pub fn members(&self) -> impl Iterator<Item = &Sight> {
+    pub fn members(&self) -> impl Iterator<Item = &WatchedNode> {
         let members = self.layout.as_ref().map(|layout| layout.members.as_slice()).unwrap_or_default();
         self.nodes.iter().filter(|node| members.iter().any(|member| member.name == node.name))
     }
@@ -164,13 +164,13 @@ impl Picture {
 
     /// The admin ports of the members, under their names.
     pub fn member_ports(&self) -> Vec<AdminEndpoint> {
-        let port = |node: &Sight| Some(AdminEndpoint { name: node.name.clone(), ..node.endpoint.clone()?.admin });
+        let port = |node: &WatchedNode| Some(AdminEndpoint { name: node.name.clone(), ..node.endpoint.clone()?.admin });
         self.members().filter_map(port).collect()
     }
 
     /// The statuses of the nodes that answer, and have no reason to talk to nobody.
     pub fn answers(&self) -> impl Iterator<Item = &StatusReply> {
-        self.nodes.iter().filter_map(Sight::answer).filter(|status| !is_apart(status))
+        self.nodes.iter().filter_map(WatchedNode::answer).filter(|status| !is_apart(status))
     }
 
     pub fn mode(&self) -> Option<Mode> {
@@ -185,7 +185,7 @@ impl Picture {
 
     /// A setting such as `--read-quorum`. A node that answers is believed before one that does not.
     pub fn setting(&self, flag: &str) -> Option<&str> {
-        let mut statuses = self.answers().chain(self.nodes.iter().filter_map(Sight::last));
+        let mut statuses = self.answers().chain(self.nodes.iter().filter_map(WatchedNode::last));
         statuses.find_map(|status| status.settings.get(flag)).map(String::as_str)
     }
 
@@ -221,7 +221,7 @@ impl Picture {
     }
 
     pub fn reach(&self) -> Reach<'_> {
-        let serving: Vec<&Sight> = self.members().filter(|node| node.serves()).collect();
+        let serving: Vec<&WatchedNode> = self.members().filter(|node| node.serves()).collect();
         let (mut left, mut largest) = (serving.clone(), Vec::new());
         while !left.is_empty() {
             let (mut group, mut visited) = (vec![left.remove(0)], 0);
@@ -233,7 +233,7 @@ impl Picture {
                 largest = group;
             }
         }
-        let (inside, outside): (Vec<&Sight>, Vec<&Sight>) =
+        let (inside, outside): (Vec<&WatchedNode>, Vec<&WatchedNode>) =
             serving.into_iter().partition(|node| largest.iter().any(|other| other.name == node.name));
         let pairs = inside.iter().enumerate().flat_map(|(at, a)| inside.iter().skip(at + 1).map(move |b| (*a, *b)));
         Reach {
@@ -244,7 +244,7 @@ impl Picture {
 }
 
 /// The plans that have time left at `now_ms`, in the order of their ids.
-fn active_plans(nodes: &[Sight], now_ms: u64) -> Vec<Active> {
+fn active_plans(nodes: &[WatchedNode], now_ms: u64) -> Vec<Active> {
     let mut plans: Vec<Active> = Vec::new();
     for report in nodes.iter().filter_map(|node| node.faults.as_ref()) {
         for reported in report.it.experiments.iter().filter(|reported| reported.state == "active") {

@@ -12,7 +12,7 @@ use driftkv_user_io::shell::quoted;
 
 use crate::api::{Level, Sentence};
 use crate::phrases::{count, list, they};
-use crate::picture::{NO_ANSWER, Picture, Sight};
+use crate::picture::{NO_ANSWER, Picture, WatchedNode};
 use crate::plans;
 
 #[cfg(test)]
@@ -107,7 +107,7 @@ fn faults(picture: &Picture) -> impl Iterator<Item = &Fault> {
     picture.plans.iter().flat_map(|plan| &plan.experiment.faults)
 }
 
-fn is_paused(picture: &Picture, node: &Sight) -> bool {
+fn is_paused(picture: &Picture, node: &WatchedNode) -> bool {
     faults(picture).any(|fault| matches!(fault, Fault::Pause { .. }) && fault.matches_node(&node.name))
 }
 
@@ -131,7 +131,8 @@ impl Case<'_> {
 
     /// Members that do not serve.
     fn absence(&self) -> Option<Sentence> {
-        let away: Vec<&Sight> = self.picture.members().filter(|node| !node.serves() && !node.is_awaited()).collect();
+        let away: Vec<&WatchedNode> =
+            self.picture.members().filter(|node| !node.serves() && !node.is_awaited()).collect();
         let is_silent = away.iter().all(|node| node.has_failed());
         let names: Vec<&str> = away.iter().map(|node| node.name.as_str()).collect();
         if !away.is_empty() && away.iter().all(|node| self.is_joining(node)) {
@@ -168,7 +169,7 @@ impl Case<'_> {
     }
 
     /// Whether a member is on its way to serving, and no partition depends on it yet.
-    fn is_joining(&self, node: &Sight) -> bool {
+    fn is_joining(&self, node: &WatchedNode) -> bool {
         let Some(status) = node.answer() else { return false };
         let index = self.layout.members.iter().position(|member| member.incarnation == status.incarnation);
         matches!(status.state(), NodeState::Empty | NodeState::Fencing)
@@ -313,7 +314,7 @@ impl Case<'_> {
     }
 
     fn settings(&self) -> Option<Sentence> {
-        let members: Vec<&StatusReply> = self.picture.members().filter_map(Sight::answer).collect();
+        let members: Vec<&StatusReply> = self.picture.members().filter_map(WatchedNode::answer).collect();
         let (flag, _) = by_flag(&members).into_iter().find(|(_, values)| values.len() > 1)?;
         let advice = "That is usual during a rolling update. Otherwise start all nodes with the same value.";
         Some(say(Level::Busy, format!("The nodes differ in their setting {flag}.")).advise(advice, STATUS))

@@ -7,7 +7,7 @@ use driftkv_proto::v1::{self, Layout, StatusReply};
 
 use crate::api::{Bucket, Disk, Duty, Facts, Hints, Mode, Move, Node, Plan, Ring, Store};
 use crate::differences::Differences;
-use crate::picture::{Hearing, Picture, Sight};
+use crate::picture::{Picture, Poll, WatchedNode};
 use crate::sentence::HEAL;
 use crate::{Cluster, Line, plans};
 
@@ -28,7 +28,7 @@ pub fn facts(picture: &Picture, name: &str, cluster: &dyn Cluster) -> Facts {
         r: quorums.map(|[_, r, _]| r),
         w: quorums.map(|[_, _, w]| w),
         is_sloppy: picture.setting("--sloppy").and_then(|word| word.parse().ok()),
-        is_closed: picture.nodes.iter().filter_map(Sight::last).map(is_closed).min().unwrap_or(false),
+        is_closed: picture.nodes.iter().filter_map(WatchedNode::last).map(is_closed).min().unwrap_or(false),
         buckets: buckets(picture.setting("--bucket").unwrap_or_default()),
         allows_faults: picture.allows_faults() == Some(true),
         why_no_faults: match picture.allows_faults() {
@@ -58,7 +58,7 @@ fn buckets(setting: &str) -> Vec<Bucket> {
     all
 }
 
-pub fn node(picture: &Picture, sight: &Sight) -> Node {
+pub fn node(picture: &Picture, sight: &WatchedNode) -> Node {
     let empty = Layout::default();
     let layout = picture.layout.as_deref().unwrap_or(&empty);
     let (index, member) = (0..).zip(&layout.members).find(|(_, member)| member.name == sight.name).unzip();
@@ -75,7 +75,7 @@ pub fn node(picture: &Picture, sight: &Sight) -> Node {
         state: sight.state().to_owned(),
         is_answering: sight.answer().is_some(),
         age_ms: sight.status.as_ref().map(|it| picture.now_ms.saturating_sub(it.at_ms)),
-        error: if let Hearing::Failed(error) = &sight.hearing { Some(error.to_string()) } else { None },
+        error: if let Poll::Failed(error) = &sight.poll { Some(error.to_string()) } else { None },
         version: status.map(|it| it.version.clone()),
         boot: status.map(|it| it.boot),
         keys: status.map(|it| it.keys),

@@ -6,7 +6,7 @@ use driftkv_admin::view::{self, Node};
 
 use crate::Line;
 use crate::api::{BucketSizes, Problem};
-use crate::picture::{Picture, Sight};
+use crate::picture::{Picture, WatchedNode};
 use crate::watch::Watcher;
 
 /// How many buckets the page lists.
@@ -16,7 +16,7 @@ const SHOWN_MAX: u32 = 100;
 pub async fn count(watcher: &Watcher, picture: Picture) -> Result<BucketSizes, Problem> {
     let layout = picture.layout.as_ref().ok_or_else(Problem::no_layout)?;
     let command = watcher.cluster.command(Line::Cluster("buckets"));
-    let member = |node: &Sight| {
+    let member = |node: &WatchedNode| {
         let status = node.answer().filter(|status| view::has(layout, status.incarnation))?;
         Some((AdminEndpoint { name: node.name.clone(), ..node.endpoint.clone()?.admin }, status.clone()))
     };

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::bytes;
 use crate::Line;
 use crate::api::{Inspected, Placement, Problem, Subject};
-use crate::picture::{Hearing, Picture, Sight};
+use crate::picture::{Picture, Poll, WatchedNode};
 use crate::watch::{ANSWER_MAX, Watcher};
 
 /// How much later than the first node the others may answer.
@@ -80,7 +80,7 @@ pub async fn inspect(watcher: &Watcher, picture: Picture, subject: Subject) -> R
     }
     let request = InspectRequest { bucket: key.bucket, key: key.key, is_map: key.is_map };
     let concerned = inspect::concerned(layout, &request);
-    let may_hold = |node: &Sight| node.answer().is_none_or(|status| status.hints.iter().any(|it| it.hints > 0));
+    let may_hold = |node: &WatchedNode| node.answer().is_none_or(|status| status.hints.iter().any(|it| it.hints > 0));
     let is_asked = |member: &&Member| concerned.contains(member) || picture.node(&member.name).is_some_and(may_hold);
     let replies = ask(&picture, layout.members.iter().filter(is_asked).collect(), &request).await;
     Ok(Inspected { command, inspection: Inspection::new(layout, &request, &replies) })
@@ -92,8 +92,8 @@ async fn ask(picture: &Picture, members: Vec<&Member>, request: &InspectRequest)
     for (index, member) in members.into_iter().enumerate() {
         let name = member.name.clone();
         let failure = match picture.node(&name) {
-            Some(Sight { hearing: Hearing::Failed(error), .. }) => error.clone(),
-            Some(Sight { admin: Some(client), endpoint: Some(endpoint), .. }) => {
+            Some(WatchedNode { poll: Poll::Failed(error), .. }) => error.clone(),
+            Some(WatchedNode { admin: Some(client), endpoint: Some(endpoint), .. }) => {
                 let node = AdminEndpoint { name: name.clone(), ..endpoint.admin.clone() };
                 let (client, request) = (client.clone(), request.clone());
                 let question = |mut client: AdminClient| async move { client.inspect(request).await };

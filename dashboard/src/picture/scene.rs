@@ -7,7 +7,7 @@ use driftkv_admin::AdminEndpoint;
 use driftkv_proto::faults::Experiment;
 use driftkv_proto::v1::{ActiveExperiment, FaultStatus, Layout, Member, Mode, PeerStatus, StatusReply};
 
-use super::{Dated, Hearing, Picture, Sight};
+use super::{Dated, Picture, Poll, WatchedNode};
 use crate::{Cluster, Endpoint, Line, Settings, Trouble, Work};
 
 /// Nodes `n0`, `n1` and so on, with N=3, R=2 and W=2. Partition p belongs to the nodes from p on.
@@ -71,15 +71,15 @@ impl Scene {
             ..ActiveExperiment::default()
         };
         let faults = FaultStatus { is_allowed: true, experiments: self.plans.iter().map(experiment).collect() };
-        let sight = |(index, status): (usize, &StatusReply)| Sight {
+        let sight = |(index, status): (usize, &StatusReply)| WatchedNode {
             name: status.name.clone(),
-            hearing: match self.silent.contains(&index) {
-                true => Hearing::out_of_reach(&status.name),
-                false => Hearing::Answered,
+            poll: match self.silent.contains(&index) {
+                true => Poll::out_of_reach(&status.name),
+                false => Poll::Answered,
             },
             status: Some(Dated::new(self.now_ms, status.clone())),
             faults: Some(Dated::new(self.now_ms, faults.clone())),
-            ..Sight::default()
+            ..WatchedNode::default()
         };
         let sights = self.statuses.iter().enumerate().map(sight).collect();
         Picture::new(self.now_ms, Some(Arc::new(self.layout.clone())), sights)

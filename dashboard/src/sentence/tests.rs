@@ -1,7 +1,7 @@
 use driftkv_proto::v1::{DiskStatus, HintStatus, Mode, StoreStatus};
 
 use super::{HEAL, Level, Picture, of};
-use crate::picture::Hearing;
+use crate::picture::Poll;
 use crate::picture::scene::Scene;
 
 const CUT: &str = "{for: 9s, allowQuorumLoss: true, faults: [{kind: partition, groups: [[n0, n1], [\"*\"]]}]}";
@@ -25,7 +25,7 @@ fn all_is_well_only_once_every_member_has_answered() {
     let mut scene = Scene::new(5, 8);
     says(&mut scene, Level::Ok, "All is well: 5 nodes serve and reach each other.");
     let mut picture = scene.next();
-    picture.nodes[3].hearing = Hearing::Awaited;
+    picture.nodes[3].poll = Poll::Awaited;
     assert_eq!(of(&picture, 0).level, Level::Busy);
     assert_eq!(of(&Picture::default(), 0).level, Level::Busy);
     scene.statuses.pop();

@@ -10,7 +10,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::{Watcher, now_ms, ticks};
-use crate::picture::{Dated, Hearing, Sight};
+use crate::picture::{Dated, Poll, WatchedNode};
 
 pub const ANSWER_MAX: Duration = Duration::from_secs(3);
 
@@ -54,7 +54,7 @@ impl Asker {
             match ask_through(client.clone(), &self.node, ANSWER_MAX, question).await {
                 Ok(status) => self.follow_up(&client, Dated::new(now_ms(), status)).await,
                 Err(error) => {
-                    self.change(|sight| sight.hearing = Hearing::Failed(error.clone()));
+                    self.change(|sight| sight.poll = Poll::Failed(error.clone()));
                     self.ask_for_faults(&client, &error).await;
                 }
             }
@@ -78,7 +78,7 @@ impl Asker {
         self.change(|sight| {
             sight.name.clone_from(&status.it.name);
             sight.faults = Some(Dated::new(at_ms, status.it.faults.clone().unwrap_or_default()));
-            (sight.hearing, sight.status) = (Hearing::Answered, Some(status));
+            (sight.poll, sight.status) = (Poll::Answered, Some(status));
         });
         if data == self.digested {
             return self.change(|sight| sight.digests.iter_mut().for_each(|digests| digests.at_ms = at_ms));
@@ -99,7 +99,7 @@ impl Asker {
         self.change(|sight| sight.faults = reported.map(|faults| Dated::new(now_ms(), faults)));
     }
 
-    fn change(&self, change: impl FnOnce(&mut Sight)) {
+    fn change(&self, change: impl FnOnce(&mut WatchedNode)) {
         let mut state = self.watcher.state();
         let Some(sight) = state.roster.sights.get_mut(&self.node.address) else { return };
         let was_awaited = sight.is_awaited();

@@ -9,14 +9,14 @@ use driftkv_client::{Client, Connector};
 use driftkv_proto::v1::{Layout, Member, StatusReply};
 
 use crate::Endpoint;
-use crate::picture::{Hearing, Picture, Sight};
+use crate::picture::{Picture, Poll, WatchedNode};
 
 #[derive(Default)]
 pub struct Roster {
     /// The nodes that the program has named.
     pub named: Vec<Endpoint>,
     /// By their admin addresses.
-    pub sights: BTreeMap<String, Sight>,
+    pub sights: BTreeMap<String, WatchedNode>,
     layout: Option<Arc<Layout>>,
     /// Whether the addresses in the layout may be followed.
     is_guide: bool,
@@ -41,7 +41,7 @@ impl Roster {
             return status.layout_version > layout.version || is_first_guide;
         }
         // Another cluster may have been started at the same addresses.
-        let is_gone = |sight: &Sight| match sight.answer() {
+        let is_gone = |sight: &WatchedNode| match sight.answer() {
             Some(other) => other.incarnation == status.incarnation || other.cluster_id != layout.cluster_id,
             None => sight.has_failed() || sight.name == status.name,
         };
@@ -63,7 +63,7 @@ impl Roster {
         if self.named.is_empty() {
             for sight in self.sights.values_mut() {
                 let (name, status) = (sight.name.clone(), sight.status.take());
-                *sight = Sight { hearing: Hearing::out_of_reach(&name), name, status, ..Sight::default() };
+                *sight = WatchedNode { poll: Poll::out_of_reach(&name), name, status, ..WatchedNode::default() };
             }
             self.is_guide = false;
             return Vec::new();
@@ -81,11 +81,12 @@ impl Roster {
             self.add(sight, Endpoint { admin, client: client.or(member.and_then(client_address)) });
         }
         for (member, connector) in members.iter().filter_map(|member| Some((member, others?))) {
-            let is_named =
-                |(address, sight): (&String, &Sight)| sight.name == member.name || *address == member.admin_address;
+            let is_named = |(address, sight): (&String, &WatchedNode)| {
+                sight.name == member.name || *address == member.admin_address
+            };
             if !self.sights.iter().any(is_named) {
                 let sight =
-                    Sight { name: member.name.clone(), ..old.remove(&member.admin_address).unwrap_or_default() };
+                    WatchedNode { name: member.name.clone(), ..old.remove(&member.admin_address).unwrap_or_default() };
                 self.add(
                     sight,
                     Endpoint { admin: AdminEndpoint::of(connector, member), client: client_address(member) },
@@ -98,20 +99,20 @@ impl Roster {
     /// Closes the connections, and marks all that was heard as old.
     pub fn rest(&mut self) {
         for sight in self.sights.values_mut() {
-            (sight.hearing, sight.admin, sight.client, sight.faults) = (Hearing::Awaited, None, None, None);
+            (sight.poll, sight.admin, sight.client, sight.faults) = (Poll::Awaited, None, None, None);
         }
     }
 
-    fn add(&mut self, mut sight: Sight, endpoint: Endpoint) {
+    fn add(&mut self, mut sight: WatchedNode, endpoint: Endpoint) {
         if sight.admin.is_none() || sight.endpoint.as_ref() != Some(&endpoint) {
             // They connect only when they are used.
             match endpoint.admin.connector.admin(&endpoint.admin.address) {
                 Ok(admin) => sight.admin = Some(admin),
-                Err(error) => sight.hearing = Hearing::Failed(Error::Address(error)),
+                Err(error) => sight.poll = Poll::Failed(Error::Address(error)),
             }
             sight.client = endpoint.admin.connector.client(&endpoint.client).ok().map(|client| client.once());
         }
-        self.sights.insert(endpoint.admin.address.clone(), Sight { endpoint: Some(endpoint), ..sight });
+        self.sights.insert(endpoint.admin.address.clone(), WatchedNode { endpoint: Some(endpoint), ..sight });
     }
 }
 
@@ -121,7 +122,7 @@ fn client_address(member: &Member) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{AdminEndpoint, Connector, Endpoint, Hearing, Roster};
+    use super::{AdminEndpoint, Connector, Endpoint, Poll, Roster};
     use crate::picture::Dated;
     use crate::picture::scene::Scene;
 
@@ -133,7 +134,7 @@ mod tests {
         let mut roster = Roster { named: vec![Endpoint { admin, client: None }], ..Roster::default() };
         roster.update(None);
         let sight = roster.sights.get_mut("seed:2").unwrap();
-        (sight.hearing, sight.status) = (Hearing::Answered, Some(Dated::new(0, scene.statuses[0].clone())));
+        (sight.poll, sight.status) = (Poll::Answered, Some(Dated::new(0, scene.statuses[0].clone())));
         (roster, scene)
     }
 
