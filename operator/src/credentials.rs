@@ -9,6 +9,15 @@
 //!   Only revoking does not wait.
 //!
 //! Not here: the admin token, which unsecured clusters have too, and any I/O.
+//!
+//! # Life of a token or a certificate
+//! 1. [`ClusterCredentials::next`] takes one step towards `spec.security`, as far as the nodes' reports allow.
+//! 2. The operator (`controller/security.rs`) or a command (`cli/commands/src/secure/`) stores the result, and then
+//!    the folders of nodes and users.
+//! 3. Each node adopts its folder (`node/src/security/reload.rs`). Sessions authenticate their caller again, and links
+//!    move to new streams. Then `Status` reports the folder's hash, which allows the next step.
+//! 4. A client follows the user's folder (`proto/src/client/credentials.rs`), and an open Session sends the new token.
+//!    The plugin reads a Secret instead (`operator/kubectl/src/credentials.rs`).
 
 mod certificates;
 #[cfg(test)]

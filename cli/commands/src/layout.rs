@@ -2,6 +2,15 @@
 //! Invariant: a command that fails because another change came first has changed nothing.
 //! Not here: who owns which partition (`ring`), and how the members agree (`docs/design.md`, Changing the
 //! layout).
+//!
+//! # Life of a change of the layout
+//! 1. The command looks at the cluster (`driftkv_admin::view`).
+//! 2. The nodes try each new peer address (`reach`), and a newcomer's settings are compared with theirs (`settings`).
+//! 3. `order` sends the change to the admin port of a member, which has the others vote on it.
+//! 4. `progress` waits until rebalancing is done.
+//!
+//! `driftkv up` derives such changes from its manifest (`up/resize.rs`). If nodes have new addresses, `up` and
+//! `bootstrap` tell each of them where all are now (`driftkv_admin::settle`).
 
 pub mod advice;
 mod history;

@@ -1,6 +1,17 @@
 //! Carries on the backups of a cluster, which KVBackups and the annotation `driftkv.io/backup` ask for.
 //! Invariants: one backup at a time takes a hold. Leftovers go before their hold ends.
 //! Not here: the steps of a backup (`plan/backup.rs`).
+//!
+//! # Life of a backup
+//! 1. A person, `kubectl driftkv backup` or a schedule (`plan/schedule.rs`) creates a KVBackup.
+//! 2. The pass over its cluster takes the hold and the snapshots. The ids of these holds begin alike, so the operator
+//!    can end that of a deleted KVBackup.
+//! 3. Each snapshot and its content carry what a restore needs (`plan/recorded.rs`, `crd/snapshot.rs`). A second
+//!    controller looks after KVBackups that have no cluster or are complete (`backup/alone.rs`).
+//! 4. `plan/restore.rs` checks the snapshots before `backup/restore.rs` makes claims of them. The plugin first imports
+//!    those of another namespace, also of a deleted one (`operator/kubectl/src/restore/`).
+//! 5. `plan/retention.rs` chooses old backups among those of the schedule (`plan/authorship.rs`), and
+//!    `plan/leftovers.rs` the unfinished snapshots of failed ones.
 
 pub mod alone;
 mod leftovers;

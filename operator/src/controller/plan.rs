@@ -9,6 +9,15 @@
 //! - While the KVCluster is paused, a plan changes nothing but the status.
 //!
 //! Not here: doing it (`apply`).
+//!
+//! # Life of a change of members or of the layout
+//! 1. `shape` decides the number of pods, which is 0 while the cluster sleeps (`sleep`).
+//! 2. `members` asks for the next change of members, and the nodes rebalance by themselves. A member is replaced only
+//!    if its volume is certainly lost (`lost`).
+//! 3. `migration` replaces members in this way for another StorageClass, while `controller/retained.rs` keeps their
+//!    old volumes.
+//!
+//! The layout also changes if a pod moves to another zone (`zones`), or all nodes have new addresses (`moved`).
 
 pub mod authorship;
 mod available;
