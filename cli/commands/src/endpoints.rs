@@ -119,8 +119,7 @@ impl Endpoints {
         Self { connector, client, admin, file: Some(file), data: Some(data.to_owned()) }
     }
 
-    /// The nodes of the same directory `data` after its `file` has changed. The cluster may have been secured or made
-    /// unsecured.
+    /// The nodes of the same directory `data` after its `file` has changed. Security may have been turned on or off.
     #[cfg(feature = "dashboard")]
     pub fn renewed(self, data: &Path, file: ClusterFile) -> Result<Self, Failure> {
         let connector = match &file.credentials {

@@ -130,7 +130,7 @@ impl UserSpec {
     }
 }
 
-/// The rule that one spec is not unsecured while the other has the mode `Required`.
+/// The rule that one spec must have security if the other has the mode `Required`.
 #[cfg(feature = "crd")]
 pub(super) fn no_leap(unsecured: &str, secured: &str) -> kube::core::Rule {
     let has_security = format!("has({unsecured}.security) && {unsecured}.security.mode != 'Disabled'");

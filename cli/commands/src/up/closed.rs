@@ -1,8 +1,7 @@
 //! The credentials of a cluster of `up`: they are made or renewed before the nodes start, and follow the manifest file
 //! while the nodes run. All nodes read the one folder `node` in the data directory.
 //!
-//! Invariant: a secured directory is made unsecured only by way of `Optional`, so an old manifest cannot remove
-//! security from it.
+//! Invariant: security is turned off only by way of `Optional`, so an old manifest cannot do it.
 //! Not here: the steps and the files, which `driftkv secure` has too (`secure/`).
 
 use std::path::{Path, PathBuf};
@@ -39,7 +38,7 @@ pub struct Security {
 impl Security {
     /// Takes the credentials in the directory of `plan` to its manifest. It writes nothing.
     ///
-    /// Errors: the manifest would remove security from a secured cluster, or the credentials are lost.
+    /// Errors: the manifest would turn security off, or the credentials are lost.
     pub fn prepare(plan: &Plan) -> Result<Security, Failure> {
         let spec = wanted(&plan.spec);
         let stored = store::load(plan.data(), &plan.name, &spec);

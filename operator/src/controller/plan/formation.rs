@@ -157,7 +157,7 @@ pub(super) fn member(inputs: &Inputs<'_>, ordinal: u32, node: &StatusReply) -> M
 fn missing(inputs: &Inputs<'_>) -> Option<String> {
     let observed = inputs.observed;
     let absent = (0..inputs.replicas()).filter(|ordinal| !observed.nodes.contains_key(ordinal));
-    let message: Vec<String> = absent
+    let parts: Vec<String> = absent
         .map(|ordinal| {
             let name = inputs.names.node(ordinal);
             let silent = observed.silent.get(&ordinal).cloned();
@@ -176,7 +176,7 @@ fn missing(inputs: &Inputs<'_>) -> Option<String> {
             }
         })
         .collect();
-    (!message.is_empty()).then(|| format!("Waiting for {}", message.join(", ")))
+    (!parts.is_empty()).then(|| format!("Waiting for {}", parts.join(", ")))
 }
 
 /// Adopts the data of one cluster. Its layout must know every node that has data.

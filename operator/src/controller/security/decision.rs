@@ -1,7 +1,7 @@
 //! Decides which credentials a cluster has next, as a pure function.
 //! Invariants:
 //! - Credentials that are lost are replaced only if a person raises `caGeneration`.
-//! - A spec that says nothing about security does not remove security from a secured cluster.
+//! - A spec that says nothing about security does not turn it off.
 //! - A new KVCluster drops no user and no newer token from kept credentials, unless a person says so.
 //! - While the KVCluster is paused, only the certificate changes.
 

@@ -173,9 +173,9 @@ fn revocations(spec: &SecuritySpec, credentials: &ClusterCredentials, seen: &See
     let valid: BTreeMap<&String, &Vec<u32>> = spec.users.iter().map(|user| (&user.name, &user.tokens)).collect();
     let is_revoked = |(user, number): &(&String, u32)| valid.get(user).is_none_or(|all| !all.contains(number));
     let revoked: BTreeSet<_> = stored.chain(reported).filter(is_revoked).collect();
-    let message = revoked.iter().map(|(user, number)| format!("token {number} of {user}"));
+    let parts = revoked.iter().map(|(user, number)| format!("token {number} of {user}"));
     (spec.mode != SecurityMode::Disabled && !revoked.is_empty())
-        .then(|| format!("A revocation waits, so nodes still accept {}.", list(message)))
+        .then(|| format!("A revocation waits, so nodes still accept {}.", list(parts)))
 }
 
 fn anonymous(seen: &Seen<'_>, now: u64) -> Option<String> {
