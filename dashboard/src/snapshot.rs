@@ -58,24 +58,24 @@ fn buckets(setting: &str) -> Vec<Bucket> {
     all
 }
 
-pub fn node(picture: &Picture, sight: &WatchedNode) -> Node {
+pub fn node(picture: &Picture, watched_node: &WatchedNode) -> Node {
     let empty = Layout::default();
     let layout = picture.layout.as_deref().unwrap_or(&empty);
-    let (index, member) = (0..).zip(&layout.members).find(|(_, member)| member.name == sight.name).unzip();
-    let (status, leadership) = (sight.last(), sight.last().and_then(|status| status.leadership.as_ref()));
+    let (index, member) = (0..).zip(&layout.members).find(|(_, member)| member.name == watched_node.name).unzip();
+    let (status, leadership) = (watched_node.last(), watched_node.last().and_then(|status| status.leadership.as_ref()));
     let incarnation = status.map(|it| it.incarnation).or(member.map(|it| it.incarnation));
     let is_among = |all: &[u64]| member.is_some_and(|member| all.contains(&member.incarnation));
     let hints = status.filter(|it| !is_apart(it)).into_iter().flat_map(|it| &it.hints).filter(|it| it.hints > 0);
     let faults = picture.plans.iter().flat_map(|plan| &plan.experiment.faults);
     Node {
-        name: sight.name.clone(),
+        name: watched_node.name.clone(),
         zone: status.map(|it| &it.zone).or(member.map(|it| &it.zone)).cloned().unwrap_or_default(),
         incarnation: incarnation.map(|it| format!("{it:016x}")),
-        is_member: sight.answer().map_or(member.is_some(), |it| view::has(layout, it.incarnation)),
-        state: sight.state().to_owned(),
-        is_answering: sight.answer().is_some(),
-        age_ms: sight.status.as_ref().map(|it| picture.now_ms.saturating_sub(it.at_ms)),
-        error: if let Poll::Failed(error) = &sight.poll { Some(error.to_string()) } else { None },
+        is_member: watched_node.answer().map_or(member.is_some(), |it| view::has(layout, it.incarnation)),
+        state: watched_node.state().to_owned(),
+        is_answering: watched_node.answer().is_some(),
+        age_ms: watched_node.status.as_ref().map(|it| picture.now_ms.saturating_sub(it.at_ms)),
+        error: if let Poll::Failed(error) = &watched_node.poll { Some(error.to_string()) } else { None },
         version: status.map(|it| it.version.clone()),
         boot: status.map(|it| it.boot),
         keys: status.map(|it| it.keys),
@@ -86,12 +86,12 @@ pub fn node(picture: &Picture, sight: &WatchedNode) -> Node {
             .then_some(Duty::Leaving)
             .or(is_among(&layout.draining).then_some(Duty::Draining)),
         // A leader that has fallen silent is replaced within seconds, so its last word would mislead.
-        leads: sight.answer().is_some() && leadership.is_some_and(|it| it.leads),
+        leads: watched_node.answer().is_some() && leadership.is_some_and(|it| it.leads),
         term: leadership.map(|it| it.term),
         behind_ms: leadership.filter(|it| !it.leads).and_then(|it| it.age_ms),
-        unreached: sight.unreached().map(str::to_owned).collect(),
+        unreached: watched_node.unreached().map(str::to_owned).collect(),
         hints: hints.map(|it| Hints { target: it.name.clone(), count: it.hints, bytes: it.bytes }).collect(),
-        faults: faults.filter(|fault| fault.matches_node(&sight.name)).map(|fault| fault.kind()).collect(),
+        faults: faults.filter(|fault| fault.matches_node(&watched_node.name)).map(|fault| fault.kind()).collect(),
     }
 }
 

@@ -257,7 +257,7 @@ mod tests {
         let picture = scene.next();
         let mut state = watcher.state();
         state.roster.adopt(scene.layout.clone(), &scene.statuses[0]);
-        state.roster.sights = picture.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
+        state.roster.watched_nodes = picture.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
         drop(state);
         let (number, at_ms) = (Some(1_234.5), now_ms());
         let point = Point {

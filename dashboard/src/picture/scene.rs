@@ -71,7 +71,7 @@ impl Scene {
             ..ActiveExperiment::default()
         };
         let faults = FaultStatus { is_allowed: true, experiments: self.plans.iter().map(experiment).collect() };
-        let sight = |(index, status): (usize, &StatusReply)| WatchedNode {
+        let watched_node = |(index, status): (usize, &StatusReply)| WatchedNode {
             name: status.name.clone(),
             poll: match self.silent.contains(&index) {
                 true => Poll::out_of_reach(&status.name),
@@ -81,8 +81,8 @@ impl Scene {
             faults: Some(Dated::new(self.now_ms, faults.clone())),
             ..WatchedNode::default()
         };
-        let sights = self.statuses.iter().enumerate().map(sight).collect();
-        Picture::new(self.now_ms, Some(Arc::new(self.layout.clone())), sights)
+        let watched_nodes = self.statuses.iter().enumerate().map(watched_node).collect();
+        Picture::new(self.now_ms, Some(Arc::new(self.layout.clone())), watched_nodes)
     }
 }
 

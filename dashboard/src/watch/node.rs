@@ -48,13 +48,14 @@ impl Asker {
         let mut seconds = ticks(start);
         loop {
             seconds.tick().await;
-            let client = self.watcher.state().roster.sights.get(&self.node.address).and_then(|it| it.admin.clone());
+            let client =
+                self.watcher.state().roster.watched_nodes.get(&self.node.address).and_then(|it| it.admin.clone());
             let Some(client) = client else { continue };
             let question = |mut client: AdminClient| async move { client.status(StatusRequest {}).await };
             match ask_through(client.clone(), &self.node, ANSWER_MAX, question).await {
                 Ok(status) => self.follow_up(&client, Dated::new(now_ms(), status)).await,
                 Err(error) => {
-                    self.change(|sight| sight.poll = Poll::Failed(error.clone()));
+                    self.change(|watched_node| watched_node.poll = Poll::Failed(error.clone()));
                     self.ask_for_faults(&client, &error).await;
                 }
             }
@@ -68,25 +69,30 @@ impl Asker {
                 let mut state = self.watcher.state();
                 state.roster.adopt(layout, &status.it);
                 // The new members must be awaited at once, or a picture would call them silent.
-                state.roster.sights.entry(self.node.address.clone()).and_modify(|it| it.status = Some(status.clone()));
+                state
+                    .roster
+                    .watched_nodes
+                    .entry(self.node.address.clone())
+                    .and_modify(|it| it.status = Some(status.clone()));
                 state.roster.update(self.watcher.settings.others.as_ref());
                 self.watcher.changed.notify_one();
             }
         }
         // Order: the layout comes first, or a picture would show a node that serves without one.
         let (at_ms, data) = (status.at_ms, Some(fingerprint(&status.it)));
-        self.change(|sight| {
-            sight.name.clone_from(&status.it.name);
-            sight.faults = Some(Dated::new(at_ms, status.it.faults.clone().unwrap_or_default()));
-            (sight.poll, sight.status) = (Poll::Answered, Some(status));
+        self.change(|watched_node| {
+            watched_node.name.clone_from(&status.it.name);
+            watched_node.faults = Some(Dated::new(at_ms, status.it.faults.clone().unwrap_or_default()));
+            (watched_node.poll, watched_node.status) = (Poll::Answered, Some(status));
         });
         if data == self.digested {
-            return self.change(|sight| sight.digests.iter_mut().for_each(|digests| digests.at_ms = at_ms));
+            return self
+                .change(|watched_node| watched_node.digests.iter_mut().for_each(|digests| digests.at_ms = at_ms));
         }
         let question = |mut client: AdminClient| async move { client.digests(DigestsRequest {}).await };
         let digests = ask_through(client.clone(), &self.node, ANSWER_MAX, question).await.ok();
         self.digested = data.filter(|_| digests.is_some());
-        self.change(|sight| sight.digests = digests.map(|digests| Dated::new(at_ms, digests)));
+        self.change(|watched_node| watched_node.digests = digests.map(|digests| Dated::new(at_ms, digests)));
     }
 
     /// A node that stands still reports its faults. One that is down has forgotten them.
@@ -96,14 +102,14 @@ impl Asker {
             Error::Silent { .. } => ask_through(client.clone(), &self.node, ANSWER_MAX, question).await.ok(),
             _ => None,
         };
-        self.change(|sight| sight.faults = reported.map(|faults| Dated::new(now_ms(), faults)));
+        self.change(|watched_node| watched_node.faults = reported.map(|faults| Dated::new(now_ms(), faults)));
     }
 
     fn change(&self, change: impl FnOnce(&mut WatchedNode)) {
         let mut state = self.watcher.state();
-        let Some(sight) = state.roster.sights.get_mut(&self.node.address) else { return };
-        let was_awaited = sight.is_awaited();
-        change(sight);
+        let Some(watched_node) = state.roster.watched_nodes.get_mut(&self.node.address) else { return };
+        let was_awaited = watched_node.is_awaited();
+        change(watched_node);
         if was_awaited {
             self.watcher.heard.notify_waiters();
         }

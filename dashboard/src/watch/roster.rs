@@ -16,7 +16,7 @@ pub struct Roster {
     /// The nodes that the program has named.
     pub named: Vec<Endpoint>,
     /// By their admin addresses.
-    pub sights: BTreeMap<String, WatchedNode>,
+    pub watched_nodes: BTreeMap<String, WatchedNode>,
     layout: Option<Arc<Layout>>,
     /// Whether the addresses in the layout may be followed.
     is_guide: bool,
@@ -24,13 +24,16 @@ pub struct Roster {
 
 impl Roster {
     pub fn picture(&self, now_ms: u64) -> Picture {
-        Picture::new(now_ms, self.layout.clone(), self.sights.values().cloned().collect())
+        Picture::new(now_ms, self.layout.clone(), self.watched_nodes.values().cloned().collect())
     }
 
     /// The clients of the members.
     pub fn clients(&self) -> impl Iterator<Item = &Client> {
         let is_member = |name: &str| self.layout.iter().flat_map(|it| &it.members).any(|member| member.name == name);
-        self.sights.values().filter(move |sight| is_member(&sight.name)).filter_map(|sight| sight.client.as_ref())
+        self.watched_nodes
+            .values()
+            .filter(move |watched_node| is_member(&watched_node.name))
+            .filter_map(|watched_node| watched_node.client.as_ref())
     }
 
     /// Whether a node with this status has a layout that should replace ours.
@@ -41,11 +44,11 @@ impl Roster {
             return status.layout_version > layout.version || is_first_guide;
         }
         // Another cluster may have been started at the same addresses.
-        let is_gone = |sight: &WatchedNode| match sight.answer() {
+        let is_gone = |watched_node: &WatchedNode| match watched_node.answer() {
             Some(other) => other.incarnation == status.incarnation || other.cluster_id != layout.cluster_id,
-            None => sight.has_failed() || sight.name == status.name,
+            None => watched_node.has_failed() || watched_node.name == status.name,
         };
-        status.layout_version > 0 && self.sights.values().all(is_gone)
+        status.layout_version > 0 && self.watched_nodes.values().all(is_gone)
     }
 
     /// Takes the layout of the node with this status, unless a better one has come meanwhile.
@@ -61,9 +64,9 @@ impl Roster {
     /// that only the layout names.
     pub fn update(&mut self, others: Option<&Connector>) -> Vec<AdminEndpoint> {
         if self.named.is_empty() {
-            for sight in self.sights.values_mut() {
-                let (name, status) = (sight.name.clone(), sight.status.take());
-                *sight = WatchedNode { poll: Poll::out_of_reach(&name), name, status, ..WatchedNode::default() };
+            for watched_node in self.watched_nodes.values_mut() {
+                let (name, status) = (watched_node.name.clone(), watched_node.status.take());
+                *watched_node = WatchedNode { poll: Poll::out_of_reach(&name), name, status, ..WatchedNode::default() };
             }
             self.is_guide = false;
             return Vec::new();
@@ -71,48 +74,53 @@ impl Roster {
         let layout = self.layout.clone();
         let members = layout.as_ref().map(|layout| layout.members.as_slice()).unwrap_or_default();
         let others = others.filter(|_| self.is_guide);
-        let mut old = std::mem::take(&mut self.sights);
+        let mut old = std::mem::take(&mut self.watched_nodes);
         for Endpoint { admin, client } in self.named.clone() {
-            let mut sight = old.remove(&admin.address).unwrap_or_default();
+            let mut watched_node = old.remove(&admin.address).unwrap_or_default();
             let at_address = members.iter().find(|member| member.admin_address == admin.address);
-            let known = sight.last().map(|status| &status.name).or(at_address.map(|member| &member.name));
-            sight.name = known.unwrap_or(&admin.name).clone();
-            let member = members.iter().find(|member| member.name == sight.name && others.is_some());
-            self.add(sight, Endpoint { admin, client: client.or(member.and_then(client_address)) });
+            let known = watched_node.last().map(|status| &status.name).or(at_address.map(|member| &member.name));
+            watched_node.name = known.unwrap_or(&admin.name).clone();
+            let member = members.iter().find(|member| member.name == watched_node.name && others.is_some());
+            self.add(watched_node, Endpoint { admin, client: client.or(member.and_then(client_address)) });
         }
         for (member, connector) in members.iter().filter_map(|member| Some((member, others?))) {
-            let is_named = |(address, sight): (&String, &WatchedNode)| {
-                sight.name == member.name || *address == member.admin_address
+            let is_named = |(address, watched_node): (&String, &WatchedNode)| {
+                watched_node.name == member.name || *address == member.admin_address
             };
-            if !self.sights.iter().any(is_named) {
-                let sight =
+            if !self.watched_nodes.iter().any(is_named) {
+                let watched_node =
                     WatchedNode { name: member.name.clone(), ..old.remove(&member.admin_address).unwrap_or_default() };
                 self.add(
-                    sight,
+                    watched_node,
                     Endpoint { admin: AdminEndpoint::of(connector, member), client: client_address(member) },
                 );
             }
         }
-        self.sights.values().filter_map(|sight| Some(sight.endpoint.as_ref()?.admin.clone())).collect()
+        self.watched_nodes
+            .values()
+            .filter_map(|watched_node| Some(watched_node.endpoint.as_ref()?.admin.clone()))
+            .collect()
     }
 
     /// Closes the connections, and marks all that was heard as old.
     pub fn rest(&mut self) {
-        for sight in self.sights.values_mut() {
-            (sight.poll, sight.admin, sight.client, sight.faults) = (Poll::Awaited, None, None, None);
+        for watched_node in self.watched_nodes.values_mut() {
+            (watched_node.poll, watched_node.admin, watched_node.client, watched_node.faults) =
+                (Poll::Awaited, None, None, None);
         }
     }
 
-    fn add(&mut self, mut sight: WatchedNode, endpoint: Endpoint) {
-        if sight.admin.is_none() || sight.endpoint.as_ref() != Some(&endpoint) {
+    fn add(&mut self, mut watched_node: WatchedNode, endpoint: Endpoint) {
+        if watched_node.admin.is_none() || watched_node.endpoint.as_ref() != Some(&endpoint) {
             // They connect only when they are used.
             match endpoint.admin.connector.admin(&endpoint.admin.address) {
-                Ok(admin) => sight.admin = Some(admin),
-                Err(error) => sight.poll = Poll::Failed(Error::Address(error)),
+                Ok(admin) => watched_node.admin = Some(admin),
+                Err(error) => watched_node.poll = Poll::Failed(Error::Address(error)),
             }
-            sight.client = endpoint.admin.connector.client(&endpoint.client).ok().map(|client| client.once());
+            watched_node.client = endpoint.admin.connector.client(&endpoint.client).ok().map(|client| client.once());
         }
-        self.sights.insert(endpoint.admin.address.clone(), WatchedNode { endpoint: Some(endpoint), ..sight });
+        self.watched_nodes
+            .insert(endpoint.admin.address.clone(), WatchedNode { endpoint: Some(endpoint), ..watched_node });
     }
 }
 
@@ -133,8 +141,8 @@ mod tests {
         let admin = AdminEndpoint::new(&Connector::default(), "seed:2", "seed:2");
         let mut roster = Roster { named: vec![Endpoint { admin, client: None }], ..Roster::default() };
         roster.update(None);
-        let sight = roster.sights.get_mut("seed:2").unwrap();
-        (sight.poll, sight.status) = (Poll::Answered, Some(Dated::new(0, scene.statuses[0].clone())));
+        let watched_node = roster.watched_nodes.get_mut("seed:2").unwrap();
+        (watched_node.poll, watched_node.status) = (Poll::Answered, Some(Dated::new(0, scene.statuses[0].clone())));
         (roster, scene)
     }
 
@@ -166,7 +174,7 @@ mod tests {
         assert!(!roster.lacks_layout_of(&scene.statuses[1]));
         scene.statuses[1].cluster_id = "other".into();
         assert!(!roster.lacks_layout_of(&scene.statuses[1]));
-        roster.sights.get_mut("seed:2").unwrap().status = Some(Dated::new(0, scene.statuses[1].clone()));
+        roster.watched_nodes.get_mut("seed:2").unwrap().status = Some(Dated::new(0, scene.statuses[1].clone()));
         assert!(roster.lacks_layout_of(&scene.statuses[1]));
     }
 }
