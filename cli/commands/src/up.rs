@@ -197,7 +197,7 @@ fn make_plan(args: &UpArgs, manifest: &Manifest, data: &Path) -> Result<(Plan, O
             plan.reach_with(&Connector::default().with_credentials(found));
         }
     } else {
-        data_dir::check_names(data, &plan)?;
+        check_names(data, &plan)?;
     }
     Ok((plan, before))
 }
@@ -263,4 +263,15 @@ fn describe(paint: Paint, plan: &Plan, event: &Event) -> String {
         }
         Event::NotStarted { name, failure } => paint.red(&format!("{name} cannot be started: {failure}")),
     }
+}
+
+/// Refuses to make a new cluster beside the nodes of one that has lost its `cluster.json`.
+fn check_names(data: &Path, plan: &Plan) -> Result<(), Failure> {
+    let names = data_dir::nodes_in(data);
+    if names.is_empty() || plan.nodes.iter().any(|node| names.contains(&node.name)) {
+        return Ok(());
+    }
+    let message =
+        format!("{} holds the nodes of another cluster than {}: {}", data.display(), plan.name, names.join(", "));
+    Err(Failure::usage(message).hint("Give -f their manifest, or use another --data DIR. Nothing was started."))
 }

@@ -6,7 +6,6 @@ use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use super::plan::Plan;
 use crate::cluster_file::{self, node_data};
 use crate::error::Failure;
 use crate::lock;
@@ -80,17 +79,6 @@ pub fn nodes_in(data: &Path) -> Vec<String> {
     let mut names: Vec<String> = names.filter(|name| node_data(data, name).join("incarnation").exists()).collect();
     names.sort_unstable();
     names
-}
-
-/// Refuses to make a new cluster beside the nodes of one that has lost its `cluster.json`.
-pub fn check_names(data: &Path, plan: &Plan) -> Result<(), Failure> {
-    let names = nodes_in(data);
-    if names.is_empty() || plan.nodes.iter().any(|node| names.contains(&node.name)) {
-        return Ok(());
-    }
-    let message =
-        format!("{} holds the nodes of another cluster than {}: {}", data.display(), plan.name, names.join(", "));
-    Err(Failure::usage(message).hint("Give -f their manifest, or use another --data DIR. Nothing was started."))
 }
 
 /// Makes a directory for data and its parents, unless they exist.
