@@ -196,3 +196,8 @@ impl Names {
         format!("app.kubernetes.io/managed-by={MANAGER},{LABEL_CLUSTER}={}", self.cluster)
     }
 }
+
+/// The hexadecimal digits of `bytes`.
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

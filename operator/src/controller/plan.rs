@@ -64,7 +64,7 @@ use crate::crd::{KVCluster, KVClusterStatus};
 use migration::Migrating;
 
 pub use drift::{holds, lacking};
-pub use formation::{Formation, hex};
+pub use formation::Formation;
 pub use handover::HandOver;
 pub use members::{Request, Step};
 pub use migration::Migration;

@@ -15,8 +15,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, Resource, ResourceExt};
 
 use super::error::Error;
-use super::names::{ANNOTATION_ROTATE, ANNOTATION_ROTATED, Names};
-use super::plan::hex;
+use super::names::{ANNOTATION_ROTATE, ANNOTATION_ROTATED, Names, hex};
 use super::security::secrets::{self, Secrets, Write};
 use crate::crd::KVCluster;
 

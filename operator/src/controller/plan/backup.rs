@@ -15,8 +15,8 @@ use twox_hash::XxHash3_64;
 
 use super::authorship::is_scheduled;
 use super::members::serving;
-use super::{Inputs, Plan, hex, lost, recorded};
-use crate::controller::names::BACKUP;
+use super::{Inputs, Plan, lost, recorded};
+use crate::controller::names::{BACKUP, hex};
 use crate::controller::reason::Reason;
 use crate::crd::KVBackup;
 use crate::crd::snapshot::{Snapshot, Snapshots, Stage, is_whole};

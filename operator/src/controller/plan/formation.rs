@@ -18,6 +18,7 @@ use driftkv_proto::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
 use super::restore::ACCEPT;
 use super::{Bootstrap, Inputs, Request, Step, lost, moved, volumes};
+use crate::controller::names::hex;
 use crate::controller::reason::Reason;
 
 /// How far the nodes are on their way to one cluster.
@@ -226,9 +227,4 @@ fn gone(inputs: &Inputs<'_>, id: &str) -> Formation {
          a backup. To start without any of that data instead, delete the KVCluster and apply it again."
     );
     Formation::Refused(Reason::DataGone, message)
-}
-
-/// The hexadecimal digits of `bytes`.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

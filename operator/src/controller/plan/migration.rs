@@ -11,10 +11,9 @@
 
 use kube::ResourceExt;
 
-use super::formation::hex;
 use super::members::serving;
 use super::{HandOver, Inputs, Replacement, Step, finalizers, handover, lost, rollout, volumes};
-use crate::controller::names::ANNOTATION_REPLACE;
+use crate::controller::names::{ANNOTATION_REPLACE, hex};
 use crate::controller::observe::{PodView, VolumeView};
 use crate::controller::reason::Reason;
 use crate::controller::retained::{Kept, RetainedVolumes};

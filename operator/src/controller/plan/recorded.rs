@@ -7,8 +7,9 @@ use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::rollout::revision;
-use super::{Inputs, Plan, hex, is_less};
+use super::{Inputs, Plan, is_less};
 use crate::controller::kind::Kind;
+use crate::controller::names::hex;
 use crate::controller::observe::VolumeView;
 use crate::crd::snapshot::{self, Snapshots, Stage};
 use crate::spec::{KVClusterSpec, SecurityMode, SecuritySpec};

@@ -1,5 +1,5 @@
 use super::{UID, World, message, said, touches_nothing};
-use crate::controller::plan::formation::hex;
+use crate::controller::names::hex;
 use crate::crd::Phase;
 
 #[test]
