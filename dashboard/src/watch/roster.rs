@@ -60,7 +60,7 @@ impl Roster {
         }
     }
 
-    /// Gives each node that is to be watched a sight, and returns their admin ports. `others` reaches the members
+    /// Gives each node that is to be watched an entry, and returns their admin ports. `others` reaches the members
     /// that only the layout names.
     pub fn update(&mut self, others: Option<&Connector>) -> Vec<AdminEndpoint> {
         if self.named.is_empty() {

@@ -59,7 +59,10 @@ pub async fn apply(
         // A refusal fails no pass. The cluster serves meanwhile, and the next pass asks again.
         match ask(admin, &at(&ip, ADMIN_PORT), request).await {
             Ok(()) => {
-                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, words = %message, "changed members");
+                tracing::info!(
+                    cluster = %names.cluster, namespace = %names.namespace,
+                    words = %message, "changed members"
+                );
                 done.push(NewEvent::normal(reason, message));
             }
             Err(error) => {
@@ -105,7 +108,10 @@ async fn put(client: &Client, names: &Names, change: &Change) -> Result<NewEvent
     let params = PatchParams::apply(MANAGER).force();
     let what = format!("apply {kind} {name}");
     call(&what, api(client, names, kind).patch(name, &params, &Patch::Apply(&change.wanted.body))).await?;
-    tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %kind, %name, existed = change.exists, "applied");
+    tracing::info!(
+        cluster = %names.cluster, namespace = %names.namespace,
+        %kind, %name, existed = change.exists, "applied"
+    );
     Ok(match change.exists {
         true => NewEvent::normal(
             Reason::Applied,
@@ -209,7 +215,10 @@ async fn hand_over(admin: &dyn NodeAdmin, names: &Names, next: &HandOver) -> New
     let HandOver { from, to, ip, .. } = next;
     match admin.lead(&at(ip, ADMIN_PORT), next.request()).await {
         Ok(reply) => {
-            tracing::info!(cluster = %names.cluster, namespace = %names.namespace, %from, %to, version = reply.version, "handed over");
+            tracing::info!(
+                cluster = %names.cluster, namespace = %names.namespace,
+                %from, %to, version = reply.version, "handed over"
+            );
             NewEvent::normal(Reason::LeaderMoved, format!("{to} leads instead of {from}, which is replaced next."))
         }
         Err(error) => {
@@ -228,7 +237,10 @@ async fn rezone(admin: &dyn NodeAdmin, names: &Names, rezoning: &Rezoning) -> Ne
         match admin.edit_layout(&at(ip, ADMIN_PORT), rezoning.request.clone()).await {
             Ok(reply) => {
                 let (version, message) = (reply.version, &rezoning.message);
-                tracing::info!(cluster = %names.cluster, namespace = %names.namespace, version, words = %message, "changed zones");
+                tracing::info!(
+                    cluster = %names.cluster, namespace = %names.namespace,
+                    version, words = %message, "changed zones"
+                );
                 return NewEvent::normal(Reason::ZonesChanged, format!("{message}. Layout {version} says so."));
             }
             Err(error) => refusals.push(error.to_string()),

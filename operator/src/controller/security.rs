@@ -322,7 +322,10 @@ impl Step<'_> {
         let Some(write) = write else { return Ok(None) };
         let written = self.secrets.write(&write).await?;
         let new_event = write.new_event();
-        tracing::info!(cluster = %self.names.cluster, namespace = %self.names.namespace, words = %new_event.note, "security");
+        tracing::info!(
+            cluster = %self.names.cluster, namespace = %self.names.namespace,
+            words = %new_event.note, "security"
+        );
         self.done.push(new_event);
         self.outcome.again = Some(MOVING);
         Ok(written)

@@ -116,7 +116,8 @@ impl<'a> Summary<'a> {
 /// The part of one node, for programs.
 pub fn json(reported: &SecurityStatus) -> Value {
     json!({
-        "mode": mode(Some(reported)), "folderHash": reported.folder_hash, "certificateEndsMs": reported.certificate_ends_ms,
+        "mode": mode(Some(reported)), "folderHash": reported.folder_hash,
+        "certificateEndsMs": reported.certificate_ends_ms,
         "externalCertificateEndsMs": Some(reported.external_ends_ms).filter(|ms| *ms > 0),
         "problem": reported.problem,
     })

@@ -126,8 +126,8 @@ pub(super) fn growing(inputs: &Inputs<'_>) -> Option<String> {
     }
     let small = used(inputs).filter(|volume| can_grow(volume, storage)).take(NAMED_MAX);
     let names: Vec<&str> = small.map(|volume| volume.claim.as_str()).collect();
-    let parts = format!("Waiting for the storage driver to enlarge {} to {}.", names.join(", "), storage.size);
-    (!names.is_empty()).then_some(parts)
+    let message = format!("Waiting for the storage driver to enlarge {} to {}.", names.join(", "), storage.size);
+    (!names.is_empty()).then_some(message)
 }
 
 /// Says which volume does not grow although its claim asks for more, and what helps.
@@ -150,13 +150,13 @@ fn stalled(inputs: &Inputs<'_>) -> Option<String> {
 
 /// Says which volumes cannot become what the spec asks for, and what helps.
 pub(super) fn unlike_spec(inputs: &Inputs<'_>) -> Option<String> {
-    /// The command at the end of the parts must not be cut off.
+    /// The command at the end of the message must not be cut off.
     const DESCRIBED_MAX: usize = 3;
     let storage = &inputs.cluster.spec.storage;
-    let is_renewed = migration::is_asked(inputs) && migration::refusal(inputs).is_none();
+    let is_migrating = migration::is_asked(inputs) && migration::refusal(inputs).is_none();
     let (volumes, parts): (Vec<&VolumeView>, Vec<String>) = used(inputs)
         .filter(|volume| volume.is_bound && !can_grow(volume, storage))
-        .filter(|volume| !(is_renewed && volume.is_of_another_class(storage)))
+        .filter(|volume| !(is_migrating && volume.is_of_another_class(storage)))
         .filter_map(|volume| Some((volume, format!("{} {}", volume.claim, difference(volume, storage)?))))
         .take(DESCRIBED_MAX)
         .unzip();

@@ -63,9 +63,8 @@ fn a_claim_is_deleted_only_after_its_volume_was_kept() {
     assert!(matches!(&plan.migrate, Some(Migration::Keep { claim, incarnation: 102, .. }) if claim.uid == "claim-2"));
     assert_eq!([said(&plan, "Degraded"), said(&plan, "Ready")], ["False/AsSpecified", "False/ReplacingVolumes"]);
     let mut world = World::retained();
-    assert!(
-        matches!(world.plan().migrate, Some(Migration::GiveUp { uid, pod, .. }) if uid == "claim-2" && pod.uid == "pod-2")
-    );
+    let step = world.plan().migrate;
+    assert!(matches!(step, Some(Migration::GiveUp { uid, pod, .. }) if uid == "claim-2" && pod.uid == "pod-2"));
     world.kept().kept[0].is_retained = false;
     assert!(matches!(world.plan().migrate, Some(Migration::Keep { .. })));
 }
