@@ -1,4 +1,4 @@
-# refused: a bucket can only have a defaultTtl if mode is Leader
+# refused: a bucket can only have a defaultTtl and quotas if mode is Leader
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
 metadata:
