@@ -115,7 +115,7 @@ impl Metrics {
     }
 
     /// Updates the metrics of one cluster from its status.
-    pub fn tell(&self, names: &Names, replicas: u32, status: &KVClusterStatus, succeeded: bool) {
+    pub fn report(&self, names: &Names, replicas: u32, status: &KVClusterStatus, succeeded: bool) {
         let labels = |more: Option<(&'static str, &str)>| {
             let mut labels: Labels = vec![("namespace", names.namespace.clone()), ("cluster", names.cluster.clone())];
             labels.extend(more.map(|(key, value)| (key, value.to_owned())));
@@ -137,7 +137,7 @@ impl Metrics {
     }
 
     /// Updates the metrics of one cluster's backups.
-    pub fn tell_backups(&self, names: &Names, figures: BackupFigures) {
+    pub fn report_backups(&self, names: &Names, figures: BackupFigures) {
         let labels: Labels = vec![("namespace", names.namespace.clone()), ("cluster", names.cluster.clone())];
         for (family, time) in [(&self.backup_success, figures.last_good), (&self.backup_due, figures.due)] {
             match time {
@@ -208,7 +208,7 @@ mod tests {
         let metrics = Metrics::default();
         let names = Names { cluster: "demo".to_owned(), namespace: "db".to_owned() };
         metrics.passed(Duration::from_millis(20), Some("deadline"));
-        metrics.tell(&names, 3, &KVClusterStatus { ready_replicas: 2, ..KVClusterStatus::default() }, true);
+        metrics.report(&names, 3, &KVClusterStatus { ready_replicas: 2, ..KVClusterStatus::default() }, true);
         let page = metrics.page().unwrap();
         for line in [
             "driftkv_operator_passes_total 1",

@@ -187,7 +187,7 @@ async fn reconcile_valid(mut cluster: KVCluster, context: &Context, phases: &mut
     status.fit(&before);
     done.extend(transitions(&before.conditions, &status.conditions));
     let desired = if cluster.spec.asleep { 0 } else { cluster.spec.replicas };
-    context.metrics.tell(&names, desired, &status, outcome.is_ok());
+    context.metrics.report(&names, desired, &status, outcome.is_ok());
     let uid = cluster.metadata.uid.as_deref().unwrap_or_default();
     let write = async {
         let is_new = status != before;
@@ -291,7 +291,7 @@ async fn pass(
         backup::claim_copies(client, &inputs, &mut plan).await?;
         apply::apply(client, admin, names, &mut plan, done).await?;
         let figures = Box::pin(backup::pass(client, admin, &inputs, &ready.signer, &mut plan, done)).await?;
-        context.metrics.tell_backups(names, figures);
+        context.metrics.report_backups(names, figures);
         Ok(())
     };
     let mut outcome = phases.time("apply", acts).await;

@@ -62,7 +62,7 @@ impl Outcome {
 
     /// Returns itself. Panics if stderr lacks one of `parts`.
     #[track_caller]
-    pub fn told(self, parts: &[&str]) -> Self {
+    pub fn reports(self, parts: &[&str]) -> Self {
         for part in parts {
             assert!(self.stderr.contains(part), "`{part}` is not in: {}", self.stderr);
         }

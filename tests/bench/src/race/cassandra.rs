@@ -84,10 +84,10 @@ fn classes(home: &Path) -> Result<String, String> {
     write(home, "pom.xml", include_str!("cassandra.xml"))?;
     let mut maven = Command::new("mvn");
     maven.current_dir(home).args(["-q", "-B", "dependency:build-classpath", "-Dmdep.outputFile=classes"]);
-    let told =
+    let reported =
         maven.output().map_err(|error| format!("there is no program `mvn` ({error}); Debian has it in maven"))?;
-    if !told.status.success() {
-        return Err(format!("Maven cannot load Cassandra:\n{}", String::from_utf8_lossy(&told.stdout)));
+    if !reported.status.success() {
+        return Err(format!("Maven cannot load Cassandra:\n{}", String::from_utf8_lossy(&reported.stdout)));
     }
     fs::read_to_string(home.join("classes")).map_err(|error| error.to_string())
 }

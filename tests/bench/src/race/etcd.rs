@@ -111,9 +111,10 @@ impl Etcd {
 }
 
 fn version() -> Result<String, String> {
-    let told = Command::new("etcd").arg("--version").output();
-    let told = told.map_err(|error| format!("there is no program `etcd` ({error}); Debian has it in etcd-server"))?;
-    let text = String::from_utf8_lossy(&told.stdout).into_owned();
+    let reported = Command::new("etcd").arg("--version").output();
+    let reported =
+        reported.map_err(|error| format!("there is no program `etcd` ({error}); Debian has it in etcd-server"))?;
+    let text = String::from_utf8_lossy(&reported.stdout).into_owned();
     Ok(text.lines().next().and_then(|line| line.rsplit(' ').next()).unwrap_or("?").to_owned())
 }
 

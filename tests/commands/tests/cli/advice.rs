@@ -26,7 +26,7 @@ fn the_copy_of_a_single_node_grows_only_after_it_is_restored_or_has_moved() {
     };
     let (n0, n1, twin) = (site.node(0, &ALONE), site.node(1, &ALONE), start_copy(0, &[]));
     let add = format!("layout add {}", n1.admin);
-    at(&twin, &add).ended(1).told(&["nothing was changed", "n0 is a copy of the member", "--restore NAME"]);
+    at(&twin, &add).ended(1).reports(&["nothing was changed", "n0 is a copy of the member", "--restore NAME"]);
     drop(twin);
     let twin = start_copy(0, &["--restore", "drill"]);
     at(&twin, "restore --accept-loss").ended(0);
@@ -37,7 +37,7 @@ fn the_copy_of_a_single_node_grows_only_after_it_is_restored_or_has_moved() {
 
     let (heir, n2) = (start_copy(1, &[]), site.node(2, &ALONE));
     let add = format!("layout add {}", n2.admin);
-    at(&heir, &add).ended(1).told(&["nothing was changed", "If it has moved, run `driftkv bootstrap`"]);
+    at(&heir, &add).ended(1).reports(&["nothing was changed", "If it has moved, run `driftkv bootstrap`"]);
     at(&heir, "bootstrap").ended(0);
     at(&heir, &add).ended(0).shows(&["n2 owns"]);
     assert_eq!(sorted(at(&n2, "export")), records());
@@ -68,7 +68,7 @@ fn the_original_of_a_copy_that_halts_can_be_started() {
     let _n0 = site.node(0, &[]);
     put_on_all("again");
     assert_eq!(site.driftkv("get newer -r 3").ended(0).text(), "v");
-    site.driftkv("layout replace n0").ended(0).told(&["so it is not replaced"]);
+    site.driftkv("layout replace n0").ended(0).reports(&["so it is not replaced"]);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_majority_that_a_wrong_address_has_cost_returns_with_the_advised_bootstrap()
     site.wait_for_peers(0);
     let refused = site.driftkv("layout limit 8MiB/s");
     assert_ne!(refused.code, 0);
-    refused.told(&["These do not serve: n1", "run `driftkv bootstrap` with all nodes"]);
+    refused.reports(&["These do not serve: n1", "run `driftkv bootstrap` with all nodes"]);
     site.driftkv(&format!("bootstrap --endpoint {}", n1.client)).ended(0);
     site.driftkv("layout limit 4MiB/s").ended(0);
     assert_eq!(sorted(at(&n1, "export")), records());

@@ -18,7 +18,7 @@ fn a_replacement_that_stalls_on_a_full_disk_names_the_folder_aside_and_its_size(
     site.wait_for_peers(1);
     let stalled = site.driftkv("layout replace n2 --timeout 5s --allow-other-settings").ended(4);
     let progress = format!("the disk of n2 is full, and has old data in {folder}");
-    stalled.told(&["stopped waiting", &progress, "delete or move it to make room"]);
+    stalled.reports(&["stopped waiting", &progress, "delete or move it to make room"]);
     site.driftkv("status").ended(0).shows(&["n2 refuses puts", &format!("n2 keeps old data in {folder}")]);
     let bytes = site.driftkv("status -o json").json()["nodes"][2]["store"]["aside"][0]["bytes"].as_u64().unwrap();
     assert!(bytes > 192 << 10, "the folder has all records, and not only {bytes} bytes");

@@ -38,12 +38,12 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
     let up = filled(&manifest(3, ""));
     let hold = up.driftkv(&["backup", "hold"]).ended(0);
     let id = hold.text().trim();
-    up.driftkv(&["backup", "hold"]).ended(1).told(&[id]);
+    up.driftkv(&["backup", "hold"]).ended(1).reports(&[id]);
     up.driftkv(&["status"]).shows(&[id, "at 3 of 3 members"]);
-    up.driftkv(&["layout", "set", "t-0", "--zone", "z"]).ended(1).told(&["backup"]);
+    up.driftkv(&["layout", "set", "t-0", "--zone", "z"]).ended(1).reports(&["backup"]);
     let backup = snapshots(&up);
     up.driftkv(&["backup", "release", id]).ended(0).shows(&["it lasted at all members"]);
-    up.driftkv(&["backup", "release", id]).ended(1).told(&["was not found at t-0, t-1, t-2"]);
+    up.driftkv(&["backup", "release", id]).ended(1).reports(&["was not found at t-0, t-1, t-2"]);
 
     let (machines, port) = (tempfile::tempdir().unwrap(), free_base_port());
     let nodes = [0, 1, 2].map(|index| {
@@ -53,13 +53,13 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
     });
     let all = nodes.each_ref().map(|node| node.client.as_str()).join(",");
     // The layout of a copy has the addresses of the original.
-    driftkv(&["layout", "set", "t-0", "--zone", "z", "--endpoint", &all]).ended(1).told(&["waits to be restored"]);
-    driftkv(&["bootstrap", "--endpoint", &all]).ended(1).told(&["waits to be restored", "`driftkv restore`"]);
+    driftkv(&["layout", "set", "t-0", "--zone", "z", "--endpoint", &all]).ended(1).reports(&["waits to be restored"]);
+    driftkv(&["bootstrap", "--endpoint", &all]).ended(1).reports(&["waits to be restored", "`driftkv restore`"]);
     let asked = driftkv(&["chaos", "clear", "--endpoint", &nodes[0].client]).ended(0);
     assert_eq!(asked.text().trim(), "t-0  cleared");
     let status = driftkv(&["status", "-o", "json", "--endpoint", &nodes[0].client]).ended(0).json();
     assert_eq!(status["nodes"].as_array().unwrap().len(), 1, "{status}");
-    driftkv(&["restore", "--endpoint", &nodes[0].client]).ended(1).told(&["there is no copy of", "--accept-loss"]);
+    driftkv(&["restore", "--endpoint", &nodes[0].client]).ended(1).reports(&["there is no copy of", "--accept-loss"]);
     driftkv(&["restore", "--endpoint", &all]).ended(0).shows(&["restored cluster", "3 members"]);
     driftkv(&["restore", "--endpoint", &all]).ended(0).shows(&["nothing waits"]);
     assert_eq!(sorted(driftkv(&["export", "-b", "b", "--endpoint", &all])), records());
@@ -67,7 +67,7 @@ fn copies_from_different_moments_are_restored_beside_the_original() {
 
     let restored = Up::start_with(backup, port, &["--restore"]);
     restored.driftkv(&["put", "only", "here"]).ended(0);
-    restored.driftkv(&["backup", "release"]).ended(1).told(&["no node that answers has a hold"]);
+    restored.driftkv(&["backup", "release"]).ended(1).reports(&["no node that answers has a hold"]);
     let restored = restored.restart(|_| ());
     assert_eq!(sorted(restored.driftkv(&["export", "-b", "b"])), records());
     restored.driftkv(&["layout", "history"]).shows(&["restored with 3 members"]);
@@ -81,10 +81,10 @@ fn the_last_node_is_exported_and_becomes_a_cluster_again() {
     });
     up.wait_for_line("the cluster cannot serve");
     assert_eq!(sorted(up.driftkv(&["export", "--node", "t-0"])), records());
-    up.driftkv(&["layout", "replace", "t-1"]).ended(4).told(&["majority"]);
+    up.driftkv(&["layout", "replace", "t-1"]).ended(4).reports(&["majority"]);
     let port = up.base_port;
     let (_, _, directory) = up.stop();
-    run(&["up", "-f", "cluster.yaml", "--restore"], directory.path(), b"").ended(1).told(&["--accept-loss"]);
+    run(&["up", "-f", "cluster.yaml", "--restore"], directory.path(), b"").ended(1).reports(&["--accept-loss"]);
     let up = Up::start_with(directory, port, &["--restore", "--accept-loss"]);
     wait_for("the copy at t-2", || {
         let export = sorted(up.driftkv(&["export", "--node", "t-2"]));

@@ -204,11 +204,11 @@ fn one_service_builds_the_image_that_all_use() {
 fn a_bootstrap_of_too_few_or_silent_nodes_does_nothing() {
     let mut compose = Compose::read();
     let silent = compose.run("cli", &["bootstrap", "--timeout", "1s"]).ended(4);
-    silent.told(&["waited 1 s in vain until it answers"]);
+    silent.reports(&["waited 1 s in vain until it answers"]);
     compose.start_nodes();
     let few = [compose.address("n0"), compose.address("n1")];
     let words = ["bootstrap", "--timeout", "60s", "--endpoint", &few[0], "--endpoint", &few[1]];
-    compose.run("cli", &words).ended(2).told(&["2 nodes named, but they were started for a cluster of 5"]);
+    compose.run("cli", &words).ended(2).reports(&["2 nodes named, but they were started for a cluster of 5"]);
     let twice = ["bootstrap", "--endpoint", &few[0], "--endpoint", &few[0]];
-    compose.run("cli", &twice).ended(2).told(&["are the same node", "Name each node once"]);
+    compose.run("cli", &twice).ended(2).reports(&["are the same node", "Name each node once"]);
 }

@@ -111,7 +111,7 @@ fn keys_without_a_good_copy_are_listed_and_only_the_chosen_ones_are_given_up() {
     let [_n0, _n1, n2] = start(&site);
     let both = in_order([listed("anna", &all, &[]), listed("bert", &all, &[])]);
     wait_for_damage(&site, &["anna", "bert", "carl"], &both);
-    site.driftkv("get anna").ended(4).told(&["damaged"]);
+    site.driftkv("get anna").ended(4).reports(&["damaged"]);
     site.driftkv("damage").ended(0).shows(&[&position("anna"), "anna", "n0, n1, n2  lost", "2 keys cannot heal"]);
     site.driftkv("status").ended(0).shows(&["n1 has 2 damaged keys, of which 2 cannot heal; see `driftkv damage"]);
     assert_eq!(metric(&site, "driftkv_damaged_keys{state=\"lost\"}"), 2);
@@ -122,17 +122,17 @@ fn keys_without_a_good_copy_are_listed_and_only_the_chosen_ones_are_given_up() {
     for wrong in ["", " anna", " 12ab", " --all 0000000000000001"] {
         site.driftkv(&format!("damage give-up{wrong}")).ended(2);
     }
-    site.driftkv(&format!("damage give-up {} --force", position("carl"))).ended(3).told(&["nothing was changed"]);
+    site.driftkv(&format!("damage give-up {} --force", position("carl"))).ended(3).reports(&["nothing was changed"]);
     site.driftkv("damage give-up --all --dry-run").ended(0).shows(&["anna", "bert", "would give up 2 keys"]);
     drop(n2);
-    site.driftkv("damage give-up --all").ended(4).told(&["n2", "nothing was changed", "--force"]);
+    site.driftkv("damage give-up --all").ended(4).reports(&["n2", "nothing was changed", "--force"]);
     let _n2 = site.node(2, &[]);
     wait_for_damage(&site, &[], &both);
 
     let give_up_anna = format!("damage give-up {}", position("anna"));
-    site.driftkv(&give_up_anna).ended(0).shows(&["anna", "gave up 1 key"]).told(&["giving up", "default anna"]);
+    site.driftkv(&give_up_anna).ended(0).shows(&["anna", "gave up 1 key"]).reports(&["giving up", "default anna"]);
     site.driftkv("get anna").ended(3);
-    site.driftkv("get bert").ended(4).told(&["damaged"]);
+    site.driftkv("get bert").ended(4).reports(&["damaged"]);
     site.driftkv("put anna again -w 3").ended(0);
     site.driftkv(&give_up_anna).ended(3);
     assert_eq!(site.driftkv("damage give-up --all -o json").ended(0).json()["givenUp"][0]["key"], "bert");
@@ -150,7 +150,7 @@ fn a_key_whose_good_copy_is_away_is_given_up_only_by_force() {
     let both = in_order([listed("anna", &two, &["n2"]), listed("bert", &two, &["n2"])]);
     wait_for_damage(&site, &["anna", "bert"], &both);
     site.driftkv("damage").ended(0).shows(&["waits for n2", "n2 does not answer", "2 keys may still heal"]);
-    site.driftkv(&format!("damage give-up {}", position("anna"))).ended(4).told(&["nothing was changed"]);
+    site.driftkv(&format!("damage give-up {}", position("anna"))).ended(4).reports(&["nothing was changed"]);
     site.driftkv("damage give-up --all").ended(4);
 
     // The node is as careful as the command.

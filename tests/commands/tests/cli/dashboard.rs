@@ -66,10 +66,10 @@ fn a_busy_port_stops_only_the_command_dashboard_and_a_flag_turns_the_page_off() 
     let up = Up::start(&manifest(1, ALONE));
     let (first, base_port) = (page_of(&up), up.base_port);
     let port = first.address.port().to_string();
-    up.driftkv(&["dashboard", "--port", &port]).ended(1).told(&[&format!("on port {port}"), "Without --port"]);
+    up.driftkv(&["dashboard", "--port", &port]).ended(1).reports(&[&format!("on port {port}"), "Without --port"]);
     up.driftkv(&["dashboard", "--port", "65536"]).ended(2);
     up.driftkv(&["up", "--no-dashboard", "--dashboard-port", "1"]).ended(2);
-    up.driftkv(&["dashboard", "--admin", &format!("127.0.0.1:{base_port}")]).ended(2).told(&["not the admin port"]);
+    up.driftkv(&["dashboard", "--admin", &format!("127.0.0.1:{base_port}")]).ended(2).reports(&["not the admin port"]);
 
     let taken = TcpListener::bind(("127.0.0.1", base_port + 5)).unwrap();
     let up = Up::start_with(up.stop().2, base_port, &["--dashboard-port", &(base_port + 5).to_string()]);
@@ -117,9 +117,9 @@ fn a_dashboard_outlives_its_nodes_follows_new_ones_and_leaves_another_cluster_on
 fn a_closed_cluster_needs_the_administrators_credentials_and_the_page_shows_no_token() {
     let up = Up::start(&manifest(1, &format!("{ALONE}  security: {{mode: Required}}\n")));
     let (path, endpoint) = (up.directory.path(), format!("127.0.0.1:{}", up.base_port));
-    driftkv(&["dashboard", "--endpoint", &endpoint]).ended(6).told(&["--credentials"]);
+    driftkv(&["dashboard", "--endpoint", &endpoint]).ended(6).reports(&["--credentials"]);
     let words = ["dashboard", "--endpoint", &endpoint, "--credentials"];
-    up.driftkv(&[&words[..], &[".driftkv/users/app"]].concat()).ended(6).told(&["The folder admin"]);
+    up.driftkv(&[&words[..], &[".driftkv/users/app"]].concat()).ended(6).reports(&["The folder admin"]);
     let named = Serving::start(command(&words, path).arg(".driftkv/admin"));
     let token = fs::read_to_string(path.join(".driftkv/admin/token")).unwrap();
     up.driftkv(&["put", "k", "v"]).ended(0);

@@ -6,20 +6,20 @@ use driftkv_harness::command::{Up, manifest, wait_for};
 fn values_expire_also_after_an_import_and_status_names_who_keeps_them_on_the_disks() {
     let up = Up::start(&manifest(3, "  defaultTtl: 1h30m\n"));
     let expiry = |key| up.driftkv(&["get", key, "-o", "json"]).ended(0).json()["siblings"][0]["expiresAtMs"].as_u64();
-    up.driftkv(&["put", "k", "v", "--ttl", "0"]).ended(2).told(&["`never`"]);
-    up.driftkv(&["put", "k", "v", "--ttl", "60"]).ended(2).told(&["not a duration"]);
-    up.driftkv(&["put", "k", "v", "--ttl", "36501d"]).ended(2).told(&["the limit is 36500 days"]);
+    up.driftkv(&["put", "k", "v", "--ttl", "0"]).ended(2).reports(&["`never`"]);
+    up.driftkv(&["put", "k", "v", "--ttl", "60"]).ended(2).reports(&["not a duration"]);
+    up.driftkv(&["put", "k", "v", "--ttl", "36501d"]).ended(2).reports(&["the limit is 36500 days"]);
     up.driftkv(&["put", "usual", "v"]).ended(0);
     up.driftkv(&["put", "stays", "v", "--ttl", "never"]).ended(0);
     up.driftkv(&["put", "short", "v", "--ttl", "1ms"]).ended(0);
-    up.driftkv(&["get", "short"]).ended(3).told(&["has expired"]);
+    up.driftkv(&["get", "short"]).ended(3).reports(&["has expired"]);
 
     let export = up.driftkv(&["export"]).ended(0).text().replace("usual", "copy").replace("stays", "kept");
     let export = export + r#"{"key":"late","siblings":[{"value":"v","expiresAtMs":1000000000000}]}"#;
     up.driftkv_reading(&["import", "-f", "-"], export.as_bytes())
         .ended(0)
         .shows(&["3 keys: 2 written"])
-        .told(&["1 key had expired"]);
+        .reports(&["1 key had expired"]);
     assert!(expiry("copy").unwrap().abs_diff(expiry("usual").unwrap()) < 15_000);
     assert_eq!([expiry("stays"), expiry("kept")], [None; 2]);
 

@@ -49,13 +49,13 @@ fn a_hold_or_a_fault_that_fails_is_taken_back_or_names_the_command_that_ends_it(
     let (ports, breaks) = ([0, 10, 20].map(|offset| up.base_port + offset), Arc::new(AtomicBool::new(false)));
     let admin = format!("{},127.0.0.1:{}", lossy_way(ports[2], Arc::clone(&breaks)), ports[0] + 2);
     let hold = ["backup", "hold", "--for", "12h", "--admin", &admin];
-    up.interrupted(&hold, || holds(ports[2])).ended(1).told(&["interrupted", "Nothing of this hold is left"]);
+    up.interrupted(&hold, || holds(ports[2])).ended(1).reports(&["interrupted", "Nothing of this hold is left"]);
     assert_eq!(ports.map(holds), [false; 3]);
 
     breaks.store(true, Ordering::SeqCst);
-    let failed = up.driftkv(&hold).ended(4).told(&["may be left at t-2 for 12h"]);
+    let failed = up.driftkv(&hold).ended(4).reports(&["may be left at t-2 for 12h"]);
     assert_eq!(ports.map(holds), [false, false, true]);
-    up.driftkv(&advised(&failed.stderr)).told(&["is released at t-2"]);
+    up.driftkv(&advised(&failed.stderr)).reports(&["is released at t-2"]);
     assert_eq!(ports.map(holds), [false; 3]);
 
     signal(up.pid("t-2"), Signal::STOP);
@@ -63,8 +63,8 @@ fn a_hold_or_a_fault_that_fails_is_taken_back_or_names_the_command_that_ends_it(
     let plan = b"{for: 5m, faults: [{kind: delay, from: t-0, to: t-1, mean: 1ms}]}";
     let partly = up.driftkv_reading(&["chaos", "apply", "-f", "-"], plan);
     up.kill("t-2");
-    refused.ended(4).told(&["no answer from t-2", "Nothing is held"]);
-    let partly = partly.ended(4).told(&["runs at the others"]);
+    refused.ended(4).reports(&["no answer from t-2", "Nothing is held"]);
+    let partly = partly.ended(4).reports(&["runs at the others"]);
     wait_for("the advised command to succeed", || {
         let clear = up.driftkv(&advised(&partly.stderr));
         if clear.code == 0 { Ok(()) } else { Err(clear.stderr) }

@@ -38,12 +38,12 @@ fn a_copy_reaches_nothing_until_it_is_restored_and_a_refused_restore_changes_not
     for made in [".driftkv", ".driftkv/t-0", ".driftkv/t-0/data", ".driftkv/t-0/data/log"] {
         assert_eq!(fs::metadata(up.directory.path().join(made)).unwrap().permissions().mode() & 0o027, 0, "{made}");
     }
-    up.driftkv(&["restore"]).ended(2).told(&["was never restored", "--restore NAME"]);
+    up.driftkv(&["restore"]).ended(2).reports(&["was never restored", "--restore NAME"]);
     up.driftkv(&["backup", "hold"]).ended(0);
     let backup = tempfile::tempdir().unwrap();
     let path = backup.path();
     let up = up.restart(|original| {
-        run(&["get", "k"], original, b"").ended(4).told(&["nothing runs on .driftkv: its cluster is stopped"]);
+        run(&["get", "k"], original, b"").ended(4).reports(&["nothing runs on .driftkv: its cluster is stopped"]);
         copy(&original.join("."), path);
     });
     let hold = up.driftkv(&["status", "-o", "json"]).ended(0).json()["nodes"][0]["hold"].clone();
@@ -51,17 +51,17 @@ fn a_copy_reaches_nothing_until_it_is_restored_and_a_refused_restore_changes_not
     let data = path.join(".driftkv");
     for command in COMMANDS {
         let words: Vec<&str> = command.split(' ').collect();
-        run(&words, path, b"").ended(4).told(&["nothing runs on .driftkv: it is a copy of"]);
-        up.driftkv(&[&words[..], &["--data", data.to_str().unwrap()]].concat()).ended(4).told(&["it is a copy of"]);
+        run(&words, path, b"").ended(4).reports(&["nothing runs on .driftkv: it is a copy of"]);
+        up.driftkv(&[&words[..], &["--data", data.to_str().unwrap()]].concat()).ended(4).reports(&["it is a copy of"]);
     }
 
     // One node has no copy, and the ports are those of the original or others.
     let port = free_base_port();
     fs::rename(data.join("t-2"), path.join("t-2")).unwrap();
     let (before, restore) = (facts(path), ["up", "-f", "cluster.yaml", "--restore"]);
-    run(&restore, path, b"").ended(1).told(&["Nothing was started", "--base-port"]);
+    run(&restore, path, b"").ended(1).reports(&["Nothing was started", "--base-port"]);
     let refused = run(&[&restore[..], &["--base-port", &port.to_string()]].concat(), path, b"").ended(1);
-    refused.told(&["there is no copy of t-2", "the directory is as it was"]);
+    refused.reports(&["there is no copy of t-2", "the directory is as it was"]);
     assert_eq!(facts(path), before);
     fs::rename(path.join("t-2"), data.join("t-2")).unwrap();
 
@@ -73,7 +73,7 @@ fn a_copy_reaches_nothing_until_it_is_restored_and_a_refused_restore_changes_not
     restored.driftkv(&["delete", "k"]).ended(0);
     let restored = restored.restart(|path| {
         let before = facts(path);
-        run(&restore, path, b"").ended(1).told(&["start it without --restore"]);
+        run(&restore, path, b"").ended(1).reports(&["start it without --restore"]);
         assert_eq!(facts(path), before);
     });
     restored.driftkv(&["put", "k", "own"]).ended(0);

@@ -89,7 +89,8 @@ fn a_cluster_that_allows_no_faults_refuses_and_the_advice_works() {
     let allowing = manifest(1, "  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n");
     let up = Up::start(&allowing.replace("allowFaults: true", "allowFaults: false"));
     up.driftkv(&["put", "k", "secret"]).ended(0);
-    let refused = up.driftkv(&["inspect", "k", "-o", "json"]).ended(1).told(&["Set allowFaults: true in the manifest"]);
+    let refused =
+        up.driftkv(&["inspect", "k", "-o", "json"]).ended(1).reports(&["Set allowFaults: true in the manifest"]);
     assert_eq!(refused.stdout, b"");
     assert_eq!(up.driftkv(&advised(&refused.stderr)).ended(0).stdout, b"secret");
     let up = up.restart(|path| fs::write(path.join("cluster.yaml"), &allowing).unwrap());

@@ -120,13 +120,16 @@ fn an_interrupted_chaos_apply_is_taken_back_or_names_the_command_that_ends_it() 
     drop(apply_halfway(&up, "killed-halfway"));
     let again = up.driftkv(&["chaos", "apply", "-f", "plan.yaml"]);
     wake();
-    assert_eq!(left_after_advice(&up, &again.ended(2).told(&["t-0 (active), t-1 (active)", "still runs"]).stderr), 0);
+    assert_eq!(
+        left_after_advice(&up, &again.ended(2).reports(&["t-0 (active), t-1 (active)", "still runs"]).stderr),
+        0
+    );
 
     up.driftkv(&["chaos", "apply", "-f", "plan.yaml", "--id", "whole"]).ended(0);
     signal(up.pid("t-2"), Signal::STOP);
     let partly = up.driftkv(&["chaos", "clear"]);
     wake();
-    assert_eq!(left_after_advice(&up, &partly.ended(4).told(&["may go on at t-2"]).stderr), 0);
+    assert_eq!(left_after_advice(&up, &partly.ended(4).reports(&["may go on at t-2"]).stderr), 0);
 }
 
 #[test]
@@ -150,17 +153,17 @@ fn a_laboratory_names_the_faults_that_it_leaves_and_keeps_its_folder_to_itself()
     fs::write(home.join("x.yaml"), experiment).unwrap();
     let killed = Running::start("lab run x.yaml -o out", home);
     killed.tells("slow: delay");
-    up.driftkv(&["lab", "run", "--resume", "out"]).ended(64).told(&["another `lab run`", "Nothing was started"]);
+    up.driftkv(&["lab", "run", "--resume", "out"]).ended(64).reports(&["another `lab run`", "Nothing was started"]);
     drop(killed);
 
     let mut resumed = Running::start("lab run --resume out", home);
-    let told = resumed.tells("slow: delay");
-    assert!(told.contains("is active already, and affects the results"), "{told}");
+    let message = resumed.tells("slow: delay");
+    assert!(message.contains("is active already, and affects the results"), "{message}");
     signal(standing, Signal::STOP);
     resumed.insist();
     signal(standing, Signal::CONT);
     assert_eq!(left_after_advice(&up, &resumed.tells("may go on")), 3, "the faults of the killed run are left");
-    assert_eq!(left_after_advice(&up, &told), 0);
+    assert_eq!(left_after_advice(&up, &message), 0);
 }
 
 /// Starts a command against a port that never answers, and sends it a signal when it waits there.
@@ -179,8 +182,9 @@ fn signalled_while_waiting(up: &Up, words: &str, which: Signal) -> Running {
 fn an_interrupted_write_can_be_repeated_and_a_killed_export_leaves_nothing_for_long() {
     let up = Up::start(&manifest(1, "  replicationFactor: 1\n  readQuorum: 1\n  writeQuorum: 1\n"));
     for (words, which, found) in [("delete k -o json", Signal::TERM, 3), ("put k v", Signal::INT, 0)] {
-        let told = signalled_while_waiting(&up, &format!("{words} --timeout 50s"), which).tells("may still be applied");
-        let again = format!("{words} {}", told.trim_end().split_once("run it again with ").unwrap().1);
+        let message =
+            signalled_while_waiting(&up, &format!("{words} --timeout 50s"), which).tells("may still be applied");
+        let again = format!("{words} {}", message.trim_end().split_once("run it again with ").unwrap().1);
         for _ in 0..2 {
             up.driftkv(&Vec::from_iter(again.split(' '))).ended(0);
         }

@@ -121,28 +121,30 @@ fn an_experiment_is_applied_shown_and_cleared_on_all_nodes() {
     assert_eq!(active(up.driftkv(&["chaos", "status", "-o", "json"]).ended(0)), 0);
 
     // An id begins once. To report success again would claim a fault that is not there.
-    apply(cut).ended(2).told(&["experiment cut was begun before: t-0 (cleared)", "chaos apply --id NEW"]);
+    apply(cut).ended(2).reports(&["experiment cut was begun before: t-0 (cleared)", "chaos apply --id NEW"]);
     let again = up.driftkv_reading(&["chaos", "apply", "-f", "-", "--id", "again"], cut.as_bytes()).ended(0);
     assert!(again.text().contains("experiment again for 1m"), "{}", again.text());
     assert!(apply(&cut.replace("id: cut", "id: again")).ended(0).text().contains("active already"));
     let longer = cut.replace("id: cut", "id: again").replace("for: 1m", "for: 2m");
-    apply(&longer).ended(2).told(&["begun before with other content", "driftkv chaos clear again"]);
+    apply(&longer).ended(2).reports(&["begun before with other content", "driftkv chaos clear again"]);
     up.driftkv(&["chaos", "clear"]).ended(0);
-    up.driftkv(&["chaos", "clear", "nobody"]).ended(1).told(&["no experiment `nobody` is known here"]);
+    up.driftkv(&["chaos", "clear", "nobody"]).ended(1).reports(&["no experiment `nobody` is known here"]);
 
-    apply("for: 5s\nfaults:\n- {kind: explode}\n").ended(2).told(&["stdin:3:", "explode"]);
-    up.driftkv(&["chaos", "apply", "-f", "."]).ended(2).told(&["is a directory; a file is needed"]);
-    up.driftkv_reading(&["chaos", "apply", "-f", "-"], b"for: \xff").ended(2).told(&["stdin: is not text in UTF-8"]);
-    apply("for: 5s\nfaults:\n- {kind: wipe, node: t-0}\n").ended(2).told(&["stdin:3:10: kind wipe is not supported"]);
+    apply("for: 5s\nfaults:\n- {kind: explode}\n").ended(2).reports(&["stdin:3:", "explode"]);
+    up.driftkv(&["chaos", "apply", "-f", "."]).ended(2).reports(&["is a directory; a file is needed"]);
+    up.driftkv_reading(&["chaos", "apply", "-f", "-"], b"for: \xff").ended(2).reports(&["stdin: is not text in UTF-8"]);
+    apply("for: 5s\nfaults:\n- {kind: wipe, node: t-0}\n")
+        .ended(2)
+        .reports(&["stdin:3:10: kind wipe is not supported"]);
     // The node answers before it ends, and `up` says that the crash was injected.
     apply("id: bang\nfor: 5s\nfaults:\n- {kind: crash, node: t-2}\n").ended(0);
     up.wait_for_line("t-2 ended (it aborted, signal 6)");
     up.wait_for_line("injected crash");
     up.wait_for_line("t-2 runs again");
-    apply(&cut.replace("t-0", "t-9")).ended(2).told(&["stdin:5:29: no such node: t-9"]);
+    apply(&cut.replace("t-0", "t-9")).ended(2).reports(&["stdin:5:29: no such node: t-9"]);
     apply(&cut.replace("allowQuorumLoss: true\n", "").replace("[t-1, t-2]", "[t-1], [t-2]"))
         .ended(2)
-        .told(&["allowQuorumLoss"]);
+        .reports(&["allowQuorumLoss"]);
 }
 
 /// `status` waits only once for a node that does not answer, however many questions it has.
@@ -192,12 +194,13 @@ fn an_experiment_that_one_node_cannot_begin_is_at_none_and_that_is_said() {
     let admin = format!("127.0.0.1:{}", up.base_port + 12);
 
     at_one_node(&admin, 0..20, delay, true);
-    let refused = apply("x0").ended(1).told(&["1 of 3 nodes refused or failed", "t-1 refuses: the id `x0` belongs to"]);
+    let refused =
+        apply("x0").ended(1).reports(&["1 of 3 nodes refused or failed", "t-1 refuses: the id `x0` belongs to"]);
     assert_eq!(refused.text().matches("applied, and cleared again").count(), 2, "{}", refused.text());
     assert!(!is_active_somewhere("x0"));
 
     at_one_node(&admin, 20..28, delay, false);
-    let refused = apply("one-more").ended(1).told(&["1 of 3 nodes refused or failed", "t-1 refuses: 8 experiments"]);
+    let refused = apply("one-more").ended(1).reports(&["1 of 3 nodes refused or failed", "t-1 refuses: 8 experiments"]);
     assert_eq!(refused.text().matches("applied, and cleared again").count(), 2, "{}", refused.text());
     assert!(!is_active_somewhere("one-more"));
 }
@@ -211,7 +214,7 @@ fn a_cluster_that_allows_no_faults_gets_none() {
     let text = "for: 5s\nallowQuorumLoss: true\nfaults:\n- {kind: pause, node: t-0, down: 1s}\n";
     let refused = up.driftkv_reading(&["chaos", "apply", "-f", "-"], text.as_bytes());
     assert_ne!(refused.code, 0);
-    refused.told(&["allowFaults: true"]);
+    refused.reports(&["allowFaults: true"]);
     let status = up.driftkv(&["status"]).ended(0);
     assert!(status.text().lines().any(|line| line.starts_with("t-0") && line.ends_with("off")), "{}", status.text());
 }

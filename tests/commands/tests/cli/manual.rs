@@ -33,7 +33,7 @@ fn bash_completes_commands_and_flags_from_the_printed_script() {
     for shell in ["zsh", "fish"] {
         assert!(driftkv(&["completions", shell]).ended(0).text().contains("bootstrap"), "{shell}");
     }
-    driftkv(&["completions", "cobol"]).ended(2).told(&["cobol", "bash"]);
+    driftkv(&["completions", "cobol"]).ended(2).reports(&["cobol", "bash"]);
 }
 
 #[test]

@@ -41,7 +41,7 @@ fn counters_sets_and_maps_work_without_a_leader_and_a_repeated_increment_counts_
         failed if failed.stderr.contains("--request-id") => Ok(failed),
         failed => Err(failed.stderr),
     });
-    let failed = failed.told(&["within the cluster's `reapAfter`"]);
+    let failed = failed.reports(&["within the cluster's `reapAfter`"]);
     let id = failed.stderr.split("--request-id ").nth(1).unwrap().lines().next().unwrap();
     run(&up, "counter get cut -r 3 --timeout 1s").ended(4);
     run(&up, "set add cut member").ended(0);
@@ -72,12 +72,12 @@ fn all_commands(up: &Up) {
 }
 
 fn counters(up: &Up) {
-    assert_eq!(run(up, "counter get hits").ended(3).told(&["key \"hits\" has no counter"]).text(), "");
+    assert_eq!(run(up, "counter get hits").ended(3).reports(&["key \"hits\" has no counter"]).text(), "");
     assert_eq!(run(up, "counter get hits -o json").ended(3).json()["count"], 0);
     let counts = ["add hits", "add hits 5", "add hits -8", "add hits +2", "get hits"];
     assert_eq!(counts.map(|words| out(up, &format!("counter {words}"))), ["1\n", "6\n", "-2\n", "0\n", "0\n"]);
-    run(up, "counter delete hits").ended(0).told(&["deleted"]);
-    run(up, &format!("counter delete hits {PATIENT}")).ended(0).told(&["nothing to delete"]);
+    run(up, "counter delete hits").ended(0).reports(&["deleted"]);
+    run(up, &format!("counter delete hits {PATIENT}")).ended(0).reports(&["nothing to delete"]);
 
     let first = run(up, "counter add hits 3 --ttl 1h -o json").ended(0).json();
     let later = run(up, "counter add hits 1 --ttl 9h -o json").ended(0).json();
@@ -88,8 +88,8 @@ fn counters(up: &Up) {
 
     let sent = run(up, "counter add once 7 -o json").ended(0).json();
     let id = sent["requestId"].as_str().unwrap();
-    run(up, &format!("counter add once 7 --request-id {id}")).ended(0).told(&["not applied twice"]);
-    run(up, &format!("counter add once 8 --request-id {id}")).ended(2).told(&["repeating one update"]);
+    run(up, &format!("counter add once 7 --request-id {id}")).ended(0).reports(&["not applied twice"]);
+    run(up, &format!("counter add once 8 --request-id {id}")).ended(2).reports(&["repeating one update"]);
     assert_eq!(out(up, "counter get once"), "7\n");
 }
 
@@ -104,10 +104,10 @@ fn sets(up: &Up) {
     assert_eq!(members["entries"][2], json!({"nameBase64": "/wo=", "value": ""}));
     run(up, "set get tags").ended(3);
     up.driftkv(&["set", "add", "empty", ""]).ended(0);
-    run(up, &format!("counter delete empty {PATIENT}")).ended(0).told(&["nothing to delete"]);
+    run(up, &format!("counter delete empty {PATIENT}")).ended(0).reports(&["nothing to delete"]);
     run(up, "set get empty").ended(0);
     run(up, "set delete -b b tags").ended(0);
-    run(up, "set get -b b tags").ended(3).told(&["has no members"]);
+    run(up, "set get -b b tags").ended(3).reports(&["has no members"]);
 }
 
 fn maps(up: &Up) {
@@ -118,10 +118,10 @@ fn maps(up: &Up) {
     assert_eq!(out(up, "map get cart"), lines);
     assert_eq!(run(up, "map get cart photo").ended(0).stdout, b"\xff\0");
     assert_eq!(out(up, "map get cart apples"), "-1\n");
-    run(up, "map get cart pears").ended(3).told(&["no field or counter \"pears\""]);
+    run(up, "map get cart pears").ended(3).reports(&["no field or counter \"pears\""]);
 
     run(up, "map put cart apples green").ended(0);
-    run(up, "map get cart apples").ended(5).told(&["-o json"]);
+    run(up, "map get cart apples").ended(5).reports(&["-o json"]);
     let both = json!([{"name": "apples", "value": "green"}, {"name": "apples", "count": -1}]);
     assert_eq!(run(up, "map get cart apples -o json").ended(0).json()["entries"], both);
     run(up, "map remove cart apples photo").ended(0);
@@ -133,7 +133,7 @@ fn maps(up: &Up) {
 }
 
 fn mistakes(up: &Up) {
-    for (line, told) in [
+    for (line, message) in [
         ("counter add k 1.5", "a whole number"),
         ("counter add k 99999999999999999999", "a whole number"),
         ("counter add k 9007199254740993", "9007199254740992"),
@@ -147,7 +147,7 @@ fn mistakes(up: &Up) {
         ("map put k name -f nowhere", "nowhere"),
         ("map add k 5 apples", "a whole number"),
     ] {
-        let failed = run(up, line).ended(2).told(&[told]);
+        let failed = run(up, line).ended(2).reports(&[message]);
         assert!(!failed.stderr.contains("To repeat"), "{line}: {}", failed.stderr);
     }
     run(up, "map get k").ended(3);

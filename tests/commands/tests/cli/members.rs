@@ -62,11 +62,13 @@ impl Site {
 #[test]
 fn a_node_joins_drains_leaves_and_joins_again() {
     let (site, _nodes) = Site::start::<3>();
-    site.driftkv(&format!("layout add 127.0.0.1:{}", site.port + 32)).ended(4).told(&["Start the node first"]);
+    site.driftkv(&format!("layout add 127.0.0.1:{}", site.port + 32)).ended(4).reports(&["Start the node first"]);
     let (new, unfit) = (site.node(3, &[]), site.node(4, &["--replication-factor", "2"]));
-    site.driftkv(&format!("layout add {}", unfit.admin)).ended(2).told(&["n4 cannot join", "--replication-factor 3"]);
-    site.driftkv("layout remove n1").ended(1).told(&["refuses"]);
-    site.driftkv("layout remove n1 --lost").ended(2).told(&["not lost, but serving: n1"]);
+    site.driftkv(&format!("layout add {}", unfit.admin))
+        .ended(2)
+        .reports(&["n4 cannot join", "--replication-factor 3"]);
+    site.driftkv("layout remove n1").ended(1).reports(&["refuses"]);
+    site.driftkv("layout remove n1 --lost").ended(2).reports(&["not lost, but serving: n1"]);
     let add = format!("layout add {}", new.admin);
     site.driftkv(&format!("{add} --dry-run")).ended(0).shows(&["12 copies of partitions would move", "32.0 MiB/s"]);
     site.driftkv("layout show").shows(&["layout 1\n"]);
@@ -77,7 +79,7 @@ fn a_node_joins_drains_leaves_and_joins_again() {
     // At this rate the node cannot leave before the command has stopped.
     site.driftkv("layout limit 1KiB").ended(0);
     let slip =
-        site.driftkv("layout remove n1 --timeout 3s").ended(4).told(&["goes on even if this command is stopped"]);
+        site.driftkv("layout remove n1 --timeout 3s").ended(4).reports(&["goes on even if this command is stopped"]);
     let undo = slip.stderr.split('`').nth(1).unwrap().split(' ').skip(1);
     run(&undo.chain(["--no-wait"]).collect::<Vec<_>>(), site.directory.path(), b"").ended(0);
     site.driftkv("layout limit 32MiB").ended(0);
@@ -89,7 +91,7 @@ fn a_node_joins_drains_leaves_and_joins_again() {
     site.driftkv("layout remove n3").ended(0).shows(&["n3 has left, and may be switched off"]);
     let status = site.driftkv(&format!("status --endpoint {}", new.client)).shows(&["retired", "n3 has left"]);
     assert!(!status.text().contains("not reached by n3"), "{}", status.text());
-    site.driftkv(&add).ended(0).told(&["starting it anew"]).shows(&["n3 owns 12 partitions"]);
+    site.driftkv(&add).ended(0).reports(&["starting it anew"]).shows(&["n3 owns 12 partitions"]);
     let history = site.driftkv("layout history").shows(&["n3: added", "n3: duty own -> drain", "n3: has left"]);
     assert!(!history.text().contains("forgotten"), "{}", history.text());
     assert_eq!(sorted(site.driftkv("export")), records());
@@ -98,7 +100,7 @@ fn a_node_joins_drains_leaves_and_joins_again() {
 #[test]
 fn moves_show_who_blocks_them_until_it_is_given_up() {
     let (site, [_n0, _n1, _n2, n3]) = Site::start();
-    site.driftkv("layout limit 1").ended(1).told(&["1024"]);
+    site.driftkv("layout limit 1").ended(1).reports(&["1024"]);
     site.driftkv("layout limit 8MiB/s").ended(0);
     drop(n3);
     site.driftkv("layout remove n3 --no-wait").ended(0);
@@ -106,9 +108,9 @@ fn moves_show_who_blocks_them_until_it_is_given_up() {
     for command in ["status", "ring", "layout show"] {
         site.driftkv(command).ended(0).shows(&["leaving, gives 12", "12 copies of partitions left", "8.0 MiB/s"]);
     }
-    site.driftkv("layout remove n3 --timeout 1ms").ended(4).told(&["stopped waiting", "The change goes on"]);
-    site.driftkv("backup release 1").ended(1).told(&["not found at n0, n1, n2, and is not confirmed by n3"]);
-    site.driftkv("backup hold").ended(4).told(&["no answer from n3", "Nothing is held"]);
+    site.driftkv("layout remove n3 --timeout 1ms").ended(4).reports(&["stopped waiting", "The change goes on"]);
+    site.driftkv("backup release 1").ended(1).reports(&["not found at n0, n1, n2, and is not confirmed by n3"]);
+    site.driftkv("backup hold").ended(4).reports(&["no answer from n3", "Nothing is held"]);
     site.wait_for_peers(2);
     site.driftkv("layout remove n3 --lost").ended(0);
     assert_eq!(site.driftkv("status -o json").json()["moves"]["isSettled"], true);
@@ -123,7 +125,7 @@ fn a_node_that_dies_while_another_one_leaves_is_removed_as_the_refusal_advises()
     site.driftkv("layout remove n3 --no-wait").ended(0);
     site.wait_for_peers(2);
     let advice = "layout drain n3 --undo --no-wait";
-    site.driftkv("layout remove n2 --lost").ended(1).told(&[advice]);
+    site.driftkv("layout remove n2 --lost").ended(1).reports(&[advice]);
     site.driftkv(advice).ended(0);
     site.driftkv("layout remove n2 --lost").ended(0);
     assert_eq!(sorted(site.driftkv("export --node n0")), records());
@@ -134,16 +136,16 @@ fn two_lost_nodes_are_replaced_only_if_the_loss_is_accepted() {
     let (site, [_n0, _n1, _n2, n3, n4]) = Site::start();
     // Each node has more than half of the partitions, so these two share one.
     drop((n3, n4));
-    site.driftkv("layout replace n3").ended(4).told(&["no empty node with the name n3", "--start-anew"]);
+    site.driftkv("layout replace n3").ended(4).reports(&["no empty node with the name n3", "--start-anew"]);
     let _empty = [3, 4].map(|index| {
         fs::remove_dir_all(site.directory.path().join(format!("n{index}"))).unwrap();
         site.node(index, &[])
     });
     site.wait_for_peers(2);
     site.driftkv("status").shows(&["n3 has lost its data; `driftkv layout replace n3"]);
-    site.driftkv("layout add n3").ended(2).told(&["layout replace n3"]);
-    site.driftkv("layout replace n3 n4").ended(1).told(&["n3 and n4", "--accept-loss"]);
+    site.driftkv("layout add n3").ended(2).reports(&["layout replace n3"]);
+    site.driftkv("layout replace n3 n4").ended(1).reports(&["n3 and n4", "--accept-loss"]);
     site.driftkv("layout replace n3 n4 --accept-loss").ended(0).shows(&["n3 owns", "n4 owns"]);
-    site.driftkv("layout replace n3").ended(0).told(&["not replaced"]);
+    site.driftkv("layout replace n3").ended(0).reports(&["not replaced"]);
     assert_eq!(sorted(site.driftkv("export")), records());
 }

@@ -23,7 +23,7 @@ fn a_node_that_has_moved_is_taken_back_although_another_one_is_away() {
     let n2 = start("n2", 30);
     let outcome = bootstrap(&[&n0.client, &away, &n2.client], "5s").ended(4);
     let admin = format!("127.0.0.1:{}: waited 5 s in vain", port + 12);
-    outcome.told(&[&admin, "The others know each other and serve"]);
+    outcome.reports(&[&admin, "The others know each other and serve"]);
     assert_eq!(driftkv(&["get", "k", "--endpoint", &n2.client]).ended(0).text(), "kept");
 
     let n1 = start("n1", 10);
@@ -38,13 +38,13 @@ fn a_cluster_that_a_wrong_address_has_cost_its_majority_is_freed_by_the_advised_
     let pair = ["--replication-factor", "2"];
     let (site, [_n0, n1]) = Site::start_with(&pair);
     site.driftkv("layout limit 8MiB").ended(0);
-    site.driftkv("bootstrap").ended(0).told(&["not named, and so not asked: n1"]);
+    site.driftkv("bootstrap").ended(0).reports(&["not named, and so not asked: n1"]);
     drop(n1);
     let peer = format!("localhost:{}", site.port + 21);
     let n1 =
         Node::start(site.directory.path(), "n1", site.port + 20, &[&pair[..], &["--advertise-peer", &peer]].concat());
     let stuck = site.driftkv(&format!("layout set n1 --peer-address {peer}")).ended(4);
-    stuck.told(&["These do not serve: n1", "run `driftkv bootstrap` with all nodes"]);
+    stuck.reports(&["These do not serve: n1", "run `driftkv bootstrap` with all nodes"]);
     site.driftkv(&format!("bootstrap --endpoint {}", n1.client)).ended(0).shows(&["the new places of 1 node"]);
     site.driftkv("layout limit 16MiB").ended(0);
     assert_eq!(sorted(site.driftkv("export")), records());
@@ -83,16 +83,18 @@ fn a_copy_says_what_it_is_and_takes_the_place_of_its_original_only_when_that_is_
     let n2 = start("n2", 20);
     wait_for_put(&n2, "beside");
     wait_for_status(&twin, &format!("n2 is a copy of the member that runs at 127.0.0.1:{}", port + 21));
-    driftkv(&["get", "beside", "--timeout", "1s", "--endpoint", &twin.client]).ended(4).told(&["a copy of a member"]);
-    driftkv(&["layout", "set", "n0", "--zone", "z", "--endpoint", &twin.client]).ended(1).told(&["is a copy"]);
+    driftkv(&["get", "beside", "--timeout", "1s", "--endpoint", &twin.client])
+        .ended(4)
+        .reports(&["a copy of a member"]);
+    driftkv(&["layout", "set", "n0", "--zone", "z", "--endpoint", &twin.client]).ended(1).reports(&["is a copy"]);
     assert_eq!(driftkv(&["chaos", "clear", "--endpoint", &twin.client]).ended(0).text().trim(), "n2  cleared");
-    bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).told(&["n2 still runs at", "--restore"]);
+    bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).reports(&["n2 still runs at", "--restore"]);
     drop(twin);
 
     // This copy has even the flags of its original.
     let twin = Node::start(copies.path(), "n2", port + 30, &["--advertise-peer", &format!("127.0.0.1:{}", port + 21)]);
     wait_for_status(&twin, "n2 is a copy of the member");
-    bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).told(&["is a copy of the member"]);
+    bootstrap(&[&n0.client, &n1.client, &twin.client], "60s").ended(1).reports(&["is a copy of the member"]);
     drop((twin, n2));
     // While its original is down, such a copy cannot know what it is.
     let twin = Node::start(copies.path(), "n2", port + 30, &["--advertise-peer", &format!("127.0.0.1:{}", port + 21)]);
@@ -122,7 +124,7 @@ fn up_leaves_a_copy_as_it_is_while_its_original_runs() {
         copy(&up.directory.path().join(name), &other.path().join(name));
     }
     let refused = run(&["up", "-f", "cluster.yaml", "--base-port", &port], other.path(), b"");
-    refused.ended(1).told(&["is a copy", "--restore"]);
+    refused.ended(1).reports(&["is a copy", "--restore"]);
     assert_eq!(file(other.path()), file(up.directory.path()));
 }
 
@@ -137,9 +139,9 @@ fn a_move_that_a_hold_refuses_leaves_a_copy_recognisable_and_names_the_way_out()
     }
     for place in [other.path(), directory.path()] {
         let refused = run(&["up", "-f", "cluster.yaml", "--base-port", &port.to_string()], place, b"");
-        refused.ended(1).told(&["release the hold", "without --base-port", "--restore"]);
+        refused.ended(1).reports(&["release the hold", "without --base-port", "--restore"]);
     }
-    run(&["get", "k"], other.path(), b"").ended(4).told(&["it is a copy of"]);
+    run(&["get", "k"], other.path(), b"").ended(4).reports(&["it is a copy of"]);
     let up = Up::start_in(directory, old_port);
     up.driftkv(&["backup", "release"]).ended(0);
     Up::start_in(up.stop().2, port).driftkv(&["put", "k", "v"]).ended(0);

@@ -20,9 +20,9 @@ fn help_names_every_command_and_goes_to_stdout() {
 fn an_unknown_flag_or_command_is_named_on_stderr_with_exit_code_2() {
     for (arguments, word) in [(vec!["get", "k", "--quorums"], "--quorums"), (vec!["gte", "k"], "gte")] {
         let output = driftkv(&arguments);
-        let told = String::from_utf8_lossy(&output.stderr);
+        let message = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{output:?}");
-        assert!(output.stdout.is_empty() && told.contains(word), "{told}");
+        assert!(output.stdout.is_empty() && message.contains(word), "{message}");
     }
 }
 

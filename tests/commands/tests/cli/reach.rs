@@ -40,8 +40,8 @@ fn plugin(words: &[&str], variables: &[(&str, &str)]) -> Output {
 
 #[track_caller]
 fn is_reached(output: &Output) {
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(3) && told.contains("knows no KVCluster"), "{output:?}");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(3) && message.contains("knows no KVCluster"), "{output:?}");
 }
 
 #[test]
@@ -75,6 +75,6 @@ fn a_server_needs_no_file_and_a_time_limit_holds() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", silent.local_addr().unwrap());
     let output = plugin(&["status", "-s", &address, "--request-timeout", "300ms"], &nowhere);
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(4) && told.contains("no answer in 0.3 s"), "{output:?}");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(4) && message.contains("no answer in 0.3 s"), "{output:?}");
 }

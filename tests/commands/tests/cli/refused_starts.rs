@@ -45,7 +45,7 @@ fn a_node_has_its_data_after_a_refused_restore_and_after_errors_of_the_system() 
     assert!(["aside-1", "restored", "restoring"].iter().all(|name| !data.join(name).exists()), "{said:?}");
 
     let node = start(&["--restore", "slip"]);
-    driftkv(&["restore", "--endpoint", &node.client]).ended(1).told(&["one hold", "as before without --restore"]);
+    driftkv(&["restore", "--endpoint", &node.client]).ended(1).reports(&["one hold", "as before without --restore"]);
     drop(node);
     let node = start(&[]);
     assert_eq!((read(&node), incarnation()), (b"kept".to_vec(), first.clone()));

@@ -97,7 +97,7 @@ fn a_cluster_with_a_leader_keeps_its_size_and_replaces_a_node_at_other_ports() {
     let (_, _, directory) = filled(&manifest(3, "  mode: Leader\n")).stop();
     let path = directory.path();
     fs::write(path.join("five.yaml"), manifest(5, "  mode: Leader\n  replicationFactor: 5\n")).unwrap();
-    run(&["up", "-f", "five.yaml"], path, b"").ended(2).told(&["replicas cannot change from 3 to 5: with a leader"]);
+    run(&["up", "-f", "five.yaml"], path, b"").ended(2).reports(&["replicas cannot change from 3 to 5: with a leader"]);
     fs::remove_dir_all(path.join(".driftkv/t-0")).unwrap();
     let up = Up::start_in(directory, free_base_port());
     up.wait_for_line("t-0 has lost its data");
@@ -121,8 +121,8 @@ fn a_replacement_leaves_no_order_for_a_node_that_was_only_slow_however_it_ends()
     up.kill("t-2");
     let outcome = up.interrupted(&replace, || order.exists());
     signal(supervisor, Signal::CONT);
-    refused.ended(4).told(&["t-2 still runs on", "kill -9"]);
-    outcome.ended(1).told(&["interrupted", "Repeat this command"]);
+    refused.ended(4).reports(&["t-2 still runs on", "kill -9"]);
+    outcome.ended(1).reports(&["interrupted", "Repeat this command"]);
     up.wait_for_line("t-2 runs again");
     up.wait_for_peers(2);
     assert!(!order.exists() && !data.join("aside-1").exists());
@@ -140,8 +140,8 @@ fn after_up_was_killed_the_refusals_lead_to_a_new_start() {
     up.kill("t-2");
     let (replace, again) = (up.driftkv(&["layout", "replace", "t-2"]), up.driftkv(&["up", "-f", "cluster.yaml"]));
     nodes[..2].iter().for_each(|node| signal(*node, Signal::TERM));
-    replace.ended(4).told(&["no `driftkv up` runs on", "Nothing was changed"]);
-    let again = again.ended(1).told(&["t-0 still runs on", "Stop the nodes"]);
+    replace.ended(4).reports(&["no `driftkv up` runs on", "Nothing was changed"]);
+    let again = again.ended(1).reports(&["t-0 still runs on", "Stop the nodes"]);
     assert!(!again.stderr.contains("--base-port"), "{}", again.stderr);
     wait_for("the end of the nodes", || {
         let status = up.driftkv(&["status"]);

@@ -58,7 +58,7 @@ fn a_directory_that_no_node_opens_gives_all_intact_keys_to_an_import_and_stays_a
 
     let skipped = format!("skipped the key at {}", position("anna"));
     let summary = format!("salvaged {} keys; skipped 1 damaged key and 1 gap", intact.lines().count());
-    salvage(&site, "--data n0 --to saved.jsonl").ended(0).told(&[&skipped, "may be missing", &summary]);
+    salvage(&site, "--data n0 --to saved.jsonl").ended(0).reports(&[&skipped, "may be missing", &summary]);
     let saved = site.directory.path().join("saved.jsonl");
     let printed = salvage(&site, "--data n0 --to -");
     assert!(printed.stdout == fs::read(&saved).unwrap() && sorted(printed) == intact);
@@ -73,7 +73,7 @@ fn a_directory_that_no_node_opens_gives_all_intact_keys_to_an_import_and_stays_a
     assert!(timeless(&sorted(other.driftkv("export"))) == timeless(&intact));
     let cut: String = fs::read_to_string(&saved).unwrap().split_inclusive('\n').take(3).collect();
     fs::write(other.directory.path().join("cut"), cut).unwrap();
-    other.driftkv("import -f cut").ended(2).told(&["cut short"]);
+    other.driftkv("import -f cut").ended(2).reports(&["cut short"]);
 }
 
 #[test]
@@ -84,10 +84,10 @@ fn the_values_and_maps_of_a_cluster_with_a_leader_are_those_of_its_export() {
     }
     let exported = sorted(site.driftkv("export"));
     let leader = site.driftkv("layout show -o json").ended(0).json()["leader"].as_str().unwrap().to_owned();
-    salvage(&site, "--data n0 --to -").ended(1).told(&["a node is using it"]);
+    salvage(&site, "--data n0 --to -").ended(1).reports(&["a node is using it"]);
     drop(nodes);
-    salvage(&site, "--data n0 --to - --mode leaderless").ended(2).told(&["the other mode"]);
-    salvage(&site, &format!("--data {leader} --to -")).ended(0).told(&["did not stop in order"]);
+    salvage(&site, "--data n0 --to - --mode leaderless").ended(2).reports(&["the other mode"]);
+    salvage(&site, &format!("--data {leader} --to -")).ended(0).reports(&["did not stop in order"]);
     assert!(exported.contains(r#""count":7"#));
     for flags in ["", " --mode leader"] {
         assert!(sorted(salvage(&site, &format!("--data {leader} --to -{flags}"))) == exported, "{flags}");
@@ -105,16 +105,16 @@ fn no_file_is_replaced_and_none_is_written_into_the_source() {
     symlink("n0/new", at("dangling")).unwrap();
     let before = contents(&at("n0"));
     for to in ["precious", "dangling", "n0/incarnation", "empty"] {
-        salvage(&site, &format!("--data n0 --to {to}")).ended(2).told(&["it exists"]);
+        salvage(&site, &format!("--data n0 --to {to}")).ended(2).reports(&["it exists"]);
     }
     for to in ["n0/new", "link/new", "empty/../n0/new"] {
-        salvage(&site, &format!("--data n0 --to {to}")).ended(2).told(&["within the data directory"]);
+        salvage(&site, &format!("--data n0 --to {to}")).ended(2).reports(&["within the data directory"]);
     }
-    salvage(&site, "--data n0 --to new.gz").ended(2).told(&["not compressed"]);
-    salvage(&site, "--data n0 --to nowhere/new").ended(1).told(&["--to nowhere/new"]);
-    salvage(&site, "--data nowhere --to new").ended(2).told(&["no directory"]);
+    salvage(&site, "--data n0 --to new.gz").ended(2).reports(&["not compressed"]);
+    salvage(&site, "--data n0 --to nowhere/new").ended(1).reports(&["--to nowhere/new"]);
+    salvage(&site, "--data nowhere --to new").ended(2).reports(&["no directory"]);
     salvage(&site, "--data empty --to new").ended(1);
-    salvage(&site, "--data n0").ended(2).told(&["--to"]);
+    salvage(&site, "--data n0").ended(2).reports(&["--to"]);
     assert!(contents(&at("n0")) == before, "the source has changed");
     assert_eq!(fs::read_to_string(at("precious")).unwrap(), "kept");
     assert!(!at("new").exists() && !at("nowhere").exists() && contents(&at("empty")).len() == 1);

@@ -32,9 +32,9 @@ fn a_number_of_threads_that_cannot_be_read_stops_no_program() {
             let mut command = Command::new(binaries::program(name));
             command.args(words).env_clear().env("KUBECONFIG", "/dev/null/config").env("TOKIO_WORKER_THREADS", threads);
             let output = command.output().unwrap();
-            let told = String::from_utf8_lossy(&output.stderr);
-            assert_eq!(output.status.code(), Some(code), "{name} with {threads:?}: {told}");
-            assert!(told.contains(reason), "{name} with {threads:?}: {told}");
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(code), "{name} with {threads:?}: {message}");
+            assert!(message.contains(reason), "{name} with {threads:?}: {message}");
         }
     }
 }

@@ -36,5 +36,5 @@ fn the_command_shows_its_token_and_says_what_to_do_without_one() {
         let said = format!("{}{}", refused.text(), refused.stderr);
         assert!(said.contains("token") && !said.contains("s3cret"), "{said}");
     }
-    with_variable(&status, "two words").ended(2).told(&["DRIFTKV_ADMIN_TOKEN", "one line of visible ASCII"]);
+    with_variable(&status, "two words").ended(2).reports(&["DRIFTKV_ADMIN_TOKEN", "one line of visible ASCII"]);
 }

@@ -78,14 +78,14 @@ fn an_export_has_exactly_what_was_imported_however_often_and_in_whatever_encodin
     assert_eq!(sorted(up.driftkv(&["keys"])), "$'a\\012b'\nhöhe\n");
     up.driftkv(&["keys", "-A", "-o", "json"]).shows(&[r#"{"bucket":"other","keyBase64":"/wA="}"#]);
 
-    up.driftkv(&["export", "-f", "saved"]).ended(0).told(&["exported 3 keys"]);
+    up.driftkv(&["export", "-f", "saved"]).ended(0).reports(&["exported 3 keys"]);
     up.driftkv(&["export", "-f", "saved", "-r", "9"]).ended(2);
     assert_eq!(fs::read_dir(up.directory.path()).unwrap().count(), 3, "a failed export leaves nothing behind");
     up.driftkv(&["put", "höhe", "newer", "--intent", "overwrite-all"]).ended(0);
     up.driftkv(&["delete", "a\nb"]).ended(0);
     assert_eq!(sorted(up.driftkv(&["keys"])), "höhe\n");
-    up.driftkv(&["import", "-f", "saved"]).ended(0).told(&["1 key had other values"]);
-    up.driftkv(&["get", "höhe"]).ended(5).told(&["4 siblings"]);
+    up.driftkv(&["import", "-f", "saved"]).ended(0).reports(&["1 key had other values"]);
+    up.driftkv(&["get", "höhe"]).ended(5).reports(&["4 siblings"]);
     up.driftkv(&["import", "-f", "saved", "--overwrite"]).ended(0).shows(&["1 written"]);
     assert_eq!(sorted(up.driftkv(&["export"])), ODD);
 
@@ -108,14 +108,14 @@ fn a_wrong_line_is_named_before_anything_is_written() {
         (&good, "in line 1 too"),
         (&record(&"k".repeat(70_000), "v"), "key"),
     ] {
-        import(&up, format!("{good}\n{line}"), &[]).ended(2).told(&["stdin:3: ", why, "Nothing was written"]);
+        import(&up, format!("{good}\n{line}"), &[]).ended(2).reports(&["stdin:3: ", why, "Nothing was written"]);
     }
-    import(&up, [good.as_bytes(), b"{\"key\":\"h\xf6he\"}"].concat(), &[]).ended(2).told(&["stdin:2: ", "UTF-8"]);
-    import(&up, ODD, &[]).ended(5).told(&["stdin:2: the key has siblings"]);
+    import(&up, [good.as_bytes(), b"{\"key\":\"h\xf6he\"}"].concat(), &[]).ended(2).reports(&["stdin:2: ", "UTF-8"]);
+    import(&up, ODD, &[]).ended(5).reports(&["stdin:2: the key has siblings"]);
     assert_eq!(sorted(up.driftkv(&["keys", "-A"])), "");
 
     import(&up, record("k", "old"), &[]).ended(0);
-    import(&up, &good, &[]).ended(5).told(&["stdin:1: key \"k\"", "it has another value", "--overwrite"]);
+    import(&up, &good, &[]).ended(5).reports(&["stdin:1: key \"k\"", "it has another value", "--overwrite"]);
     import(&up, &good, &["--overwrite"]).ended(0);
     assert_eq!(sorted(up.driftkv(&["export"])), good);
     up.driftkv(&["delete", "-b", "b", "--all-keys", "--yes"]).ended(0).shows(&["deleted 1 key"]);

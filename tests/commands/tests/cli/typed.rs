@@ -41,8 +41,10 @@ fn one_loop_of_read_change_and_write_does_for_new_old_and_deleted_keys() {
     }
     // A script that lost its context must not write blindly.
     up.driftkv(&["put", "old", "5", "--context", ""]).ended(2);
-    up.driftkv_reading(&["put", "old", "5", "--context-file", "-"], b"\n").ended(2).told(&["no context"]);
-    up.driftkv_reading(&["put", "old", "-", "--context", "-"], b"AQID").ended(2).told(&["not both", "--context-file"]);
+    up.driftkv_reading(&["put", "old", "5", "--context-file", "-"], b"\n").ended(2).reports(&["no context"]);
+    up.driftkv_reading(&["put", "old", "-", "--context", "-"], b"AQID")
+        .ended(2)
+        .reports(&["not both", "--context-file"]);
     assert_eq!(up.driftkv(&["get", "old"]).ended(0).stdout, b"4");
 }
 
@@ -72,7 +74,7 @@ fn a_key_of_any_bytes_is_reached_and_shown_as_text() {
     }
     let json = raw(&["get", "-o", "json"], b"caf\xe9").ended(0).json();
     assert_eq!((&json["keyBase64"], &json["key"]), (&"Y2Fm6Q==".into(), &Value::Null));
-    raw(&["get", "k", "-b"], b"\xff").ended(2).told(&["--bucket \\xff", "UTF-8"]);
+    raw(&["get", "k", "-b"], b"\xff").ended(2).reports(&["--bucket \\xff", "UTF-8"]);
 }
 
 #[test]
@@ -80,14 +82,14 @@ fn values_sizes_and_nodes_are_taken_as_they_are_typed_and_refusals_name_the_way_
     let up = up();
     up.driftkv(&["put", "celsius", "-100"]).ended(0);
     assert_eq!(up.driftkv(&["get", "celsius"]).ended(0).stdout, b"-100");
-    up.driftkv(&["put", "celsius", "-x100"]).ended(2).told(&["'-- -x100'"]);
-    up.driftkv_reading(&["put", "celsius"], b"5").ended(2).told(&["stdin", "'-'"]);
+    up.driftkv(&["put", "celsius", "-x100"]).ended(2).reports(&["'-- -x100'"]);
+    up.driftkv_reading(&["put", "celsius"], b"5").ended(2).reports(&["stdin", "'-'"]);
 
     // A value may be a little too large, too large for gRPC, or too large to be read.
     for bytes in [65_537, 8_000_000] {
-        up.driftkv_reading(&["put", "big", "-"], &vec![0; bytes]).ended(2).told(&["too large", "65536"]);
+        up.driftkv_reading(&["put", "big", "-"], &vec![0; bytes]).ended(2).reports(&["too large", "65536"]);
     }
-    up.driftkv(&["put", "big", "-f", "/dev/zero"]).ended(2).told(&["valueBytesMax"]);
+    up.driftkv(&["put", "big", "-f", "/dev/zero"]).ended(2).reports(&["valueBytesMax"]);
 
     let [one, other] = [0, 10].map(|offset| format!("127.0.0.1:{}", up.base_port + offset));
     for between in [",", " ", ";", " , "] {
@@ -111,8 +113,8 @@ fn times_and_sizes_are_read_as_in_files() {
         assert!(plan.to_string().contains(&format!("\"duration_ms\":{ms}")), "{time}: {plan}");
         assert_eq!(plan["workload"]["value_bytes"], 1_000, "{plan}");
     }
-    driftkv(&["lab", "load", "--duration", "5w"]).ended(2).told(&["`5w`", "1m30s"]);
-    driftkv(&["lab", "load", "--value-bytes", "1 apple"]).ended(2).told(&["`1 apple`", "64KiB"]);
+    driftkv(&["lab", "load", "--duration", "5w"]).ended(2).reports(&["`5w`", "1m30s"]);
+    driftkv(&["lab", "load", "--value-bytes", "1 apple"]).ended(2).reports(&["`1 apple`", "64KiB"]);
 }
 
 #[test]
@@ -121,5 +123,5 @@ fn a_manifest_with_too_much_or_too_little_is_told_the_limit() {
     let fields = "  defaultTtl: 36500d\n  buckets: [{name: b, maxKeys: 0, maxBytes: 1 GB}]\n";
     std::fs::write(directory.path().join("kv.yaml"), driftkv_harness::command::manifest(3, fields)).unwrap();
     let refusal = driftkv_harness::command::run(&["up", "-f", "kv.yaml", "--dry-run"], directory.path(), b"");
-    refusal.ended(2).told(&["at most 9999d", "buckets[0].maxKeys is 0", "such as 500Mi"]);
+    refusal.ended(2).reports(&["at most 9999d", "buckets[0].maxKeys is 0", "such as 500Mi"]);
 }

@@ -17,12 +17,12 @@ fn a_bad_manifest_is_refused_with_its_place_before_anything_starts() {
         assert!(!path.join("made").exists(), "{}", outcome.stderr);
         outcome
     };
-    refused(&manifest(3, "  replica: 4\n")).told(&["bad.yaml:9:3: ", "replica"]);
-    refused(&manifest(3, "  sloppy: maybe\n")).told(&["bad.yaml:9:11: expected true or false"]);
-    refused(&manifest(3, "  readQuorum: 4\n")).told(&["bad.yaml: spec.readQuorum is 4", "replicationFactor"]);
-    refused("kind: Pod\n").told(&["KVCluster"]);
-    refused("").told(&["bad.yaml: is empty"]);
-    run(&["up", "-f", "absent.yaml"], path, b"").ended(2).told(&["absent.yaml"]);
+    refused(&manifest(3, "  replica: 4\n")).reports(&["bad.yaml:9:3: ", "replica"]);
+    refused(&manifest(3, "  sloppy: maybe\n")).reports(&["bad.yaml:9:11: expected true or false"]);
+    refused(&manifest(3, "  readQuorum: 4\n")).reports(&["bad.yaml: spec.readQuorum is 4", "replicationFactor"]);
+    refused("kind: Pod\n").reports(&["KVCluster"]);
+    refused("").reports(&["bad.yaml: is empty"]);
+    run(&["up", "-f", "absent.yaml"], path, b"").ended(2).reports(&["absent.yaml"]);
 }
 
 #[test]
@@ -33,8 +33,8 @@ fn a_port_in_use_is_named_before_anything_starts() {
     let _taken = TcpListener::bind(("127.0.0.1", base_port + 12)).unwrap();
     let words = ["up", "-f", "cluster.yaml", "--base-port", &base_port.to_string()];
     let outcome = run(&words, directory.path(), b"").ended(1);
-    let told = format!("port {} (admin of t-1)", base_port + 12);
-    outcome.told(&[&told, "--base-port", "Nothing was started"]);
+    let message = format!("port {} (admin of t-1)", base_port + 12);
+    outcome.reports(&[&message, "--base-port", "Nothing was started"]);
     assert!(!directory.path().join(".driftkv").exists());
 }
 
@@ -47,7 +47,7 @@ fn the_same_directory_resumes_with_its_data_and_its_identity() {
     let before = cluster(&up);
     let base_port = up.base_port;
     let other = run(&["up", "-f", "cluster.yaml"], up.directory.path(), b"").ended(2);
-    other.told(&["another `driftkv up` runs on this data directory"]);
+    other.reports(&["another `driftkv up` runs on this data directory"]);
 
     let (code, lines, directory) = up.stop();
     assert_eq!(code, 0, "{lines:?}");
@@ -58,7 +58,7 @@ fn the_same_directory_resumes_with_its_data_and_its_identity() {
     );
     fs::write(directory.path().join("more.yaml"), manifest(4, "  replicationFactor: 4\n")).unwrap();
     let changed = run(&["up", "-f", "more.yaml"], directory.path(), b"").ended(2);
-    changed.told(&["replicationFactor: the data has 3, now it would be 4", "Nothing was started"]);
+    changed.reports(&["replicationFactor: the data has 3, now it would be 4", "Nothing was started"]);
 
     let up = Up::start_in(directory, base_port);
     assert!(up.lines()[0].starts_with("resuming t"), "{:?}", up.lines());
@@ -84,9 +84,11 @@ fn a_cluster_moves_to_other_ports_and_keeps_its_data() {
         history.contains("t-0: client address 127.0.0.1:") && history.contains("t-1: zone (none) -> attic"),
         "{history}"
     );
-    up.driftkv(&["layout", "set", "t-1", "--peer-address", "attic"]).ended(2).told(&["peer_address", "HOST:PORT"]);
-    up.driftkv(&["layout", "set", "t-9", "--zone", "attic"]).ended(2).told(&["no member \"t-9\"", "t-0"]);
-    up.driftkv(&["layout", "set", "t-1", "--zone", "x", "--expected-version", "2"]).ended(5).told(&["version 3 now"]);
+    up.driftkv(&["layout", "set", "t-1", "--peer-address", "attic"]).ended(2).reports(&["peer_address", "HOST:PORT"]);
+    up.driftkv(&["layout", "set", "t-9", "--zone", "attic"]).ended(2).reports(&["no member \"t-9\"", "t-0"]);
+    up.driftkv(&["layout", "set", "t-1", "--zone", "x", "--expected-version", "2"])
+        .ended(5)
+        .reports(&["version 3 now"]);
 }
 
 #[test]
@@ -101,12 +103,14 @@ fn without_its_cluster_file_a_directory_still_takes_only_the_manifest_of_its_dat
             run(&["up", "-f", "wrong.yaml", "--base-port", &port], path, b"")
         };
         fs::write(&file, "damaged").unwrap();
-        start(manifest(3, "")).ended(1).told(&["cluster.json aside"]);
+        start(manifest(3, "")).ended(1).reports(&["cluster.json aside"]);
         fs::remove_file(&file).unwrap();
-        start(manifest(3, "").replace("name: t", "name: u")).ended(2).told(&["another cluster than u: t-0, t-1, t-2"]);
-        start(manifest(3, "  mode: Leader\n")).ended(1).told(&["but the data has leaderless", "keep their data"]);
+        start(manifest(3, "").replace("name: t", "name: u"))
+            .ended(2)
+            .reports(&["another cluster than u: t-0, t-1, t-2"]);
+        start(manifest(3, "  mode: Leader\n")).ended(1).reports(&["but the data has leaderless", "keep their data"]);
         assert!(!file.exists() && !path.join(".driftkv/u-0").exists());
-        run(&["up", "--data", ".", "--dry-run"], path, b"").ended(2).told(&["other things than a cluster"]);
+        run(&["up", "--data", ".", "--dry-run"], path, b"").ended(2).reports(&["other things than a cluster"]);
     });
     assert_eq!(up.driftkv(&["get", "k"]).ended(0).stdout, b"kept");
 }

@@ -23,7 +23,7 @@ pub async fn all(plane: &Plane) -> String {
 }
 
 /// Makes passes until Degraded has this reason and says `part`. Returns the message, which must be harmless.
-async fn told(site: &Site, reason: &str, part: &str) -> String {
+async fn reports(site: &Site, reason: &str, part: &str) -> String {
     let is_it = |status: &KVClusterStatus| degraded(status, reason).is_some_and(|words| words.contains(part));
     let status = until(site, &site.operator(None), part, is_it).await;
     let words = degraded(&status, reason).unwrap();
@@ -55,7 +55,7 @@ async fn quota(client: &Client) {
     site.has_driver = true;
     exceed_a_quota(&site).await;
     run_until(&site, "the StatefulSet is made again", |status| status.conditions[1].reason == "OtherVolumes").await;
-    assert!(told(&site, "OtherVolumes", "exceeded quota").await.contains("Raise that quota"));
+    assert!(reports(&site, "OtherVolumes", "exceeded quota").await.contains("Raise that quota"));
     count(&site, json!({"hard": {"requests.storage": "150Gi"}})).await;
     settle(&site).await;
 }
@@ -67,7 +67,7 @@ async fn quota_behind_a_class(client: &Client) {
     settle(&site).await;
     exceed_a_quota(&site).await;
     run_until(&site, "the StatefulSet is made again", |status| status.conditions[1].reason == "OtherVolumes").await;
-    assert!(told(&site, "OtherVolumes", "would refuse its claim").await.contains("exceeded quota"));
+    assert!(reports(&site, "OtherVolumes", "would refuse its claim").await.contains("exceeded quota"));
     site.change(json!({"spec": {"storage": {"size": "10Gi"}}})).await;
     settle(&site).await;
 }
@@ -95,7 +95,7 @@ async fn pods(client: &Client) {
         let event = json!({"metadata": {"name": pod.uid()}, "involvedObject": about, "reason": "FailedMount",
             "message": "secret \"keys\" not found"});
         of::<Event>(&site).create(&PostParams::default(), &serde_json::from_value(event).unwrap()).await.unwrap();
-        told(&site, "NodeStuck", cause).await;
+        reports(&site, "NodeStuck", cause).await;
         site.change(json!({"spec": {"templates": null}})).await;
         until(&site, &site.operator(None), "demo-2 is replaced", |status| status.nodes[2].state == "ending").await;
         settle(&site).await;
@@ -113,7 +113,7 @@ async fn stalled_growth(plane: &Plane, client: &Client) {
             json!({"type": kind, "status": "True", "message": "the pool is full", "lastTransitionTime": LONG_AGO});
         let patch = Patch::Merge(json!({"status": {"conditions": [condition]}}));
         of::<PersistentVolumeClaim>(&site).patch_status("data-demo-1", &PatchParams::default(), &patch).await.unwrap();
-        words = told(&site, "OtherVolumes", part).await;
+        words = reports(&site, "OtherVolumes", part).await;
     }
     follow(plane, &words);
     run_until(&site, "all pods were restarted", |_| site.nodes.deletions().len() == 3).await;

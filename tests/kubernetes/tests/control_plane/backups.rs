@@ -80,8 +80,11 @@ pub async fn said(site: &Site, kind: &str) -> String {
 async fn objects(plane: &Plane, client: &Client) {
     let site = site(client, "backups").await;
     assert_eq!(plugin(plane, &site, "backup a --no-wait").0, 0);
-    let (code, told) = plugin(plane, &site, "backup a --timeout 1ms");
-    assert!(code == 4 && told.contains("The operator goes on"), "a backup that nobody made is not done: {told}");
+    let (code, reported) = plugin(plane, &site, "backup a --timeout 1ms");
+    assert!(
+        code == 4 && reported.contains("The operator goes on"),
+        "a backup that nobody made is not done: {reported}"
+    );
     ask(&site, "b", "demo", false).await;
     ask(&site, "typo", "dmeo", false).await;
     assert_eq!((status(&site, "b").await.observed_generation, plugin(plane, &site, "backup B_").0), (0, 2));
@@ -127,19 +130,19 @@ async fn used_names(client: &Client) {
             "annotations": {"driftkv.io/nodes": "1"}},
         "spec": {"source": {"persistentVolumeClaimName": "data-other-0"}}, "status": {"readyToUse": true}});
     snapshots(&site).create(&PostParams::default(), &serde_json::from_value(other).unwrap()).await.expect("a snapshot");
-    let told = annotate(&site, "shared").await;
-    assert!(told.starts_with("False/BackupNameUsed") && told.contains("a whole backup of other"), "{told}");
+    let reported = annotate(&site, "shared").await;
+    assert!(reported.starts_with("False/BackupNameUsed") && reported.contains("a whole backup of other"), "{reported}");
     for (name, expected) in
         [("monday", "True/BackupDone"), ("tuesday", "True/BackupDone"), ("monday", "False/BackupNameUsed")]
     {
-        let told = annotate(&site, name).await;
-        assert!(told.starts_with(expected), "{told}");
+        let reported = annotate(&site, name).await;
+        assert!(reported.starts_with(expected), "{reported}");
     }
     ask(&site, "tuesday", "demo", false).await;
     ask(&site, "shared", "demo", false).await;
     site.replace(site.operator(None), IMAGES[0], &mut Journey::default()).await;
-    let told = annotate(&site, "monday").await;
-    assert!(told.starts_with("True/BackupDone"), "a manifest that is applied again finds its backup: {told}");
+    let reported = annotate(&site, "monday").await;
+    assert!(reported.starts_with("True/BackupDone"), "a manifest that is applied again finds its backup: {reported}");
     assert_eq!(status(&site, "tuesday").await.phase, BackupPhase::Completed);
     assert_eq!(status(&site, "shared").await.conditions[0].reason, "BackupNameUsed");
     assert_eq!((names(&site).await.1.len(), site.nodes.census()), (7, (3, 0)));

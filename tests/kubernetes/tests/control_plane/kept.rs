@@ -27,8 +27,8 @@ pub fn all(plane: &Plane) -> String {
     let home = TempDir::new().expect("a directory");
     volume(plane, "data-lab-1");
     let refused = lab(plane, &home, "refused").output().expect("driftkv");
-    let told = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(refused.status.code() == Some(64) && told.contains("data-lab-1"), "{refused:?}");
+    let reported = String::from_utf8_lossy(&refused.stderr).into_owned();
+    assert!(refused.status.code() == Some(64) && reported.contains("data-lab-1"), "{refused:?}");
     assert!(!home.path().join("refused").exists(), "nothing was started, so there is nothing to continue");
     assert_eq!((list(plane, "kvclusters"), list(plane, "pvc")), (vec![], vec![("data-lab-1".to_owned(), false)]));
 

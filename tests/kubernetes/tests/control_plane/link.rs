@@ -22,8 +22,8 @@ impl Link {
         listener.set_nonblocking(true).expect("a listener");
         let listener = TcpListener::from_std(listener).expect("a listener");
         let address = listener.local_addr().expect("an address");
-        let (is_cut, told) = watch::channel(false);
-        tokio::spawn(accept(listener, server, told));
+        let (is_cut, reported) = watch::channel(false);
+        tokio::spawn(accept(listener, server, reported));
         Link { address, is_cut }
     }
 
@@ -38,15 +38,15 @@ impl Link {
     }
 }
 
-async fn accept(listener: TcpListener, server: SocketAddr, told: watch::Receiver<bool>) {
+async fn accept(listener: TcpListener, server: SocketAddr, reported: watch::Receiver<bool>) {
     loop {
         let Ok((near, _)) = listener.accept().await else { continue };
-        let told = told.clone();
+        let reported = reported.clone();
         tokio::spawn(async move {
             let far = TcpStream::connect(server).await.expect("the API server");
             let (near_in, near_out) = near.into_split();
             let (far_in, far_out) = far.into_split();
-            tokio::join!(pass(near_in, far_out, told.clone()), pass(far_in, near_out, told));
+            tokio::join!(pass(near_in, far_out, reported.clone()), pass(far_in, near_out, reported));
         });
     }
 }
@@ -54,14 +54,14 @@ async fn accept(listener: TcpListener, server: SocketAddr, told: watch::Receiver
 async fn pass(
     mut from: impl AsyncReadExt + Unpin,
     mut to: impl AsyncWriteExt + Unpin,
-    mut told: watch::Receiver<bool>,
+    mut reported: watch::Receiver<bool>,
 ) {
     let mut piece = vec![0; PIECE_BYTES];
     loop {
         let read = tokio::select! {
             biased;
             // An error means that the link was dropped. Its connections end with it.
-            cut = told.wait_for(|is_cut| *is_cut) => match cut.map(drop) {
+            cut = reported.wait_for(|is_cut| *is_cut) => match cut.map(drop) {
                 Ok(()) => break,
                 Err(_) => return,
             },
@@ -73,5 +73,5 @@ async fn pass(
         }
     }
     // The link is cut. Both connections stay open and silent until the link is dropped.
-    let _ = told.changed().await;
+    let _ = reported.changed().await;
 }

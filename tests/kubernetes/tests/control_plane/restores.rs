@@ -145,8 +145,8 @@ async fn with_less_facts(client: &Client, copies: &[DynamicObject]) {
 async fn by_plugin(plane: &Plane, client: &Client, copies: &[DynamicObject]) {
     let site = imported(client, "by-plugin", copies, |_| true).await;
     let ends = |words: &str, code: i32, part: &str| {
-        let (ended, told) = plugin(plane, &site, words);
-        assert!(ended == code && told.contains(part), "{words}: {ended}: {told}");
+        let (ended, reported) = plugin(plane, &site, words);
+        assert!(ended == code && reported.contains(part), "{words}: {ended}: {reported}");
     };
     ends("restore mondya", 3, "There are: monday.");
     ends("restore monday --print", 0, "partitions: 4");

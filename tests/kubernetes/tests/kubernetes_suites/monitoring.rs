@@ -73,8 +73,8 @@ fn of_operator() -> Families {
     };
     let status = KVClusterStatus { conditions: vec![condition], ..KVClusterStatus::default() };
     let (names, now) = (Names { cluster: "demo".to_owned(), namespace: "db".to_owned() }, Some(Timestamp::now()));
-    metrics.tell(&names, 3, &status, true);
-    metrics.tell_backups(&names, BackupFigures { last_good: now, has_failed: false, due: now });
+    metrics.report(&names, 3, &status, true);
+    metrics.report_backups(&names, BackupFigures { last_good: now, has_failed: false, due: now });
     let page = metrics.page().unwrap();
     let mut families = Families::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("# TYPE ")) {
@@ -243,8 +243,8 @@ fn every_label_that_an_alert_tells_of_is_in_its_result() {
     for alert in alerts() {
         let (_, kept) = judge(&published, &text(&alert["expr"]));
         let summary = text(&alert["annotations"]["summary"]);
-        for told in summary.split("$labels.").skip(1) {
-            let label: String = told.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect();
+        for reported in summary.split("$labels.").skip(1) {
+            let label: String = reported.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect();
             assert!(kept.contains(&label), "{}: {label} is not in {kept:?}", alert["alert"]);
         }
     }
@@ -262,8 +262,8 @@ fn every_panel_asks_for_what_is_published() {
     for target in &targets {
         let (found, kept) = judge(&published, &text(&target["expr"]));
         wrong.extend(found);
-        for told in text(&target["legendFormat"]).split("{{").skip(1) {
-            let label = told.split_once("}}").unwrap().0.trim().to_owned();
+        for reported in text(&target["legendFormat"]).split("{{").skip(1) {
+            let label = reported.split_once("}}").unwrap().0.trim().to_owned();
             if !kept.contains(&label) {
                 wrong.push(format!("{}: its legend names {label:?}, which the result does not have", target["expr"]));
             }

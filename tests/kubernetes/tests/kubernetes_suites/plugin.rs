@@ -40,12 +40,12 @@ fn a_bad_experiment_is_refused_by_line_and_column_before_anybody_is_asked() {
     let file = directory.path().join("bad.yaml");
     std::fs::write(&file, "for: 5s\nfaults:\n- {kind: explode}\n").unwrap();
     let output = plugin(&["chaos", "apply", "-f", &file.display().to_string()]);
-    let told = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.code() == Some(2) && told.contains("bad.yaml:3:"), "{told}");
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(2) && message.contains("bad.yaml:3:"), "{message}");
     std::fs::write(&file, "for: 5s\nfaults:\n- {kind: pause, node: demo-0, down: 1s}\n").unwrap();
     let output = plugin(&["chaos", "apply", "-f", &file.display().to_string()]);
-    let told = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.code() == Some(2) && told.contains("/nowhere/config"), "{told}");
+    let message = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(2) && message.contains("/nowhere/config"), "{message}");
 }
 
 fn root() -> PathBuf {

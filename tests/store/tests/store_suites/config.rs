@@ -28,35 +28,36 @@ fn a_flag_wins_over_the_environment_and_the_environment_over_the_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(dir.path(), "name: a\nread-quorum: 4\nwrite-quorum: 4\nin-flight-max: 0\n");
     let environment = [("DRIFTKV_READ_QUORUM", "5"), ("DRIFTKV_WRITE_QUORUM", "5"), ("DRIFTKV_DATA", "d")];
-    let told = refusal(&["--config", &path, "--read-quorum", "6"], &environment);
-    assert!(told.starts_with("error: --read-quorum is 6; allowed is at most --replication-factor"), "{told}");
-    assert!(told.contains("--write-quorum is 5; allowed"), "{told}");
-    assert!(told.contains("--in-flight-max is 0; allowed"), "{told}");
-    assert!(told.ends_with("For all settings, try 'driftkv-node --help'. Nothing was started.\n"), "{told}");
+    let reported = refusal(&["--config", &path, "--read-quorum", "6"], &environment);
+    assert!(reported.starts_with("error: --read-quorum is 6; allowed is at most --replication-factor"), "{reported}");
+    assert!(reported.contains("--write-quorum is 5; allowed"), "{reported}");
+    assert!(reported.contains("--in-flight-max is 0; allowed"), "{reported}");
+    assert!(reported.ends_with("For all settings, try 'driftkv-node --help'. Nothing was started.\n"), "{reported}");
 }
 
 #[test]
 fn the_environment_names_the_file_too() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(dir.path(), "name: a\ndata: d\nreplica: 3\n");
-    let told = refusal(&[], &[("DRIFTKV_CONFIG", &path)]);
-    assert!(told.starts_with(&format!("error: {path}:3:1: ")) && told.contains("replica"), "{told}");
+    let reported = refusal(&[], &[("DRIFTKV_CONFIG", &path)]);
+    assert!(reported.starts_with(&format!("error: {path}:3:1: ")) && reported.contains("replica"), "{reported}");
 }
 
 #[test]
 fn a_variable_that_cannot_be_read_is_told_by_its_flag() {
-    let told = refusal(&["--name", "a", "--data", "d"], &[("DRIFTKV_SLOPPY", "maybe")]);
-    assert!(told.contains("invalid value 'maybe' for '--sloppy <BOOL>'"), "{told}");
-    let told = refusal(&["--name", "a", "--data", "d"], &[("DRIFTKV_REPLICA_TIMEOUT", "20")]);
-    assert!(told.contains("`20` is not a duration: write numbers with ms, s, m, h or d"), "{told}");
+    let reported = refusal(&["--name", "a", "--data", "d"], &[("DRIFTKV_SLOPPY", "maybe")]);
+    assert!(reported.contains("invalid value 'maybe' for '--sloppy <BOOL>'"), "{reported}");
+    let reported = refusal(&["--name", "a", "--data", "d"], &[("DRIFTKV_REPLICA_TIMEOUT", "20")]);
+    assert!(reported.contains("`20` is not a duration: write numbers with ms, s, m, h or d"), "{reported}");
 }
 
 #[test]
 fn a_misspelt_variable_is_refused_with_the_nearest_one_and_those_of_the_command_are_not() {
-    let told = refusal(&["--name", "a", "--data", "d"], &[("DRIFTKV_READ_QOURUM", "2")]);
-    assert!(told.contains("DRIFTKV_READ_QOURUM is no setting; do you mean DRIFTKV_READ_QUORUM?"), "{told}");
-    let told = refusal(&["--name", "a", "--read-quorum", "9"], &[("DRIFTKV_ENDPOINTS", "x:1"), ("DRIFTKV_PORT", "y")]);
-    assert!(told.contains("--read-quorum is 9") && !told.contains("DRIFTKV_"), "{told}");
+    let reported = refusal(&["--name", "a", "--data", "d"], &[("DRIFTKV_READ_QOURUM", "2")]);
+    assert!(reported.contains("DRIFTKV_READ_QOURUM is no setting; do you mean DRIFTKV_READ_QUORUM?"), "{reported}");
+    let reported =
+        refusal(&["--name", "a", "--read-quorum", "9"], &[("DRIFTKV_ENDPOINTS", "x:1"), ("DRIFTKV_PORT", "y")]);
+    assert!(reported.contains("--read-quorum is 9") && !reported.contains("DRIFTKV_"), "{reported}");
 }
 
 #[test]
@@ -70,16 +71,16 @@ fn variables_of_other_software_are_no_reason_to_refuse() {
         ("DRIFTKV_ZONE", ""),
         ("DRIFTKV_READ_QUORUM", ""),
     ];
-    let told = refusal(&["--name", "a", "--data", "d", "--read-quorum", "6"], &others);
+    let reported = refusal(&["--name", "a", "--data", "d", "--read-quorum", "6"], &others);
     let reason = "error: --read-quorum is 6; allowed is at most --replication-factor, which is 3\n";
-    assert!(told.starts_with(reason) && !told.contains("OTEL") && !told.contains("DRIFTKV"), "{told}");
+    assert!(reported.starts_with(reason) && !reported.contains("OTEL") && !reported.contains("DRIFTKV"), "{reported}");
 }
 
 #[test]
 fn an_unknown_flag_is_refused_with_the_nearest_one() {
-    let told = refusal(&["--replica", "3"], &[]);
-    assert!(told.contains("unexpected argument '--replica' found"), "{told}");
-    assert!(told.contains("--replicas"), "{told}");
+    let reported = refusal(&["--replica", "3"], &[]);
+    assert!(reported.contains("unexpected argument '--replica' found"), "{reported}");
+    assert!(reported.contains("--replicas"), "{reported}");
 }
 
 #[test]

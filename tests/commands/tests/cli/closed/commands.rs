@@ -63,14 +63,14 @@ fn each_refusal_says_which_credentials_are_needed() {
     let refused = |line: &str| up.driftkv(&words(line)).ended(6);
     // The data directory is right here, but its token is not for nodes that the person names.
     for line in ["put k v", "keys", "status", "ring", "bootstrap", "restore", "chaos clear", "lab load --duration 1s"] {
-        refused(&format!("{line} {at}")).told(&["--credentials DIR"]);
+        refused(&format!("{line} {at}")).reports(&["--credentials DIR"]);
     }
     up.driftkv(&words(&format!("put k v {at} --credentials .driftkv/admin"))).ended(0);
 
-    refused(&format!("put k v -b catalog {AS_SHOP}")).told(&["shop", "catalog", "`security.users`"]);
-    refused(&format!("lab load --duration 1s {AS_SHOP}")).told(&["--bucket"]);
+    refused(&format!("put k v -b catalog {AS_SHOP}")).reports(&["shop", "catalog", "`security.users`"]);
+    refused(&format!("lab load --duration 1s {AS_SHOP}")).reports(&["--bucket"]);
     up.driftkv(&words(&format!("lab load --duration 1s --bucket carts {AS_SHOP}"))).ended(0);
-    refused(&format!("status {AS_SHOP}")).shows(&["refused"]).told(&["folder admin"]);
+    refused(&format!("status {AS_SHOP}")).shows(&["refused"]).reports(&["folder admin"]);
     // A user's folder has the address too, so it works in any directory.
     let mut elsewhere = command(&words("put ada bread -b carts"), "/".as_ref());
     let shop = up.directory.path().join(".driftkv/users/shop");
@@ -81,11 +81,11 @@ fn each_refusal_says_which_credentials_are_needed() {
     fs::write(up.directory.path().join("other.yaml"), secured(1, "")).unwrap();
     up.driftkv(&words("secure -f other.yaml --out other")).ended(0);
     for line in ["get k --timeout 1s", "status"] {
-        refused(&format!("{line} {at} --credentials other/admin")).told(&["Is other/admin of this cluster?"]);
+        refused(&format!("{line} {at} --credentials other/admin")).reports(&["Is other/admin of this cluster?"]);
     }
     fs::write(up.directory.path().join("other/admin/ca.crt"), read(shop.join("ca.crt"))).unwrap();
-    refused(&format!("get k {at} --credentials other/admin")).told(&["The token in other/admin"]);
-    up.driftkv(&words("get k --credentials other")).ended(2).told(&["--credentials: there is no other/ca.crt"]);
+    refused(&format!("get k {at} --credentials other/admin")).reports(&["The token in other/admin"]);
+    up.driftkv(&words("get k --credentials other")).ended(2).reports(&["--credentials: there is no other/ca.crt"]);
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn an_open_cluster_says_so_and_gets_no_token() {
     fs::write(up.directory.path().join("other.yaml"), secured(1, "")).unwrap();
     up.driftkv(&words("secure -f other.yaml --out other")).ended(0);
     for line in ["put k v --timeout 1s", "status"] {
-        up.driftkv(&words(&format!("{line} --credentials other/admin"))).ended(6).told(&["Leave out --credentials"]);
+        up.driftkv(&words(&format!("{line} --credentials other/admin"))).ended(6).reports(&["Leave out --credentials"]);
     }
     fs::write(up.directory.path().join("other/admin/clear-text"), "true").unwrap();
     up.driftkv(&words("status --credentials other/admin")).ended(0);
@@ -124,7 +124,7 @@ fn an_experiment_runs_on_a_closed_cluster_of_its_own_or_of_others() {
     let quorums = "replicationFactor: 1, readQuorum: 1, writeQuorum: 1";
     fs::write(here.join("x.yaml"), experiment(&format!("endpoints: ['127.0.0.1:{}'], {quorums}", up.base_port)))
         .unwrap();
-    up.driftkv(&words("lab run x.yaml -o out/named")).ended(2).told(&["--credentials DIR"]);
+    up.driftkv(&words("lab run x.yaml -o out/named")).ended(2).reports(&["--credentials DIR"]);
     up.driftkv(&words("lab run --resume out/named --credentials .driftkv/admin")).ended(0);
 
     fs::write(here.join("x.yaml"), experiment("replicas: 3, partitions: 16, security: {}")).unwrap();

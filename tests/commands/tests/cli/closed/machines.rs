@@ -164,7 +164,10 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
     assert!(!read(new.join("ca.crt")).contains(&read(old.join("ca.crt"))));
     machines.put_as("first").ended(0);
     let stale = read(machines.here().join("stale/keys.json"));
-    machines.driftkv(&format!("secure -f cluster.yaml --out stale {first}")).ended(2).told(&["no node uses the keys"]);
+    machines
+        .driftkv(&format!("secure -f cluster.yaml --out stale {first}"))
+        .ended(2)
+        .reports(&["no node uses the keys"]);
     assert!(read(machines.here().join("stale/keys.json")) == stale);
     machines.follow(&both.replace("[1, 2]", "[2]"));
     machines.put_as("first").ended(6);
@@ -174,7 +177,7 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
     machines
         .driftkv(&format!("secure -f cluster.yaml --out kesy {all}"))
         .ended(2)
-        .told(&["has keys already", "Give --out"]);
+        .reports(&["has keys already", "Give --out"]);
     assert!(!machines.here().join("kesy").exists());
     machines.driftkv("secure -f cluster.yaml --out kesy").ended(0);
     machines.driftkv(&format!("secure -f cluster.yaml --out kesy {all}")).ended(0).shows(&["Check that --out"]);
@@ -191,13 +194,13 @@ fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     machines.driftkv(&format!("bootstrap {all} {old_admin}")).ended(0);
     let anonymous = format!("put k v --intent overwrite-all {all}");
 
-    machines.secure(SHOP, &all).ended(2).told(&["would cut off its clients", "`mode: Optional`"]);
+    machines.secure(SHOP, &all).ended(2).reports(&["would cut off its clients", "`mode: Optional`"]);
     assert!(!machines.here().join("keys").exists());
     let optional = format!("mode: Optional, {SHOP}");
     machines
         .secure(&optional, &format!("{all} --admin-token-file weak"))
         .ended(2)
-        .told(&["would refuse", "16 or more"]);
+        .reports(&["would refuse", "16 or more"]);
     assert!(!machines.here().join("keys").exists());
     // Without --endpoint the command cannot know that the nodes serve, but its advice leads back.
     machines.secure(SHOP, "").ended(0).shows(&["If the nodes serve without TLS already", "set `mode: Optional`"]);
@@ -221,7 +224,7 @@ fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
     machines.put_as("keys/users/shop").ended(0);
 
     let disabled = "mode: Disabled";
-    machines.secure(disabled, &all).ended(2).told(&["only through `Optional`"]);
+    machines.secure(disabled, &all).ended(2).reports(&["only through `Optional`"]);
     machines.follow(&optional);
     machines.secure(disabled, &all).ended(0).shows(&["one by one without --security-dir"]);
     machines.restart_one_by_one("");

@@ -42,11 +42,11 @@ fn lost_or_damaged_keys_are_replaced_only_on_request() {
     for damaged in [whole[..whole.len() / 2].to_owned(), format!("\"{token}\""), String::new()] {
         fs::write(keys.join("keys.json"), damaged).unwrap();
         let before = content(&keys);
-        let refused = with(3).ended(1).told(&["is damaged", "backup", "`caGeneration: 4`"]);
+        let refused = with(3).ended(1).reports(&["is damaged", "backup", "`caGeneration: 4`"]);
         assert!(!refused.stderr.contains(&token) && content(&keys) == before);
     }
     fs::remove_file(keys.join("keys.json")).unwrap();
-    with(3).ended(1).told(&["keys.json is missing", "`caGeneration: 4`"]);
+    with(3).ended(1).reports(&["keys.json is missing", "`caGeneration: 4`"]);
     with(4).ended(0).shows(&["changed: node, admin, users/app"]);
     assert!(read(keys.join("users/app/token")) != token);
 }
@@ -61,7 +61,7 @@ fn an_old_backup_of_the_keys_is_used_only_on_request_and_lost_keys_keep_the_addr
     with("caGeneration: 2").ended(0);
     fs::write(keys.join("keys.json"), old).unwrap();
     let before = content(&keys);
-    with("caGeneration: 2").ended(1).told(&["is older than the folders", "delete keys/step"]);
+    with("caGeneration: 2").ended(1).reports(&["is older than the folders", "delete keys/step"]);
     assert!(content(&keys) == before);
     fs::remove_file(keys.join("step")).unwrap();
     with("caGeneration: 2").ended(0);
@@ -87,22 +87,22 @@ fn a_removed_user_loses_its_files_and_nothing_else_is_deleted() {
 fn wrong_input_leaves_nothing_behind() {
     let directory = tempfile::tempdir().unwrap();
     let (here, closed) = (directory.path(), secured(3, ""));
-    secure(here, &manifest(3, ""), "--out keys").ended(2).told(&["has no `security`", "`security: {}`"]);
-    secure(here, &secured(3, "mode: Disabled"), "--out keys").ended(2).told(&["needs none"]);
+    secure(here, &manifest(3, ""), "--out keys").ended(2).reports(&["has no `security`", "`security: {}`"]);
+    secure(here, &secured(3, "mode: Disabled"), "--out keys").ended(2).reports(&["needs none"]);
     secure(here, &closed, "--out keys --address a:b").ended(2);
     let nobody = format!("--out keys --endpoint 127.0.0.1:{}", free_base_port());
-    secure(here, &closed, &nobody).ended(4).told(&["leave out --endpoint"]);
+    secure(here, &closed, &nobody).ended(4).reports(&["leave out --endpoint"]);
     assert_eq!(fs::read_dir(here).unwrap().count(), 0);
 
     fs::write(here.join("thesis.txt"), "mine").unwrap();
-    secure(here, &closed, "--out .").ended(2).told(&["other things than keys"]);
-    secure(here, &closed, "--out thesis.txt").ended(1).told(&["thesis.txt"]);
+    secure(here, &closed, "--out .").ended(2).reports(&["other things than keys"]);
+    secure(here, &closed, "--out thesis.txt").ended(1).reports(&["thesis.txt"]);
     fs::write(here.join("cluster.json"), "{}").unwrap();
-    secure(here, &closed, "--out .").ended(2).told(&["data directory of `driftkv up`"]);
+    secure(here, &closed, "--out .").ended(2).reports(&["data directory of `driftkv up`"]);
     assert_eq!(files(here).len(), 2);
 
     secure(here, &closed, "--out keys").ended(0);
     let before = content(here);
-    secure(here, &closed.replace("name: t", "name: u"), "--out keys").ended(2).told(&["has the keys of t"]);
+    secure(here, &closed.replace("name: t", "name: u"), "--out keys").ended(2).reports(&["has the keys of t"]);
     assert!(content(here) == before);
 }

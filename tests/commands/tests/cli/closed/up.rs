@@ -57,7 +57,7 @@ fn a_running_cluster_follows_its_manifest() {
     let last = format!("caGeneration: 2, users: [{}]", shop("[2]"));
     change(&up, &secured(3, &format!("mode: Optional, {last}")));
     assert!(!data.join("users/new").exists());
-    put("first").ended(6).told(&["revoked"]);
+    put("first").ended(6).reports(&["revoked"]);
     let anonymous = format!("get k -b carts --endpoint 127.0.0.1:{}", up.base_port);
     up.driftkv(&words(&anonymous)).ended(0);
     up.driftkv(&["status"]).shows(&["security: Optional", "without a token: 127.0.0.1"]);
@@ -108,11 +108,11 @@ fn a_directory_is_closed_at_once_and_opened_only_through_optional() {
     let up = up.restart(|here| {
         let start = || run(&words("up -f cluster.yaml"), here, b"");
         write(here, &silent);
-        start().ended(2).told(&["would open it", "`mode: Optional`"]);
+        start().ended(2).reports(&["would open it", "`mode: Optional`"]);
         fs::remove_file(here.join(".driftkv/keys.json")).unwrap();
-        start().ended(2).told(&["would open it"]);
+        start().ended(2).reports(&["would open it"]);
         write(here, &secured(1, "mode: Optional"));
-        start().ended(1).told(&["keys.json is missing", "`caGeneration: 2`"]);
+        start().ended(1).reports(&["keys.json is missing", "`caGeneration: 2`"]);
         write(here, &secured(1, "mode: Optional, caGeneration: 2"));
     });
     up.wait_for_line("not closed yet");
@@ -132,7 +132,7 @@ fn a_closed_directory_is_copied_restored_moved_and_resized() {
     let token = |up: &Up| read(up.directory.path().join(".driftkv/users/shop/token"));
 
     let port = free_base_port();
-    run(&words(&format!("up -f cluster.yaml --base-port {port}")), whole.path(), b"").ended(1).told(&["is a copy"]);
+    run(&words(&format!("up -f cluster.yaml --base-port {port}")), whole.path(), b"").ended(1).reports(&["is a copy"]);
     let restored = Up::start_with(whole, port, &["--restore", "--accept-loss"]);
     restored.driftkv(&words(&format!("put only here -b carts {AS_SHOP}"))).ended(0);
     up.driftkv(&words("get only -b carts")).ended(3);

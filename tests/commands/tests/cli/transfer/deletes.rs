@@ -16,7 +16,7 @@ fn deletes_remove_what_was_chosen_and_nothing_else_and_say_what_stays() {
     let delete = |flags: &[&str]| up.driftkv(&[&["delete", "-b", "b"], flags].concat());
     let chosen = sorted(up.driftkv(&["keys", "-b", "b", "--prefix", "cart/"]));
     assert_eq!(sorted(delete(&["--prefix", "cart/", "--dry-run", "--yes"])), chosen);
-    delete(&["--prefix", "cart/"]).ended(2).told(&["would delete 70 keys of bucket \"b\"", "--yes"]);
+    delete(&["--prefix", "cart/"]).ended(2).reports(&["would delete 70 keys of bucket \"b\"", "--yes"]);
     let slips: [&[&str]; 6] = [
         &[],
         &["--yes"],
@@ -39,7 +39,7 @@ fn listed_keys_are_told_apart(up: &Up) {
     for key in ["a\nb", r"a\nb", r"$'a\012b'", "-x y"] {
         up.driftkv(&["put", "--", key, "v"]).ended(0);
     }
-    let listed = sorted(up.driftkv(&["keys"]).told(&["-0"]));
+    let listed = sorted(up.driftkv(&["keys"]).reports(&["-0"]));
     assert_eq!(Vec::from_iter(listed.lines()), [r"$'$\'a\\012b\''", r"$'a\012b'", "-x y", r"a\nb"]);
     for quoted in listed.lines().take(2) {
         shell(up, &format!("driftkv get {quoted}")).ended(0);
@@ -50,11 +50,11 @@ fn listed_keys_are_told_apart(up: &Up) {
 
 fn a_delete_that_deletes_nothing_says_so(up: &Up) {
     // The command looks at the key for a tenth of its time.
-    up.driftkv(&["delete", "k", "--timeout", "50s"]).ended(0).told(&["key \"k\" had no value"]);
+    up.driftkv(&["delete", "k", "--timeout", "50s"]).ended(0).reports(&["key \"k\" had no value"]);
     let context = up.driftkv(&["put", "k", "seen"]).ended(0).text().trim().to_owned();
     up.driftkv(&["put", "k", "unseen"]).ended(0);
-    up.driftkv(&["delete", "k", "--context", "empty"]).ended(2).told(&["OVERWRITE_ALL", "Without --context"]);
-    let partly = up.driftkv(&["delete", "k", "--context", &context]).ended(0).told(&["still has 1 value"]);
-    shell(up, partly.stderr.split("to delete all: ").nth(1).unwrap()).ended(0).told(&["deleted"]);
+    up.driftkv(&["delete", "k", "--context", "empty"]).ended(2).reports(&["OVERWRITE_ALL", "Without --context"]);
+    let partly = up.driftkv(&["delete", "k", "--context", &context]).ended(0).reports(&["still has 1 value"]);
+    shell(up, partly.stderr.split("to delete all: ").nth(1).unwrap()).ended(0).reports(&["deleted"]);
     up.driftkv(&["get", "k"]).ended(3);
 }

@@ -17,14 +17,14 @@ fn lines() -> String {
 fn an_export_is_whole_or_is_recognised_and_replaces_nothing_by_less() {
     let up = single("");
     fs::write(up.directory.path().join("good"), "yesterday").unwrap();
-    up.driftkv(&["export", "-f", "good"]).ended(3).told(&["no keys", "--allow-empty"]);
+    up.driftkv(&["export", "-f", "good"]).ended(3).reports(&["no keys", "--allow-empty"]);
     import(&up, lines(), &[]).ended(0);
     for flags in [["-b", "misspelt"], ["--prefix", "x"]] {
-        up.driftkv(&[&["export", "-f", "good"], &flags[..]].concat()).ended(3).told(&[flags[1]]);
+        up.driftkv(&[&["export", "-f", "good"], &flags[..]].concat()).ended(3).reports(&[flags[1]]);
     }
     assert_eq!(shell(&up, "cat good").text(), "yesterday");
     up.driftkv(&["export", "-f", "good", "-b", "misspelt", "--allow-empty"]).ended(0);
-    up.driftkv(&["import", "-f", "good"]).ended(2).told(&["no keys", "--allow-empty"]);
+    up.driftkv(&["import", "-f", "good"]).ended(2).reports(&["no keys", "--allow-empty"]);
     up.driftkv(&["import", "-f", "good", "--allow-empty"]).ended(0).shows(&["0 keys"]);
 
     losses_are_recognised(&up);
@@ -35,7 +35,7 @@ fn an_export_is_whole_or_is_recognised_and_replaces_nothing_by_less() {
 
 fn losses_are_recognised(up: &Up) {
     shell(up, "driftkv export -f whole; driftkv export -f whole.gz; driftkv put one v").ended(0);
-    for (damage, told, left) in [
+    for (damage, message, left) in [
         ("head -n 4 whole", "cut short", "has 4 keys"),
         ("tail -n 2 whole", "2 keys of 6", "has 2 keys"),
         ("sed 3d whole", "5 keys of 6", "has 5 keys"),
@@ -45,8 +45,8 @@ fn losses_are_recognised(up: &Up) {
         ("head -c $(($(wc -c < whole.gz) - 4)) whole.gz", "cut short", "has 6 keys"),
     ] {
         shell(up, &format!("({damage}) > damaged")).ended(0);
-        up.driftkv(&["import", "-f", "damaged"]).ended(2).told(&[told, "--partial", "Nothing was written"]);
-        up.driftkv(&["import", "-f", "damaged", "--partial", "--dry-run"]).ended(0).shows(&[left]).told(&[told]);
+        up.driftkv(&["import", "-f", "damaged"]).ended(2).reports(&[message, "--partial", "Nothing was written"]);
+        up.driftkv(&["import", "-f", "damaged", "--partial", "--dry-run"]).ended(0).shows(&[left]).reports(&[message]);
     }
     shell(up, "(cat whole; driftkv export -b default) | sort -r | driftkv import -f -").ended(0).shows(&["7 keys"]);
     assert!(!up.driftkv(&["export", "--no-marks"]).ended(0).text().contains("export"));
@@ -60,7 +60,7 @@ fn links_stay_and_names_say_the_format(up: &Up) {
     assert_eq!(shell(up, script).ended(0).text(), "before\nafter\n");
     assert_eq!(sorted(shell(up, "gzip -dc whole.gz")), lines());
     assert_eq!(sorted(shell(up, "driftkv export --prefix k --gzip | gzip -dc")), lines());
-    up.driftkv(&["export", "-f", "whole.zst"]).ended(2).told(&[".jsonl.gz"]);
+    up.driftkv(&["export", "-f", "whole.zst"]).ended(2).reports(&[".jsonl.gz"]);
 }
 
 fn an_interrupted_export_leaves_the_old_file(up: &Up) {
@@ -71,7 +71,7 @@ fn an_interrupted_export_leaves_the_old_file(up: &Up) {
     let is_waiting = || silent.accept().is_ok_and(|accepted| connection.set(accepted).is_ok() && has_draft());
     let address = silent.local_addr().unwrap().to_string();
     let outcome = up.interrupted(&["export", "-f", "whole", "--endpoint", &address], is_waiting);
-    outcome.ended(-1).told(&["interrupted with 0 keys exported", "whole was not written"]);
+    outcome.ended(-1).reports(&["interrupted with 0 keys exported", "whole was not written"]);
     assert!(!has_draft());
     assert_eq!(sorted(shell(up, "cat whole")), lines());
 }
@@ -81,7 +81,7 @@ fn what_one_node_has_replaces_no_larger_export(up: &Up) {
     rescue("whole.gz").ended(0);
     up.driftkv(&["delete", "-b", "b", "k0"]).ended(0);
     for file in ["whole", "whole.gz"] {
-        rescue(file).ended(5).told(&["this node has 5 keys", "has 6", "another name"]);
+        rescue(file).ended(5).reports(&["this node has 5 keys", "has 6", "another name"]);
     }
     assert_eq!(sorted(shell(up, "cat whole")), lines());
     rescue("another").ended(0);
@@ -90,6 +90,6 @@ fn what_one_node_has_replaces_no_larger_export(up: &Up) {
 #[test]
 fn an_export_gives_up_as_soon_as_a_get_if_nobody_listens() {
     let (address, began) = (format!("127.0.0.1:{}", free_base_port()), Instant::now());
-    let outcome = driftkv(&["export", "--endpoint", &address]).ended(4).told(&["Is the cluster up?"]);
+    let outcome = driftkv(&["export", "--endpoint", &address]).ended(4).reports(&["Is the cluster up?"]);
     assert!(began.elapsed() < Duration::from_secs(14) && !outcome.stderr.contains("--node"), "{}", outcome.stderr);
 }

@@ -17,7 +17,7 @@ fn an_import_brings_every_key_or_names_those_that_it_leaves_out() {
     import(&up, record("large", "old"), &[]).ended(0);
     let large = format!(r#"{{"bucket":"b","key":"large","siblings":[{{"value":"a"}},{{"value":"{:101}"}}]}}"#, "b");
     let others: String = (0..50).map(|number| record(&format!("k{number}"), "v")).collect();
-    import(&up, large + "\n" + &others, &["--overwrite"]).ended(2).shows(&["51 keys: 50 written"]).told(&[
+    import(&up, large + "\n" + &others, &["--overwrite"]).ended(2).shows(&["51 keys: 50 written"]).reports(&[
         "stdin:1: key \"large\" of bucket \"b\" is left out",
         "at most 100",
         "left out 1 key",
@@ -25,22 +25,22 @@ fn an_import_brings_every_key_or_names_those_that_it_leaves_out() {
     assert_eq!(up.driftkv(&["get", "-b", "b", "large"]).ended(0).text(), "old");
 
     let expiring = |at_ms: u64| format!(r#"{{"key":"e","value":"v","expiresAtMs":{at_ms}}}"#);
-    for (at_ms, told) in
+    for (at_ms, message) in
         [(2_000_000_000, "not seconds"), (3_600, "not seconds"), (253_402_300_799_000, "hundred years")]
     {
-        import(&up, expiring(at_ms), &["--dry-run"]).ended(2).told(&["stdin:1: ", told, "--no-expiry"]);
+        import(&up, expiring(at_ms), &["--dry-run"]).ended(2).reports(&["stdin:1: ", message, "--no-expiry"]);
         import(&up, expiring(at_ms), &["--dry-run", "--no-expiry"]).ended(0);
     }
     let expired = expiring(1_000_000_000_000);
-    import(&up, &expired, &["--dry-run"]).ended(0).shows(&["1 of them expired"]).told(&["key \"e\" is left out"]);
-    import(&up, &expired, &[]).ended(0).told(&["key \"e\" is left out", "--no-expiry"]);
+    import(&up, &expired, &["--dry-run"]).ended(0).shows(&["1 of them expired"]).reports(&["key \"e\" is left out"]);
+    import(&up, &expired, &[]).ended(0).reports(&["key \"e\" is left out", "--no-expiry"]);
     import(&up, &expired, &["--no-expiry"]).ended(0).shows(&["1 written"]);
     up.driftkv(&["put", "longest", "v", "--ttl", "36500d"]).ended(0);
     shell(&up, "driftkv export -b default | driftkv import -f - --into copy").ended(0).shows(&["2 written"]);
 
     let two = record("k", "of b") + r#"{"bucket":"c","key":"k","value":"of c"}"#;
-    import(&up, &two, &["--into", "d"]).ended(2).told(&["in line 1 too", "-b chooses"]);
-    import(&up, &two, &["-b", "d"]).ended(3).told(&["--into"]);
+    import(&up, &two, &["--into", "d"]).ended(2).reports(&["in line 1 too", "-b chooses"]);
+    import(&up, &two, &["-b", "d"]).ended(3).reports(&["--into"]);
     import(&up, &two, &["-b", "c", "--into", "d"]).ended(0).shows(&["1 key: 1 written"]);
     assert_eq!(up.driftkv(&["get", "-b", "d", "k"]).ended(0).text(), "of c");
     up.driftkv(&["get", "-b", "c", "k"]).ended(3);
@@ -56,8 +56,8 @@ fn an_import_that_waits_for_its_input_ends_at_ctrl_c_and_says_how_far_it_came() 
     stdin.write_all((record("k", "v") + &" ".repeat(2 << 20)).as_bytes()).unwrap();
     ctrl_c(child.id());
     let output = child.wait_with_output().unwrap();
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(told.contains("interrupted with 1 key checked") && told.contains("Nothing was written"), "{told}");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(message.contains("interrupted with 1 key checked") && message.contains("Nothing was written"), "{message}");
     assert!(output.status.signal().is_some(), "after an exit code, a shell goes on with its script");
 }
 

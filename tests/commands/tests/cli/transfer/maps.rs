@@ -43,7 +43,7 @@ fn an_import_replaces_nothing_unasked_where_the_last_write_wins() {
     let file = r#"{"bucket":"b","key":"one","value":"old"}
 {"bucket":"b","key":"two","siblings":[{"value":"1"},{"value":"2"}]}"#;
     run(&up, "put -b b one new").ended(0);
-    import(&up, file, &[]).ended(0).told(&["stay as siblings"]);
+    import(&up, file, &[]).ended(0).reports(&["stay as siblings"]);
     import(&up, file, &[]).ended(0).shows(&["0 written, 2 there before"]);
     assert_eq!([values("one"), values("two")], ["new old", "1 2"]);
     import(&up, file, &["--overwrite"]).ended(0);
@@ -65,7 +65,7 @@ fn repeated(up: &Up) {
         run(up, "map put -b b cart a y").ended(0);
         run(up, "counter add -b other hits -9007199254740992").ended(0);
         run(up, "counter add -b other hits -1").ended(0);
-        import(up, MIXED, &[]).ended(0).shows(&["0 written"]).told(&["2 maps had other fields or counts"]);
+        import(up, MIXED, &[]).ended(0).shows(&["0 written"]).reports(&["2 maps had other fields or counts"]);
         run(up, "map get -b b cart").ended(0).shows(&["a\tfield\ty\na\tcounter\t3\n"]);
         import(up, MIXED, &["--overwrite"]).ended(0).shows(&["2 written"]);
         assert_eq!(sorted(up.driftkv(&["export"])), MIXED);
@@ -76,7 +76,7 @@ fn listed_and_deleted(up: &Up) {
     assert_eq!(sorted(run(up, "keys -A")), "b\tcart\t(map)\nb\tcart\nother\thits\t(map)\n");
     assert_eq!(out(up, "keys -b b --kind value"), "cart\n");
     assert_eq!(run(up, "keys -b other -o json").json(), json!({"bucket": "other", "key": "hits", "isMap": true}));
-    assert_eq!(run(up, "keys -b other -0").ended(0).told(&["--kind map"]).text(), "");
+    assert_eq!(run(up, "keys -b other -0").ended(0).reports(&["--kind map"]).text(), "");
     run(up, "delete -b b --all-keys --dry-run").ended(0).shows(&["cart\t(map)\n"]);
     run(up, "delete -b b --all-keys --yes").ended(0).shows(&["deleted 2 keys"]);
     run(up, "delete -b b --all-keys --yes").ended(0).shows(&["deleted 0 keys"]);
@@ -93,7 +93,7 @@ fn expiries(up: &Up) {
         json!({"name": "c", "count": 1.0, "expiresAtMs": gone_ms}),
     ];
     let file = record("some", entries.clone()) + &record("none", [entries[2].clone()]);
-    import(up, &file, &[]).ended(0).shows(&["1 written"]).told(&["1 key had expired"]);
+    import(up, &file, &[]).ended(0).shows(&["1 written"]).reports(&["1 key had expired"]);
     let stored = || run(up, "map get -b b some -o json").ended(0).json()["entries"].as_array().unwrap().clone();
     let kept: Vec<u64> = stored().iter().map(|entry| entry["expiresAtMs"].as_u64().unwrap()).collect();
     assert!(kept.len() == 2 && kept.iter().zip(ends).all(|(kept, end)| kept.abs_diff(end) < 15_000), "{kept:?}");
@@ -111,7 +111,7 @@ fn large(up: &Up) {
     import(up, &fits, &[]).ended(0).shows(&["1 there before"]);
     assert_eq!(sorted(run(up, "export --prefix large")), fits);
     let refused = import(up, record("larger", counters(1_121)), &[]).ended(2);
-    refused.told(&["stdin:1: key \"larger\"", "only 1000 of its fields and counters arrived"]);
+    refused.reports(&["stdin:1: key \"larger\"", "only 1000 of its fields and counters arrived"]);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_wrong_map_is_named_before_anything_is_written() {
         (r#""entries":[{"name":"a","count":1}],"siblings":[{"value":""}]"#, "belong in that list"),
         (r#""bucket":"b","entries":[{"name":"b","count":1}]"#, "in line 1 too"),
     ] {
-        import(&up, format!("{good}{{\"key\":\"k\",{fields}}}"), &[]).ended(2).told(&["stdin:2: ", why]);
+        import(&up, format!("{good}{{\"key\":\"k\",{fields}}}"), &[]).ended(2).reports(&["stdin:2: ", why]);
     }
     assert_eq!(out(&up, "keys -A"), "");
 }
@@ -165,6 +165,6 @@ fn counts_and_siblings_beyond_their_limits_are_imported_as_a_merge_has_left_them
     let file = format!("{siblings}\n{}", record("m", [json!({"name": "", "count": i64::MAX})]));
     import(&up, &file, &[]).ended(0).shows(&["2 written"]);
     import(&up, run(&up, "export").ended(0).text(), &["--overwrite"]).ended(0).shows(&["2 there before"]);
-    run(&up, "counter add -b b m 5").told(&["a count would be"]);
+    run(&up, "counter add -b b m 5").reports(&["a count would be"]);
     run(&up, "counter get -b b m").ended(0).shows(&[&i64::MAX.to_string()]);
 }

@@ -271,8 +271,8 @@ async fn all_lost(plane: &Plane, client: &Client) {
     run_until(&site, "the rollout waits", waits).await;
     delete(&site, "demo-admin").await;
     assert!(degraded(&pass(&site).await, "KeysGone").unwrap().contains("Do not restart any pod"));
-    let (code, told) = plugin(plane, &site, "get k");
-    assert!(code == 4 && told.contains("no node was asked"), "{code}: {told}");
+    let (code, reported) = plugin(plane, &site, "get k");
+    assert!(code == 4 && reported.contains("no node was asked"), "{code}: {reported}");
     assert!(uids(&site).await == pods && site.nodes.exposed().is_empty());
     create(&site, &saved).await;
     becomes(&site, "True/Closed").await;
@@ -295,8 +295,8 @@ async fn restored(plane: &Plane, client: &Client) {
     keep_only_keys(&site).await;
     let claims = of::<PersistentVolumeClaim>(&site);
     claims.delete_collection(&DeleteParams::default(), &ListParams::default()).await.expect("no claims");
-    let (code, told) = plugin(plane, &site, "restore monday --no-wait");
-    assert!(code == 0 && told.contains("the users of the Secret demo-keys: shop (tokens [2]"), "{told}");
+    let (code, reported) = plugin(plane, &site, "restore monday --no-wait");
+    assert!(code == 0 && reported.contains("the users of the Secret demo-keys: shop (tokens [2]"), "{reported}");
     becomes(&site, "True/Closed").await;
     let now = secrets(&site).await;
     assert!(["keys", "user-shop", "user-report"].iter().all(|name| now[*name] == newest[*name]));

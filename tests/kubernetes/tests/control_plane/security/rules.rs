@@ -71,9 +71,9 @@ impl Rules {
     /// Panics if an event or the status shows a token or a key.
     pub async fn nothing_leaked(&self, site: &Site) {
         let events = of::<Event>(site).list(&ListParams::default()).await.expect("the events");
-        let told = format!("{events:?} {:?}", site.get().await);
-        assert!(self.hidden.len() >= 5 && told.contains("Secret demo-keys"), "there is nothing to compare");
-        assert!(self.hidden.iter().all(|hidden| !told.contains(hidden)), "{}: a secret was told", site.namespace);
+        let reported = format!("{events:?} {:?}", site.get().await);
+        assert!(self.hidden.len() >= 5 && reported.contains("Secret demo-keys"), "there is nothing to compare");
+        assert!(self.hidden.iter().all(|hidden| !reported.contains(hidden)), "{}: a secret was told", site.namespace);
     }
 }
 

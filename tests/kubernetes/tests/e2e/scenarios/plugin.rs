@@ -278,8 +278,8 @@ fn first_lines(command: &mut Command, mut is_enough: impl FnMut(&[String]) -> bo
 pub fn report_of(site: &Site, flags: &[&str]) -> Vec<(String, String)> {
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("report.tar.gz").display().to_string();
-    let told = plugin(site, &[&["report", "--file", &file], flags].concat());
-    println!("{told}");
+    let message = plugin(site, &[&["report", "--file", &file], flags].concat());
+    println!("{message}");
     let unpacked =
         kube::run("tar", &["-xzf", &file, "-C", &directory.path().display().to_string(), "--strip-components=1"], "");
     assert!(unpacked.is_ok, "{}", unpacked.error);

@@ -26,9 +26,9 @@ fn a_write_that_is_handed_over_later_is_late_and_not_lost() {
 
     let check =
         |words: &[&str]| up.driftkv(&[&["lab", "check", "run", "--endpoint", &other, "-r", "1"], words].concat());
-    check(&["--settle", "0s"]).ended(1).told(&["lost: 100 acknowledged writes"]);
-    let told = check(&["--settle", "50s"]).ended(0);
-    let text = told.text();
+    check(&["--settle", "0s"]).ended(1).reports(&["lost: 100 acknowledged writes"]);
+    let message = check(&["--settle", "50s"]).ended(0);
+    let text = message.text();
     assert!(text.contains("late: 100 acknowledged writes missing at first, the last of them there after "), "{text}");
     assert!(text.ends_with("no acknowledged write is lost\n"), "{text}");
 }
@@ -58,24 +58,24 @@ fn a_loader_that_was_killed_convicts_no_store() {
     let lines: Vec<Value> = history.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let read = (300..lines.len()).find(|place| lines[*place]["returned"][0].is_object()).unwrap();
     let unwritten = &lines[read]["returned"][0]["value_id"];
-    let lines = history.lines().zip(&lines).take(read + 1).filter(|(_, told)| told["value_id"] != *unwritten);
+    let lines = history.lines().zip(&lines).take(read + 1).filter(|(_, message)| message["value_id"] != *unwritten);
     let kept: Vec<&str> = lines.map(|(line, _)| line).collect();
     fs::write(run.join("history.end"), "{}").unwrap();
     fs::write(run.join("history.jsonl"), kept.join("\n") + "\n{\"run\":").unwrap();
-    let told = offline(2).told(&["unknown (written"]);
-    assert!(told.text().contains("the history has no end (the loader was killed)"), "{}", told.text());
-    let told = store(2).told(&["not judged: ", "A loader was killed"]);
-    assert!(!told.text().contains("lost"), "{}", told.text());
+    let message = offline(2).reports(&["unknown (written"]);
+    assert!(message.text().contains("the history has no end (the loader was killed)"), "{}", message.text());
+    let message = store(2).reports(&["not judged: ", "A loader was killed"]);
+    assert!(!message.text().contains("lost"), "{}", message.text());
 
     // With the mark of the end, a value without a line was written by nobody. Without the mark, the
     // loader may have been killed, even if all lines are whole.
     fs::write(run.join("history.jsonl"), kept.join("\n") + "\n").unwrap();
-    offline(1).told(&["violated (written"]);
+    offline(1).reports(&["violated (written"]);
     fs::remove_file(run.join("results.json")).unwrap();
     offline(1);
     fs::remove_file(run.join("history.end")).unwrap();
-    offline(2).told(&["unknown (written"]);
-    store(2).told(&["A loader was killed"]);
+    offline(2).reports(&["unknown (written"]);
+    store(2).reports(&["A loader was killed"]);
 }
 
 #[test]
@@ -84,8 +84,8 @@ fn a_second_run_on_the_same_keys_makes_no_loss_of_the_first() {
     overwrites(&up, "first");
     overwrites(&up, "second");
     let check = |words: &[&str]| up.driftkv(&[&["lab", "check", "--data", ".driftkv"], words].concat());
-    let told = check(&["first"]).ended(2).told(&["not judged: ", "Name all runs that wrote to the bucket"]);
-    assert!(!told.text().contains("lost"), "{}", told.text());
+    let message = check(&["first"]).ended(2).reports(&["not judged: ", "Name all runs that wrote to the bucket"]);
+    assert!(!message.text().contains("lost"), "{}", message.text());
     check(&["second"]).ended(0);
     check(&["first", "second"]).ended(0);
 
@@ -99,7 +99,7 @@ fn a_second_run_on_the_same_keys_makes_no_loss_of_the_first() {
     forged["seq"] = 999_999_999.into();
     fs::write(&history, format!("{text}{forged}\n")).unwrap();
     fs::write(history.with_file_name("history.end"), "{}").unwrap();
-    check(&["second", "--settle", "0s"]).ended(1).told(&["lost: 1 acknowledged write;"]);
+    check(&["second", "--settle", "0s"]).ended(1).reports(&["lost: 1 acknowledged write;"]);
 }
 
 #[test]

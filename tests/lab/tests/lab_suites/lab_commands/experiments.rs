@@ -67,7 +67,7 @@ fn text(path: &Path) -> String {
 #[test]
 fn an_experiment_ends_in_a_folder_that_explains_itself() {
     let directory = directory(CUT);
-    let outcome = lab(&directory, "run x.yaml -o out").ended(0).told(&["away: partition"]);
+    let outcome = lab(&directory, "run x.yaml -o out").ended(0).reports(&["away: partition"]);
     assert!(outcome.text().contains("Everything that was expected holds."), "{}", outcome.text());
     let folder = directory.path().join("out");
     let page = text(&folder.join("report.html"));
@@ -105,10 +105,10 @@ fn again(directory: &TempDir, folder: &Path, page: &str) {
     lab(directory, "report out").ended(0);
     assert_eq!(text(&folder.join("report.html")), page, "the same files must give the same page");
     lab(directory, "compare out out").ended(0);
-    lab(directory, "compare out out --fail-on regression").ended(2).told(&["no metric could be decided"]);
-    lab(directory, "compare out out --metric bogus").ended(2).told(&["no metric that both have begins with bogus"]);
-    lab(directory, "check out").ended(64).told(&["out/cells/CELL/seed-N"]);
-    lab(directory, "run x.yaml -o out").ended(64).told(&["it is there already", "--resume out"]);
+    lab(directory, "compare out out --fail-on regression").ended(2).reports(&["no metric could be decided"]);
+    lab(directory, "compare out out --metric bogus").ended(2).reports(&["no metric that both have begins with bogus"]);
+    lab(directory, "check out").ended(64).reports(&["out/cells/CELL/seed-N"]);
+    lab(directory, "run x.yaml -o out").ended(64).reports(&["it is there already", "--resume out"]);
     let outcome = lab(directory, "run --resume out").ended(0);
     assert!(outcome.text().contains("Everything that was expected holds."), "a finished experiment lost its verdict");
 }
@@ -130,7 +130,7 @@ fn nodes_that_run_already_are_judged_by_the_quorums_of_the_file_and_go_on() {
     assert_eq!(document.cells[0].metrics.get("convergence.converged.share").unwrap().share, Some((16, 16)));
     up.driftkv(&["put", "k", "v"]).ended(0);
     fs::write(up.directory.path().join("x.yaml"), text.replace(quorums, "readQuorum: 2")).unwrap();
-    up.driftkv(&["lab", "run", "x.yaml", "-o", "out2"]).ended(64).told(&["all three", "Nothing was started."]);
+    up.driftkv(&["lab", "run", "x.yaml", "-o", "out2"]).ended(64).reports(&["all three", "Nothing was started."]);
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn what_does_not_hold_ends_with_one_and_names_its_cell() {
     let directory = directory(
         &GRID.replace("values.phantom == 0", "latency.put.p50_ms < 0").replace("repetitions: 2", "repetitions: 1"),
     );
-    let outcome = lab(&directory, "run x.yaml -o out").ended(1).told(&["an expectation does not hold"]);
+    let outcome = lab(&directory, "run x.yaml -o out").ended(1).reports(&["an expectation does not hold"]);
     assert!(outcome.text().contains("VIOLATED") && outcome.text().contains("writes_w=3"), "{}", outcome.text());
     let folder = directory.path().join("out");
     assert!(text(&folder.join("junit.xml")).contains("<failure"));
@@ -152,7 +152,7 @@ fn what_does_not_hold_ends_with_one_and_names_its_cell() {
 #[test]
 fn a_fault_that_nobody_injects_makes_the_run_inconclusive() {
     let directory = directory(&CUT.replace("sloppy: false}", "sloppy: false, allowFaults: false}"));
-    let outcome = lab(&directory, "run x.yaml -o out").ended(2).told(&["inconclusive"]);
+    let outcome = lab(&directory, "run x.yaml -o out").ended(2).reports(&["inconclusive"]);
     assert!(outcome.text().contains("its faults did not begin"), "{}", outcome.text());
 }
 
@@ -162,7 +162,7 @@ fn an_interrupted_grid_goes_on_where_it_was() {
     let folder = directory.path().join("out");
     let first = folder.join("cells/writes_w=1/seed-1/run.json");
     let words = ["lab", "run", "x.yaml", "-o", "out"];
-    interrupted(&words, directory.path(), || first.exists()).ended(2).told(&["stopping", "--resume out"]);
+    interrupted(&words, directory.path(), || first.exists()).ended(2).reports(&["stopping", "--resume out"]);
     let before = text(&first);
     assert!(!folder.join("cells/writes_w=3/seed-2/run.json").exists(), "it ended before it was interrupted");
     lab(&directory, "run --resume out").ended(0);
@@ -211,13 +211,13 @@ fn what_is_wrong_with_a_file_is_told_with_its_place_and_nothing_is_started() {
         ("lost.count == 0", "lost.count = 0", ["`lost.count = 0`", "=="]),
     ] {
         fs::write(directory.path().join("x.yaml"), CUT.replacen(from, to, 1)).unwrap();
-        lab(&directory, "run x.yaml -o out").ended(64).told(&parts).told(&["Nothing was started."]);
+        lab(&directory, "run x.yaml -o out").ended(64).reports(&parts).reports(&["Nothing was started."]);
         assert!(!directory.path().join("out").exists(), "{to}");
     }
-    lab(&directory, "run nowhere.yaml").ended(64).told(&["nowhere.yaml"]);
-    lab(&directory, "run --resume .").ended(64).told(&["spec.yaml"]);
-    lab(&directory, "compare . .").ended(64).told(&["results.json"]);
+    lab(&directory, "run nowhere.yaml").ended(64).reports(&["nowhere.yaml"]);
+    lab(&directory, "run --resume .").ended(64).reports(&["spec.yaml"]);
+    lab(&directory, "compare . .").ended(64).reports(&["results.json"]);
     fs::write(directory.path().join("x.yaml"), CUT).unwrap();
-    let told = lab(&directory, "explain x.yaml").ended(0);
-    assert!(told.text().contains("away: partition lab-2 | *"), "{}", told.text());
+    let message = lab(&directory, "explain x.yaml").ended(0);
+    assert!(message.text().contains("away: partition lab-2 | *"), "{}", message.text());
 }

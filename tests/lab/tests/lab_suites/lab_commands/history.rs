@@ -27,14 +27,14 @@ fn ended(output: &Output) -> (i32, String, String) {
 
 #[test]
 fn a_history_that_holds_ends_with_0_and_one_that_does_not_with_1_and_a_witness() {
-    let (code, told, _) = ended(&check(&["jepsen-log", "--model", "cas-register"], GOOD));
-    assert_eq!((code, told.starts_with("linearizable: 2 operations of 1 key")), (0, true), "{told}");
-    let (code, told, _) =
+    let (code, message, _) = ended(&check(&["jepsen-log", "--model", "cas-register"], GOOD));
+    assert_eq!((code, message.starts_with("linearizable: 2 operations of 1 key")), (0, true), "{message}");
+    let (code, message, _) =
         ended(&check(&["jepsen-log", "--model", "register"], &GOOD.replace(":read\t1", ":read\tnil")));
-    assert_eq!((code, told.contains("read nil")), (1, true), "{told}");
-    let (code, told, _) =
+    assert_eq!((code, message.contains("read nil")), (1, true), "{message}");
+    let (code, message, _) =
         ended(&check(&["jepsen-log", "--model", "register", "-o", "json"], &GOOD.replace(":read\t1", ":read\t7")));
-    assert_eq!((code, told.contains("\"verdict\": \"invalid\"")), (1, true), "{told}");
+    assert_eq!((code, message.contains("\"verdict\": \"invalid\"")), (1, true), "{message}");
 }
 
 #[test]
@@ -44,8 +44,8 @@ fn a_history_may_be_compressed_or_saved_by_windows() {
     let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
     packer.write_all(&marked).unwrap();
     for history in [marked, packer.finish().unwrap()] {
-        let (code, told, why) = ended(&check_bytes(&["jepsen-log", "--model", "cas-register"], &history));
-        assert_eq!((code, told.starts_with("linearizable: 2 operations of 1 key")), (0, true), "{told}{why}");
+        let (code, message, why) = ended(&check_bytes(&["jepsen-log", "--model", "cas-register"], &history));
+        assert_eq!((code, message.starts_with("linearizable: 2 operations of 1 key")), (0, true), "{message}{why}");
     }
     let (code, _, why) = ended(&check_bytes(&["jepsen-log", "--model", "register"], b"1 :invoke :write \xF6\n"));
     assert_eq!((code, why.contains("stdin: is not text in UTF-8 (see line 1)")), (64, true), "{why}");
@@ -59,8 +59,8 @@ fn a_budget_that_is_used_up_ends_with_2() {
     let end: String = (0..140).map(|number| format!("- {number} :ok :write {}\n", number % 20)).collect();
     let last = "- 999 :invoke :read nil\n- 999 :ok :read 77\n";
     let words = ["jepsen-log", "--model", "register", "--search-only", "--budget", "50ms"];
-    let (code, told, why) = ended(&check(&words, &(invoke + &end + last)));
-    assert_eq!((code, told.starts_with("unknown")), (2, true), "{told}{why}");
+    let (code, message, why) = ended(&check(&words, &(invoke + &end + last)));
+    assert_eq!((code, message.starts_with("unknown")), (2, true), "{message}{why}");
 }
 
 #[test]

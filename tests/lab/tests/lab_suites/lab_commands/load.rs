@@ -41,7 +41,7 @@ fn a_paused_node_shows_in_the_response_times() {
     let mut words: Vec<&str> = words.split_whitespace().collect();
     words.push(&endpoint);
     words.extend(admins.iter().map(String::as_str));
-    let outcome = up.driftkv(&load(&words)).ended(0).told(&["experiment nap began on 3 nodes", "kept in run"]);
+    let outcome = up.driftkv(&load(&words)).ended(0).reports(&["experiment nap began on 3 nodes", "kept in run"]);
     let results = outcome.json();
     let (response, service) = (&row(&results, "all", "response")["p99"], &row(&results, "all", "service")["p99"]);
     let (corrected, uncorrected) = (response["us"].as_u64().unwrap(), service["us"].as_u64().unwrap());
@@ -117,14 +117,14 @@ fn what_was_written_is_what_reads_bring_and_the_history_tells_it() {
 
     // If the command knows N, it refuses a quorum above N. Otherwise it prints the node's own
     // words.
-    up.driftkv(&load(&["--ops", "5", "-r", "9"])).ended(2).told(&["-r 9", "3 replicas"]);
+    up.driftkv(&load(&["--ops", "5", "-r", "9"])).ended(2).reports(&["-r 9", "3 replicas"]);
     let endpoint = format!("127.0.0.1:{}", up.base_port);
     let refused = up.driftkv(&load(&["--ops", "5", "-r", "9", "--mix", "c", "-o", "json", "--endpoint", &endpoint]));
     let error = &refused.ended(4).json()["errors"]["invalid_argument"];
     assert!(error["count"] == 5 && error["first"].as_str().is_some_and(|first| first.contains('9')), "{error}");
 
     // The saved plan gives the same plan again, and a run never overwrites another.
-    up.driftkv(&load(&["--plan", "run/plan.json", "--out", "run"])).ended(2).told(&["run: it is there already"]);
+    up.driftkv(&load(&["--plan", "run/plan.json", "--out", "run"])).ended(2).reports(&["run: it is there already"]);
     let again = up.driftkv(&load(&["--plan", "run/plan.json", "--print-plan"])).ended(0);
     let first = up.driftkv(&load(
         &[words.trim_end_matches(" --out run"), "--print-plan"].join(" ").split(' ').collect::<Vec<_>>(),
@@ -137,13 +137,15 @@ fn the_same_seed_prints_the_same_bytes_and_sends_nothing() {
     let print = |seed: &str| -> Outcome {
         let words = "--rate 500 --duration 2s --arrivals poisson --distribution zipf:1.1 --keys 1000 --print-plan \
                      --endpoint 127.0.0.1:9 --endpoint 127.0.0.1:10 --seed";
-        driftkv(&load(&words.split_whitespace().chain([seed]).collect::<Vec<_>>())).ended(0).told(&["nothing was sent"])
+        driftkv(&load(&words.split_whitespace().chain([seed]).collect::<Vec<_>>()))
+            .ended(0)
+            .reports(&["nothing was sent"])
     };
     let first = print("7");
     assert_eq!(first.stdout, print("7").stdout);
     assert_ne!(first.stdout, print("8").stdout);
     // Without a cluster the plan is for three nodes, and the command says so.
-    let anywhere = driftkv(&load(&["--ops", "30", "--seed", "7", "--print-plan"])).ended(0).told(&["3 nodes"]);
+    let anywhere = driftkv(&load(&["--ops", "30", "--seed", "7", "--print-plan"])).ended(0).reports(&["3 nodes"]);
     assert_eq!(anywhere.text().lines().filter(|line| line.contains("\"target\":2")).count(), 10);
     let lines: Vec<Value> = first.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!((800..1200).contains(&lines.len()), "{} lines", lines.len());
@@ -156,9 +158,9 @@ fn a_cluster_that_is_away_is_unavailable_and_leaves_no_directory() {
     let out = home.path().join("run");
     let endpoint = format!("127.0.0.1:{}", free_base_port());
     let words = ["--ops", "5", "--endpoint", &endpoint, "--out", out.to_str().unwrap()];
-    driftkv(&load(&words)).ended(4).told(&[&endpoint, "Nothing was sent"]);
+    driftkv(&load(&words)).ended(4).reports(&[&endpoint, "Nothing was sent"]);
     assert!(!out.exists());
-    driftkv(&load(&["--rate", "0", "--endpoint", &endpoint])).ended(2).told(&["--rate"]);
+    driftkv(&load(&["--rate", "0", "--endpoint", &endpoint])).ended(2).reports(&["--rate"]);
 }
 
 #[test]
@@ -166,7 +168,7 @@ fn ctrl_c_ends_a_load_in_order_with_what_it_measured() {
     let up = Up::start(&manifest(3, ""));
     let words = load(&["--rate", "100", "--duration", "30m", "--out", "run", "-o", "json"]);
     let outcome = up.interrupted(&words, || records_of(&up.directory.path().join("run")) > 50).ended(0);
-    let results = outcome.told(&["stopping"]).json();
+    let results = outcome.reports(&["stopping"]).json();
     assert_eq!(results["is_stopped"], true);
     let history = records(&up.directory.path().join("run/history.jsonl"));
     assert_eq!(results["history_records"], history.len());
@@ -193,8 +195,8 @@ fn a_crash_costs_a_client_that_tries_again_nothing_and_no_acknowledged_write() {
     assert!(!retried.is_empty(), "a node crashed, but no first attempt failed: {results}");
     let run = up.directory.path().join("run");
     let again = records(&run.join("history.jsonl")).iter().filter(|record| record.attempts > 1).count() as u64;
-    let told: u64 = retried.values().map(|of| of["count"].as_u64().unwrap()).sum();
-    assert!((told..=2 * told).contains(&again), "{again} requests of {told} operations were sent again");
+    let message: u64 = retried.values().map(|of| of["count"].as_u64().unwrap()).sum();
+    assert!((message..=2 * message).contains(&again), "{again} requests of {message} operations were sent again");
 
     let verdict = up.driftkv(&["lab", "check", "run", "--data", ".driftkv", "-o", "json"]).ended(0).json();
     assert!(verdict["acknowledged"].as_u64() > Some(1_000) && verdict["values"].as_u64() > Some(100), "{verdict}");
@@ -212,7 +214,7 @@ fn a_crash_costs_a_client_that_tries_again_nothing_and_no_acknowledged_write() {
     let lost = up
         .driftkv(&[&check[..], &["--settle", "1s"]].concat())
         .ended(1)
-        .told(&["lost: 1 acknowledged write; not as they should be: 0 values"]);
+        .reports(&["lost: 1 acknowledged write; not as they should be: 0 values"]);
     assert!(lost.text().contains("0.999999999 was acknowledged and is lost"), "{}", lost.text());
-    up.driftkv(&["lab", "check", "nowhere", "--data", ".driftkv"]).ended(64).told(&["nowhere/history.jsonl"]);
+    up.driftkv(&["lab", "check", "nowhere", "--data", ".driftkv"]).ended(64).reports(&["nowhere/history.jsonl"]);
 }

@@ -28,19 +28,19 @@ fn an_experiment_that_did_not_begin_fails_the_load_and_says_why_once() {
     // The load is over before the experiment is due. The nodes are asked for nothing, not even to
     // end it.
     let outcome = up.driftkv(&words("--ops 20 --chaos pause.yaml --chaos-at 30m -o json"));
-    let results = outcome.ended(1).told(&["experiment nap did not begin: the run was over", "--chaos-at"]);
+    let results = outcome.ended(1).reports(&["experiment nap did not begin: the run was over", "--chaos-at"]);
     assert!(!results.stderr.contains("may go on"), "{}", results.stderr);
     let results = results.json();
     assert_eq!((&results["ok"], &results["faults"][0]["began_s"]), (&20.into(), &Value::Null));
     let known = up.driftkv(&words("--duration 1s --chaos pause.yaml"));
-    known.ended(2).told(&["--chaos-at", "Nothing was sent"]);
+    known.ended(2).reports(&["--chaos-at", "Nothing was sent"]);
 
     // The nodes refuse the experiment. Their reason is printed once, when it is due, and is in the
     // files.
     let refused = up.driftkv(&words("--rate 50 --duration 2s --chaos pause.yaml --chaos-at 500ms --out run"));
-    let told = refused.stderr.as_str();
-    assert!(refused.code != 0 && told.matches("did not begin: ").count() == 1, "{told}");
-    assert!(!told.contains("may go on") && refused.text().contains("experiment nap did not begin: "), "{told}");
+    let message = refused.stderr.as_str();
+    assert!(refused.code != 0 && message.matches("did not begin: ").count() == 1, "{message}");
+    assert!(!message.contains("may go on") && refused.text().contains("experiment nap did not begin: "), "{message}");
     assert!(kept(&up, "faults.jsonl").starts_with("{\"event\":\"refused\",\"id\":\"nap\""));
     assert!(kept(&up, "summary.txt").contains("did not begin: "));
 }
@@ -54,7 +54,7 @@ fn a_node_that_crashed_has_forgotten_the_experiment_which_ended_it() {
     // A node opens its ports long before it answers on them.
     let is_back = || up.pid("t-2") != first && up.driftkv(&["status", "--endpoint", &client]).code == 0;
     let words = words("--rate 50 --duration 30m --chaos crash.yaml --chaos-at 500ms --out run -o json");
-    let outcome = up.interrupted(&words, is_back).ended(0).told(&["experiment bang began on 3 nodes"]);
+    let outcome = up.interrupted(&words, is_back).ended(0).reports(&["experiment bang began on 3 nodes"]);
     assert!(!outcome.stderr.contains("may go on"), "{}", outcome.stderr);
     let fault = outcome.json()["faults"][0].clone();
     assert!(fault["is_evident"] == true && fault["ended_s"].as_f64() > fault["began_s"].as_f64(), "{fault}");

@@ -38,7 +38,7 @@ fn only_a_map_keeps_the_shopping_carts_right_through_a_cut() {
     let union = "out/cells/carts_cart=union/seed-1";
     let back = metric(&folder, "union", "maps.final.back.count");
     lab(&["check", union]).ended(0).shows(&[&format!("final read: 0 changes lost, {back} back after a remove")]);
-    lab(&["check", union, "--expect", "revived"]).ended(1).told(&["violated (revived)"]);
+    lab(&["check", union, "--expect", "revived"]).ended(1).reports(&["violated (revived)"]);
 }
 
 #[test]

@@ -62,9 +62,9 @@ fn outdated(records: &[Record]) -> (usize, String) {
 fn a_stored_run_is_judged_without_its_cluster_and_a_changed_one_is_found() {
     let directory = stored();
     let directory = directory.path();
-    let told = check(directory, &["-o", "json"]).ended(0).json();
-    let judged = &told["runs"][0];
-    assert_eq!((&told["verdict"], &judged["verdict"]), (&"holds".into(), &"holds".into()), "{told}");
+    let message = check(directory, &["-o", "json"]).ended(0).json();
+    let judged = &message["runs"][0];
+    assert_eq!((&message["verdict"], &judged["verdict"]), (&"holds".into(), &"holds".into()), "{message}");
     for (name, is_expected) in [
         ("written", true),
         ("fresh", true),
@@ -81,7 +81,7 @@ fn a_stored_run_is_judged_without_its_cluster_and_a_changed_one_is_found() {
         assert!(judged[kind]["reads"].as_u64() > Some(1_000), "{judged}");
         assert_eq!(judged[kind]["stale"], 0, "{judged}");
     }
-    let text = check(directory, &[]).ended(0).told(&["Whether acknowledged writes are still there"]);
+    let text = check(directory, &[]).ended(0).reports(&["Whether acknowledged writes are still there"]);
     // Honest stores may violate what they do not promise.
     let kept = "(written, fresh, read-your-writes)";
     assert!(text.text().contains(kept) && !text.text().contains("violated ("), "{}", text.text());
@@ -97,27 +97,27 @@ fn a_stored_run_is_judged_without_its_cluster_and_a_changed_one_is_found() {
         fs::write(history.with_file_name("history.end"), "{}").unwrap();
     };
     brought(&old);
-    let stale = check(directory, &[]).ended(1).told(&["violated (fresh"]);
+    let stale = check(directory, &[]).ended(1).reports(&["violated (fresh"]);
     let line = format!("line {} ", place + 2);
     assert!(stale.text().contains(&line) && stale.text().contains("versions behind"), "{}", stale.text());
     check(directory, &["--expect", "written"]).ended(0);
-    check(directory, &["--expect", "linearizable"]).ended(1).told(&["violated (linearizable)"]);
+    check(directory, &["--expect", "linearizable"]).ended(1).reports(&["violated (linearizable)"]);
 
     brought("0.999999999");
-    check(directory, &["--expect", "written"]).ended(1).told(&["violated (written)"]);
+    check(directory, &["--expect", "written"]).ended(1).reports(&["violated (written)"]);
     // Another run wrote this value. What else that run wrote is unknown, and so is whether the read
     // is fresh.
     brought("00000000000000aa/0.1");
-    check(directory, &[]).ended(2).told(&["unknown ("]);
+    check(directory, &[]).ended(2).reports(&["unknown ("]);
 }
 
 #[test]
 fn what_is_no_run_and_wrong_flags_end_with_64() {
-    driftkv(&["lab", "check", "nowhere"]).ended(64).told(&["nowhere/history.jsonl"]);
+    driftkv(&["lab", "check", "nowhere"]).ended(64).reports(&["nowhere/history.jsonl"]);
     driftkv(&["lab", "check", "nowhere", "--expect", "luck"]).ended(64);
-    driftkv(&["lab", "check", "nowhere", "-r", "1"]).ended(64).told(&["-r is for reading the store"]);
+    driftkv(&["lab", "check", "nowhere", "-r", "1"]).ended(64).reports(&["-r is for reading the store"]);
     let directory = tempfile::tempdir().unwrap();
     fs::create_dir(directory.path().join("run")).unwrap();
     fs::write(directory.path().join("run/history.jsonl"), "{}\n").unwrap();
-    check(directory.path(), &[]).ended(64).told(&["history.jsonl:1: no header of a history"]);
+    check(directory.path(), &[]).ended(64).reports(&["history.jsonl:1: no header of a history"]);
 }

@@ -216,9 +216,9 @@ async fn what_cannot_be_read_or_is_unknown_injects_nothing_and_names_its_place()
         ("for: 5s\nfaults:\n- {kind: disk-error, node: '*', rate: 1%}\n", "disturbs 3 nodes (n0, n1, n2)"),
         ("for: 5s\nfaults:\n- {kind: wipe, node: n0}\n", "kind wipe is not supported"),
     ];
-    for (text, told) in cases {
+    for (text, reported) in cases {
         let refused = apply(&cluster, "n0", text).await.unwrap_err();
-        assert!(refused.message().contains(told), "{refused}\n  should say: {told}");
+        assert!(refused.message().contains(reported), "{refused}\n  should say: {reported}");
     }
     let faults = cluster.nodes[0].status().await.unwrap().faults.unwrap();
     assert_eq!(faults.experiments, []);

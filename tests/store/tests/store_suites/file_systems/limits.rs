@@ -97,9 +97,9 @@ async fn status_names_the_data_that_was_put_aside_when_it_blocks_a_replacement()
     eventually("the copy fills the volume", is_full).await;
     eventually("the status names the folder and its size", async || {
         let mut status = Command::new(binaries::program("driftkv"));
-        let told = status.args(["status", "--endpoint", &cluster.nodes[0].client.to_string()]).output().unwrap();
-        let told = String::from_utf8([told.stdout, told.stderr].concat()).unwrap();
-        (told.contains("aside-1") && told.contains("MiB")).then_some(())
+        let reported = status.args(["status", "--endpoint", &cluster.nodes[0].client.to_string()]).output().unwrap();
+        let reported = String::from_utf8([reported.stdout, reported.stderr].concat()).unwrap();
+        (reported.contains("aside-1") && reported.contains("MiB")).then_some(())
     })
     .await;
     fs::remove_dir_all(aside).unwrap();

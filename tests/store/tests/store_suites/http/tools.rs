@@ -73,9 +73,9 @@ async fn curl_reaches_a_closed_cluster_in_both_versions_and_every_key() {
         (String::from_utf8(output.stdout).unwrap(), String::from_utf8_lossy(&output.stderr).into_owned())
     };
     assert_eq!(curl(&["-X", "PUT", "-d", "hello"], "keys/Li4?base64=key").0, " 204 2");
-    let (read, told) = curl(&["--http1.1", "--path-as-is"], "keys/..");
+    let (read, reported) = curl(&["--http1.1", "--path-as-is"], "keys/..");
     assert_eq!(read, "hello 200 1.1");
-    assert!(told.lines().any(|line| line.contains("accepted") && line.contains("http/1.1")), "{told}");
+    assert!(reported.lines().any(|line| line.contains("accepted") && line.contains("http/1.1")), "{reported}");
     assert_eq!(curl(&["--no-alpn"], "keys/Li4?base64=key").0, "hello 200 1.1");
     assert_eq!(curl(&["-H", "Host: any.example"], "keys/Li4?base64=key").0, "hello 200 2", "a token allows any host");
     assert!(curl(&["-X", "DELETE"], "keys/..").0.contains("NO_ROUTE"), "curl removes the dots");
