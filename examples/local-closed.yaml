@@ -1,4 +1,4 @@
-# A closed cluster of three nodes: callers need TLS and a token.
+# A secured cluster of three nodes: callers need TLS and a token.
 #   driftkv up -f examples/local-closed.yaml
 #   driftkv put ada bread -b carts --credentials .driftkv/users/shop
 # `up` follows changes under `security` while it runs. docs/security.md explains them.

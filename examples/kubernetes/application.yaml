@@ -1,4 +1,4 @@
-# An application of the closed cluster `demo`. All that it needs is one mounted Secret, with these files:
+# An application of the secured cluster `demo`. All that it needs is one mounted Secret, with these files:
 #   host, port   the address of the cluster
 #   ca.crt       the CA by which it recognises the nodes
 #   token        what it sends as `authorization: Bearer TOKEN`

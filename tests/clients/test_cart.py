@@ -1,4 +1,4 @@
-"""Uses examples/cart as a browser does, on the closed cluster of its manifest.
+"""Uses examples/cart as a browser does, on the secured cluster of its manifest.
 
 Not here: cuts and rollouts, which tests/kubernetes/tests/e2e/scenarios/shop.rs tries on Kubernetes.
 """

@@ -58,7 +58,7 @@ pub async fn run(command: Command) -> Result<(), Failure> {
         #[cfg(feature = "secure")]
         Command::Secure(args) => secure::run(&args).await,
         #[cfg(not(feature = "secure"))]
-        Command::Secure(_) => Err(up::closed::unable()),
+        Command::Secure(_) => Err(up::secured::unable()),
         Command::Get { args, connection } => kv::get(&args, &Endpoints::find(&connection)?).await,
         Command::Put { args, connection } => kv::put(&args, &Endpoints::find(&connection)?).await,
         Command::Delete { args, connection } => kv::delete(&args, &Endpoints::find(&connection)?).await,

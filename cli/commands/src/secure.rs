@@ -3,7 +3,7 @@
 //!
 //! Invariants: a run that is refused changes nothing. One run at a time works on a directory.
 //! Not here: the step (`state`), the question (`nodes`), the files (`store`) and the messages (`advice`).
-//! `driftkv up` uses the first three too (`up/closed.rs`).
+//! `driftkv up` uses the first three too (`up/secured.rs`).
 
 mod advice;
 pub mod nodes;

@@ -2,11 +2,9 @@
 //! Order: manifest, data directory and its lock, ports and node program are checked before anything
 //! starts, so that a mistake leaves nothing behind. Then come start, wait, bootstrap or adoption,
 //! the dashboard, and the watch over the nodes.
-//! Not here: what each step does (`plan`, `data_dir`, `closed`, `group`, `restoring`, `resume`, `resize`).
+//! Not here: what each step does (`plan`, `data_dir`, `secured`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod anew;
-#[cfg_attr(not(feature = "secure"), path = "up/unsecured.rs")]
-pub mod closed;
 pub mod data_dir;
 pub mod group;
 mod opening;
@@ -16,6 +14,8 @@ pub mod process;
 mod resize;
 mod restoring;
 mod resume;
+#[cfg_attr(not(feature = "secure"), path = "up/unsecured.rs")]
+pub mod secured;
 
 use std::fs;
 use std::path::Path;
@@ -34,13 +34,13 @@ use crate::input;
 use crate::lock;
 use crate::signals::Signals;
 use crate::style::{self, Paint, count, duration};
-use closed::Security;
 use data_dir::DataDir;
 use group::{Event, Group};
 use plan::Plan;
 use process::End;
 use restoring::Restoring;
 use resume::Resumed;
+use secured::Security;
 
 const BASE_PORT_DEFAULT: u16 = driftkv_proto::CLIENT_PORT;
 const UNSECURED: &str = "the cluster is open: every account on this machine can read and write\n";

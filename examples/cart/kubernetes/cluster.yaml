@@ -1,4 +1,4 @@
-# The shop's closed cluster. The operator writes the Secret demo-user-shop for its user.
+# The shop's secured cluster. The operator writes the Secret demo-user-shop for its user.
 apiVersion: driftkv.io/v1alpha1
 kind: KVCluster
 metadata:

@@ -4,7 +4,7 @@
 //! - `runs`: a cluster under load.
 //! - `rest`: a cluster at rest, and one that holds many keys.
 //! - `leader`: what a leader costs.
-//! - `closed`: what TLS and a token cost.
+//! - `secured`: what TLS and a token cost.
 //! - `http`: what a get over HTTP costs.
 //! - `maps`: what counters and maps cost.
 //! - `clients`: each client beside its bare stub.
@@ -17,7 +17,6 @@
 //! `bin/bench.rs` runs them in order.
 
 pub mod clients;
-pub mod closed;
 pub mod disk;
 pub mod echo;
 pub mod http;
@@ -27,4 +26,5 @@ pub mod moving;
 pub mod report;
 pub mod rest;
 pub mod runs;
+pub mod secured;
 pub mod turns;

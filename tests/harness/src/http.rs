@@ -1,4 +1,4 @@
-//! A client of the HTTP door on one connection. It sends paths and headers exactly as they are given.
+//! A client of the HTTP API on one connection. It sends paths and headers exactly as they are given.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 
 use crate::cluster::SOON;
 
-/// Both versions that the door speaks.
+/// Both versions that the HTTP API speaks.
 pub const VERSIONS: [Version; 2] = [Version::HTTP_11, Version::HTTP_2];
 
 /// One connection.

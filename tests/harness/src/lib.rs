@@ -7,7 +7,7 @@
 //! - `ports` gives a test ports that no other test has.
 //! - `skip` reports a test that lacks what it needs.
 //! - `page` reads a node's metrics.
-//! - `http` calls the HTTP door.
+//! - `http` calls the HTTP API.
 //! - `dashboard` calls the server of a dashboard.
 //! - `proxy` plants bugs in front of honest nodes.
 //! - `processors` keeps the load away from the nodes' processors.

@@ -90,7 +90,7 @@ impl Plan {
     pub fn new(manifest: &Manifest, data: &Path, base_port: u16) -> Result<Self, Failure> {
         let name = manifest.metadata.name.clone();
         let spec = manifest.spec.clone();
-        // The nodes are unsecured, unless `closed` gives them credentials.
+        // The nodes are unsecured, unless `secured` gives them credentials.
         let connector = Connector::default();
         let nodes = (0..spec.replicas).map(|index| NodePlan::new(&name, &spec, index, data, base_port, &connector));
         let nodes = nodes.collect::<Result<Vec<_>, _>>()?;

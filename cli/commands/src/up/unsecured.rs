@@ -1,4 +1,4 @@
-//! Takes the place of `closed` in a build without the feature `secure`, such as the demo's, which cannot make
+//! Takes the place of `secured` in a build without the feature `secure`, such as the demo's, which cannot make
 //! credentials.
 //! Invariant: such a build never runs a cluster unsecured that should be secured.
 

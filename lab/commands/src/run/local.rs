@@ -27,10 +27,10 @@ use driftkv_commands::guard::{self, Guard};
 use driftkv_commands::input;
 use driftkv_commands::signals::Signals;
 use driftkv_commands::style;
-use driftkv_commands::up::closed::Security;
 use driftkv_commands::up::group::{Event, Group};
 use driftkv_commands::up::plan::Plan;
 use driftkv_commands::up::process::find_program;
+use driftkv_commands::up::secured::Security;
 
 /// The field of `cluster` that lists nodes that already run.
 const ENDPOINTS: &str = "endpoints";

@@ -22,7 +22,7 @@ pub struct Report {
     /// What a leader costs and buys.
     pub led: super::leader::LeaderCosts,
     /// What TLS and a token cost.
-    pub closed: super::closed::Costs,
+    pub closed: super::secured::Costs,
     /// What a get over HTTP costs.
     pub http: super::http::HttpCosts,
     /// What counters and maps cost.

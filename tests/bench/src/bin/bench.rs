@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use driftkv_bench::bench::clients::rates;
-use driftkv_bench::bench::closed::costs;
 use driftkv_bench::bench::disk::syncs_per_second;
 use driftkv_bench::bench::echo::{ECHO_ARGUMENT, calibrate, serve};
 use driftkv_bench::bench::http::http_costs;
@@ -23,6 +22,7 @@ use driftkv_bench::bench::moving::moved;
 use driftkv_bench::bench::report::{HEADER, Machine, Report, full_lines, idle_line, row};
 use driftkv_bench::bench::rest::{full, idle};
 use driftkv_bench::bench::runs::{Bench, Kind, Run};
+use driftkv_bench::bench::secured::costs;
 use driftkv_harness::cluster::{Cluster, Shape};
 use driftkv_harness::drivers::rust;
 use driftkv_harness::reaping::reaped;

@@ -114,7 +114,7 @@ fn a_dashboard_outlives_its_nodes_follows_new_ones_and_leaves_another_cluster_on
 }
 
 #[test]
-fn a_closed_cluster_needs_the_administrators_credentials_and_the_page_shows_no_token() {
+fn a_secured_cluster_needs_the_administrators_credentials_and_the_page_shows_no_token() {
     let up = Up::start(&manifest(1, &format!("{ALONE}  security: {{mode: Required}}\n")));
     let (path, endpoint) = (up.directory.path(), format!("127.0.0.1:{}", up.base_port));
     driftkv(&["dashboard", "--endpoint", &endpoint]).ended(6).reports(&["--credentials"]);

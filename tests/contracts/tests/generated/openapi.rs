@@ -1,4 +1,4 @@
-//! The OpenAPI document of the HTTP door, from the node's table of routes and the types of its JSON.
+//! The OpenAPI document of the HTTP API, from the node's table of routes and the types of its JSON.
 //! The node serves the written file, so that building it needs no generator.
 
 use driftkv_json as types;

@@ -1,4 +1,4 @@
-//! The keys of a test's closed cluster. It plays the operator, and gives each node a folder of its own.
+//! The credentials of a test's secured cluster. It plays the operator, and gives each node a folder of its own.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,12 +24,12 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// The keys of a new cluster.
+    /// The credentials of a new cluster.
     pub fn new(spec: SecuritySpec) -> Keyring {
         Keyring::made_at(spec, now())
     }
 
-    /// The keys of a cluster that was new at this time, in seconds since 1970.
+    /// The credentials of a cluster that was new at this time, in seconds since 1970.
     pub fn made_at(spec: SecuritySpec, time: u64) -> Keyring {
         let keys = ClusterCredentials::next(None, &spec, &[], time, &[]).expect("keys");
         let keyring = Keyring { spec, keys, admin_token: secret(), home: TempDir::new().expect("a directory") };
@@ -37,8 +37,8 @@ impl Keyring {
         keyring
     }
 
-    /// The same shape, but its nodes are closed. The cluster calls them as the administrator.
-    pub fn close(&self, shape: Shape) -> Shape {
+    /// The same shape, but its nodes are secured. The cluster calls them as the administrator.
+    pub fn secure(&self, shape: Shape) -> Shape {
         (0..shape.nodes).for_each(|index| self.hand_to(&format!("n{index}")));
         let shape = self.guard_admin_port(shape);
         Shape { folders: Some(self.home.path().to_owned()), connector: self.connector("admin"), ..shape }

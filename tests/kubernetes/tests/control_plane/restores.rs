@@ -99,7 +99,7 @@ async fn unfit(client: &Client, copies: &[DynamicObject]) {
     assert_eq!(sources(&site).await, ALL);
 }
 
-/// The backup of a closed cluster is not opened by a manifest that forgets to say so.
+/// The backup of a secured cluster is not opened by a manifest that forgets to say so.
 async fn closed(client: &Client) {
     let mut original = Site::new(client, "closed-original").await;
     original.nodes.guard();

@@ -3,7 +3,7 @@
 //!
 //! With `CALLS=all`, there are more kinds of faults, and each call fails again at each stage of the machines. By
 //! default that is so only for writes and for calls about Secrets, and the others fail once in each operation.
-//! Not here: what else can happen to a closed cluster (`events`), and what the API server refuses (`admission`).
+//! Not here: what else can happen to a secured cluster (`events`), and what the API server refuses (`admission`).
 
 pub mod admission;
 pub mod events;

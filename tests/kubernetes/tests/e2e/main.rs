@@ -7,7 +7,7 @@
 //! Reading order:
 //! - `scenarios` lists all scenarios, and says which of them may run side by side.
 //! - `operator` is the installed operator, and `site` a namespace with a cluster.
-//! - `load` plays the clients, and `secrets` reads what they need on a closed cluster.
+//! - `load` plays the clients, and `secrets` reads what they need on a secured cluster.
 //! - `kube` runs kubectl and helm, and waits.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 

@@ -7,12 +7,11 @@ mod buckets;
 mod changes;
 mod chaos;
 mod chart;
-mod closed;
 mod consents;
+mod credentials;
 mod csi;
 mod dashboard;
 mod failures;
-mod keys;
 mod lab;
 mod life;
 mod members;
@@ -23,6 +22,7 @@ pub mod released;
 mod restorable;
 mod s3;
 mod scheduled;
+mod secured;
 mod shop;
 mod volumes;
 
@@ -62,8 +62,8 @@ pub const CSI: &[(&str, Scenario)] = &[
 
 /// The scenarios of `tests/e2e/run --closed`, which wait for many Secrets to reach their pods. They run alone, too.
 pub const CLOSED: &[(&str, Scenario)] = &[
-    ("keys: closed, all changed under load, and opened again", keys::changed),
-    ("keys: shrunk, opened, and grown on the claim that was left", keys::grown_on_an_old_claim),
+    ("keys: closed, all changed under load, and opened again", credentials::changed),
+    ("keys: shrunk, opened, and grown on the claim that was left", credentials::grown_on_an_old_claim),
 ];
 
 /// The scenarios that keep to their own namespaces. The long ones come first, so that all end at
@@ -71,7 +71,7 @@ pub const CLOSED: &[(&str, Scenario)] = &[
 pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("chaos: a 2-3 partition in siblings, a pause in hints, a new token", chaos::partition_and_pause),
     ("lab run --kubernetes: made, stopped, there, refused", lab::experiments),
-    ("a closed cluster: users, plugin, laboratory, backup", closed::used),
+    ("a closed cluster: users, plugin, laboratory, backup", secured::used),
     ("the shop: no item is lost in a cut and two rollouts", shop::shopping),
     ("members: scaling up and down under load", members::scaling),
     ("an export under load to S3, imported in another namespace", s3::exported_and_imported),

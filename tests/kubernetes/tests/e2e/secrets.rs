@@ -1,4 +1,4 @@
-//! The Secrets of a closed cluster: what they hold, and waiting until its pods have them.
+//! The Secrets of a secured cluster: what they hold, and waiting until its pods have them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};

@@ -27,7 +27,7 @@ pub struct Setting {
     pub closed: bool,
     pub without_ring: bool,
     pub own_addresses: Role,
-    /// Whether clients reach the nodes without taps, as they always do in a closed cluster.
+    /// Whether clients reach the nodes without taps, as they always do in a secured cluster.
     #[serde(skip)]
     pub is_direct: bool,
 }
@@ -46,7 +46,7 @@ impl Stage {
     pub async fn start(setting: &Setting, mode: Mode) -> Stage {
         let keyring = setting.closed.then(|| Keyring::new(security()));
         let shape = shape(setting, mode);
-        let cluster = Cluster::launch(keyring.iter().fold(shape, |shape, keyring| keyring.close(shape)));
+        let cluster = Cluster::launch(keyring.iter().fold(shape, |shape, keyring| keyring.secure(shape)));
         let (mut request, mut taps) = (cluster.bootstrap_request().await, Taps::default());
         let mut addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.client.to_string()));
         let has_decoys = setting.own_addresses != Role::Honest;

@@ -1,4 +1,4 @@
-//! The HTTP door of real nodes, as its users meet it. Who may call it is in `closed`.
+//! The HTTP API of real nodes, as its users meet it. Who may call it is in `secured`.
 
 mod hosts;
 mod limits;

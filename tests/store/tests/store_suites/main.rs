@@ -3,7 +3,6 @@
 //! Not here: `decoders`, which measures the memory of its whole process.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::panic)]
 
-mod closed;
 mod cluster;
 mod config;
 mod connections;
@@ -19,6 +18,7 @@ mod maps;
 mod members;
 mod reaping;
 mod rolling;
+mod secured;
 mod seen;
 mod starts;
 mod store;

@@ -5,10 +5,10 @@
 //! `make test T=rolling`. Both first build that release with `tests/released/build`.
 
 mod back;
-mod closed;
 mod formats;
 mod maps;
 mod repair;
+mod secured;
 
 use std::collections::BTreeMap;
 use std::fs;

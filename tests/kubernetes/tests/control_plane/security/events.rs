@@ -1,4 +1,4 @@
-//! What can happen to a closed cluster: it is paused, sleeps, loses its keys, outlives its certificate, meets the
+//! What can happen to a secured cluster: it is paused, sleeps, loses its credentials, outlives its certificate, meets the
 //! Secrets of others, or is made again.
 //! Invariant: advice in a message is followed, and must help.
 

@@ -1,5 +1,5 @@
 //! Opens the page of `kubectl driftkv dashboard` in a browser, and injects and heals a fault from it.
-//! These are parts of other scenarios, whose clusters they use: the plugin, scaling, and a closed cluster.
+//! These are parts of other scenarios, whose clusters they use: the plugin, scaling, and a secured cluster.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;

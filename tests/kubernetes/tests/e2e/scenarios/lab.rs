@@ -98,7 +98,7 @@ pub fn experiments(_: &Operator) {
 }
 
 /// Runs an experiment on the existing cluster `demo`, whose `spec.security` is `security`.
-pub fn on_a_closed_cluster(site: &Site, security: &str) {
+pub fn on_a_secured_cluster(site: &Site, security: &str) {
     let home = TempDir::new().unwrap();
     let file = experiment(home.path(), "demo", &format!("{{security: {security}}}"), "3s");
     let (code, said) = run(site, &file, &home.path().join("closed"), &["--cluster", "demo"]);

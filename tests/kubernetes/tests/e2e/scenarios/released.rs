@@ -1,5 +1,5 @@
 //! Upgrades a serving cluster from the real operator, chart and nodes of the last release, with the
-//! command of the manual, and goes back. The released operator has closed that cluster, so its Secrets must go on
+//! command of the manual, and goes back. The released operator has secured that cluster, so its Secrets must go on
 //! working. On the way, it restores a backup that the released operator has made.
 //! `tests/e2e/run --released` builds that release, and loads its image under the name that its chart expects.
 
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::{backup, keys};
+use super::{backup, credentials};
 use crate::kube::{apply, eventually, helm, kubectl, list, try_kubectl};
 use crate::load::Load;
 use crate::operator::{self, HOME, Operator, RELEASE};
@@ -35,7 +35,7 @@ pub fn upgrade(operator: &Operator) {
     run_by(&site, RELEASED);
     let copies = backup::back_up(&site, &directories(&site));
     let scheduled = scheduled_backup(&site);
-    keys::close(&site);
+    credentials::secure(&site);
     let (ring, pods, load) = (site.ring(), site.uids(), Load::start(&site, "load"));
     helm(&["upgrade", RELEASE, &operator::chart(), "-n", HOME, "--reset-then-reuse-values", "--wait"]);
     run_by(&site, CURRENT);
@@ -45,7 +45,7 @@ pub fn upgrade(operator: &Operator) {
     assert_eq!(load.finish().failed, 0, "the upgrade cost requests");
     say(format!("three nodes went from {RELEASED} to {CURRENT}"));
     Load::check_again(&site, "load");
-    keys::open(&site);
+    credentials::unsecure(&site);
     let copy = backup::restore(&site, &copies);
     Load::check_in(&site, "before", &copy);
     kubectl(&["delete", "kvcluster", &copy.cluster, "-n", &copy.namespace]);

@@ -11,7 +11,7 @@ use super::{User, one_node};
 #[tokio::test]
 async fn a_request_of_a_web_page_is_refused() {
     let keyring = Keyring::new(SecuritySpec { mode: SecurityMode::Optional, ..SecuritySpec::default() });
-    for shape in [one_node(), keyring.close(one_node())] {
+    for shape in [one_node(), keyring.secure(one_node())] {
         let mut user = User::of(shape).await;
         for origin in ["https://page.example", "null", "http://localhost"] {
             for line in ["PUT keys/k", "OPTIONS keys/k", "POST /driftkv.v1.Kv/Put"] {

@@ -1,4 +1,4 @@
-//! The limits that the door shares with gRPC, and its end when the node stops.
+//! The limits that the HTTP API shares with gRPC, and its end when the node stops.
 
 use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually};
 use driftkv_harness::http::{Http, Version};

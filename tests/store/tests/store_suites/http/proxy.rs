@@ -1,4 +1,4 @@
-//! Runs the configuration of nginx from `docs/http.md` in front of a closed node.
+//! Runs the configuration of nginx from `docs/http.md` in front of a secured node.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ async fn nginx_as_the_manual_sets_it_up_leaves_keys_values_and_hosts_alone() {
     };
     let keyring =
         Keyring::new(SecuritySpec { mode: driftkv_operator::spec::SecurityMode::Optional, ..Default::default() });
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let (home, address) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], ports::free_base_port())));
     let site = MANUAL.split("```nginx\n").nth(1).unwrap().split("```").next().unwrap();
     let site = site.replace("demo.db.svc:7400", &cluster.nodes[0].client.to_string());

@@ -1,4 +1,4 @@
-//! The door beside the programs that people use with it: the command and curl.
+//! The HTTP API beside the programs that people use with it: the command and curl.
 
 use std::process::Command;
 
@@ -57,12 +57,12 @@ async fn the_node_serves_the_committed_openapi_document() {
 }
 
 #[tokio::test]
-async fn curl_reaches_a_closed_cluster_in_both_versions_and_every_key() {
+async fn curl_reaches_a_secured_cluster_in_both_versions_and_every_key() {
     if Command::new("curl").arg("--version").output().is_err() {
         return skip::because("curl is missing");
     }
     let keyring = Keyring::new(SecuritySpec::default());
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let (port, token) = (cluster.nodes[0].client.port(), format!("Authorization: Bearer {}", keyring.token("app")));
     let curl = |flags: &[&str], path: &str| {
         let mut curl = Command::new("curl");

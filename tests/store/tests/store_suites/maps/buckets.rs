@@ -9,8 +9,8 @@ use driftkv_proto::error::from_status;
 use driftkv_proto::v1::kv_client::KvClient;
 
 use super::{BUCKET, add, list, patient, start};
-use crate::closed::calls::channel;
 use crate::faults::inject;
+use crate::secured::calls::channel;
 
 const MINUTE_MS: u64 = 60_000;
 

@@ -1,4 +1,4 @@
-//! Each restart leaves a tally in each counter. A map that is never idle must become small again all the same.
+//! Each restart leaves a per-actor count in each counter. A map that is never idle must become small again all the same.
 //! `MAP_ROLLOUTS` (6) says how often all nodes restart.
 
 use std::sync::Arc;

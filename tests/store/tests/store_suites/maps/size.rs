@@ -1,4 +1,4 @@
-//! Each crash leaves a tally in a counter. When the counter pauses, reaping must make it small again.
+//! Each crash leaves a per-actor count in a counter. When the counter pauses, reaping must make it small again.
 //! `COUNTER_INCREMENTS` (1500) and `COUNTER_CRASHES` (15) say how much happens before. `COUNTER_NODE` names
 //! another `driftkv-node` than that of this build, because a million increments want a release build.
 
@@ -21,7 +21,7 @@ use crate::storm::setting;
 
 const KEY: &str = "hits";
 const WORKERS: usize = 24;
-/// So many increments are in doubt after each crash. Every later update carries their doubts, so more would be slow.
+/// So many increments are in doubt after each crash. Every later update carries their provisional increments, so more would be slow.
 const WORKERS_AT_VICTIM: usize = 2;
 const BYTES_MAX: usize = 1_024;
 

@@ -5,7 +5,7 @@ use driftkv_proto::v1::session_reply::Reply;
 use driftkv_proto::v1::session_request::Request;
 use driftkv_proto::v1::{self, EditLayoutRequest, kv_client::KvClient};
 
-use crate::closed::calls::channel;
+use crate::secured::calls::channel;
 
 driftkv_harness::in_both_modes! { every_reply_names_the_version_of_the_ring(3) }
 

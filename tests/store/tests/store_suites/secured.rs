@@ -1,4 +1,4 @@
-//! Closed clusters as real processes: who may call what, changes under load, and folders that go wrong.
+//! Secured clusters as real processes: who may call what, changes under load, and folders that go wrong.
 
 pub mod calls;
 mod changes;

@@ -1,4 +1,4 @@
-//! A valid request for every route of the HTTP door, with the right that it takes.
+//! A valid request for every route of the HTTP API, with the right that it takes.
 
 use std::collections::BTreeSet;
 

@@ -185,7 +185,7 @@ fn a_new_cluster_rotates_a_token_and_replaces_its_ca_but_waits_for_every_member(
 }
 
 #[test]
-fn an_open_cluster_is_closed_while_it_serves_and_opened_again() {
+fn an_unsecured_cluster_is_secured_while_it_serves_and_opened_again() {
     let mut machines = Machines::new();
     let (all, old_admin) = (machines.all(), "--admin-token-file old");
     fs::write(machines.here().join("old"), "token-of-the-open-cluster\nshort\n").unwrap();

@@ -61,7 +61,8 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
     let _heavy = crate::HEAVY.lock().await;
     let mut keyring = Keyring::made_at(spec(Optional), now() - 91 * DAY);
     let cluster =
-        Cluster::start(keyring.close(shape.with_variable("DRIFTKV_LOG_LEVEL", "info,driftkv_node::peers=debug"))).await;
+        Cluster::start(keyring.secure(shape.with_variable("DRIFTKV_LOG_LEVEL", "info,driftkv_node::peers=debug")))
+            .await;
     cluster.all_reach_each_other().await;
     let (stop, mut load) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
     for node in &cluster.nodes {
@@ -105,7 +106,7 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
 #[tokio::test]
 async fn a_revoked_token_ends_sessions_and_a_lost_right_does_not() {
     let mut keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let fixed = Credentials::new(&keyring.keys.ca_pem(), Some(&keyring.token("shop"))).unwrap();
     let (connector, address) = (Connector::default().with_credentials(fixed), cluster.nodes[0].client.to_string());
     let (resting, busy) =
@@ -128,7 +129,7 @@ async fn a_revoked_token_ends_sessions_and_a_lost_right_does_not() {
 }
 
 #[tokio::test]
-async fn an_open_cluster_is_closed_node_by_node_and_opened_again_only_through_optional() {
+async fn an_unsecured_cluster_is_secured_node_by_node_and_opened_again_only_through_optional() {
     let mut keyring = Keyring::new(spec(Optional));
     let mut cluster = Cluster::start(keyring.guard_admin_port(Shape::of(3))).await;
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.client.to_string()).collect();

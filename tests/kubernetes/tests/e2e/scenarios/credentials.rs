@@ -1,4 +1,4 @@
-//! Closes a serving cluster, changes each of its keys under load, and opens it again.
+//! Secures a serving cluster, changes each of its credentials under load, and takes security off again.
 //! The Sessions and the handshakes dial pods from this machine, so they need the project's own cluster.
 
 use std::collections::BTreeSet;
@@ -13,8 +13,8 @@ use driftkv_proto::security::tls;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use super::closed::logs;
 use super::plugin::plugin;
+use super::secured::logs;
 use crate::kube::{apply, eventually, kubectl, run};
 use crate::load::Load;
 use crate::operator::Operator;
@@ -56,7 +56,7 @@ pub fn changed(_: &Operator) {
         assert!(all_secrets.iter().all(|secret| !log.contains(secret)), "a secret is in the log of {pod}");
     }
     external(&site, &runtime);
-    open(&site);
+    unsecure(&site);
     assert_eq!(plugin(&site, &["get", "-b", "session", "0"]), "value");
     Load::check_again(&site, "open");
     Load::check_again(&site, "load");
@@ -72,8 +72,8 @@ impl Drop for End<'_> {
     }
 }
 
-/// Takes an open cluster to `Required`.
-pub fn close(site: &Site) {
+/// Takes an unsecured cluster to `Required`.
+pub fn secure(site: &Site) {
     make_optional(site);
     require(site, &Runtime::new().unwrap());
 }
@@ -187,8 +187,8 @@ fn external(site: &Site, runtime: &Runtime) {
     say(format!("the external certificate after {} s", took.as_secs()));
 }
 
-/// Opens a closed cluster. The second change does not wait for the first, so the operator must keep the order.
-pub fn open(site: &Site) {
+/// Unsecures a cluster. The second change does not wait for the first, so the operator must keep the order.
+pub fn unsecure(site: &Site) {
     change(site, json!({"mode": "Optional"}));
     change(site, json!({"mode": "Disabled"}));
     let (_, took) = hastened(site, "the cluster is open", || {
@@ -201,7 +201,7 @@ pub fn open(site: &Site) {
     say(format!("open again after {} s", took.as_secs()));
 }
 
-/// The claim of a node that left a closed cluster does not start without TLS. The status says what to do.
+/// The claim of a node that left a secured cluster does not start without TLS. The status says what to do.
 pub fn grown_on_an_old_claim(_: &Operator) {
     let site = Site { replicas: 4, ..Site::new("old-claim") };
     let scale = |replicas| kubectl(&["scale", "kvcluster/demo", "-n", &site.namespace, "--replicas", replicas]);
@@ -210,7 +210,7 @@ pub fn grown_on_an_old_claim(_: &Operator) {
     plugin(&site, &["put", "greeting", "hello"]);
     scale("3");
     eventually("the node has left", PATIENCE, || (site.pods().len() == 3).then_some(()).ok_or(site.seen().to_string()));
-    open(&site);
+    unsecure(&site);
     scale("4");
     let (advice, _) = eventually("the status names the old claim", PATIENCE, || {
         let conditions = site.seen()["status"]["conditions"].to_string();

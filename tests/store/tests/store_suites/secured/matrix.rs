@@ -137,7 +137,7 @@ impl Site {
         let mut keyring = Keyring::made_at(spec, now() - 400 * DAY);
         let expired = identity(&keyring.keys);
         keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
-        let shape = if mode == Disabled { keyring.guard_admin_port(one_node()) } else { keyring.close(one_node()) };
+        let shape = if mode == Disabled { keyring.guard_admin_port(one_node()) } else { keyring.secure(one_node()) };
         let cluster = Cluster::start(shape).await;
         if mode != Disabled {
             keyring.spec.users.pop();
@@ -262,8 +262,8 @@ impl Site {
         Some(Http::over(tls.connect(&address.to_string()).await.ok()?, version).await)
     }
 
-    /// Every route of the HTTP door. The refused ones come first, and must change nothing.
-    async fn try_door(&self, caller: (Wire, Token), version: Version) {
+    /// Every route of the HTTP API. The refused ones come first, and must change nothing.
+    async fn try_routes(&self, caller: (Wire, Token), version: Version) {
         let bearer = self.token(caller.1).map(|token| format!("Bearer {token}"));
         let headers: Vec<_> = bearer.iter().map(|bearer| ("authorization", bearer.as_str())).collect();
         let (digests, counted) = (self.digests().await, self.refusals().await);
@@ -301,8 +301,8 @@ impl Site {
         }
     }
 
-    /// No other port has the door, and none logs the key of a request that was meant for it.
-    async fn try_door_elsewhere(&self) {
+    /// No other port has the HTTP API, and none logs the key of a request that was meant for it.
+    async fn try_routes_elsewhere(&self) {
         for address in [self.cluster.nodes[0].peer, self.cluster.nodes[0].admin] {
             let mut http = Http::open(address, Version::HTTP_2).await;
             let answer = http.send("GET /v1/buckets/default/keys/secret-key", &[], "").await;
@@ -358,7 +358,7 @@ impl Site {
 
 async fn matrix(mode: SecurityMode) {
     let mut site = Site::new(mode).await;
-    site.try_door_elsewhere().await;
+    site.try_routes_elsewhere().await;
     for port in [Port::Client, Port::Peer, Port::Admin] {
         for caller in CALLERS {
             site.try_all(port, caller).await;
@@ -366,7 +366,7 @@ async fn matrix(mode: SecurityMode) {
     }
     for version in VERSIONS {
         for caller in CALLERS {
-            site.try_door(caller, version).await;
+            site.try_routes(caller, version).await;
         }
     }
     site.try_http().await;

@@ -1,4 +1,4 @@
-//! What TLS and a token cost. An open and a closed cluster take turns, so that both meet the same machine.
+//! What TLS and a token cost. An unsecured and a secured cluster take turns, so that both meet the same machine.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::runs::{Bench, Kind};
 
 const IN_FLIGHT: u32 = 64;
 const ROUNDS: u32 = 15;
-/// How much more processor time a closed cluster may need.
+/// How much more processor time a secured cluster may need.
 const RATIO_MAX: f64 = 1.15;
 
 /// The cost of puts and of gets.
@@ -33,7 +33,7 @@ struct Cost {
 pub async fn costs(keys: u64, value_bytes: usize, time: Duration) -> Costs {
     let keyring = Keyring::new(SecuritySpec::default());
     let mut open = Bench::new(Cluster::start(Shape::of(3)).await, keys, value_bytes);
-    let mut closed = Bench::new(Cluster::start(keyring.close(Shape::of(3))).await, keys, value_bytes);
+    let mut closed = Bench::new(Cluster::start(keyring.secure(Shape::of(3))).await, keys, value_bytes);
     closed.call_as(keyring.connector("app"));
     for bench in [&mut open, &mut closed] {
         bench.cluster().all_reach_each_other().await;

@@ -30,7 +30,7 @@ async fn get(cluster: &Cluster, connector: Connector) -> Result<(), driftkv_clie
 #[tokio::test]
 async fn a_damaged_file_prevents_a_start_and_changes_nothing_later() {
     let (keyring, foreign) = (Keyring::new(spec(Required)), Keyring::new(spec(Required)).keys.node_files());
-    let mut cluster = Cluster::start(keyring.close(one_node())).await;
+    let mut cluster = Cluster::start(keyring.secure(one_node())).await;
     let (good, folder) = (keyring.keys.node_files(), keyring.folder("n0"));
     let half = |name: &str| good.get(name).map(|text| text[..text.len() / 2].to_owned()).unwrap();
     let damages = [
@@ -70,7 +70,7 @@ async fn a_damaged_file_prevents_a_start_and_changes_nothing_later() {
 #[tokio::test]
 async fn a_certificate_from_the_future_waits_and_delays_no_revocation() {
     let mut keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let (shop, ends_at) = (keyring.connector("shop"), keyring.keys.certificate_ends_at());
     keyring.spec.users.clear();
     keyring.step(&cluster).await;
@@ -87,7 +87,7 @@ async fn a_certificate_from_the_future_waits_and_delays_no_revocation() {
 #[tokio::test]
 async fn open_connections_outlast_the_certificate_and_a_node_starts_with_an_expired_one() {
     let mut keyring = Keyring::made_at(spec(Required), now() - 365 * DAY + 8);
-    let mut cluster = Cluster::start(keyring.close(one_node())).await;
+    let mut cluster = Cluster::start(keyring.secure(one_node())).await;
     let session = keyring.connector("shop").session(&cluster.nodes[0].client.to_string(), 1).await.unwrap();
     let refused =
         eventually("new connections fail", async || get(&cluster, keyring.connector("shop")).await.err()).await;
@@ -109,7 +109,7 @@ async fn open_connections_outlast_the_certificate_and_a_node_starts_with_an_expi
 #[tokio::test]
 async fn wrong_credentials_are_explained() {
     let (keyring, foreign) = (Keyring::new(spec(Required)), Keyring::new(spec(Required)));
-    let (closed, open) = (Cluster::start(keyring.close(one_node())).await, Cluster::start(one_node()).await);
+    let (closed, open) = (Cluster::start(keyring.secure(one_node())).await, Cluster::start(one_node()).await);
     let wrong_ca = get(&closed, foreign.connector("shop")).await.unwrap_err().to_string();
     assert!(wrong_ca.contains("ca.crt is of this cluster"), "{wrong_ca}");
     eventually("the node reports it", async || closed.nodes[0].log().contains("UnknownCA").then_some(())).await;
@@ -122,7 +122,7 @@ async fn wrong_credentials_are_explained() {
 #[tokio::test]
 async fn the_external_certificate_is_shown_on_the_client_port_for_names_that_the_own_one_lacks() {
     let keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let node = &cluster.nodes[0];
     let accepts = async |address, ca: &str, name: &'static str| {
         let config =
@@ -150,7 +150,7 @@ async fn the_external_certificate_is_shown_on_the_client_port_for_names_that_the
 #[tokio::test]
 async fn an_unreadable_file_delays_no_revocation_and_an_external_one_prevents_no_start() {
     let mut keyring = Keyring::new(spec(Required));
-    let mut cluster = Cluster::start(keyring.close(one_node())).await;
+    let mut cluster = Cluster::start(keyring.secure(one_node())).await;
     let (shop, folder) = (keyring.connector("shop"), keyring.folder("n0"));
     fs::write(folder.join(EXTERNAL_CERTIFICATE), [0x30, 0x82, 0, 0xff, 0]).unwrap();
     keyring.spec.users.clear();
@@ -172,7 +172,7 @@ async fn a_damaged_file_of_admin_tokens_grants_nothing_and_the_last_good_token_s
     let (accepted, stranger) = (keyring.folder("accepted"), keyring.folder("stranger"));
     fs::write(&accepted, &keyring.admin_token).unwrap();
     let flags = one_node().with("--admin-token-file", accepted.to_str().unwrap()).flags;
-    let cluster = Cluster::start(Shape { flags, ..keyring.close(one_node()) }).await;
+    let cluster = Cluster::start(Shape { flags, ..keyring.secure(one_node()) }).await;
     for (damaged, words) in [(&keyring.admin_token[..20], "cut short"), ("$DRIFTKV_ADMIN_TOKEN", "a template")] {
         fs::write(&accepted, damaged).unwrap();
         reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await;
@@ -190,7 +190,7 @@ async fn an_external_certificate_that_is_untimely_or_hidden_is_reported() {
     let mut spec = spec(Required);
     spec.names.push("own.example.com".to_owned());
     let keyring = Keyring::new(spec);
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let mut ends = Vec::new();
     for (name, years, words) in [
         ("*.example.com", [2000, 2500], ""),
@@ -219,7 +219,7 @@ async fn an_external_certificate_that_is_untimely_or_hidden_is_reported() {
 async fn a_ca_from_the_future_is_reported_with_advice_that_helps() {
     let mut keyring = Keyring::made_at(spec(Required), now() + 3 * DAY);
     keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     reported(&cluster.nodes[0], "the advice", |status| status.problem.contains("raise spec.security.caGeneration"))
         .await;
     keyring.spec.ca_generation += 1;

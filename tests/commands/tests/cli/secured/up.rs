@@ -123,7 +123,7 @@ fn a_directory_is_closed_at_once_and_opened_only_through_optional() {
 }
 
 #[test]
-fn a_closed_directory_is_copied_restored_moved_and_resized() {
+fn a_secured_directory_is_copied_restored_moved_and_resized() {
     let up = Up::start(&secured(3, SHOP));
     up.driftkv(&words("put k v -b carts -w 3")).ended(0);
     let [whole, bare] = [(); 2].map(|()| tempfile::tempdir().unwrap());

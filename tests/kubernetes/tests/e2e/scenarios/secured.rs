@@ -1,6 +1,6 @@
-//! Uses a new closed cluster as its people do: an application, the plugin, the laboratory and a backup.
+//! Uses a new secured cluster as its people do: an application, the plugin, the laboratory and a backup.
 //! Invariant: nothing that people pass around contains a token or a private key.
-//! Not here: changing keys while the cluster serves (`keys`), and `helm test`, whose cluster is closed too (`chart`).
+//! Not here: changing credentials while the cluster serves (`credentials`), and `helm test`, whose cluster is closed too (`chart`).
 
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ pub fn used(_: &Operator) {
     clear_text(&site);
     developer(&site);
     completed(&site, "load");
-    lab::on_a_closed_cluster(&site, SECURITY);
+    lab::on_a_secured_cluster(&site, SECURITY);
     if let Some(directories) = backup::directories(&site) {
         anonymous(&site);
         restored(&site, &directories);

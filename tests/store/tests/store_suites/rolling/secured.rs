@@ -16,7 +16,7 @@ const MANIFEST: &str = "{apiVersion: driftkv.io/v1alpha1, kind: KVCluster, metad
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the programs of release 0.3.0: make test T=rolling"]
-async fn a_closed_cluster_is_upgraded_under_load_and_keeps_its_credentials() {
+async fn a_secured_cluster_is_upgraded_under_load_and_keeps_its_credentials() {
     let _alone = crate::HEAVY.lock().await;
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name).display().to_string();

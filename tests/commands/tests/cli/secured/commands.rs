@@ -1,4 +1,4 @@
-//! Tests the commands on a closed cluster of `up`: with no flag, as a user, and with wrong credentials.
+//! Tests the commands on a secured cluster of `up`: with no flag, as a user, and with wrong credentials.
 
 use std::fs;
 
@@ -117,7 +117,7 @@ fn experiment(cluster: &str) -> String {
 }
 
 #[test]
-fn an_experiment_runs_on_a_closed_cluster_of_its_own_or_of_others() {
+fn an_experiment_runs_on_a_secured_cluster_of_its_own_or_of_others() {
     let up = Up::start(&secured(1, SHOP));
     let (here, mut secrets) = (up.directory.path(), Secrets::default());
     secrets.note(&here.join(".driftkv"));

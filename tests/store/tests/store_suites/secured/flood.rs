@@ -1,4 +1,4 @@
-//! One user floods a closed cluster, while another one works.
+//! One user floods a secured cluster, while another one works.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -98,7 +98,7 @@ fn peak_mib(node: &NodeProcess) -> u64 {
 async fn a_modest_user_is_served_and_memory_stays_bounded() {
     let _alone = crate::HEAVY.lock().await;
     let keyring = keyring();
-    let cluster = Cluster::start(keyring.close(Shape::of(3).with("--connections-max", "128"))).await;
+    let cluster = Cluster::start(keyring.secure(Shape::of(3).with("--connections-max", "128"))).await;
     let (large, mut floods) = (Bytes::from(vec![7; 1 << 20]), JoinSet::new());
     let callers = |name| Vec::from_iter(cluster.nodes.iter().map(|node| Caller::new(&keyring, name, node)));
     let (greedy, modest, mut connections) = (callers("greedy"), callers("modest"), Vec::new());
@@ -140,7 +140,7 @@ async fn a_modest_user_is_served_and_memory_stays_bounded() {
 #[tokio::test]
 async fn a_removed_user_loses_its_connections_and_each_of_its_wide_pages_was_audited() {
     let mut keyring = keyring();
-    let cluster = Cluster::start(keyring.close(one_node().with("--connections-max", "16"))).await;
+    let cluster = Cluster::start(keyring.secure(one_node().with("--connections-max", "16"))).await;
     let node = &cluster.nodes[0];
     let client = keyring.connector("greedy").client(vec![node.client.to_string()]).unwrap();
     let page_token = [&[1][..], &[0; 16]].concat().into();

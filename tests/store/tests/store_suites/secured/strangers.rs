@@ -23,7 +23,7 @@ async fn is_closed_soon(stream: &mut (impl AsyncRead + Unpin)) -> bool {
 #[tokio::test]
 async fn a_user_cannot_make_up_a_page_token() {
     let keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let shop = keyring.connector("shop").client([cluster.nodes[0].client.to_string()]).unwrap();
     for key in ["a", "b", "c"] {
         shop.put("carts", key, "v", PutOptions::default()).await.unwrap();
@@ -57,7 +57,7 @@ async fn a_user_cannot_make_up_a_page_token() {
 async fn connections_without_an_accepted_call_give_way_to_each_other_and_not_to_users() {
     crate::connections::allow_many_files(1_200);
     let keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let address = cluster.nodes[0].client;
     let session = keyring.connector("shop").session(&address.to_string(), 1).await.unwrap();
     let mut strangers = Vec::new();
@@ -78,7 +78,7 @@ async fn connections_without_an_accepted_call_give_way_to_each_other_and_not_to_
 #[tokio::test]
 async fn a_stolen_key_loses_its_connection_when_the_ca_is_replaced() {
     let mut keyring = Keyring::new(spec(Required));
-    let cluster = Cluster::start(keyring.close(one_node())).await;
+    let cluster = Cluster::start(keyring.secure(one_node())).await;
     let stolen = keyring.keys.node_files();
     let identity = tls::identity(stolen.get(CERTIFICATE).unwrap(), stolen.get(KEY).unwrap()).unwrap();
     let thief = Tls::new(tls::roots(&keyring.keys.ca_pem()).unwrap(), Some(identity)).unwrap();

@@ -1,4 +1,4 @@
-//! Tests closed clusters without Kubernetes. This file has what those tests share.
+//! Tests secured clusters without Kubernetes. This file has what those tests share.
 
 mod commands;
 mod foreign;

@@ -52,7 +52,7 @@ async fn a_full_bucket_takes_overwrites_and_deletes_and_stays_full_after_a_resta
 async fn a_users_quota_spans_its_buckets_and_the_nodes_and_binds_nobody_else() {
     let users = vec![UserSpec { max_keys: Some(200), ..user("shop", &[], &["orders-*"]) }, user("other", &[], &["*"])];
     let mut keyring = Keyring::new(SecuritySpec { users, ..SecuritySpec::default() });
-    let cluster = Cluster::start(keyring.close(Shape::of(5))).await;
+    let cluster = Cluster::start(keyring.secure(Shape::of(5))).await;
     let [shop, other] = ["shop", "other"]
         .map(|name| keyring.connector(name).client(vec![cluster.nodes[0].client.to_string()]).unwrap());
     let mut refused = Vec::new();
