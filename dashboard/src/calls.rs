@@ -11,7 +11,7 @@ mod request;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use driftkv_json::words;
+use driftkv_json::encoding;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
@@ -90,7 +90,7 @@ fn bytes(field: &str, text: Option<String>, base64: Option<String>) -> Result<Op
     match (text, base64) {
         (Some(_), Some(_)) => Err(Problem::invalid(format!("The call has both {field} and {field}Base64."))),
         (None, Some(word)) => {
-            words::to_bytes(&word).map(Some).map_err(|_| Problem::invalid(format!("The {field} is not in base64.")))
+            encoding::to_bytes(&word).map(Some).map_err(|_| Problem::invalid(format!("The {field} is not in base64.")))
         }
         (text, None) => Ok(text.map(Bytes::from)),
     }

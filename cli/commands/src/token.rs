@@ -4,7 +4,7 @@
 use std::ffi::OsStr;
 
 use bytes::Bytes;
-pub use driftkv_json::words::{of_bytes, of_context, of_request_id, to_bytes, to_context};
+pub use driftkv_json::encoding::{of_bytes, of_context, of_request_id, to_bytes, to_context};
 use driftkv_proto::REQUEST_ID_BYTES;
 
 use crate::error::Failure;
@@ -42,7 +42,7 @@ pub fn to_request_id(text: &str) -> Result<Bytes, Failure> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use driftkv_json::words::of_read_context;
+    use driftkv_json::encoding::of_read_context;
 
     use super::{new_request_id, of_context, of_request_id, to_context, to_request_id};
 

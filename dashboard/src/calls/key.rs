@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use driftkv_admin::inspect::{self, Inspection, Reply};
 use driftkv_admin::{AdminClient, AdminEndpoint, Error, ask_through, ring};
-use driftkv_json::words;
+use driftkv_json::encoding;
 use driftkv_proto::BUCKET_DEFAULT;
 use driftkv_proto::v1::{InspectRequest, Member};
 use driftkv_user_io::shell::quoted;
@@ -53,7 +53,7 @@ impl Key {
 /// A key or a name for a shell. It is in base64, with this `flag`, if it could not be an operand otherwise.
 pub fn operand(bytes: &[u8], flag: &str) -> (String, String) {
     match bytes.contains(&0) || bytes.starts_with(b"-") {
-        true => (quoted(words::of_bytes(bytes)), flag.to_owned()),
+        true => (quoted(encoding::of_bytes(bytes)), flag.to_owned()),
         false => (quoted(bytes), String::new()),
     }
 }

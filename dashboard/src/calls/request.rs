@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use driftkv_client::{Client, GetOptions, KvError, MapUpdate, PutOptions};
-use driftkv_json::{MapRead, Read, Written, words};
+use driftkv_json::{MapRead, Read, Written, encoding};
 use driftkv_proto::v1;
 use driftkv_user_io::shell::quoted;
 
@@ -70,7 +70,7 @@ impl Order {
             return Err(Problem::invalid("A put needs a value."));
         }
         let context = request.context.filter(|word| !word.is_empty() && matches!(op, Op::Put | Op::Delete));
-        let context = context.map(|word| words::to_context(&word)).transpose();
+        let context = context.map(|word| encoding::to_context(&word)).transpose();
         let context = context.map_err(|_| Problem::invalid("This is not the context of a get."))?;
         let intent = match (op, request.intent) {
             (Op::Put, Some(Intent::AddSibling)) => v1::Intent::AddSibling,
@@ -139,7 +139,7 @@ impl Order {
         };
         let command = line(&(words + &key_flags + &self.flags(context_flag)));
         match is_piped && matches!(self.op, Op::Put | Op::MapPut) {
-            true => format!("echo {} | base64 -d | {command}", words::of_bytes(&self.value)),
+            true => format!("echo {} | base64 -d | {command}", encoding::of_bytes(&self.value)),
             false => command,
         }
     }
@@ -155,7 +155,7 @@ impl Order {
                 .then(|| format!(" --mode {}", word(mode.as_str_name(), "READ_MODE_"))),
             (self.op == Op::Put && *intent != v1::Intent::WithContext)
                 .then(|| format!(" --intent {}", word(intent.as_str_name(), "INTENT_"))),
-            self.has_context.then(|| format!(" {context_flag}={}", words::of_read_context(context))),
+            self.has_context.then(|| format!(" {context_flag}={}", encoding::of_read_context(context))),
         ];
         flags.into_iter().flatten().collect()
     }

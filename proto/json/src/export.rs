@@ -6,7 +6,7 @@ use bytes::Bytes;
 use driftkv_proto::v1;
 use serde_json::{Map, Value};
 
-use crate::{Entry, Key, fields, printable, words};
+use crate::{Entry, Key, encoding, fields, printable};
 
 /// A key with its values, or with its map. Exactly one of the two lists is empty.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl ExportLine<'_> {
 fn sibling((value, expires_at_ms): &(Bytes, u64)) -> Map<String, Value> {
     let (field, text) = match std::str::from_utf8(value) {
         Ok(text) if !text.contains('\0') => ("value", text.to_owned()),
-        _ => ("valueBase64", words::of_bytes(value)),
+        _ => ("valueBase64", encoding::of_bytes(value)),
     };
     let mut fields = Map::from_iter([(field.to_owned(), text.into())]);
     fields.extend((*expires_at_ms > 0).then(|| ("expiresAtMs".to_owned(), (*expires_at_ms).into())));

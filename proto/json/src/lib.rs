@@ -3,10 +3,10 @@
 //!
 //! Invariant: bytes that are text stand in a field such as `key`, and all others in `keyBase64`.
 
+pub mod encoding;
 mod export;
 mod replies;
 mod update;
-pub mod words;
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

@@ -4,7 +4,7 @@ use driftkv_proto::v1;
 use driftkv_proto::v1::entry::What;
 use serde::Serialize;
 
-use crate::words;
+use crate::encoding;
 
 /// A key in its bucket.
 #[derive(Clone, Debug, Serialize)]
@@ -219,13 +219,13 @@ impl Read {
     /// The reply to a get of `key`.
     pub fn new(key: Key, reply: &v1::GetReply) -> Read {
         let sibling = |sibling: &v1::Sibling| Sibling {
-            request_id: Some(words::of_request_id(&sibling.request_id)),
+            request_id: Some(encoding::of_request_id(&sibling.request_id)),
             ..Sibling::new(&sibling.value, sibling.expires_at_ms)
         };
         Read {
             key,
             siblings: reply.siblings.iter().map(sibling).collect(),
-            context: words::of_read_context(&reply.context),
+            context: encoding::of_read_context(&reply.context),
             achieved: achieved(reply.achieved),
             by: reply.by.as_ref().map(answerer),
         }
@@ -244,12 +244,12 @@ impl Written {
     pub fn new(key: Key, reply: &v1::PutReply) -> Written {
         Written {
             key,
-            context: words::of_context(&reply.context),
+            context: encoding::of_context(&reply.context),
             sibling_count: reply.siblings,
             achieved: achieved(reply.achieved),
             by: reply.by.as_ref().map(answerer),
             was_applied: reply.was_applied,
-            request_id: words::of_request_id(&reply.request_id),
+            request_id: encoding::of_request_id(&reply.request_id),
         }
     }
 }
@@ -265,7 +265,7 @@ impl MapRead {
 impl MapWritten {
     /// The reply to an update of the map `key`.
     pub fn new(key: Key, reply: &v1::MapReply) -> MapWritten {
-        let request_id = words::of_request_id(&reply.request_id);
+        let request_id = encoding::of_request_id(&reply.request_id);
         MapWritten { map: MapRead::new(key, reply), was_applied: reply.was_applied, request_id }
     }
 }
@@ -273,7 +273,8 @@ impl MapWritten {
 impl Entry {
     /// One field or counter. A zero byte makes its name or value count as no text.
     pub fn new(entry: &v1::Entry) -> Entry {
-        let spelt = |bytes: &[u8]| if bytes.contains(&0) { (None, Some(words::of_bytes(bytes))) } else { spelt(bytes) };
+        let spelt =
+            |bytes: &[u8]| if bytes.contains(&0) { (None, Some(encoding::of_bytes(bytes))) } else { spelt(bytes) };
         let (name, name_base64) = spelt(&entry.name);
         let ((value, value_base64), count) = match &entry.what {
             Some(What::Value(value)) => (spelt(value), None),
@@ -287,7 +288,7 @@ impl Entry {
 impl Page {
     /// The reply to a listing.
     pub fn new(reply: &v1::ListReply) -> Page {
-        let next_page_token = Some(words::of_context(&reply.next_page_token)).filter(|token| !token.is_empty());
+        let next_page_token = Some(encoding::of_context(&reply.next_page_token)).filter(|token| !token.is_empty());
         Page { keys: reply.keys.iter().map(listed).collect(), next_page_token }
     }
 }
@@ -307,7 +308,7 @@ fn listed(listed: &v1::ListedKey) -> Listed {
 fn spelt(bytes: &[u8]) -> (Option<String>, Option<String>) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (Some(text.to_owned()), None),
-        Err(_) => (None, Some(words::of_bytes(bytes))),
+        Err(_) => (None, Some(encoding::of_bytes(bytes))),
     }
 }
 

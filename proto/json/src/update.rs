@@ -11,7 +11,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::words;
+use crate::encoding;
 
 const CHANGES_MAX: usize = 1_000;
 
@@ -73,7 +73,7 @@ impl Change {
 fn bytes(field: &str, text: Option<String>, base64: Option<String>) -> Result<Option<Bytes>, String> {
     match (text, base64) {
         (Some(_), Some(_)) => Err(format!("it has both `{field}` and `{field}Base64`")),
-        (None, Some(word)) => words::to_bytes(&word).map(Some).map_err(|_| format!("`{field}Base64` is not base64")),
+        (None, Some(word)) => encoding::to_bytes(&word).map(Some).map_err(|_| format!("`{field}Base64` is not base64")),
         (text, None) => Ok(text.map(Bytes::from)),
     }
 }

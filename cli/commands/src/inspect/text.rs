@@ -2,7 +2,7 @@
 //! Invariant: names and values reach the terminal only through `style`, which escapes them.
 
 use driftkv_admin::inspect::{Agreement, Dot, Held, Inspection, Outcome, Replica, Role, Write};
-use driftkv_json::words;
+use driftkv_json::encoding;
 use serde_json::Value;
 
 use crate::key::Key;
@@ -134,7 +134,7 @@ fn shown_entry(entry: &Value, indent: usize) -> String {
 }
 
 fn bytes(text: Option<&str>, base64: Option<&str>) -> Option<Vec<u8>> {
-    text.map(Vec::from).or_else(|| words::to_bytes(base64?).ok().map(Vec::from))
+    text.map(Vec::from).or_else(|| encoding::to_bytes(base64?).ok().map(Vec::from))
 }
 
 fn dots(dots: &[Dot]) -> String {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use driftkv_json::{Entry, words};
+use driftkv_json::{Entry, encoding};
 use driftkv_proto::v1::{self, HeldState, HeldWrite, Layout};
 use serde::Serialize;
 
@@ -208,7 +208,7 @@ fn spelt(bytes: &[u8], is_cut: bool) -> (Option<String>, Option<String>) {
     let length = match std::str::from_utf8(bytes) {
         Ok(text) => text.len(),
         Err(error) if is_cut && error.error_len().is_none() => error.valid_up_to(),
-        Err(_) => return (None, Some(words::of_bytes(bytes))),
+        Err(_) => return (None, Some(encoding::of_bytes(bytes))),
     };
     (bytes.get(..length).map(|text| String::from_utf8_lossy(text).into_owned()), None)
 }

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use driftkv_json::{self as json, words};
+use driftkv_json::{self as json, encoding};
 use driftkv_proto::v1;
 use tonic::Code;
 
@@ -68,7 +68,7 @@ impl Asked<'_> {
         // The whole value is never a wrong answer, so a malformed list matches nothing.
         let unwanted = Tags::read(Header::IfNoneMatch, &self.head.headers).unwrap_or_default();
         let read = self.kv.get(info(self.head), reading(&self.target)).await?;
-        let context = words::of_read_context(&read.reply.context);
+        let context = encoding::of_read_context(&read.reply.context);
         let status = match read.reply.siblings.len() {
             0 => StatusCode::NOT_FOUND,
             1 => StatusCode::OK,
@@ -105,7 +105,7 @@ impl Asked<'_> {
             false => StatusCode::NO_CONTENT.into_response(),
         };
         let is_tag = self.shared.has_leader() && self.call == Call::Put;
-        Ok(reply::with_context(response, words::of_context(&written.context), is_tag))
+        Ok(reply::with_context(response, encoding::of_context(&written.context), is_tag))
     }
 
     /// Tries one tag after the other. A value never returns, so at most one of them can succeed.
@@ -133,7 +133,7 @@ impl Asked<'_> {
         for _ in 0..READS_MAX {
             let get = v1::GetRequest { mode: v1::ReadMode::Linearizable.into(), ..reading(&self.target) };
             let read = self.kv.get(info(self.head.clone()), get).await.map_err(refused)?.reply;
-            let matches = !read.siblings.is_empty() && tags.matches(Some(&words::of_read_context(&read.context)));
+            let matches = !read.siblings.is_empty() && tags.matches(Some(&encoding::of_read_context(&read.context)));
             if matches != (header == Header::IfMatch) {
                 return Err(conditions::failed(header).of_match(write.is_retry));
             }

@@ -3,7 +3,7 @@
 
 use axum::http::{HeaderMap, StatusCode};
 use bytes::Bytes;
-use driftkv_json::words;
+use driftkv_json::encoding;
 
 use super::{Header, Problem};
 
@@ -56,7 +56,7 @@ impl Tags {
 
 /// The context that a tag stands for, if it can be one of ours.
 pub fn context_of(tag: &str) -> Option<Bytes> {
-    words::to_context(tag).ok().filter(|context| !context.is_empty())
+    encoding::to_context(tag).ok().filter(|context| !context.is_empty())
 }
 
 /// The refusal of a request whose condition is false.

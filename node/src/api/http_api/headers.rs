@@ -4,7 +4,7 @@
 use axum::http::header::{ACCEPT, CONTENT_ENCODING, CONTENT_RANGE, IF_MATCH, TRANSFER_ENCODING};
 use axum::http::{HeaderMap, Method, StatusCode};
 use bytes::Bytes;
-use driftkv_json::words;
+use driftkv_json::encoding;
 use driftkv_proto::REQUEST_ID_BYTES;
 use driftkv_proto::v1::Intent;
 use ring::digest;
@@ -108,7 +108,7 @@ impl Write {
 fn read_context(text: &str, has_leader: bool) -> Result<Bytes, Problem> {
     // A leader gives out no empty context, and would take one as leave to replace anything.
     let context =
-        words::to_context(text).ok().filter(|context| !context.is_empty() || (!has_leader && text == "empty"));
+        encoding::to_context(text).ok().filter(|context| !context.is_empty() || (!has_leader && text == "empty"));
     let why = "Driftkv-Context: it is not from this cluster; read the key again and use the context of that answer";
     context.ok_or_else(|| Problem::new(StatusCode::BAD_REQUEST, "BAD_CONTEXT", why))
 }

@@ -4,7 +4,7 @@
 
 use axum::http::Uri;
 use bytes::Bytes;
-use driftkv_json::words;
+use driftkv_json::encoding;
 use driftkv_proto::{TTL_MS_MAX, v1};
 use driftkv_user_io::duration;
 
@@ -124,7 +124,7 @@ impl Target {
             (Parameter::Mode, _) => return Err(wrong("eventual, monotonic or linearizable")),
             (Parameter::Prefix, _) => self.prefix = value.clone(),
             (Parameter::PageToken, _) => {
-                self.page_token = words::to_bytes(text).map_err(|_| wrong("the nextPageToken of the last page"))?;
+                self.page_token = encoding::to_bytes(text).map_err(|_| wrong("the nextPageToken of the last page"))?;
             }
             (Parameter::Values, _) => self.with_values = text.parse().map_err(|_| wrong("true or false"))?,
             (Parameter::Base64, "key" | "bucket" | "both") => {
@@ -139,7 +139,7 @@ impl Target {
     fn read_path(&mut self, path: &str) -> Result<(), String> {
         let mut parts = path.splitn(3, '/');
         let read = |what: &str, part: Option<&str>, is_base64: bool| match decoded(part.unwrap_or_default()) {
-            Ok(bytes) if is_base64 => words::to_bytes(&String::from_utf8_lossy(&bytes))
+            Ok(bytes) if is_base64 => encoding::to_bytes(&String::from_utf8_lossy(&bytes))
                 .map_err(|_| format!("the {what} is not base64, although the parameter base64 says so")),
             bytes => bytes.map_err(|why| format!("the {what}: {why}")),
         };
