@@ -163,7 +163,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 41] = [
+const SCRIPTED: [(Bug, Invariant, &str); 42] = [
     (
         Bug::NewsReplacedUnread,
         Invariant::RetriesAreRecognised,
