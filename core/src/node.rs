@@ -49,13 +49,13 @@ use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::Lead;
 use crate::serve::listing::ListOp;
-use crate::serve::pace::Pace;
 use crate::serve::quotas::Quotas;
 use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Hold, Outbox};
+use crate::shared::pace::Pace;
 use crate::shared::peers::Peers;
 pub use reads::{Reads, Wanted};
 

@@ -6,14 +6,14 @@
 //! - `maps`: what coordinator and leader share when they serve a map
 //! - `listing`: all keys, in the order of the ring
 //! - `quotas`: how much buckets and users may store
-//! - `room`, `pace`: which requests the disk and the time still allow; `hedge`: when a get asks one more owner
+//! - `room`: which requests the disk still allows
+//! - `hedge`: when a get asks one more owner
 
 pub(crate) mod coordinator;
 pub(crate) mod hedge;
 pub(crate) mod lead;
 pub(crate) mod listing;
 mod maps;
-pub(crate) mod pace;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
 pub(crate) mod replica;

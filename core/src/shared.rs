@@ -6,6 +6,7 @@
 //! - `outbox`, `operation`: what every protocol sends and reports through, and whose each operation is
 //! - `standing`, `members`, `partitions`, `peers`: whether this node may serve, who else is there, who owns
 //!   what, and who is reachable
+//! - `pace`: how fast requests end
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
 //!
 //! Invariant: nothing here calls a protocol.
@@ -16,6 +17,7 @@ mod members;
 pub mod message;
 pub(crate) mod operation;
 pub(crate) mod outbox;
+pub(crate) mod pace;
 mod partitions;
 pub(crate) mod peers;
 pub(crate) mod rows;
