@@ -10,6 +10,7 @@
 //! Not here: the rules of the votes (`chain`), how all members get the layout that was chosen
 //! (`change/spread`), and what a new layout does (`bootstrap`).
 
+mod consent;
 mod spread;
 
 use std::collections::{BTreeSet, VecDeque};

@@ -9,7 +9,6 @@
 //! Invariant: all that a move needs is in the layout or on the disk of its joiner. So it goes on after any
 //! crash.
 
-mod consent;
 mod copy;
 mod former;
 mod requests;
