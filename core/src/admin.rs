@@ -3,6 +3,7 @@
 
 use crate::base::id::Key;
 use crate::base::store::{Entry, Store, StoreError};
+use crate::cluster::backup;
 use crate::cluster::change::Ask;
 use crate::data::causality::State;
 use crate::data::held::Held;
@@ -50,7 +51,7 @@ impl Node {
                 let Some(reply) = self.propose(store, ask) else { return Ok(()) };
                 reply
             }
-            AdminRequest::Hold { id, for_ms } => self.on_hold(store, id, for_ms),
+            AdminRequest::Hold { id, for_ms } => backup::on_hold(store, &mut self.shared, id, for_ms),
             AdminRequest::Restore { nodes, accepts_loss } => self.on_restore(store, &nodes, accepts_loss)?,
             AdminRequest::List(list) => return self.start_list(store, token, list),
             AdminRequest::Status => {
@@ -112,7 +113,7 @@ impl Node {
         let state = match (&self.shared.layout, self.shared.not_ready()) {
             _ if self.shared.halted.is_some() => NodeState::Halted,
             (None, _) => NodeState::Empty,
-            _ if self.is_stopping => NodeState::Stopping,
+            _ if self.shared.is_stopping => NodeState::Stopping,
             _ if self.shared.restoring().is_some() => NodeState::Restoring,
             _ if self.is_retired() => NodeState::Retired,
             _ if self.shared.is_former() => NodeState::Retiring,
@@ -140,7 +141,7 @@ impl Node {
             quotas: self.quotas.usage(&self.shared),
             mark: self.shared.outbox.mark,
             restore_floor: self.reaping.restore_floor,
-            hold: self.hold,
+            hold: self.shared.hold,
             restoring: self.shared.restoring(),
             partitions_dirty: self.antientropy.count_dirty(),
             keys: self.antientropy.trees.keys(),

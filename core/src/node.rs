@@ -33,6 +33,7 @@ use crate::base::recent::Recent;
 pub use crate::base::settings::Settings;
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
+use crate::cluster::backup;
 use crate::cluster::bootstrap::settings_by_layout;
 use crate::cluster::change::Chain;
 use crate::cluster::fence::RollbackFence;
@@ -55,7 +56,6 @@ use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
 use crate::shared::operation::Operation;
 use crate::shared::outbox::{Hold, Outbox};
-use crate::shared::pace::Pace;
 use crate::shared::peers::Peers;
 pub use reads::{Reads, Wanted};
 
@@ -74,7 +74,6 @@ pub struct Node {
     pub(crate) lead: Lead,
     pub(crate) moves: Moves,
     pub(crate) reaping: Reaping,
-    pub(crate) hold: Option<BackupHold>,
     pub(crate) lists: BTreeMap<u64, ListOp>,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
@@ -87,8 +86,6 @@ pub struct Node {
     /// Operations whose client has its answer, and which go on until every replica has the write or
     /// the repair.
     pub(crate) answered: BTreeSet<u64>,
-    pub(crate) is_stopping: bool,
-    pub(crate) pace: Pace,
     pub(crate) hedge: Hedge,
     pub(crate) room: Room,
     pub(crate) quotas: Quotas,
@@ -124,20 +121,18 @@ impl Node {
             lead: Lead::default(),
             healing: Healing::default(),
             moves: Moves::default(),
-            hold: BackupHold::load(store)?,
             lists: BTreeMap::new(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
             forwards: BTreeMap::new(),
             forwarded_here: Recent::default(),
             answered: BTreeSet::new(),
-            is_stopping: false,
-            pace: Pace::default(),
             hedge: Hedge::default(),
             room: Room::default(),
             local_acks: VecDeque::new(),
             held: Vec::new(),
         };
+        node.shared.hold = BackupHold::load(store)?;
         node.shared.halted = RollbackFence::why_halted(store)?;
         node.load_mark(store)?;
         node.load_layout(store)?;
@@ -282,7 +277,7 @@ impl Node {
     /// Whether the node takes client requests: it has a layout that names it, has passed the
     /// rollback fence, and is not stopping.
     pub fn is_serving(&self) -> bool {
-        !self.is_stopping && self.shared.not_ready().is_none()
+        !self.shared.is_stopping && self.shared.not_ready().is_none()
     }
 
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
@@ -293,7 +288,7 @@ impl Node {
     /// Stops taking client requests. Operations under way go on until [`Node::is_idle`]; then call
     /// [`Node::finish`].
     pub fn begin_stop(&mut self) {
-        if !std::mem::replace(&mut self.is_stopping, true) {
+        if !std::mem::replace(&mut self.shared.is_stopping, true) {
             self.hand_over();
         }
     }
@@ -363,7 +358,7 @@ impl Node {
         if request.is_retry() && !planted(Bug::RetryRefusedForCertain) {
             self.shared.outbox.doubt(token);
         }
-        if self.is_stopping {
+        if self.shared.is_stopping {
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));
         } else if let Some(why) = self.shared.not_ready() {
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::NotReady(why.to_owned())));
@@ -397,7 +392,7 @@ impl Node {
         if self.shared.halted.is_some() || self.shared.restoring().is_some() {
             return Ok(());
         }
-        self.tick_hold(store);
+        backup::tick_hold(store, &mut self.shared);
         self.hints.notice_losses(store)?;
         for (op, to) in self.tick_stamps(store) {
             self.repeat_request(op, to);
@@ -418,7 +413,7 @@ impl Node {
         }
         let is_ready = self.shared.not_ready().is_none();
         let Some(ring) = &self.shared.ring else { return Ok(()) };
-        if (is_ready || (self.shared.is_former() && planted(Bug::LostNodeHandsOver))) && self.hold.is_none() {
+        if (is_ready || (self.shared.is_former() && planted(Bug::LostNodeHandsOver))) && self.shared.hold.is_none() {
             self.hints.tick(store, &mut self.shared.outbox, (&self.shared.peers, ring, &self.covered))?;
         }
         if !is_ready {
@@ -436,7 +431,7 @@ impl Node {
         let timeout_ms = at.until(self.shared.deadline(at, request.timeout_ms()));
         // Without a leader, or during a pause, nothing can end. That says nothing about how much this node can do.
         let in_flight = self.in_flight().saturating_sub(self.lead.parked_count() + self.reaping.pauses.waiting_count());
-        self.pace.is_hopeless(self.shared.now(), at, timeout_ms, in_flight)
+        self.shared.pace.is_hopeless(self.shared.now(), at, timeout_ms, in_flight)
     }
 }
 

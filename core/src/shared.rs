@@ -6,7 +6,7 @@
 //! - `outbox`, `operation`: what every protocol sends and reports through, and whose each operation is
 //! - `standing`, `members`, `partitions`, `peers`: whether this node may serve, who else is there, who owns
 //!   what, and who is reachable
-//! - `pace`: how fast requests end
+//! - `respond`, `pace`: how requests are answered, and how fast
 //! - `rows`, `forwarded`: by which row of the layout a request goes, and the bytes of a forwarded one
 //!
 //! Invariant: nothing here calls a protocol.
@@ -20,6 +20,7 @@ pub(crate) mod outbox;
 pub(crate) mod pace;
 mod partitions;
 pub(crate) mod peers;
+mod respond;
 pub(crate) mod rows;
 mod standing;
 
@@ -34,9 +35,10 @@ use crate::base::time::Time;
 use crate::base::timers::Timers;
 use crate::placement::layout::{Layout, Leader};
 use crate::placement::ring::Ring;
-use effect::{Effect, Origin};
+use effect::{BackupHold, Effect, Origin};
 use operation::Operation;
 use outbox::{Hold, Outbox};
+use pace::Pace;
 use peers::Peers;
 
 /// The part of a node that belongs to no single protocol.
@@ -52,7 +54,12 @@ pub(crate) struct Shared {
     pub(crate) opened: Vec<Operation>,
     /// The commit that holds the boot count. Nothing leaves before it is synced.
     pub(crate) boot_commit: CommitNo,
+    pub(crate) pace: Pace,
     pub(crate) has_passed_fence: bool,
+    /// Whether this node is shutting down, and takes no more requests.
+    pub(crate) is_stopping: bool,
+    /// The backup that keeps this node from deleting anything (`backup`).
+    pub(crate) hold: Option<BackupHold>,
     /// Whether this node is not at the address of its member. It may be a copy.
     pub(crate) is_displaced: bool,
     /// Why this incarnation must not serve again (`fence`).
@@ -75,7 +82,10 @@ impl Shared {
             timers: Timers::default(),
             opened: Vec::new(),
             boot_commit: CommitNo(u64::MAX),
+            pace: Pace::default(),
             has_passed_fence: false,
+            is_stopping: false,
+            hold: None,
             is_displaced: false,
             halted: None,
             unvoted: None,

@@ -13,6 +13,7 @@ use crate::base::id::Incarnation;
 use crate::base::store::{Space, Store, StoreError};
 use crate::node::Node;
 use crate::placement::layout::{Layout, Restored};
+use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, BackupHold};
 use crate::shared::message::{Envelope, Message};
 use crate::shared::outbox::Hold;
@@ -30,42 +31,6 @@ impl BackupHold {
 }
 
 impl Node {
-    /// Begins, prolongs or ends a hold.
-    pub(crate) fn on_hold(&mut self, store: &mut dyn Store, id: u64, for_ms: u64) -> AdminReply {
-        if let Some(why) = self.shared.not_ready() {
-            return AdminReply::Refused(format!("this node cannot hold: {why}"));
-        }
-        if id == 0 || for_ms > HOLD_MS_MAX {
-            return AdminReply::Refused("a hold needs an id other than 0, and lasts for a day at most".to_owned());
-        }
-        if let Some(other) = self.hold.filter(|hold| hold.id != id) {
-            let seconds = other.until_ms.saturating_sub(self.shared.wall_ms()).div_ceil(1_000);
-            return AdminReply::Refused(format!(
-                "hold {:016x} lasts for {seconds} s more; wait, or release it",
-                other.id
-            ));
-        }
-        self.set_hold(store, (for_ms > 0).then(|| BackupHold { id, until_ms: self.shared.wall_ms() + for_ms }));
-        AdminReply::Held(self.hold)
-    }
-
-    /// Order: the note goes before anything else is deleted. So a copy that shows it lacks nothing, whatever
-    /// the clock did.
-    pub(crate) fn tick_hold(&mut self, store: &mut dyn Store) {
-        if self.hold.is_some_and(|hold| hold.until_ms <= self.shared.wall_ms()) {
-            self.set_hold(store, None);
-        }
-    }
-
-    pub(crate) fn set_hold(&mut self, store: &mut dyn Store, hold: Option<BackupHold>) {
-        let place = Bytes::from_static(HOLD);
-        match hold {
-            Some(hold) => store.put(Space::Meta, place, [hold.id, hold.until_ms].map(u64::to_be_bytes).concat().into()),
-            None => store.delete(Space::Meta, place),
-        }
-        self.hold = hold;
-    }
-
     pub(crate) fn on_restore(
         &mut self,
         store: &mut dyn Store,
@@ -113,4 +78,37 @@ impl Node {
         }
         Ok(())
     }
+}
+
+/// Begins, prolongs or ends a hold.
+pub(crate) fn on_hold(store: &mut dyn Store, shared: &mut Shared, id: u64, for_ms: u64) -> AdminReply {
+    if let Some(why) = shared.not_ready() {
+        return AdminReply::Refused(format!("this node cannot hold: {why}"));
+    }
+    if id == 0 || for_ms > HOLD_MS_MAX {
+        return AdminReply::Refused("a hold needs an id other than 0, and lasts for a day at most".to_owned());
+    }
+    if let Some(other) = shared.hold.filter(|hold| hold.id != id) {
+        let seconds = other.until_ms.saturating_sub(shared.wall_ms()).div_ceil(1_000);
+        return AdminReply::Refused(format!("hold {:016x} lasts for {seconds} s more; wait, or release it", other.id));
+    }
+    set_hold(store, shared, (for_ms > 0).then(|| BackupHold { id, until_ms: shared.wall_ms() + for_ms }));
+    AdminReply::Held(shared.hold)
+}
+
+/// Order: the note goes before anything else is deleted. So a copy that shows it lacks nothing, whatever
+/// the clock did.
+pub(crate) fn tick_hold(store: &mut dyn Store, shared: &mut Shared) {
+    if shared.hold.is_some_and(|hold| hold.until_ms <= shared.wall_ms()) {
+        set_hold(store, shared, None);
+    }
+}
+
+pub(crate) fn set_hold(store: &mut dyn Store, shared: &mut Shared, hold: Option<BackupHold>) {
+    let place = Bytes::from_static(HOLD);
+    match hold {
+        Some(hold) => store.put(Space::Meta, place, [hold.id, hold.until_ms].map(u64::to_be_bytes).concat().into()),
+        None => store.delete(Space::Meta, place),
+    }
+    shared.hold = hold;
 }

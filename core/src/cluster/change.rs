@@ -279,7 +279,7 @@ impl Node {
     fn may_vote(&mut self, from: Incarnation, version: u64) -> bool {
         let next = self.next_version();
         if version < next && next > 0 {
-            self.give_layout(from);
+            self.shared.give_layout(from);
         } else if version > next {
             self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
         }

@@ -106,7 +106,7 @@ impl Node {
     }
 
     pub(crate) fn tick_moves(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if self.hold.is_some() && !planted(Bug::HoldIgnored) {
+        if self.shared.hold.is_some() && !planted(Bug::HoldIgnored) {
             return Ok(());
         }
         if self.may_sweep() {
@@ -119,7 +119,7 @@ impl Node {
     /// When the moves want their next tick, if there are any.
     pub(crate) fn moves_wake(&self) -> Option<Time> {
         let layout =
-            self.shared.layout.as_ref().filter(|_| self.shared.not_ready().is_none() && self.hold.is_none())?;
+            self.shared.layout.as_ref().filter(|_| self.shared.not_ready().is_none() && self.shared.hold.is_none())?;
         let steward = (!layout.is_settled()).then_some(self.moves.steward.due);
         let sweep = (!self.shared.leftovers.is_empty() && self.may_sweep()).then_some(self.moves.sweep_at);
         [steward, sweep, self.moves.copies.wake(self.shared.now())].into_iter().flatten().min()

@@ -64,7 +64,7 @@ impl Node {
                 self.on_fence_answer(store, from, (asked_boot, asked_nonce), is_behind, (seen_boot, seen_commit));
             }
             Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, sender, data),
-            Message::LayoutAsk => self.give_layout(from),
+            Message::LayoutAsk => self.shared.give_layout(from),
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
             // The envelope has said it all.
             Message::LayoutHave => {}

@@ -293,7 +293,8 @@ impl Node {
         let (me, now) = (self.shared.me(), self.shared.now());
         let Some(mut tidying) = self.reaping.tidying.take_if(|tidying| tidying.poll_at <= now) else { return Ok(()) };
         let key = tidying.key.clone();
-        let own = if self.is_owner(&key) { self.pause(store, me, tidying.op, &key)? } else { PauseReport::Refused };
+        let own =
+            if self.shared.is_owner(&key) { self.pause(store, me, tidying.op, &key)? } else { PauseReport::Refused };
         match tidying.poll(&mut self.shared, own) {
             Step::Wait => {}
             Step::WriteCheckpoint => tidying.checkpoint = self.write_checkpoint(store, &tidying)?,
@@ -379,7 +380,7 @@ impl Node {
         for Candidate { key, hash, expires_ms, .. } in keys {
             self.reaping.grants.end_pauses(&key, self.shared.now());
             let may_drop =
-                self.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
+                self.shared.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
             let Some(stored) =
                 self.stored(store, &key)?.ok().flatten().filter(|stored| may_drop && stored.hash == hash)
             else {

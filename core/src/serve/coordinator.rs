@@ -14,16 +14,13 @@ use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::data::causality::{Context, Kind, Payload};
+use crate::data::causality::Context;
 use crate::data::minting::COUNTER_MAX;
 use crate::node::Node;
 use crate::placement::chain::{LEVEL, MAP_LEVEL};
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
-use crate::shared::effect::{Failure, Intent, Origin, Put, Reply, Request};
-use crate::shared::forwarded::encode_outcome;
-use crate::shared::message::Message;
-use crate::shared::outbox::Hold;
+use crate::shared::effect::{Failure, Intent, Put, Request};
 
 mod forward;
 mod get;
@@ -86,23 +83,6 @@ impl Node {
         let needed = if asked == 0 { default } else { asked };
         (self.shared.now() >= self.shared.deadline(at, timeout_ms))
             .then(|| Quorum::new(needed, true).failure(true, false))
-    }
-
-    pub(crate) fn respond(&mut self, origin: Origin, hold: Hold, outcome: Result<Reply, Failure>) {
-        let outcome = outcome.map(|mut reply| {
-            self.pace.ended();
-            // What a leader has confirmed is as new as can be.
-            reply.by().is_none().then(|| *reply.by() = self.signature(Some(0)));
-            reply
-        });
-        match origin {
-            Origin::Own => {}
-            Origin::Client(token) => self.shared.outbox.reply(hold, token, outcome),
-            Origin::Forwarded { from, op } => {
-                let outcome = encode_outcome(&outcome);
-                self.shared.outbox.send(hold, from, Message::ForwardReply { op, outcome });
-            }
-        }
     }
 
     pub(crate) fn check_key(&self, key: &Key) -> Result<(), Failure> {
@@ -177,12 +157,6 @@ impl Node {
                 old.name
             ))),
         }
-    }
-
-    /// What a checked put writes if it is minted now.
-    pub(crate) fn payload_of(&self, put: &Put) -> Payload {
-        let expires_ms = put.expires_ms(self.shared.wall_ms());
-        Payload { request: put.request, value: put.value.clone(), expires_ms, kind: Kind::Plain }
     }
 
     /// Refuses a context that covers writes which were never made. Anybody can compute the checksum

@@ -141,7 +141,7 @@ impl Node {
         let is_lost = self.is_patience_over(leader);
         if leader.is_unsafe {
             self.choose_unvoted(is_lost);
-        } else if is_lost && self.is_leader_lost() && !self.is_stopping {
+        } else if is_lost && self.is_leader_lost() && !self.shared.is_stopping {
             self.lead.lost_since = Some(self.shared.now());
             self.propose_to_lead(store);
         }
@@ -165,7 +165,7 @@ impl Node {
 
     /// The leader goes away, and has asked this node to take over.
     pub(crate) fn on_lead_take(&mut self, store: &mut dyn Store) {
-        if self.shared.leader().is_some_and(|leader| !leader.is_unsafe) && !self.is_stopping {
+        if self.shared.leader().is_some_and(|leader| !leader.is_unsafe) && !self.shared.is_stopping {
             self.propose_to_lead(store);
         }
     }

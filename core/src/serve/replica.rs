@@ -319,7 +319,7 @@ impl Node {
         op: u64,
         state_hash: u64,
     ) -> Result<(), StoreError> {
-        let Some(ring) = self.shared.ring.as_ref().filter(|_| self.hold.is_none()) else { return Ok(()) };
+        let Some(ring) = self.shared.ring.as_ref().filter(|_| self.shared.hold.is_none()) else { return Ok(()) };
         if let Some(key) = self.hints.on_ack(
             store,
             &mut self.shared.outbox,
@@ -436,7 +436,7 @@ impl Node {
 
     /// Whether this node is among the readers of `key`.
     pub fn is_owner(&self, key: &Key) -> bool {
-        self.shared.ring.as_ref().is_some_and(|ring| ring.is_primary(ring.partition_of(key), self.shared.me()))
+        self.shared.is_owner(key)
     }
 
     /// Whether a leader needs a majority to hold this state before it can show or delete it.

@@ -7,6 +7,8 @@ use crate::base::planted::{Bug, planted};
 use crate::data::causality::HybridClock;
 use crate::placement::chain::{LEVEL, MAP_LEVEL, REAP_LEVEL};
 use crate::placement::layout::{Layout, Leader};
+use crate::shared::message::Message;
+use crate::shared::outbox::Hold;
 
 impl Shared {
     pub(crate) fn cluster_id(&self) -> ClusterId {
@@ -75,5 +77,12 @@ impl Shared {
     pub(crate) fn hybrid_clock(&self, wall_ms: u64) -> HybridClock {
         let wall_ms = if planted(Bug::TimeTakenAfterRead) { self.wall_ms() } else { wall_ms };
         HybridClock { wall_ms, has_ticks: self.is_upgraded() && !planted(Bug::TimeRunsAhead) }
+    }
+
+    /// Sends the newest layout. That also tells `to` if it has missed a change.
+    pub(crate) fn give_layout(&mut self, to: Incarnation) {
+        if let Some(layout) = &self.layout {
+            self.outbox.send(Hold::Batch, to, Message::LayoutGive(layout.encode()));
+        }
     }
 }

@@ -57,4 +57,9 @@ impl Shared {
     pub(crate) fn is_sweeping(&self, partition: PartitionId) -> bool {
         self.leftovers.contains_key(&partition)
     }
+
+    /// Whether this node is among the readers of `key`.
+    pub(crate) fn is_owner(&self, key: &Key) -> bool {
+        self.is_primary(self.partition_of(key), self.me())
+    }
 }

@@ -18,7 +18,7 @@ impl Node {
             return Err("a node cannot declare itself lost; ask another member".to_owned());
         }
         let mut wish = layout.edited(order, at_ms).map_err(|error| error.to_string())?;
-        if self.hold.is_some() && !wish.decides_like(layout) {
+        if self.shared.hold.is_some() && !wish.decides_like(layout) {
             return Err("the members cannot change while a backup holds them; wait, or release the hold".to_owned());
         }
         self.check_majority(layout, &wish)?;

@@ -12,6 +12,7 @@ use super::{Acceptor, Change, RECORD, SPREAD_MS, Step};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
+use crate::cluster::backup;
 use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::shared::effect::{AdminReply, Event};
@@ -37,7 +38,7 @@ impl Node {
             self.become_novice(store);
         }
         if self.shared.restoring().is_some() {
-            self.set_hold(store, None);
+            backup::set_hold(store, &mut self.shared, None);
             self.forget_mark(store);
             self.forget_halt(store);
         }
@@ -75,14 +76,7 @@ impl Node {
         let all: Vec<Incarnation> =
             just_left.map(|former| former.incarnation).chain(self.shared.other_members()).collect();
         let me = self.shared.me();
-        all.into_iter().filter(|to| *to != me && !adopted.contains(to)).for_each(|to| self.give_layout(to));
-    }
-
-    /// Sends the newest layout. That also tells `to` if it has missed a change.
-    pub(crate) fn give_layout(&mut self, to: Incarnation) {
-        if let Some(layout) = &self.shared.layout {
-            self.shared.outbox.send(Hold::Batch, to, Message::LayoutGive(layout.encode()));
-        }
+        all.into_iter().filter(|to| *to != me && !adopted.contains(to)).for_each(|to| self.shared.give_layout(to));
     }
 
     /// Notes which layout a member has on disk. Gives it the newest one if it has missed that.
@@ -93,7 +87,7 @@ impl Node {
         }
         self.note_adopted(from, version);
         if version > 0 && version < mine && self.shared.peers.may_be_told(from, self.shared.now(), SPREAD_MS) {
-            self.give_layout(from);
+            self.shared.give_layout(from);
         }
     }
 

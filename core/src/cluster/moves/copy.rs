@@ -165,7 +165,7 @@ impl Node {
         let waiting = of.keys().filter(|p| !is_open(p) && !postponed.contains_key(p) && fits(**p));
         let due: Vec<_> = waiting.filter_map(|p| Some((*p, source_of(*p)?))).take(ASKED_MAX).collect();
         let copies = &mut self.moves.copies;
-        if copies.wake(now).is_some() || self.room.is_full() || self.is_stopping {
+        if copies.wake(now).is_some() || self.room.is_full() || self.shared.is_stopping {
             return;
         }
         let bytes_max = (rate / PARTS_A_SECOND).min(copies.flow.window() / ASKED_MAX as u64);

@@ -73,11 +73,11 @@ impl Node {
             Message::LayoutGive(bytes) => {
                 // The members may have changed again since, and a former one must know whom to ask.
                 if envelope.layout_version < layout.version {
-                    self.give_layout(from);
+                    self.shared.give_layout(from);
                 }
                 self.on_layout_give(store, from, bytes)?;
             }
-            _ if is_behind && self.moves.farewell.told.insert(from) => self.give_layout(from),
+            _ if is_behind && self.moves.farewell.told.insert(from) => self.shared.give_layout(from),
             _ => {}
         }
         Ok(())
@@ -100,7 +100,7 @@ impl Node {
             self.moves.farewell.is_retired = true;
             self.shared.outbox.observe(Event::Retired);
         } else {
-            others.into_iter().for_each(|member| self.give_layout(member));
+            others.into_iter().for_each(|member| self.shared.give_layout(member));
         }
     }
 

@@ -72,7 +72,7 @@ impl Node {
             // Order: it is noted as seen, so that a copy which arrives later is not run.
             Message::Forward { op, .. } if self.forwarded_here.insert((from, op)) => {
                 let why = "the node that was asked goes by another layout";
-                self.respond(Origin::Forwarded { from, op }, Hold::Now, Err(Failure::NotReady(why.to_owned())));
+                self.shared.respond(Origin::Forwarded { from, op }, Hold::Now, Err(Failure::NotReady(why.to_owned())));
             }
             _ => {}
         }

@@ -86,7 +86,7 @@ impl Node {
             self.shared.opened_in_batch(op);
             self.moves.steward.own = Some((op.number, own));
         }
-        let layout = self.shared.layout.as_ref().filter(|_| self.chain.is_idle() && !self.is_stopping);
+        let layout = self.shared.layout.as_ref().filter(|_| self.chain.is_idle() && !self.shared.is_stopping);
         if let Some(next) =
             layout.and_then(|layout| layout.stepped(&self.moves.steward.told, absent, self.shared.wall_ms()))
         {

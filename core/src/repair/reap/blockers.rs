@@ -13,7 +13,7 @@ pub(super) type Blockers = BTreeMap<Incarnation, (Blocker, Time)>;
 impl Node {
     /// Whether a round could succeed.
     pub(super) fn may_reap(&self) -> bool {
-        self.reaping.blockers.is_empty() && !self.is_stopping && self.room.log.takes(0)
+        self.reaping.blockers.is_empty() && !self.shared.is_stopping && self.room.log.takes(0)
     }
 
     pub(super) fn look_for_blockers(&mut self) {
@@ -27,7 +27,7 @@ impl Node {
 
     fn why_blocks(&self, member: Incarnation) -> Option<Blocker> {
         if member == self.shared.me() {
-            self.hold.map(|_| Blocker::Hold)
+            self.shared.hold.map(|_| Blocker::Hold)
         } else if !self.shared.peers.is_reachable(member) {
             Some(Blocker::Down)
         } else if self.shared.runs_old_release(member) {

@@ -173,7 +173,7 @@ impl Node {
         let hears_unstamped =
             self.shared.other_members().into_iter().any(|member| self.shared.runs_old_release(member));
         let is_same_version = self.shared.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
-        self.hold.is_none() && !hears_unstamped && (is_same_version || planted(Bug::OtherVersionGrants))
+        self.shared.hold.is_none() && !hears_unstamped && (is_same_version || planted(Bug::OtherVersionGrants))
     }
 
     /// Whether this node reads the key, and stores another state of it than the one that was offered.
@@ -214,8 +214,8 @@ impl Node {
             // The requests of a paused map have not begun.
             reaping: _,
             // These hold no state of a key.
-            shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, quotas: _, hold: _,
-            forwarded_here: _, answered: _, is_stopping: _, pace: _, hedge: _, room: _, local_acks: _,
+            shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, quotas: _,
+            forwarded_here: _, answered: _, hedge: _, room: _, local_acks: _,
         } = self;
         let mut busy = Busy::default();
         for owner in Owner::VARIANTS {

@@ -106,10 +106,10 @@ impl Node {
         let deadline = at.plus(u64::from(remaining_ms));
         if let Some(leader) = self.shared.leader() {
             let is_lost =
-                leader.incarnation != self.shared.me() || self.shared.not_ready().is_some() || self.is_stopping;
+                leader.incarnation != self.shared.me() || self.shared.not_ready().is_some() || self.shared.is_stopping;
             if is_lost {
                 let why = "it does not lead, or not yet".to_owned();
-                self.respond(origin, Hold::Now, Err(Failure::NotReady(why)));
+                self.shared.respond(origin, Hold::Now, Err(Failure::NotReady(why)));
                 return Ok(());
             }
             if let Some(get) = decode_get(&put) {
@@ -121,7 +121,7 @@ impl Node {
             match checked.and_then(|(put, context)| self.room.check_put(&self.shared, &put).map(|()| (put, context))) {
                 Ok(checked) => checked,
                 Err(failure) => {
-                    self.respond(origin, Hold::Now, Err(failure));
+                    self.shared.respond(origin, Hold::Now, Err(failure));
                     return Ok(());
                 }
             };
@@ -137,7 +137,7 @@ impl Node {
             let role = Role::Fallback;
             return self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline));
         }
-        self.respond(origin, Hold::Now, Err(Failure::NotResponsible));
+        self.shared.respond(origin, Hold::Now, Err(Failure::NotResponsible));
         Ok(())
     }
 
@@ -152,7 +152,7 @@ impl Node {
         if let Some(why) = self.shared.not_ready() {
             return Err(Failure::NotReady(why.to_owned()));
         }
-        if self.is_stopping {
+        if self.shared.is_stopping {
             return Err(Failure::ShuttingDown { maybe_applied: false });
         }
         if self.is_overloaded() {
@@ -192,7 +192,7 @@ impl Node {
             }
             reply => reply,
         });
-        self.respond(forward.origin, Hold::Now, outcome);
+        self.shared.respond(forward.origin, Hold::Now, outcome);
     }
 
     /// A coordinator may need long for a put, but a live one answers a probe. If the target does
@@ -249,7 +249,7 @@ impl Node {
                 task.may_be_done();
                 self.park(*task);
             }
-            _ => self.respond(forward.origin, Hold::Now, Err(failure)),
+            _ => self.shared.respond(forward.origin, Hold::Now, Err(failure)),
         }
     }
 

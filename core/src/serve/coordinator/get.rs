@@ -186,7 +186,7 @@ impl Node {
         let r = match r {
             Ok(r) => r,
             Err(failure) => {
-                self.respond(Origin::Client(token), Hold::Now, Err(failure));
+                self.shared.respond(Origin::Client(token), Hold::Now, Err(failure));
                 return Ok(());
             }
         };
@@ -195,7 +195,7 @@ impl Node {
             return self.get_led(store, Origin::Client(token), get, deadline);
         }
         if let Some(why) = needs_leader(&get) {
-            self.respond(Origin::Client(token), Hold::Now, Err(Failure::InvalidArgument(why.to_owned())));
+            self.shared.respond(Origin::Client(token), Hold::Now, Err(Failure::InvalidArgument(why.to_owned())));
             return Ok(());
         }
         let is_monotonic = get.mode == ReadMode::Monotonic;
@@ -433,7 +433,7 @@ impl Node {
         let wall_ms = self.shared.wall_ms();
         if key.is_map() {
             let reply = Reply::Map { entries: map::entries(fold, wall_ms), achieved, was_applied: false, by: None };
-            return self.respond(Origin::Client(token), hold, Ok(reply));
+            return self.shared.respond(Origin::Client(token), hold, Ok(reply));
         }
         let mut siblings = fold.live(wall_ms);
         let hides =
@@ -444,7 +444,7 @@ impl Node {
         let context = fold.context();
         let context =
             if context.0.is_empty() { bytes::Bytes::new() } else { context.to_token(self.shared.cluster_id(), key) };
-        self.respond(Origin::Client(token), hold, Ok(Reply::Get { siblings, context, achieved, by: None }));
+        self.shared.respond(Origin::Client(token), hold, Ok(Reply::Get { siblings, context, achieved, by: None }));
     }
 
     fn fail_fetch(&mut self, id: u64, failure: Failure) {
@@ -455,8 +455,10 @@ impl Node {
             }
             Reader::Client { .. } => {}
             // This node may know the put as a retry although the client has not said so.
-            Reader::Put(start) if start.put.is_retry => self.respond(start.origin, Hold::Now, Err(failure.of_retry())),
-            Reader::Put(start) => self.respond(start.origin, Hold::Now, Err(failure)),
+            Reader::Put(start) if start.put.is_retry => {
+                self.shared.respond(start.origin, Hold::Now, Err(failure.of_retry()))
+            }
+            Reader::Put(start) => self.shared.respond(start.origin, Hold::Now, Err(failure)),
         }
     }
 

@@ -94,7 +94,7 @@ impl Node {
         let context = match checked.and_then(|context| self.room.check_put(&self.shared, &put).map(|()| context)) {
             Ok(context) => context,
             Err(failure) => {
-                self.respond(origin, Hold::Now, Err(failure));
+                self.shared.respond(origin, Hold::Now, Err(failure));
                 return Ok(());
             }
         };
@@ -119,10 +119,10 @@ impl Node {
                 self.coordinate(store, PutStart::new(&self.shared, origin, put, context, role, deadline))?
             }
             Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) && !planted(Bug::ForwardsTwice) => {
-                self.respond(origin, Hold::Now, Err(Failure::NotResponsible))
+                self.shared.respond(origin, Hold::Now, Err(Failure::NotResponsible))
             }
             Route::Forward(to) => self.forward(origin, put, to, deadline),
-            Route::Nowhere => self.respond(origin, Hold::Now, Err(unsent(&put))),
+            Route::Nowhere => self.shared.respond(origin, Hold::Now, Err(unsent(&put))),
         }
         Ok(())
     }
@@ -194,7 +194,7 @@ impl Node {
                 None => return self.put_minted(store, start, seen, local),
             },
         };
-        self.respond(start.origin, Hold::Batch, Err(failure));
+        self.shared.respond(start.origin, Hold::Batch, Err(failure));
         Ok(())
     }
 
@@ -262,14 +262,18 @@ impl Node {
     ) -> Result<(), StoreError> {
         if self.shared.now() >= start.deadline {
             let failure = Quorum::new(start.put.w, self.shared.is_sloppy()).failure(true, false);
-            self.respond(start.origin, Hold::Now, Err(failure));
+            self.shared.respond(start.origin, Hold::Now, Err(failure));
             return Ok(());
         }
         let (write, held) = ((&start.put, &start.context), &local.record.state);
         let allowed = self.quotas.check(&self.shared, write, held, seen);
         let verdict = allowed.and_then(|()| self.room.check_write(&self.shared, write, held, seen));
         if verdict != Ok(Verdict::Write) {
-            self.respond(start.origin, Hold::Batch, verdict.map(|_| start.reply_without_write(self.shared.me())));
+            self.shared.respond(
+                start.origin,
+                Hold::Batch,
+                verdict.map(|_| start.reply_without_write(self.shared.me())),
+            );
             return Ok(());
         }
         let key = start.put.key.clone();
@@ -281,7 +285,7 @@ impl Node {
             Intent::AddSibling | Intent::Import => start.context = Context::default(),
             Intent::CreateOnly if live.max(live_seen) > 0 => {
                 let failure = Failure::AlreadyExists { siblings: live.max(live_seen) };
-                self.respond(start.origin, Hold::Batch, Err(failure));
+                self.shared.respond(start.origin, Hold::Batch, Err(failure));
                 return Ok(());
             }
             Intent::CreateOnly | Intent::OverwriteAll => start.context = seen.context(),
@@ -294,10 +298,10 @@ impl Node {
         // Values that nobody sees any more must not fill the cap.
         start.context.join(&local.record.state.expired(wall_ms));
         if let Err(failure) = check_siblings(&self.shared, &start, &local.record.state) {
-            self.respond(start.origin, Hold::Batch, Err(failure));
+            self.shared.respond(start.origin, Hold::Batch, Err(failure));
             return Ok(());
         }
-        let mut payload = self.payload_of(&start.put);
+        let mut payload = start.put.payload(self.shared.wall_ms());
         if start.put.is_timed {
             let replaced = found.into_iter().flat_map(State::dots).filter(|(dot, _)| start.context.covers(*dot));
             payload.kind =
@@ -347,7 +351,7 @@ impl Node {
             Ok(applied) => applied,
             Err(failure) => {
                 let failure = if start.put.is_retry { failure.in_doubt() } else { failure };
-                self.respond(start.origin, Hold::Batch, Err(failure));
+                self.shared.respond(start.origin, Hold::Batch, Err(failure));
                 return Ok(());
             }
         };

@@ -38,7 +38,7 @@ impl Node {
 
     /// If this node leads, it reads a key whose value has expired, and so writes the tombstone.
     pub(crate) fn bury(&mut self, store: &mut dyn Store, key: Key) -> Result<(), StoreError> {
-        if !self.leads() || self.is_stopping || self.is_overloaded() {
+        if !self.leads() || self.shared.is_stopping || self.is_overloaded() {
             return Ok(());
         }
         self.lead(store, Task::new(Origin::Own, key, What::Get, self.shared.deadline(self.shared.now(), 0)))

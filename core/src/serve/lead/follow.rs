@@ -17,8 +17,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
-use crate::placement::layout::Leader;
-use crate::shared::effect::{Achieved, Answerer, Failure, Get, Origin, Put, ReadMode};
+use crate::shared::effect::{Achieved, Failure, Get, Origin, Put, ReadMode};
 use crate::shared::outbox::Hold;
 
 /// How long a parked request waits until it is tried again.
@@ -44,7 +43,7 @@ impl Node {
         let age_ms = self.age_ms();
         let max_age_ms = get.max_age_ms;
         if max_age_ms > 0 && age_ms.is_none_or(|age| age > max_age_ms.into()) {
-            self.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
+            self.shared.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
         let Ok(local) = self.load(store, &get.key)? else {
@@ -53,8 +52,8 @@ impl Node {
         let state = local.record.state;
         let achieved = Achieved { primaries: 1, fallbacks: 0, is_strict: false, nodes: vec![self.shared.me()] };
         let mut reply = answer::shown(&get.key, &state, self.shared.wall_ms(), self.shared.cluster_id(), achieved);
-        *reply.by() = self.signature(age_ms);
-        self.respond(origin, Hold::Batch, Ok(reply));
+        *reply.by() = self.shared.signature(age_ms);
+        self.shared.respond(origin, Hold::Batch, Ok(reply));
         Ok(())
     }
 
@@ -76,7 +75,7 @@ impl Node {
                 self.ask_leader(store, Task::new(origin, key, What::Put(Box::new(put), expected), deadline))
             }
             Err(error) => {
-                self.respond(origin, Hold::Now, Err(Failure::BadContext(error.0.to_owned())));
+                self.shared.respond(origin, Hold::Now, Err(Failure::BadContext(error.0.to_owned())));
                 Ok(())
             }
         }
@@ -114,7 +113,7 @@ impl Node {
     /// Refuses the requests that wait for a leader, because none will hear this node again.
     pub(crate) fn refuse_parked(&mut self) {
         for task in std::mem::take(&mut self.lead.parked) {
-            self.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: false }));
+            self.shared.respond(task.origin, Hold::Now, Err(Failure::ShuttingDown { maybe_applied: false }));
         }
     }
 
@@ -128,7 +127,7 @@ impl Node {
         for task in std::mem::take(&mut self.lead.parked) {
             if now >= task.deadline {
                 let failure = self.too_late(0, false).blaming_damage(task.heals_by.is_some());
-                self.respond(task.origin, Hold::Now, Err(failure));
+                self.shared.respond(task.origin, Hold::Now, Err(failure));
             } else {
                 self.ask_leader(store, task)?;
             }
@@ -165,14 +164,7 @@ impl Node {
         // A member that has returned since the last tick had no part in this refusal.
         let primaries = (self.company() as u32).min(needed.saturating_sub(1));
         let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false };
-        self.respond(task.origin, Hold::Now, Err(failure));
-    }
-
-    /// Signs an answer of this node, if the cluster has a leader.
-    pub(crate) fn signature(&self, age_ms: Option<u64>) -> Option<Box<Answerer>> {
-        let Leader { incarnation, term, is_unsafe, .. } = self.shared.leader()?;
-        let node = self.shared.layout.as_ref()?.member(self.shared.me())?.name.clone();
-        Some(Box::new(Answerer { node, term, is_leader: incarnation == self.shared.me(), is_unsafe, age_ms }))
+        self.shared.respond(task.origin, Hold::Now, Err(failure));
     }
 
     /// This node goes away. If it leads, it asks another member to take over, so that clients wait less.

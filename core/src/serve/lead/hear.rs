@@ -166,7 +166,8 @@ impl Node {
     }
 
     pub(crate) fn on_lead_ask(&mut self, from: Incarnation, at: Time, roots: &[(PartitionId, u64)]) {
-        let Some(leader) = self.shared.leader().filter(|_| self.shared.not_ready().is_none() && !self.is_stopping)
+        let Some(leader) =
+            self.shared.leader().filter(|_| self.shared.not_ready().is_none() && !self.shared.is_stopping)
         else {
             return;
         };

@@ -100,7 +100,7 @@ impl Node {
         let queue = self.lead.waiting.entry(task.key.clone()).or_default();
         if queue.len() >= WAITING_MAX {
             let in_flight = WAITING_MAX as u32;
-            self.respond(task.origin, Hold::Now, Err(Failure::Overloaded { in_flight }));
+            self.shared.respond(task.origin, Hold::Now, Err(Failure::Overloaded { in_flight }));
         } else {
             queue.push_back(task);
             self.lead.waiting_count += 1;
@@ -110,7 +110,7 @@ impl Node {
 
     fn begin_task(&mut self, store: &mut dyn Store, task: Task) -> Result<(), StoreError> {
         if self.shared.now() >= task.deadline {
-            self.respond(task.origin, Hold::Now, Err(self.too_late(0, false)));
+            self.shared.respond(task.origin, Hold::Now, Err(self.too_late(0, false)));
             return self.next_task(store, &task.key);
         }
         let Some((task, local)) = self.load_or_park(store, task)? else { return Ok(()) };
@@ -345,12 +345,16 @@ impl Node {
         }
         let payload = verdict.and_then(|_| match put.intent {
             Intent::Update => maps::led_payload(&self.shared, put, &local.record.state),
-            _ => Ok(self.payload_of(put)),
+            _ => Ok(put.payload(self.shared.wall_ms())),
         });
         match payload {
             Ok(payload) => self.replace_winner(store, task, local, payload, Answer::Written { was_applied: false }),
             Err(failure) => {
-                self.respond(task.origin, Hold::Now, Err(if put.is_retry { failure.in_doubt() } else { failure }));
+                self.shared.respond(
+                    task.origin,
+                    Hold::Now,
+                    Err(if put.is_retry { failure.in_doubt() } else { failure }),
+                );
                 return self.next_task(store, &task.key);
             }
         }
@@ -434,7 +438,7 @@ impl Node {
                 return self.write_new(store, task, local);
             }
         };
-        self.respond(task.origin, Hold::Now, outcome);
+        self.shared.respond(task.origin, Hold::Now, outcome);
         self.next_task(store, &task.key)
     }
 
@@ -443,7 +447,7 @@ impl Node {
         self.shared.timers.remove(Owner::Lead.op(id));
         self.lead.own.remove(&op.task.key);
         let failure = self.unanswered(&op);
-        self.respond(op.task.origin, Hold::Now, Err(failure));
+        self.shared.respond(op.task.origin, Hold::Now, Err(failure));
         self.next_task(store, &op.task.key)
     }
 

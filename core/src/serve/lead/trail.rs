@@ -104,7 +104,7 @@ impl Node {
         let lost: Vec<Incarnation> =
             trail.missing.extract_if(.., |node| !self.shared.peers.is_reachable(*node)).collect();
         self.lose_track(&trail.key, &lost);
-        if trail.missing.is_empty() || self.is_stopping {
+        if trail.missing.is_empty() || self.shared.is_stopping {
             return Ok(());
         }
         let Ok(local) = self.load(store, &trail.key)? else {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::base::buckets::{Buckets, Conflicts};
 use crate::base::id::{Incarnation, Key, RequestId};
 use crate::base::planted::{Bug, planted};
-use crate::data::causality::Payload;
+use crate::data::causality::{Kind, Payload};
 use crate::data::map::{Entry, Update};
 
 /// A client request. A quorum or timeout of 0 means the cluster's default.
@@ -151,6 +151,12 @@ impl Put {
     /// When a checked put expires if it is written at `wall_ms`.
     pub(crate) fn expires_ms(&self, wall_ms: u64) -> Option<u64> {
         self.ttl_ms.filter(|ttl_ms| *ttl_ms > 0).map(|ttl_ms| wall_ms.saturating_add(ttl_ms))
+    }
+
+    /// What a checked put writes if it is minted at `wall_ms`.
+    pub(crate) fn payload(&self, wall_ms: u64) -> Payload {
+        let expires_ms = self.expires_ms(wall_ms);
+        Payload { request: self.request, value: self.value.clone(), expires_ms, kind: Kind::Plain }
     }
 }
 

@@ -163,7 +163,7 @@ impl Node {
             self.answered.remove(&id);
             if self.shared.is_former() {
                 if !op.has_replied {
-                    self.respond(op.origin, Hold::Now, Err(op.quorum.failure(false, true)));
+                    self.shared.respond(op.origin, Hold::Now, Err(op.quorum.failure(false, true)));
                 }
                 continue;
             }
@@ -344,7 +344,7 @@ impl Node {
         op.has_replied = true;
         let origin = op.origin;
         self.answered.insert(id);
-        self.respond(origin, Hold::Now, outcome);
+        self.shared.respond(origin, Hold::Now, outcome);
     }
 
     pub(crate) fn on_put_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {

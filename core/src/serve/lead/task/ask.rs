@@ -147,7 +147,7 @@ impl Node {
         task.heals_by.get_or_insert(self.shared.healing_deadline(task.deadline));
         for task in std::iter::once(task).chain(waiting) {
             if task.heals_by.is_some_and(|by| self.shared.now() >= by) {
-                self.respond(task.origin, Hold::Now, Err(self.too_late(0, false).blaming_damage(true)));
+                self.shared.respond(task.origin, Hold::Now, Err(self.too_late(0, false).blaming_damage(true)));
             } else {
                 self.park(task);
             }
