@@ -53,7 +53,7 @@ impl Node {
             }
             AdminRequest::Hold { id, for_ms } => backup::on_hold(store, &mut self.shared, id, for_ms),
             AdminRequest::Restore { nodes, accepts_loss } => self.on_restore(store, &nodes, accepts_loss)?,
-            AdminRequest::List(list) => return self.start_list(store, token, list),
+            AdminRequest::List(list) => return self.listings.start(store, &mut self.shared, token, list),
             AdminRequest::Status => {
                 let mut status = Box::new(self.status());
                 status.moves.bytes_stored = self.bytes_stored(store);

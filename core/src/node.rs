@@ -49,7 +49,7 @@ use crate::repair::reap::{Reaping, Waiting};
 use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::Lead;
-use crate::serve::listing::ListOp;
+use crate::serve::listing::Listings;
 use crate::serve::quotas::Quotas;
 use crate::serve::room::Room;
 use crate::shared::Shared;
@@ -74,7 +74,7 @@ pub struct Node {
     pub(crate) lead: Lead,
     pub(crate) moves: Moves,
     pub(crate) reaping: Reaping,
-    pub(crate) lists: BTreeMap<u64, ListOp>,
+    pub(crate) listings: Listings,
     pub(crate) hints: Hints,
     pub(crate) antientropy: AntiEntropy,
     pub(crate) healing: Healing,
@@ -121,7 +121,7 @@ impl Node {
             lead: Lead::default(),
             healing: Healing::default(),
             moves: Moves::default(),
-            lists: BTreeMap::new(),
+            listings: Listings::default(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
             forwards: BTreeMap::new(),

@@ -26,6 +26,7 @@ use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
 use crate::placement::layout::{Duty, Layout};
+use crate::serve::listing;
 use crate::shared::effect::MoveStatus;
 use crate::shared::message::Move;
 use crate::shared::peers::Peers;
@@ -88,11 +89,11 @@ impl Node {
             Move::CopyAsk { op, partition, cursor, bytes_max } => {
                 self.on_copy_ask(store, from, op, partition, cursor, bytes_max)?
             }
-            Move::CopyGive { op, states, cursor, .. } if self.lists.contains_key(&op) => {
-                self.on_list_part(store, from, op, states, &cursor)?
+            Move::CopyGive { op, states, cursor, .. } if self.listings.has(op) => {
+                self.listings.on_old_part(store, &mut self.shared, from, op, states, &cursor)?
             }
-            Move::ListAsk(ask) => self.on_list_ask(store, from, *ask)?,
-            Move::ListGive { op, part } => self.on_list_give(store, from, op, part)?,
+            Move::ListAsk(ask) => listing::on_ask(store, &mut self.shared, from, *ask)?,
+            Move::ListGive { op, part } => self.listings.on_give(store, &mut self.shared, from, op, part)?,
             Move::CopyGive { op, states, notes, cursor } => {
                 self.on_copy_give(store, from, op, states, notes, cursor)?
             }

@@ -27,7 +27,7 @@ impl Node {
             Owner::Fetch => self.on_fetch_timer(store, op.number)?,
             Owner::Lead => self.on_lead_timer(store, op.number)?,
             Owner::Forward => self.on_forward_timer(op.number),
-            Owner::List => self.on_list_timer(store, op.number)?,
+            Owner::List => self.listings.on_timer(store, &mut self.shared, op.number)?,
             // These look at the clock in the ticks of their protocols.
             Owner::Handoff
             | Owner::Copy
@@ -91,7 +91,7 @@ impl Node {
             Owner::Fetch => self.fetches.contains_key(&op),
             Owner::Lead => self.lead.has(op),
             Owner::Forward => self.forwards.contains_key(&op),
-            Owner::List => self.lists.contains_key(&op),
+            Owner::List => self.listings.has(op),
             Owner::Handoff => self.hints.is_handing_over(op),
             Owner::Copy => self.awaits_part(op),
             Owner::Healing => self.healing.has(op),
@@ -190,7 +190,7 @@ impl Node {
             Owner::Fetch => self.open_fetch(op, to),
             Owner::Lead => self.open_phase(op, to),
             Owner::Forward => self.open_forward(op, to),
-            Owner::List => self.open_list(op, to),
+            Owner::List => self.listings.open_question(&self.shared, op, to),
             // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),
             Owner::Healing => self.healing.open_question(op, to),

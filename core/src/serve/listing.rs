@@ -9,6 +9,8 @@
 mod fold;
 pub(crate) mod source;
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::base::id::{Incarnation, PartitionId, position_between};
@@ -18,7 +20,6 @@ use crate::data::index::position_of;
 use crate::data::part::key_in;
 use crate::data::record::state_hash;
 use crate::data::tree::partition_range;
-use crate::node::Node;
 use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, Effect, Event, Failure, List, Listed};
 use crate::shared::message::{ListAsk, ListPart, ListedState, Message, Move};
@@ -32,6 +33,12 @@ const STEPS_MAX: usize = 32;
 const STEP_BYTES: u32 = 128 << 10;
 /// How soon a step begins anew that waits for a record to heal.
 const HEALING_POLL_MS: u64 = 50;
+
+/// The steps of listings that this node coordinates.
+#[derive(Debug, Default)]
+pub(crate) struct Listings {
+    ops: BTreeMap<u64, ListOp>,
+}
 
 /// What stays the same when a step begins anew.
 #[derive(Debug)]
@@ -48,9 +55,9 @@ struct Step {
 
 /// A step that is under way.
 #[derive(Debug)]
-pub(crate) struct ListOp {
+struct ListOp {
     step: Step,
-    pub(crate) partition: PartitionId,
+    partition: PartitionId,
     /// How many primaries may answer.
     primaries: usize,
     answered: Vec<Incarnation>,
@@ -83,161 +90,184 @@ impl ListOp {
     }
 }
 
-impl Node {
-    pub(crate) fn start_list(&mut self, store: &dyn Store, token: u64, list: List) -> Result<(), StoreError> {
-        match self.quorum_of_list(&list) {
+impl Listings {
+    /// Whether `op` is a step that is under way.
+    pub(crate) fn has(&self, op: u64) -> bool {
+        self.ops.contains_key(&op)
+    }
+
+    /// The partitions of which steps hold states.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.ops.values().map(|op| op.partition)
+    }
+
+    pub(crate) fn start(
+        &mut self,
+        store: &dyn Store,
+        shared: &mut Shared,
+        token: u64,
+        list: List,
+    ) -> Result<(), StoreError> {
+        match self.quorum_of(shared, &list) {
             Ok(r) => {
-                let (deadline, takes_stubs) = (self.shared.deadline(self.shared.now(), 0), list.filter.omits_values);
+                let (deadline, takes_stubs) = (shared.deadline(shared.now(), 0), list.filter.omits_values);
                 let list = List { r, ..list };
-                return self.ask_for_list(
+                return self.ask(
                     store,
+                    shared,
                     Step { token, list, deadline, healing_deadline: None, asks_all: false, takes_stubs },
                 );
             }
-            Err(failure) => self.end_list(token, Err(failure)),
+            Err(failure) => reply(shared, token, Err(failure)),
         }
         Ok(())
     }
 
-    fn quorum_of_list(&self, list: &List) -> Result<u32, Failure> {
-        if let Some(why) = self.shared.not_ready().filter(|_| !list.is_local || self.shared.layout.is_none()) {
+    fn quorum_of(&self, shared: &Shared, list: &List) -> Result<u32, Failure> {
+        if let Some(why) = shared.not_ready().filter(|_| !list.is_local || shared.layout.is_none()) {
             return Err(Failure::NotReady(why.to_owned()));
         }
-        if self.lists.len() >= STEPS_MAX {
+        if self.ops.len() >= STEPS_MAX {
             return Err(Failure::Overloaded { in_flight: STEPS_MAX as u32 });
         }
-        let [_, usual, _] = self.shared.settings.cluster.quorums();
-        if list.is_local { Ok(1) } else { self.shared.quorum_of("r", list.r, usual) }
+        let [_, usual, _] = shared.settings.cluster.quorums();
+        if list.is_local { Ok(1) } else { shared.quorum_of("r", list.r, usual) }
     }
 
-    fn ask_for_list(&mut self, store: &dyn Store, step: Step) -> Result<(), StoreError> {
-        let (me, op) = (self.shared.me(), self.shared.outbox.new_op(Owner::List).number);
-        let ask = step.question(&self.shared, op);
+    fn ask(&mut self, store: &dyn Store, shared: &mut Shared, step: Step) -> Result<(), StoreError> {
+        let (me, op) = (shared.me(), shared.outbox.new_op(Owner::List).number);
+        let ask = step.question(shared, op);
         let partition = ask.partition;
-        let mut asked = if step.list.is_local { vec![me] } else { self.shared.primaries(partition) };
-        let peers = &self.shared.peers;
+        let mut asked = if step.list.is_local { vec![me] } else { shared.primaries(partition) };
+        let peers = &shared.peers;
         let may_answer = |node: &&Incarnation| **node == me || peers.is_reachable(**node) || peers.may_be_slow(**node);
         let primaries = asked.iter().filter(may_answer).count();
         if primaries < step.list.r as usize {
-            self.end_list(step.token, Err(too_few(step.list.r, primaries as u32)));
+            reply(shared, step.token, Err(too_few(step.list.r, primaries as u32)));
             return Ok(());
         }
         // A step without its stubs may read more than was fetched for it here. A peer fetches that before it answers.
         let prefers_me = step.takes_stubs == step.list.filter.omits_values;
-        asked.sort_by_key(|node| (*node != me && !self.shared.peers.is_reachable(*node), (*node == me) != prefers_me));
+        asked.sort_by_key(|node| (*node != me && !shared.peers.is_reachable(*node), (*node == me) != prefers_me));
         asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
-        let is_left_over = step.list.is_local && self.shared.is_sweeping(partition);
-        let patience_ms = self.shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };
-        self.shared.timers.set(Owner::List.op(op), step.deadline.min(self.shared.now().plus(patience_ms)));
+        let is_left_over = step.list.is_local && shared.is_sweeping(partition);
+        let patience_ms = shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };
+        shared.timers.set(Owner::List.op(op), step.deadline.min(shared.now().plus(patience_ms)));
         let (answered, damaged) = (Vec::new(), Vec::new());
-        self.lists.insert(op, ListOp { step, partition, primaries, answered, damaged, fold: Fold::default() });
+        self.ops.insert(op, ListOp { step, partition, primaries, answered, damaged, fold: Fold::default() });
         for node in asked.iter().filter(|node| **node != me) {
-            self.shared.outbox.send(Hold::Now, *node, Message::Move(Move::ListAsk(Box::new(ask.clone()))));
+            shared.outbox.send(Hold::Now, *node, Message::Move(Move::ListAsk(Box::new(ask.clone()))));
         }
         if !asked.contains(&me) {
             return Ok(());
         }
-        let q = self.shared.settings.cluster.partitions;
+        let q = shared.settings.cluster.partitions;
         let part = if is_left_over { Some(ListPart::default()) } else { source::read_part(store, &ask, q)? };
-        self.on_list_give(store, me, op, part)
+        self.on_give(store, shared, me, op, part)
     }
 
     /// The question of this step that `to` has not answered.
-    pub(crate) fn open_list(&self, id: u64, to: Incarnation) -> Option<Message> {
-        let op = self.lists.get(&id).filter(|op| !op.has_heard(to))?;
-        Some(Message::Move(Move::ListAsk(Box::new(op.step.question(&self.shared, id)))))
-    }
-
-    pub(crate) fn on_list_ask(&mut self, store: &dyn Store, from: Incarnation, ask: ListAsk) -> Result<(), StoreError> {
-        if self.shared.not_ready().is_none() && self.shared.is_primary(ask.partition, self.shared.me()) {
-            let ask = ListAsk { bytes_max: ask.bytes_max.min(self.shared.settings.part_bytes), ..ask };
-            let part = source::read_part(store, &ask, self.shared.settings.cluster.partitions)?;
-            self.shared.outbox.send(Hold::Batch, from, Message::Move(Move::ListGive { op: ask.op, part }));
-        }
-        Ok(())
+    pub(crate) fn open_question(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
+        let op = self.ops.get(&id).filter(|op| !op.has_heard(to))?;
+        Some(Message::Move(Move::ListAsk(Box::new(op.step.question(shared, id)))))
     }
 
     /// Takes the answer of a peer of release 0.3.0.
-    pub(crate) fn on_list_part(
+    pub(crate) fn on_old_part(
         &mut self,
         store: &dyn Store,
+        shared: &mut Shared,
         from: Incarnation,
         id: u64,
         states: Vec<Pair>,
         cursor: &Bytes,
     ) -> Result<(), StoreError> {
-        let Some(op) = self.lists.get(&id) else { return Ok(()) };
+        let Some(op) = self.ops.get(&id) else { return Ok(()) };
         let last = states.last().map_or(&op.step.list.from, |(key, _)| key);
         let end = key_in(cursor).map(|next| position_between(last, &next));
         let states = states.into_iter().map(|(key, state)| ListedState { key, hash: state_hash(&state), state });
-        self.on_list_give(store, from, id, Some(ListPart { states: states.collect(), end }))
+        self.on_give(store, shared, from, id, Some(ListPart { states: states.collect(), end }))
     }
 
     /// Takes an answer. It has no part if that would begin with a damaged record.
-    pub(crate) fn on_list_give(
+    pub(crate) fn on_give(
         &mut self,
         store: &dyn Store,
+        shared: &mut Shared,
         from: Incarnation,
         id: u64,
         part: Option<ListPart>,
     ) -> Result<(), StoreError> {
-        let Some(op) = self.lists.get_mut(&id).filter(|op| !op.has_heard(from)) else { return Ok(()) };
+        let Some(op) = self.ops.get_mut(&id).filter(|op| !op.has_heard(from)) else { return Ok(()) };
         match part.map(|part| op.fold.add(part)) {
             Some(Ok(())) => op.answered.push(from),
-            Some(Err(_)) => self.shared.outbox.observe(Event::MalformedMessage(from)),
+            Some(Err(_)) => shared.outbox.observe(Event::MalformedMessage(from)),
             None => op.damaged.push(from),
         }
         let r = op.step.list.r as usize;
         let (is_read, is_hopeless) = (op.answered.len() >= r, op.primaries < r + op.damaged.len());
         if is_hopeless
             && !is_read
-            && self.shared.now()
-                < *op.step.healing_deadline.get_or_insert(self.shared.healing_deadline(op.step.deadline))
+            && shared.now() < *op.step.healing_deadline.get_or_insert(shared.healing_deadline(op.step.deadline))
         {
-            self.shared.timers.set(Owner::List.op(id), self.shared.now().plus(HEALING_POLL_MS));
+            shared.timers.set(Owner::List.op(id), shared.now().plus(HEALING_POLL_MS));
             return Ok(());
         }
         let is_over = is_read || is_hopeless || !(op.damaged.is_empty() || op.step.asks_all);
-        let Some(op) = is_over.then(|| self.lists.remove(&id)).flatten() else { return Ok(()) };
-        self.shared.timers.remove(Owner::List.op(id));
+        let Some(op) = is_over.then(|| self.ops.remove(&id)).flatten() else { return Ok(()) };
+        shared.timers.remove(Owner::List.op(id));
         if is_read {
-            return self.finish_step(store, op);
+            return self.finish_step(store, shared, op);
         }
         if is_hopeless {
-            self.end_list(op.step.token, Err(op.failure()));
+            reply(shared, op.step.token, Err(op.failure()));
             return Ok(());
         }
-        self.ask_for_list(store, Step { asks_all: true, ..op.step })
+        self.ask(store, shared, Step { asks_all: true, ..op.step })
     }
 
-    fn finish_step(&mut self, store: &dyn Store, op: ListOp) -> Result<(), StoreError> {
-        let (is_led, wall_ms) = (self.shared.leader().is_some(), self.shared.wall_ms());
+    fn finish_step(&mut self, store: &dyn Store, shared: &mut Shared, op: ListOp) -> Result<(), StoreError> {
+        let (is_led, wall_ms) = (shared.leader().is_some(), shared.wall_ms());
         match op.fold.listed(&op.step.list.filter, is_led, wall_ms) {
             Some(Listed { keys, next }) => {
-                let (_, next_partition) = partition_range(op.partition, self.shared.settings.cluster.partitions);
+                let (_, next_partition) = partition_range(op.partition, shared.settings.cluster.partitions);
                 let next = next.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));
-                self.end_list(op.step.token, Ok(Listed { keys, next }));
+                reply(shared, op.step.token, Ok(Listed { keys, next }));
             }
-            None if op.step.takes_stubs => return self.ask_for_list(store, Step { takes_stubs: false, ..op.step }),
+            None if op.step.takes_stubs => return self.ask(store, shared, Step { takes_stubs: false, ..op.step }),
             // A peer has sent a stub although it was not asked for one.
-            None => self.end_list(op.step.token, Err(too_few(op.step.list.r, 0))),
+            None => reply(shared, op.step.token, Err(too_few(op.step.list.r, 0))),
         }
         Ok(())
     }
 
     /// Begins a step anew whose answers are late. Its row may have changed, so the earlier ones do not count.
-    pub(crate) fn on_list_timer(&mut self, store: &dyn Store, id: u64) -> Result<(), StoreError> {
-        let Some(op) = self.lists.remove(&id) else { return Ok(()) };
-        if self.shared.now() < op.step.deadline {
-            return self.ask_for_list(store, Step { asks_all: true, ..op.step });
+    pub(crate) fn on_timer(&mut self, store: &dyn Store, shared: &mut Shared, id: u64) -> Result<(), StoreError> {
+        let Some(op) = self.ops.remove(&id) else { return Ok(()) };
+        if shared.now() < op.step.deadline {
+            return self.ask(store, shared, Step { asks_all: true, ..op.step });
         }
-        self.end_list(op.step.token, Err(op.failure()));
+        reply(shared, op.step.token, Err(op.failure()));
         Ok(())
     }
+}
 
-    fn end_list(&mut self, token: u64, outcome: Result<Listed, Failure>) {
-        self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
+pub(crate) fn on_ask(
+    store: &dyn Store,
+    shared: &mut Shared,
+    from: Incarnation,
+    ask: ListAsk,
+) -> Result<(), StoreError> {
+    if shared.not_ready().is_none() && shared.is_primary(ask.partition, shared.me()) {
+        let ask = ListAsk { bytes_max: ask.bytes_max.min(shared.settings.part_bytes), ..ask };
+        let part = source::read_part(store, &ask, shared.settings.cluster.partitions)?;
+        shared.outbox.send(Hold::Batch, from, Message::Move(Move::ListGive { op: ask.op, part }));
     }
+    Ok(())
+}
+
+fn reply(shared: &mut Shared, token: u64, outcome: Result<Listed, Failure>) {
+    shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::Listed(outcome) });
 }
 
 fn too_few(needed: u32, primaries: u32) -> Failure {

@@ -206,7 +206,7 @@ impl Node {
         // compile before somebody has decided here whether they can hold a state or a put.
         #[rustfmt::skip]
         let Node {
-            puts, fetches, forwards, lead, lists,
+            puts, fetches, forwards, lead, listings,
             // What these send is read from the disk and stamped in one step (`stamps`).
             hints: _, antientropy: _, moves: _, held: _,
             // This holds states only of keys that are damaged, and so are not granted.
@@ -224,7 +224,7 @@ impl Node {
                 Owner::Fetch => busy.positions.extend(fetches.values().map(|op| op.key.position())),
                 Owner::Forward => busy.positions.extend(forwards.values().map(|op| op.key.position())),
                 Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
-                Owner::List => busy.partitions.extend(lists.values().map(|step| step.partition)),
+                Owner::List => busy.partitions.extend(listings.partitions()),
                 // A key is not granted while it has a hint, while its partition moves, or while it is damaged.
                 Owner::Handoff | Owner::Copy | Owner::Healing => {}
                 // These hold no state of a key.
