@@ -65,8 +65,6 @@ const NOTES_REMOVAL_BYTES: usize = 16 << 10;
 /// One node's protocol state. Drive it with [`Node::run_batch`] and [`Node::synced`].
 pub struct Node {
     pub(crate) shared: Shared,
-    /// The newest commit at the start of this boot.
-    pub(crate) commit_at_boot: CommitNo,
     pub(crate) fence: RollbackFence,
     pub(crate) minting: Minting,
     pub(crate) covered: Covered,
@@ -115,7 +113,6 @@ impl Node {
             quotas: Quotas::new(&settings.buckets),
             shared: Shared::new(settings, Outbox::new(process, commit_at_boot, now), Peers::open(store)?),
             minting,
-            commit_at_boot,
             fence,
             chain: Chain::default(),
             lead: Lead::default(),
@@ -409,7 +406,7 @@ impl Node {
         }
         self.tick_farewell(store);
         if !self.shared.is_former() {
-            self.tick_fence();
+            self.fence.tick(&mut self.shared);
         }
         let is_ready = self.shared.not_ready().is_none();
         let Some(ring) = &self.shared.ring else { return Ok(()) };

@@ -27,13 +27,12 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
-use crate::node::Node;
+use crate::base::store::{Space, Store, StoreError};
+use crate::base::time::Time;
+use crate::shared::Shared;
 use crate::shared::effect::{Effect, Event};
 use crate::shared::message::{BootMark, Message, Seen};
 use crate::shared::outbox::Hold;
-
-use crate::base::store::{Space, Store, StoreError};
-use crate::base::time::Time;
 
 const BOOTS: &[u8] = b"boots";
 const HALTED: &[u8] = b"halted";
@@ -45,8 +44,11 @@ const BOOTS_KEPT: usize = 16;
 /// The boots that this disk knows of, and the peers that have seen nothing beyond them.
 #[derive(Debug, Default)]
 pub(crate) struct RollbackFence {
+    /// The count of this boot, and the newest commit at its start.
+    boot: u32,
+    commit_at_boot: CommitNo,
     marks: Vec<BootMark>,
-    pub(crate) answered: BTreeSet<Incarnation>,
+    answered: BTreeSet<Incarnation>,
     probe_at: Time,
     /// When a majority had answered.
     majority_at: Option<Time>,
@@ -69,54 +71,60 @@ impl RollbackFence {
         marks.push(BootMark { boot, nonce, end: CommitNo(0) });
         marks.drain(..marks.len().saturating_sub(BOOTS_KEPT));
         store.put(Space::Meta, Bytes::from_static(BOOTS), write_marks(&marks));
-        Ok(RollbackFence { marks, novice: novice::Novice::open(store)?, ..RollbackFence::default() })
+        let novice = novice::Novice::open(store)?;
+        Ok(RollbackFence { boot, commit_at_boot: commit, marks, novice, ..RollbackFence::default() })
     }
 
     /// Why an earlier boot has halted this incarnation, if one has.
     pub(crate) fn why_halted(store: &dyn Store) -> Result<Option<String>, StoreError> {
         Ok(store.get(Space::Meta, HALTED)?.map(|why| String::from_utf8_lossy(&why).into_owned()))
     }
-}
 
-impl Node {
     /// At regular intervals asks the members that have not answered yet, and probes the peers that
     /// may not hear us.
     ///
     /// Members are asked until all have answered, even after a majority has. Any of them may be the
     /// one that has seen more.
-    pub(crate) fn tick_fence(&mut self) {
-        if self.shared.now() < self.fence.probe_at {
+    pub(crate) fn tick(&mut self, shared: &mut Shared) {
+        if shared.now() < self.probe_at {
             return;
         }
-        self.fence.probe_at = self.shared.now().plus(self.shared.settings.probe_interval_ms);
-        for peer in self.shared.peers.to_probe(&self.fence.answered) {
-            self.ask_fence(peer);
+        self.probe_at = shared.now().plus(shared.settings.probe_interval_ms);
+        for peer in shared.peers.to_probe(&self.answered) {
+            self.ask(shared, peer);
         }
-        self.ask_for_memories();
-        self.pass_fence_by_majority();
+        self.ask_for_memories(shared);
+        self.pass_by_majority(shared);
     }
 
-    pub(crate) fn ask_fence(&mut self, peer: Incarnation) {
-        let boots = self.fence.marks.clone();
-        self.shared.outbox.send(Hold::Now, peer, Message::FenceAsk { boots });
+    pub(crate) fn ask(&self, shared: &mut Shared, peer: Incarnation) {
+        let boots = self.marks.clone();
+        shared.outbox.send(Hold::Now, peer, Message::FenceAsk { boots });
     }
 
-    pub(crate) fn on_fence_ask(&mut self, from: Incarnation, boot: u32, synced: CommitNo, boots: &[BootMark]) {
+    pub(crate) fn on_ask(
+        &self,
+        shared: &mut Shared,
+        from: Incarnation,
+        boot: u32,
+        synced: CommitNo,
+        boots: &[BootMark],
+    ) {
         let last = boots.last().copied().filter(|last| last.boot == boot && boots.len() <= BOOTS_KEPT);
         let Some(last) = last else {
-            self.shared.outbox.observe(Event::MalformedMessage(from));
+            shared.outbox.observe(Event::MalformedMessage(from));
             return;
         };
         // The answer goes to the process at the member's address, which must not be judged by the marks of a copy.
-        let is_dialled = self.shared.peers.is_linked_to(from, Process { boot, nonce: last.nonce });
-        let seen = self.shared.peers.seen(from).filter(|_| is_dialled || planted(Bug::CopyFenced));
+        let is_dialled = shared.peers.is_linked_to(from, Process { boot, nonce: last.nonce });
+        let seen = shared.peers.seen(from).filter(|_| is_dialled || planted(Bug::CopyFenced));
         let Some(seen) = seen else { return };
         let is_behind = has_lost(boots, seen);
-        if !is_behind && !self.may_vouch_for(from) {
+        if !is_behind && !self.may_vouch_for(shared, from) {
             return;
         }
         if !is_behind && seen.boot < boot {
-            self.shared.peers.see(from, Seen { boot, nonce: last.nonce, commit: synced });
+            shared.peers.see(from, Seen { boot, nonce: last.nonce, commit: synced });
         }
         let answer = Message::FenceAnswer {
             asked_boot: boot,
@@ -125,23 +133,24 @@ impl Node {
             seen_boot: seen.boot,
             seen_commit: seen.commit,
         };
-        self.shared.outbox.send(Hold::Now, from, answer);
+        shared.outbox.send(Hold::Now, from, answer);
     }
 
-    pub(crate) fn on_fence_answer(
+    pub(crate) fn on_answer(
         &mut self,
         store: &mut dyn Store,
+        shared: &mut Shared,
         from: Incarnation,
         (asked_boot, asked_nonce): (u32, Option<u64>),
         is_behind: bool,
         seen: (u32, CommitNo),
     ) {
-        let boot = self.minting.boot;
-        if asked_boot != boot || self.shared.peers.seen(from).is_none() {
+        let boot = self.boot;
+        if asked_boot != boot || shared.peers.seen(from).is_none() {
             return;
         }
         // A disk that was set back counts a lost boot again, and a late answer to that one says nothing of it.
-        let is_for_this_boot = asked_nonce.is_none() || asked_nonce == self.fence.marks.last().map(|mark| mark.nonce);
+        let is_for_this_boot = asked_nonce.is_none() || asked_nonce == self.marks.last().map(|mark| mark.nonce);
         if is_behind {
             let why = format!(
                 "this disk was rolled back: {from} has seen this incarnation at boot {}, commit {}, which the disk does not \
@@ -150,42 +159,42 @@ impl Node {
                  keep the others running. Start it with --start-anew, and run `driftkv layout replace` for it",
                 seen.0, seen.1.0, self.commit_at_boot.0
             );
-            self.halt(store, why);
+            halt(store, shared, why);
         } else if is_for_this_boot || planted(Bug::LostBootVouchedFor) {
-            self.fence.answered.insert(from);
-            self.pass_fence_by_majority();
+            self.answered.insert(from);
+            self.pass_by_majority(shared);
         }
     }
 
-    /// Stops this incarnation for good. The reason is written to disk, because a restart must not
-    /// get ahead of what the peers remember. Nothing that waits for a sync leaves any more.
-    pub(crate) fn halt(&mut self, store: &mut dyn Store, why: String) {
-        store.put(Space::Meta, Bytes::from_static(HALTED), Bytes::from(why.clone().into_bytes()));
-        self.shared.outbox.push(Hold::Batch, Effect::Halt(why.clone()));
-        self.shared.halted = Some(why);
-    }
-
-    /// Forgets that the fence has halted the incarnation of which this disk is a copy.
-    pub(crate) fn forget_halt(&mut self, store: &mut dyn Store) {
-        store.delete(Space::Meta, Bytes::from_static(HALTED));
-        self.shared.halted = None;
-    }
-
-    pub(crate) fn pass_fence_by_majority(&mut self) {
-        let Some(layout) = &self.shared.layout else { return };
+    fn pass_by_majority(&mut self, shared: &mut Shared) {
+        let Some(layout) = &shared.layout else { return };
         let members = layout.members.len();
-        let answers = 1 + self.fence.answered.iter().filter(|n| layout.member(**n).is_some()).count();
-        if self.shared.has_passed_fence || answers <= members / 2 {
+        let answers = 1 + self.answered.iter().filter(|n| layout.member(**n).is_some()).count();
+        if shared.has_passed_fence || answers <= members / 2 {
             return;
         }
-        let now = self.shared.now();
-        let are_late = now >= self.fence.majority_at.get_or_insert(now).plus(self.shared.settings.replica_timeout_ms);
-        let is_awaited = |node: &Incarnation| self.shared.peers.is_linked(*node) && !self.fence.answered.contains(node);
-        if are_late || !self.shared.other_members().iter().any(is_awaited) {
-            self.shared.has_passed_fence = true;
-            self.shared.outbox.observe(Event::FencePassed);
+        let now = shared.now();
+        let are_late = now >= self.majority_at.get_or_insert(now).plus(shared.settings.replica_timeout_ms);
+        let is_awaited = |node: &Incarnation| shared.peers.is_linked(*node) && !self.answered.contains(node);
+        if are_late || !shared.other_members().iter().any(is_awaited) {
+            shared.has_passed_fence = true;
+            shared.outbox.observe(Event::FencePassed);
         }
     }
+}
+
+/// Stops this incarnation for good. The reason is written to disk, because a restart must not
+/// get ahead of what the peers remember. Nothing that waits for a sync leaves any more.
+pub(crate) fn halt(store: &mut dyn Store, shared: &mut Shared, why: String) {
+    store.put(Space::Meta, Bytes::from_static(HALTED), Bytes::from(why.clone().into_bytes()));
+    shared.outbox.push(Hold::Batch, Effect::Halt(why.clone()));
+    shared.halted = Some(why);
+}
+
+/// Forgets that the fence has halted the incarnation of which this disk is a copy.
+pub(crate) fn forget_halt(store: &mut dyn Store, shared: &mut Shared) {
+    store.delete(Space::Meta, Bytes::from_static(HALTED));
+    shared.halted = None;
 }
 
 /// Whether a disk with these marks has lost something that was `seen`.

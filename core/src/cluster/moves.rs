@@ -100,8 +100,10 @@ impl Node {
             // These belong to healing.
             Move::HealAsk { .. } | Move::HealGive { .. } => {}
             Move::Tell { version, progress } => self.on_progress(from, version, progress),
-            Move::MemoryAsk => self.give_memories(from),
-            Move::MemoryGive { seen, is_whole } => self.on_memories(store, from, seen, is_whole),
+            Move::MemoryAsk => self.fence.give_memories(&mut self.shared, from),
+            Move::MemoryGive { seen, is_whole } => {
+                self.fence.on_memories(store, &mut self.shared, from, seen, is_whole)
+            }
         }
         Ok(())
     }

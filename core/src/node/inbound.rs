@@ -59,9 +59,18 @@ impl Node {
             || planted(Bug::RowsNotCompared);
         let sender = envelope.sender();
         match envelope.message {
-            Message::FenceAsk { boots } => self.on_fence_ask(from, envelope.boot, envelope.synced, &boots),
+            Message::FenceAsk { boots } => {
+                self.fence.on_ask(&mut self.shared, from, envelope.boot, envelope.synced, &boots)
+            }
             Message::FenceAnswer { asked_boot, asked_nonce, is_behind, seen_boot, seen_commit } => {
-                self.on_fence_answer(store, from, (asked_boot, asked_nonce), is_behind, (seen_boot, seen_commit));
+                self.fence.on_answer(
+                    store,
+                    &mut self.shared,
+                    from,
+                    (asked_boot, asked_nonce),
+                    is_behind,
+                    (seen_boot, seen_commit),
+                );
             }
             Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, sender, data),
             Message::LayoutAsk => self.shared.give_layout(from),
@@ -143,7 +152,7 @@ impl Node {
             return Ok(());
         }
         self.shared.peers.hear(peer, process, synced);
-        self.ask_fence(peer);
+        self.fence.ask(&mut self.shared, peer);
         if self.shared.not_ready().is_none()
             && let Some(ring) = &self.shared.ring
         {

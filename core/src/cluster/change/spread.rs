@@ -12,7 +12,7 @@ use super::{Acceptor, Change, RECORD, SPREAD_MS, Step};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
-use crate::cluster::backup;
+use crate::cluster::{backup, fence};
 use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::shared::effect::{AdminReply, Event};
@@ -35,12 +35,12 @@ impl Node {
         self.shared.opened_in_batch(op);
         self.chain.adopting = Some(op.number);
         if self.shared.layout.is_none() && layout.version > 1 {
-            self.become_novice(store);
+            self.fence.become_novice(store);
         }
         if self.shared.restoring().is_some() {
             backup::set_hold(store, &mut self.shared, None);
             self.forget_mark(store);
-            self.forget_halt(store);
+            fence::forget_halt(store, &mut self.shared);
         }
         let before = self.use_layout(layout);
         self.follow_layout(store, before.as_ref())?;
@@ -138,8 +138,9 @@ impl Node {
             }
         } else if layout.version > 1 && layout.version == mine.version && layout.hash() != mine.hash() {
             let (version, ours, theirs) = (mine.version, mine.hash(), layout.hash());
-            self.halt(
+            fence::halt(
                 store,
+                &mut self.shared,
                 format!(
                     "there are two layouts with version {version}: {from} has {theirs:032x}, this node has {ours:032x}. \
                      The disk of a node must have been set back to an earlier state. Keep the nodes of one layout running, \

@@ -64,7 +64,7 @@ impl Node {
         let has_partitions = self.antientropy.trees.digests().next().is_some() || !self.shared.leftovers.is_empty();
         let has_hints = self.hints.iter().next().is_some() && !planted(Bug::LeavesWithHints);
         // Once the moves have ended, another member may go down. The rest may then need this one to vouch for them.
-        let copied = if self.awaits_memories() { BTreeSet::new() } else { self.copied(store)? };
+        let copied = if self.fence.awaits_memories(&self.shared) { BTreeSet::new() } else { self.copied(store)? };
         Ok(Progress { copied, is_empty: !has_partitions && !has_hints })
     }
 

@@ -214,7 +214,7 @@ impl Node {
             // The requests of a paused map have not begun.
             reaping: _,
             // These hold no state of a key.
-            shared: _, commit_at_boot: _, fence: _, minting: _, covered: _, chain: _, quotas: _,
+            shared: _, fence: _, minting: _, covered: _, chain: _, quotas: _,
             forwarded_here: _, answered: _, hedge: _, room: _, local_acks: _,
         } = self;
         let mut busy = Busy::default();

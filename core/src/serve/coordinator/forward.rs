@@ -224,7 +224,7 @@ impl Node {
         }
         if !is_alive {
             let others: Vec<Incarnation> = self.reachable_owners(partition).filter(|owner| *owner != to).collect();
-            std::iter::once(to).chain(others).for_each(|asked| self.ask_fence(asked));
+            std::iter::once(to).chain(others).for_each(|asked| self.fence.ask(&mut self.shared, asked));
         }
         self.arm_forward(op, deadline);
     }
