@@ -4,7 +4,7 @@
 use crate::base::id::Key;
 use crate::base::store::{Entry, Store, StoreError};
 use crate::cluster::backup;
-use crate::cluster::change::Ask;
+use crate::cluster::change::{self, Ask};
 use crate::data::causality::State;
 use crate::data::held::Held;
 use crate::data::index::{positions, walk};
@@ -31,11 +31,15 @@ impl Node {
             AdminRequest::Propose { expected_version, order, at_ms } => {
                 let ask = Ask::new(token, expected_version, order, at_ms, self.shared.now());
                 // Without an answer, the members have to decide first.
-                let Some(reply) = self.propose(store, ask) else { return Ok(()) };
+                let Some(reply) = self.chain.propose(store, &mut self.shared, ask) else { return Ok(()) };
                 reply
             }
             AdminRequest::Preview(order) => {
-                let wish = self.shared.layout.as_ref().map(|layout| self.wish(layout, &order, self.shared.wall_ms()));
+                let wish = self
+                    .shared
+                    .layout
+                    .as_ref()
+                    .map(|layout| change::next_layout(&self.shared, layout, &order, self.shared.wall_ms()));
                 wish.transpose().map_or_else(AdminReply::Refused, AdminReply::Layout)
             }
             AdminRequest::Lead { .. } if self.shared.leader().is_none() => {
@@ -48,7 +52,7 @@ impl Node {
             }
             AdminRequest::Lead { expected_version } => {
                 let ask = Ask::to_lead(Some(token), expected_version, self.shared.now());
-                let Some(reply) = self.propose(store, ask) else { return Ok(()) };
+                let Some(reply) = self.chain.propose(store, &mut self.shared, ask) else { return Ok(()) };
                 reply
             }
             AdminRequest::Hold { id, for_ms } => backup::on_hold(store, &mut self.shared, id, for_ms),

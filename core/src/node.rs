@@ -134,7 +134,7 @@ impl Node {
         node.load_mark(store)?;
         node.load_layout(store)?;
         node.load_moves(store)?;
-        node.load_chain(store)?;
+        node.chain.load(store, &node.shared)?;
         if node.shared.restoring().is_some() {
             // The note stays on the disk until the restore is done, because that may be given up.
             node.shared.halted = None;
@@ -211,7 +211,7 @@ impl Node {
             .next_wake(self.shared.now())
             .min(self.shared.now().plus(self.shared.settings.probe_interval_ms));
         let swim = self.shared.peers.membership.as_ref().and_then(Membership::next_timer);
-        [operation, swim, self.chain_wake(), self.lead_wake(), self.moves_wake(), self.reap_wake()]
+        [operation, swim, self.chain.wake(&self.shared), self.lead_wake(), self.moves_wake(), self.reap_wake()]
             .into_iter()
             .flatten()
             .chain(self.reaping.pauses.wake())
@@ -399,7 +399,10 @@ impl Node {
         }
         self.shared.peers.tick(store, &mut self.shared.outbox);
         self.tick_lead(store)?;
-        self.tick_chain(store)?;
+        if let Some(chosen) = self.chain.count_own_answer(store, &mut self.shared)? {
+            self.adopt(store, chosen)?;
+        }
+        self.chain.tick(store, &mut self.shared);
         // While the log has no room for their removal, old notes do not age.
         if self.room.log.takes(NOTES_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);

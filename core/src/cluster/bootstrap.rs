@@ -5,6 +5,8 @@
 //! confirms the same bootstrap again, so that it can be retried, and refuses any other.
 //! Not here: how the members choose later versions (`chain`).
 
+mod adopt;
+
 use bytes::Bytes;
 
 use crate::base::id::Incarnation;
@@ -157,7 +159,8 @@ impl Node {
         match Layout::decode(bytes) {
             Ok(layout) if layout.version == 1 && self.shared.peers.seen(from).is_none() => Ok(()),
             Ok(layout) if self.shared.fits_settings(&layout) && self.shared.layout.is_some() => {
-                self.take_newer(store, from, layout)
+                let newer = self.chain.on_give(store, &mut self.shared, from, layout);
+                newer.map_or(Ok(()), |layout| self.adopt(store, layout))
             }
             Ok(layout) if self.shared.fits_settings(&layout) && names_both(&layout) => self.adopt(store, layout),
             _ => {

@@ -12,6 +12,7 @@
 
 mod consent;
 mod spread;
+mod vote;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -21,13 +22,15 @@ use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
-use crate::node::Node;
 use crate::placement::chain::{Acceptor, Ballot, LAYOUT_LEVEL, Proposer, Vote};
 use crate::placement::layout::{Layout, Order};
+use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, Effect, Event};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
+use consent::may_lead;
+pub(crate) use consent::next_layout;
 
 const RECORD: &[u8] = b"chain";
 /// How long a change may take until its operator is told that nobody knows the outcome.
@@ -135,48 +138,42 @@ impl Chain {
     pub(crate) fn promised(&self) -> Ballot {
         self.acceptor.promised()
     }
-}
 
-impl Node {
     /// Reads what this member has promised. That is void if the layout has changed since.
-    pub(crate) fn load_chain(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+    pub(crate) fn load(&mut self, store: &dyn Store, shared: &Shared) -> Result<(), StoreError> {
         if let Some(bytes) = store.get(Space::Meta, RECORD)? {
             let (version, acceptor) =
                 Acceptor::decode(bytes).map_err(|e| StoreError(format!("damaged record of the chain: {}", e.0)))?;
-            if version == self.next_version() {
-                self.chain.acceptor = acceptor;
+            if version == next_version(shared) {
+                self.acceptor = acceptor;
             }
         }
         Ok(())
     }
 
-    fn next_version(&self) -> u64 {
-        self.shared.layout.as_ref().map_or(0, |layout| layout.version.saturating_add(1))
-    }
-
-    fn save_chain(&self, store: &mut dyn Store) {
-        store.put(Space::Meta, Bytes::from_static(RECORD), self.chain.acceptor.encode(self.next_version()));
+    fn save(&self, store: &mut dyn Store, shared: &Shared) {
+        store.put(Space::Meta, Bytes::from_static(RECORD), self.acceptor.encode(next_version(shared)));
     }
 
     /// Begins a change of the layout. Returns the answer if it is known at once.
-    pub(crate) fn propose(&mut self, store: &mut dyn Store, ask: Ask) -> Option<AdminReply> {
+    pub(crate) fn propose(&mut self, store: &mut dyn Store, shared: &mut Shared, ask: Ask) -> Option<AdminReply> {
         let refused = |why: &str| Some(AdminReply::Refused(why.to_owned()));
-        if let Some(why) = self.shared.not_ready() {
+        if let Some(why) = shared.not_ready() {
             return refused(&format!("this node cannot propose a layout: {why}"));
         }
-        if self.chain.change.is_some() {
-            if self.chain.waiting.len() >= WAITING_MAX {
+        if self.change.is_some() {
+            if self.waiting.len() >= WAITING_MAX {
                 return refused("this node is busy with other changes of the layout; try again");
             }
-            self.chain.waiting.push_back(ask);
+            self.waiting.push_back(ask);
             return None;
         }
-        let layout = self.shared.layout.as_ref()?;
+        let layout = shared.layout.as_ref()?;
         let wish = match &ask.wants {
-            Wants::Order(order, at_ms) => self.wish(layout, order, *at_ms),
-            Wants::Lead => self
-                .may_lead()
-                .and_then(|()| layout.led_by(self.shared.me(), self.shared.wall_ms()).map_err(|e| e.to_string())),
+            Wants::Order(order, at_ms) => next_layout(shared, layout, order, *at_ms),
+            Wants::Lead => {
+                may_lead(shared).and_then(|()| layout.led_by(shared.me(), shared.wall_ms()).map_err(|e| e.to_string()))
+            }
         };
         let wish = match wish {
             Ok(wish) => wish,
@@ -187,211 +184,117 @@ impl Node {
         if is_new && !(layout.decided..=layout.version).contains(&ask.expected_version) {
             return Some(AdminReply::Outrun { version: layout.version });
         }
-        if is_new && let Some(why) = self.who_cannot_follow(&wish) {
+        if is_new && let Some(why) = who_cannot_follow(shared, &wish) {
             return refused(&why);
         }
-        let now = self.shared.now();
+        let now = shared.now();
         // Without a change, the layout may still be missing on most disks.
         let (wish, step) = match is_new {
             true => (wish, Step::Pausing),
             false => (layout.clone(), Step::Spreading(BTreeSet::new())),
         };
-        self.chain.change =
+        self.change =
             Some(Change { token: ask.token, wish, is_new, until: ask.until, at: now, step, again: Some(ask) });
         match is_new {
-            true => self.begin_round(store),
-            false if self.chain.adopting.is_none() => self.layout_is_durable(),
+            true => self.begin_round(store, shared),
+            false if self.adopting.is_none() => self.layout_is_durable(shared),
             false => {}
         }
         None
     }
 
     /// Proposes this node as the leader. Nobody waits for the outcome.
-    pub(crate) fn propose_to_lead(&mut self, store: &mut dyn Store) {
-        let version = self.shared.layout.as_ref().map_or(0, |layout| layout.version);
-        let _ = self.propose(store, Ask::to_lead(None, version, self.shared.now()));
+    pub(crate) fn propose_to_lead(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        let version = shared.layout.as_ref().map_or(0, |layout| layout.version);
+        let _ = self.propose(store, shared, Ask::to_lead(None, version, shared.now()));
     }
 
     /// Proposes the next steps of moves. Nobody waits for the outcome.
-    pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, wish: Layout) {
-        let (at, until) = (self.shared.now(), self.shared.now().plus(CHANGE_MS));
-        self.chain.change =
-            Some(Change { token: None, wish, again: None, is_new: true, until, at, step: Step::Pausing });
-        self.begin_round(store);
-    }
-
-    /// Names the members that keep the layout from changing. From version 2 on, a node that cannot change
-    /// the layout cannot read it either.
-    fn who_cannot_follow(&self, wish: &Layout) -> Option<String> {
-        let layout =
-            self.shared.layout.as_ref().filter(|layout| layout.version == 1 && !planted(Bug::OldMembersIgnored))?;
-        // No old release can have joined a cluster with a leader.
-        if layout.leader.is_some() {
-            return None;
-        }
-        let stays = |node| node != self.shared.me() && wish.member(node).is_some();
-        let others = || layout.members.iter().filter(|member| stays(member.incarnation));
-        let named = |is_it: &dyn Fn(Option<u32>) -> bool| {
-            let names = others().filter(|member| is_it(self.shared.peers.level(member.incarnation)));
-            names.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
-        };
-        let old = named(&|level| level.is_some_and(|level| level < LAYOUT_LEVEL));
-        let absent = named(&|level| level.is_none());
-        match (old.is_empty(), absent.is_empty()) {
-            (true, true) => None,
-            (false, _) => Some(format!(
-                "the layout can change once no node runs an older release; upgrade {old}, and repeat this"
-            )),
-            (true, false) => Some(format!(
-                "the first change of a layout needs all nodes; start {absent}, and repeat this once they are connected"
-            )),
-        }
+    pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, shared: &mut Shared, wish: Layout) {
+        let (at, until) = (shared.now(), shared.now().plus(CHANGE_MS));
+        self.change = Some(Change { token: None, wish, again: None, is_new: true, until, at, step: Step::Pausing });
+        self.begin_round(store, shared);
     }
 
     /// Asks all members to promise a new ballot, this node included.
-    fn begin_round(&mut self, store: &mut dyn Store) {
-        let (me, version, now) = (self.shared.me(), self.next_version(), self.shared.now());
-        let Some(layout) = &self.shared.layout else { return };
+    fn begin_round(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        let (me, version, now) = (shared.me(), next_version(shared), shared.now());
+        let Some(layout) = &shared.layout else { return };
         let voters: BTreeSet<Incarnation> = layout.members.iter().map(|member| member.incarnation).collect();
-        let round = self.chain.acceptor.promised().round.max(self.chain.last_round).saturating_add(1);
-        self.chain.last_round = round;
-        let ballot = Ballot { round, nonce: self.shared.settings.seed, proposer: me };
-        let Some(wish) = self.chain.change.as_ref().map(|change| change.wish.encode()) else { return };
-        let Ok(accepted) = self.chain.acceptor.prepare(ballot) else { return };
-        self.save_chain(store);
-        let own = self.own_answer(false, accepted);
+        let round = self.acceptor.promised().round.max(self.last_round).saturating_add(1);
+        self.last_round = round;
+        let ballot = Ballot { round, nonce: shared.settings.seed, proposer: me };
+        let Some(wish) = self.change.as_ref().map(|change| change.wish.encode()) else { return };
+        let Ok(accepted) = self.acceptor.prepare(ballot) else { return };
+        self.save(store, shared);
+        let own = own_answer(shared, false, accepted);
         voters.iter().filter(|to| **to != me).for_each(|to| {
-            self.shared.outbox.send(Hold::Now, *to, Message::Prepare { version, ballot });
+            shared.outbox.send(Hold::Now, *to, Message::Prepare { version, ballot });
         });
-        if let Some(change) = &mut self.chain.change {
+        if let Some(change) = &mut self.change {
             change.step = Step::Voting { proposer: Proposer::new(ballot, wish, voters), own };
             change.at = now.plus(ROUND_MS);
         }
     }
 
-    fn own_answer(&mut self, is_vote: bool, accepted: Option<Vote>) -> OwnAnswer {
-        let op = self.shared.outbox.new_op(Owner::Change);
-        self.shared.opened_in_batch(op);
-        OwnAnswer { op: op.number, is_synced: false, is_vote, accepted }
-    }
-
-    /// Whether this member may vote on `version`. If not, tells `from` or asks it what is newer.
-    fn may_vote(&mut self, from: Incarnation, version: u64) -> bool {
-        let next = self.next_version();
-        if version < next && next > 0 {
-            self.shared.give_layout(from);
-        } else if version > next {
-            self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
-        }
-        let is_member = self.shared.layout.as_ref().is_some_and(|layout| layout.member(from).is_some());
-        let is_ready = self.shared.not_ready().is_none() || planted(Bug::VoteBeforeFence);
-        is_ready && is_member && (version == next || planted(Bug::VoteForOtherVersion))
-    }
-
-    pub(crate) fn on_prepare(&mut self, store: &mut dyn Store, from: Incarnation, version: u64, ballot: Ballot) {
-        if !self.may_vote(from, version) {
-            return;
-        }
-        let promise = self.chain.acceptor.prepare(ballot);
-        let promise = promise.map(|accepted| Message::Promise { version, ballot, accepted });
-        self.send_vote(store, from, version, ballot, promise);
-    }
-
-    pub(crate) fn on_accept(
-        &mut self,
-        store: &mut dyn Store,
-        from: Incarnation,
-        version: u64,
-        ballot: Ballot,
-        layout: Bytes,
-    ) {
-        if !self.is_next(&layout) {
-            self.shared.outbox.observe(Event::MalformedMessage(from));
-        } else if self.may_vote(from, version) {
-            let vote = self.chain.acceptor.accept(ballot, layout).map(|()| Message::Accepted { version, ballot });
-            self.send_vote(store, from, version, ballot, vote);
-        }
-    }
-
-    /// Sends what this member has promised or accepted once it is on disk, or says that somebody else was
-    /// promised more.
-    fn send_vote(
-        &mut self,
-        store: &mut dyn Store,
-        to: Incarnation,
-        version: u64,
-        ballot: Ballot,
-        vote: Result<Message, Ballot>,
-    ) {
-        if vote.is_ok() {
-            self.save_chain(store);
-        }
-        let answer = vote.unwrap_or_else(|promised| Message::Outvoted { version, ballot, promised });
-        self.shared.outbox.send(if planted(Bug::VoteBeforeSync) { Hold::Now } else { Hold::Batch }, to, answer);
-    }
-
-    /// Whether these bytes are a layout of this cluster. What is chosen must be one for every member.
-    fn is_next(&self, layout: &Bytes) -> bool {
-        let decoded = Layout::decode(layout.clone());
-        decoded.is_ok_and(|layout| layout.cluster_id == self.shared.cluster_id() && self.shared.fits_settings(&layout))
-    }
-
     pub(crate) fn on_promise(
         &mut self,
         store: &mut dyn Store,
+        shared: &mut Shared,
         from: Incarnation,
         version: u64,
         ballot: Ballot,
         accepted: Option<Vote>,
     ) {
-        if version != self.next_version() {
+        if version != next_version(shared) {
             return;
         }
-        if accepted.as_ref().is_some_and(|(_, layout)| !self.is_next(layout)) {
-            self.shared.outbox.observe(Event::MalformedMessage(from));
+        if accepted.as_ref().is_some_and(|(_, layout)| !is_next(shared, layout)) {
+            shared.outbox.observe(Event::MalformedMessage(from));
             return;
         }
-        let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.chain.change else { return };
+        let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.change else { return };
         let Some(layout) = proposer.promised(from, ballot, accepted) else { return };
-        let own = match self.chain.acceptor.accept(ballot, layout.clone()) {
+        let own = match self.acceptor.accept(ballot, layout.clone()) {
             Ok(()) => {
-                self.save_chain(store);
-                Some(self.own_answer(true, None))
+                self.save(store, shared);
+                Some(own_answer(shared, true, None))
             }
             // Somebody else was promised more in the meantime.
             Err(_) => None,
         };
-        if let Some(Change { step: Step::Voting { own: place, .. }, .. }) = &mut self.chain.change {
+        if let Some(Change { step: Step::Voting { own: place, .. }, .. }) = &mut self.change {
             own.into_iter().for_each(|own| *place = own);
         }
-        for to in self.shared.other_members() {
-            self.shared.outbox.send(Hold::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
+        for to in shared.other_members() {
+            shared.outbox.send(Hold::Now, to, Message::Accept { version, ballot, layout: layout.clone() });
         }
     }
 
+    /// Counts a vote. Returns the layout if it is now chosen, and the node must adopt it.
     pub(crate) fn on_accepted(
         &mut self,
-        store: &mut dyn Store,
+        shared: &Shared,
         from: Incarnation,
         version: u64,
         ballot: Ballot,
-    ) -> Result<(), StoreError> {
-        if version != self.next_version() {
-            return Ok(());
+    ) -> Result<Option<Layout>, StoreError> {
+        if version != next_version(shared) {
+            return Ok(None);
         }
-        let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.chain.change else { return Ok(()) };
-        let Some(chosen) = proposer.accepted(from, ballot) else { return Ok(()) };
+        let Some(Change { step: Step::Voting { proposer, .. }, .. }) = &mut self.change else { return Ok(None) };
+        let Some(chosen) = proposer.accepted(from, ballot) else { return Ok(None) };
         let chosen =
             Layout::decode(chosen).map_err(|e| StoreError(format!("a layout was chosen that is none: {}", e.0)))?;
-        self.adopt(store, chosen)
+        Ok(Some(chosen))
     }
 
-    pub(crate) fn on_outvoted(&mut self, version: u64, ballot: Ballot, promised: Ballot) {
-        self.chain.last_round = self.chain.last_round.max(promised.round);
+    pub(crate) fn on_outvoted(&mut self, shared: &Shared, version: u64, ballot: Ballot, promised: Ballot) {
+        self.last_round = self.last_round.max(promised.round);
         let is_ours = |proposer: &Proposer| proposer.ballot() == ballot;
-        let at = self.shared.now().plus(self.pause_ms());
-        if version == self.next_version()
-            && let Some(change) = &mut self.chain.change
+        let at = shared.now().plus(self.pause_ms(shared));
+        if version == next_version(shared)
+            && let Some(change) = &mut self.change
             && matches!(&change.step, Step::Voting { proposer, .. } if is_ours(proposer))
         {
             (change.step, change.at) = (Step::Pausing, at);
@@ -399,17 +302,17 @@ impl Node {
     }
 
     /// A random time that differs from node to node and from round to round.
-    fn pause_ms(&self) -> u64 {
-        PAUSE_MS.0 + self.shared.mixed(self.chain.last_round) % PAUSE_MS.1
+    fn pause_ms(&self, shared: &Shared) -> u64 {
+        PAUSE_MS.0 + shared.mixed(self.last_round) % PAUSE_MS.1
     }
 
     /// The commit of `op` is on disk. It may have held this node's own answer, or a new layout.
-    pub(crate) fn on_chain_synced(&mut self, op: u64) {
-        if self.chain.adopting == Some(op) {
-            self.chain.adopting = None;
-            self.layout_is_durable();
+    pub(crate) fn on_synced(&mut self, shared: &mut Shared, op: u64) {
+        if self.adopting == Some(op) {
+            self.adopting = None;
+            self.layout_is_durable(shared);
         }
-        if let Some(Change { step: Step::Voting { own, .. }, .. }) = &mut self.chain.change
+        if let Some(Change { step: Step::Voting { own, .. }, .. }) = &mut self.change
             && own.op == op
         {
             own.is_synced = true;
@@ -417,59 +320,105 @@ impl Node {
     }
 
     /// Takes the next step of a change if one is due.
-    pub(crate) fn tick_chain(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        self.count_own_answer(store)?;
-        let now = self.shared.now();
-        if self.chain.change.is_none()
-            && let Some(ask) = self.chain.waiting.pop_front()
+    pub(crate) fn tick(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        let now = shared.now();
+        if self.change.is_none()
+            && let Some(ask) = self.waiting.pop_front()
         {
             let token = ask.token;
             let is_late = now >= ask.until;
             let busy = || AdminReply::Refused("other changes of the layout took too long; try again".to_owned());
-            let reply = if is_late { Some(busy()) } else { self.propose(store, ask) };
+            let reply = if is_late { Some(busy()) } else { self.propose(store, shared, ask) };
             for (token, reply) in token.into_iter().zip(reply) {
-                self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+                shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
             }
         }
-        let Some(change) = self.chain.change.as_ref().filter(|change| now >= change.at.min(change.until)) else {
-            return Ok(());
+        let Some(change) = self.change.as_ref().filter(|change| now >= change.at.min(change.until)) else {
+            return;
         };
         if now >= change.until {
             let why = "too few members answered in time. The change may still happen: look at the layout before you repeat it";
-            self.end_change(AdminReply::Unknown(why.to_owned()));
-            return Ok(());
+            self.end_change(shared, AdminReply::Unknown(why.to_owned()));
+            return;
         }
         match change.step {
-            Step::Spreading(_) => self.spread(),
-            Step::Pausing | Step::Voting { .. } => self.begin_round(store),
+            Step::Spreading(_) => self.spread(shared),
+            Step::Pausing | Step::Voting { .. } => self.begin_round(store, shared),
         }
-        Ok(())
     }
 
     /// When the next step of a change is due, if one is under way.
-    pub(crate) fn chain_wake(&self) -> Option<Time> {
-        let Some(change) = &self.chain.change else { return self.chain.waiting.front().map(|_| self.shared.now()) };
+    pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
+        let Some(change) = &self.change else { return self.waiting.front().map(|_| shared.now()) };
         let is_synced = matches!(&change.step, Step::Voting { own, .. } if own.is_synced);
-        Some(if is_synced { self.shared.now() } else { change.at.min(change.until) })
+        Some(if is_synced { shared.now() } else { change.at.min(change.until) })
     }
 
-    fn count_own_answer(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let Some(Change { step: Step::Voting { proposer, own }, .. }) = &mut self.chain.change else { return Ok(()) };
+    /// Counts this node's own answer once it is synced. Returns the layout if it is now chosen.
+    pub(crate) fn count_own_answer(
+        &mut self,
+        store: &mut dyn Store,
+        shared: &mut Shared,
+    ) -> Result<Option<Layout>, StoreError> {
+        let Some(Change { step: Step::Voting { proposer, own }, .. }) = &mut self.change else { return Ok(None) };
         if !std::mem::take(&mut own.is_synced) && !planted(Bug::OwnVoteUnsynced) {
-            return Ok(());
+            return Ok(None);
         }
         let (ballot, accepted, is_vote) = (proposer.ballot(), own.accepted.take(), own.is_vote);
-        let (me, version) = (self.shared.me(), self.next_version());
+        let (me, version) = (shared.me(), next_version(shared));
         if is_vote {
-            return self.on_accepted(store, me, version, ballot);
+            return self.on_accepted(shared, me, version, ballot);
         }
-        self.on_promise(store, me, version, ballot, accepted);
-        Ok(())
+        self.on_promise(store, shared, me, version, ballot, accepted);
+        Ok(None)
     }
 
-    fn end_change(&mut self, reply: AdminReply) {
-        if let Some(token) = self.chain.change.take().and_then(|change| change.token) {
-            self.shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
+    fn end_change(&mut self, shared: &mut Shared, reply: AdminReply) {
+        if let Some(token) = self.change.take().and_then(|change| change.token) {
+            shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply });
         }
     }
+}
+
+fn next_version(shared: &Shared) -> u64 {
+    shared.layout.as_ref().map_or(0, |layout| layout.version.saturating_add(1))
+}
+
+/// Names the members that keep the layout from changing. From version 2 on, a node that cannot change
+/// the layout cannot read it either.
+fn who_cannot_follow(shared: &Shared, wish: &Layout) -> Option<String> {
+    let layout = shared.layout.as_ref().filter(|layout| layout.version == 1 && !planted(Bug::OldMembersIgnored))?;
+    // No old release can have joined a cluster with a leader.
+    if layout.leader.is_some() {
+        return None;
+    }
+    let stays = |node| node != shared.me() && wish.member(node).is_some();
+    let others = || layout.members.iter().filter(|member| stays(member.incarnation));
+    let named = |is_it: &dyn Fn(Option<u32>) -> bool| {
+        let names = others().filter(|member| is_it(shared.peers.level(member.incarnation)));
+        names.map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ")
+    };
+    let old = named(&|level| level.is_some_and(|level| level < LAYOUT_LEVEL));
+    let absent = named(&|level| level.is_none());
+    match (old.is_empty(), absent.is_empty()) {
+        (true, true) => None,
+        (false, _) => {
+            Some(format!("the layout can change once no node runs an older release; upgrade {old}, and repeat this"))
+        }
+        (true, false) => Some(format!(
+            "the first change of a layout needs all nodes; start {absent}, and repeat this once they are connected"
+        )),
+    }
+}
+
+fn own_answer(shared: &mut Shared, is_vote: bool, accepted: Option<Vote>) -> OwnAnswer {
+    let op = shared.outbox.new_op(Owner::Change);
+    shared.opened_in_batch(op);
+    OwnAnswer { op: op.number, is_synced: false, is_vote, accepted }
+}
+
+/// Whether these bytes are a layout of this cluster. What is chosen must be one for every member.
+fn is_next(shared: &Shared, layout: &Bytes) -> bool {
+    let decoded = Layout::decode(layout.clone());
+    decoded.is_ok_and(|layout| layout.cluster_id == shared.cluster_id() && shared.fits_settings(&layout))
 }

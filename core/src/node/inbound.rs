@@ -37,7 +37,7 @@ impl Node {
         if envelope.message.is_answer() {
             self.shared.peers.hear_answer(from, self.shared.now());
         }
-        self.compare_layouts(from, envelope.layout_version);
+        self.chain.compare_layouts(&mut self.shared, from, envelope.layout_version);
         // Nothing of a partition is reaped while it moves, so a part may take as long as it needs.
         let is_part = matches!(envelope.message, Message::Move(Move::CopyGive { op, .. }) if self.awaits_part(op));
         if !is_part && self.refuses_stamp(from, &envelope) {
@@ -57,31 +57,30 @@ impl Node {
             && envelope.layout_version > 0)
             || planted(Bug::OldLeaderObeyed)
             || planted(Bug::RowsNotCompared);
-        let sender = envelope.sender();
+        let (sender, Node { shared, fence, chain, .. }) = (envelope.sender(), &mut *self);
         match envelope.message {
-            Message::FenceAsk { boots } => {
-                self.fence.on_ask(&mut self.shared, from, envelope.boot, envelope.synced, &boots)
-            }
+            Message::FenceAsk { boots } => fence.on_ask(shared, from, envelope.boot, envelope.synced, &boots),
             Message::FenceAnswer { asked_boot, asked_nonce, is_behind, seen_boot, seen_commit } => {
-                self.fence.on_answer(
-                    store,
-                    &mut self.shared,
-                    from,
-                    (asked_boot, asked_nonce),
-                    is_behind,
-                    (seen_boot, seen_commit),
-                );
+                fence.on_answer(store, shared, from, (asked_boot, asked_nonce), is_behind, (seen_boot, seen_commit));
             }
             Message::Swim(data) => self.shared.peers.on_swim(&mut self.shared.outbox, from, sender, data),
-            Message::LayoutAsk => self.shared.give_layout(from),
+            Message::LayoutAsk => shared.give_layout(from),
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
             // The envelope has said it all.
             Message::LayoutHave => {}
-            Message::Prepare { version, ballot } => self.on_prepare(store, from, version, ballot),
-            Message::Promise { version, ballot, accepted } => self.on_promise(store, from, version, ballot, accepted),
-            Message::Accept { version, ballot, layout } => self.on_accept(store, from, version, ballot, layout),
-            Message::Accepted { version, ballot } => self.on_accepted(store, from, version, ballot)?,
-            Message::Outvoted { version, ballot, promised } => self.on_outvoted(version, ballot, promised),
+            Message::Prepare { version, ballot } => chain.on_prepare(store, shared, from, version, ballot),
+            Message::Promise { version, ballot, accepted } => {
+                chain.on_promise(store, shared, from, version, ballot, accepted)
+            }
+            Message::Accept { version, ballot, layout } => {
+                chain.on_accept(store, shared, from, version, ballot, layout)
+            }
+            Message::Accepted { version, ballot } => {
+                if let Some(chosen) = chain.on_accepted(shared, from, version, ballot)? {
+                    self.adopt(store, chosen)?;
+                }
+            }
+            Message::Outvoted { version, ballot, promised } => chain.on_outvoted(shared, version, ballot, promised),
             _ if self.shared.layout.is_none() => self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk),
             // Answers are never refused, because they say what was done under the row of the question.
             Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),
@@ -104,14 +103,17 @@ impl Node {
             Message::LeadTake => self.on_lead_take(store),
             Message::Replicate(replicate) => self.on_replicate(store, from, at, replicate)?,
             Message::Fetch(fetch) => self.on_fetch(store, from, at, fetch)?,
-            tree => {
-                if self.shared.not_ready().is_none()
-                    && self.room.may_compare()
-                    && let Some(ring) = &self.shared.ring
-                {
-                    self.antientropy.on_message((store, &self.covered), &mut self.shared.outbox, ring, from, tree)?;
-                }
-            }
+            tree => self.on_tree(store, from, tree)?,
+        }
+        Ok(())
+    }
+
+    fn on_tree(&mut self, store: &dyn Store, from: Incarnation, message: Message) -> Result<(), StoreError> {
+        if self.shared.not_ready().is_none()
+            && self.room.may_compare()
+            && let Some(ring) = &self.shared.ring
+        {
+            self.antientropy.on_message((store, &self.covered), &mut self.shared.outbox, ring, from, message)?;
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ impl Node {
             Owner::Put => self.on_put_stored_here(op.number),
             Owner::Fetch => self.on_fold_stored_here(op.number),
             Owner::Lead => self.on_lead_stored_here(op.number),
-            Owner::Change => self.on_chain_synced(op.number),
+            Owner::Change => self.chain.on_synced(&mut self.shared, op.number),
             Owner::Progress => self.on_progress_synced(op.number),
             Owner::Forward
             | Owner::List

@@ -143,7 +143,7 @@ impl Node {
             self.choose_unvoted(is_lost);
         } else if is_lost && self.is_leader_lost() && !self.shared.is_stopping {
             self.lead.lost_since = Some(self.shared.now());
-            self.propose_to_lead(store);
+            self.chain.propose_to_lead(store, &mut self.shared);
         }
         self.unpark(store)
     }
@@ -166,7 +166,7 @@ impl Node {
     /// The leader goes away, and has asked this node to take over.
     pub(crate) fn on_lead_take(&mut self, store: &mut dyn Store) {
         if self.shared.leader().is_some_and(|leader| !leader.is_unsafe) && !self.shared.is_stopping {
-            self.propose_to_lead(store);
+            self.chain.propose_to_lead(store, &mut self.shared);
         }
     }
 }

@@ -90,7 +90,7 @@ impl Node {
         if let Some(next) =
             layout.and_then(|layout| layout.stepped(&self.moves.steward.told, absent, self.shared.wall_ms()))
         {
-            self.propose_steps(store, next);
+            self.chain.propose_steps(store, &mut self.shared, next);
         }
     }
 
