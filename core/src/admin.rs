@@ -10,7 +10,7 @@ use crate::data::held::Held;
 use crate::data::index::{positions, walk};
 use crate::data::tree::partition_range;
 use crate::node::Node;
-use crate::serve::replica::Loaded;
+use crate::serve::replica::{Loaded, load};
 use crate::shared::effect::{AdminReply, AdminRequest, Effect, Inspected, NodeState, PartitionDigest, Peeked, Status};
 use crate::shared::outbox::Hold;
 
@@ -88,7 +88,7 @@ impl Node {
                 peeked.push(Peeked::default());
                 continue;
             }
-            let local = match self.load(store, key)? {
+            let local = match load(store, key)? {
                 Ok(local) => local,
                 Err(entry) => return Ok(Err(entry)),
             };
@@ -101,7 +101,7 @@ impl Node {
     /// All that this node holds of `key`. Asks no other node, and repairs nothing.
     pub(crate) fn inspect(&self, store: &dyn Store, key: &Key) -> Loaded<Inspected> {
         let held = |state: &State| Held::of(key, state, self.shared.leader().is_some(), self.shared.wall_ms());
-        let local = match self.load(store, key)? {
+        let local = match load(store, key)? {
             Ok(local) => local,
             Err(entry) => return Ok(Err(entry)),
         };

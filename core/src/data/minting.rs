@@ -23,6 +23,7 @@ use crate::base::recent::Recent;
 use crate::base::store::{Space, Store, StoreError};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Payload, State};
 use crate::data::record::Record;
+use crate::data::winner::winner;
 
 mod fallback;
 use fallback::FallbackEpochs;
@@ -53,6 +54,8 @@ pub(crate) struct Minting {
     /// Where the numbers of this boot begin in each term.
     first_number: u64,
     next_epoch: u64,
+    /// The newest term that this node has seen, if nobody votes for leaders.
+    pub(crate) seen_term: u64,
     pub(crate) fallback: FallbackEpochs,
     /// The newest requests that this node minted for or took from others.
     pub(crate) recent: Recent<RequestId>,
@@ -70,6 +73,7 @@ impl Minting {
             boot,
             first_number,
             next_epoch: first_number,
+            seen_term: 0,
             fallback: FallbackEpochs::default(),
             recent: Recent::new(nonce),
         })
@@ -78,6 +82,12 @@ impl Minting {
     /// From now on, epochs carry this term.
     pub(crate) fn begin_term(&mut self, term: u64) {
         self.next_epoch = self.next_epoch.max(term << TERM_SHIFT | self.first_number);
+    }
+
+    /// Notes the term of a write that another leader may have made.
+    pub(crate) fn see_term(&mut self, state: &State) {
+        let seen = winner(state).map_or(0, |(dot, _)| term_of(dot.actor.epoch));
+        self.seen_term = self.seen_term.max(seen);
     }
 
     /// Whether a dot of `epoch` was minted by this boot in `term`.

@@ -11,7 +11,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{RecordId, Store, StoreError};
 use crate::data::causality::State;
 use crate::repair::healing::{Cure, partition_at};
-use crate::serve::replica::Local;
+use crate::serve::replica::{Local, replica};
 use crate::shared::message::{FetchReply, Refusal};
 use crate::shared::operation::{Operation, Owner};
 use crate::shared::outbox::Hold;
@@ -233,14 +233,15 @@ impl Node {
             self.healing.postpone(&self.shared, entry.id);
             return Ok(());
         }
-        self.discard_damaged(store, partition_at(&self.shared, entry.id.position), entry, event);
+        let partition = partition_at(&self.shared, entry.id.position);
+        replica!(self, store).discard_damaged(partition, entry, event);
         let mut local = Local::default();
         for copy in copies {
             let (key, state) = (&copy.key, &copy.state);
             copy.applied.iter().filter(|put| state.knows(put.dot)).for_each(|put| self.covered.keep(store, key, put));
             local = match self.shared.leader() {
-                Some(_) => self.keep_led(store, key, local, state, &copy.newest)?,
-                None => self.merge_data(store, key, local, state)?,
+                Some(_) => replica!(self, store).keep_led(key, local, state, &copy.newest)?,
+                None => replica!(self, store).merge_data(key, local, state)?,
             };
             self.lead.forget(key);
         }

@@ -9,6 +9,7 @@ use crate::base::id::{ClusterId, Key, RequestId};
 use crate::data::store::MemStore;
 use crate::placement::chain::LEVEL;
 use crate::placement::layout::Member;
+use crate::serve::replica::load;
 use crate::shared::effect::{AdminReply, AdminRequest, Get, Intent, Peeked, Put, ReadMode, Reply};
 use crate::shared::message::{Envelope, Message};
 
@@ -360,7 +361,7 @@ fn a_write_outlives_two_lost_primaries_and_its_hints_go_home() {
     net.heal(owners[2]);
     net.pass(5_000);
     for owner in owners {
-        let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().unwrap().record;
+        let record = load(&net.stores[owner], &key()).unwrap().unwrap().record;
         assert_eq!(record.state.live_count(0), 1, "owner {owner}");
     }
     assert!(net.nodes.iter().all(|n| n.hints.iter().all(|(_, count, _)| count == 0)));
@@ -402,7 +403,7 @@ fn a_forward_that_the_network_doubled_mints_once_even_while_it_reads() {
     let forward = Input::Peer { from, at: net.now, envelope };
     net.input_all(to.0 as usize - 1, [forward.clone(), forward]);
     let owner = owners[0];
-    let record = net.nodes[owner].load(&net.stores[owner], &key()).unwrap().unwrap().record;
+    let record = load(&net.stores[owner], &key()).unwrap().unwrap().record;
     assert_eq!(record.state.dots().count(), 1, "{record:?}");
     let answers = net.sent.iter().filter(|(_, _, m)| matches!(m, Message::ForwardReply { .. }));
     assert_eq!(answers.count(), 1);

@@ -23,12 +23,14 @@ use crate::base::config::Mode;
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
-use crate::base::store::{Found, RecordId, Store, StoreError};
+use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, Covered};
 use crate::data::record::Stored;
 use crate::data::tree::{FANOUT, Tree};
 use crate::placement::ring::Ring;
+use crate::serve::replica::{Observer, Written};
+use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
@@ -429,5 +431,21 @@ impl AntiEntropy {
             outbox.observe(Event::AntiEntropyPush(to));
         }
         Ok(())
+    }
+}
+
+impl Observer for AntiEntropy {
+    fn on_write(&mut self, _: &Shared, written: &Written) {
+        if let Some(partition) = written.partition {
+            self.trees.on_write(partition, written.place, written.old_hash, written.hash);
+        }
+    }
+
+    fn on_damaged_discarded(&mut self, partition: PartitionId, entry: &Entry, _: bool) {
+        self.trees.on_change(partition, entry.id.position, entry.description.item_hash, 0);
+    }
+
+    fn on_divergence(&mut self, partition: PartitionId) {
+        self.mark_dirty(partition);
     }
 }

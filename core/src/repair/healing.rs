@@ -23,6 +23,8 @@ use crate::data::applied::{self, Covered};
 use crate::data::causality::State;
 use crate::data::index::{position_of, walk};
 use crate::data::part::read_states;
+use crate::data::tree::item_hash;
+use crate::serve::replica::{Observer, Written};
 use crate::shared::Shared;
 use crate::shared::effect::{AdminReply, DamagedKey, Effect};
 use crate::shared::message::{Message, Witness};
@@ -211,14 +213,14 @@ impl Healing {
     }
 
     /// The record is replaced or deleted.
-    pub(crate) fn forget(&mut self, id: RecordId) {
+    fn forget(&mut self, id: RecordId) {
         self.cases.remove(&id);
         self.verdicts.remove(&id);
         self.orders.iter_mut().for_each(|order| _ = order.left.remove(&id));
     }
 
     /// A stored state with this item hash was replaced by one that knows at least as much, or was reaped.
-    pub(crate) fn note_superseded(&mut self, item_hash: u64) {
+    fn note_superseded(&mut self, item_hash: u64) {
         self.superseded.insert(item_hash);
     }
 
@@ -300,6 +302,28 @@ impl Healing {
         for Order { token, count, .. } in self.orders.extract_if(.., |order| order.left.is_empty()) {
             shared.outbox.push(Hold::Batch, Effect::AdminReply { token, reply: AdminReply::GaveUp(count) });
         }
+    }
+}
+
+impl Observer for Healing {
+    fn on_write(&mut self, _: &Shared, written: &Written) {
+        if written.old_hash != 0 {
+            self.note_superseded(item_hash(written.place, written.old_hash));
+        }
+    }
+
+    fn on_discard(&mut self, id: RecordId) {
+        self.forget(id);
+    }
+
+    fn on_damaged_discarded(&mut self, _: PartitionId, _: &Entry, is_healed: bool) {
+        if !is_healed {
+            self.forget_superseded();
+        }
+    }
+
+    fn on_damaged_needed(&mut self, id: RecordId) {
+        self.urge(id);
     }
 }
 

@@ -31,15 +31,17 @@ use bytes::Bytes;
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
 use crate::base::settings::Settings;
-use crate::base::store::{Entry, Found, Store, StoreError};
+use crate::base::store::{Entry, Found, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, State};
 use crate::data::index::walk;
 use crate::data::map::{self, Doubting, checkpoint};
+use crate::data::part::start_of;
 use crate::data::record::{Record, Stored};
 use crate::data::tree::item_hash;
 use crate::node::Node;
+use crate::serve::replica::{Observer, Written, load, replica, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, PauseReport, Purpose, Reap, Replicate};
@@ -121,7 +123,7 @@ impl Reaping {
     }
 
     /// The record of `key`, which lies at `place`, has a new state.
-    pub(crate) fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
+    fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
         self.backlog.note(place, state, hash);
         // What tidying writes does not make a map busy.
         let is_update = key.is_map() && shared.leader().is_none() && !self.pauses.has(key);
@@ -135,6 +137,16 @@ impl Reaping {
             self.tick_at = Time(0);
         }
         self.rounds.take_offer(keys);
+    }
+}
+
+impl Observer for Reaping {
+    fn on_write(&mut self, shared: &Shared, written: &Written) {
+        self.wrote(shared, (written.key, written.place), written.state, written.hash);
+    }
+
+    fn on_discard(&mut self, id: RecordId) {
+        self.backlog.remove(&start_of(id.position));
     }
 }
 
@@ -279,7 +291,7 @@ impl Node {
         for key in keys {
             if let Some(old) = self.reaping.busy.take_due(age, settings.reap_after_ms)
                 && self.is_still(&key)
-                && self.load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
+                && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
             {
                 self.reaping.tidying = Some(Tidying::new(&mut self.shared, key, old));
                 break;
@@ -299,7 +311,7 @@ impl Node {
             Step::Wait => {}
             Step::WriteCheckpoint => tidying.checkpoint = self.write_checkpoint(store, &tidying)?,
             Step::Offer => {
-                let local = self.load(store, &key)?.ok();
+                let local = load(store, &key)?.ok();
                 self.send_offer(Vec::from_iter(local.map(|local| offer_of(key, local.hash, &local.record.state, 0))));
             }
             Step::End { is_reaped } => {
@@ -320,13 +332,13 @@ impl Node {
     /// Gives a paused map its checkpoint, and sends it to the other readers. Returns its new item hash.
     fn write_checkpoint(&mut self, store: &mut dyn Store, tidying: &Tidying) -> Result<Option<u64>, StoreError> {
         let Tidying { key, old, .. } = tidying;
-        let local = self.load(store, key)?.ok().filter(|local| local.is_present);
+        let local = load(store, key)?.ok().filter(|local| local.is_present);
         let Some(mut local) = local.filter(|local| self.room.log.admit(key, local.record.state.size()).is_ok()) else {
             return Ok(None);
         };
-        self.settle(store, key, &mut local.record.state)?;
+        replica!(self, store).settle(key, &mut local.record.state)?;
         checkpoint::write(&mut local.record.state, old);
-        let encoded = self.save(store, key, local.hash, &local.record);
+        let encoded = replica!(self, store).save(key, local.hash, &local.record);
         let (me, state, purpose, applied) = (self.shared.me(), encoded.state, Purpose::Repair, Bytes::new());
         let copy = Replicate { op: 0, key: key.clone(), state, hint_for: None, remaining_ms: 0, purpose, applied };
         for reader in self.shared.primaries(self.shared.partition_of(key)).into_iter().filter(|reader| *reader != me) {
@@ -340,7 +352,7 @@ impl Node {
         let (hash, state) = (stored.hash, stored.record()?.state);
         if self.combines(&key) && (!self.is_still(&key) || self.settle_stored(store, &key)?) {
             // The map waits again, for the notes that the move brings, or for repair to spread what has changed.
-            let Ok(local) = self.load(store, &key)? else { return Ok(None) };
+            let Ok(local) = load(store, &key)? else { return Ok(None) };
             self.reaping.backlog.note(&key.storage_key(), &local.record.state, local.hash);
             return Ok(None);
         }
@@ -366,10 +378,11 @@ impl Node {
 
     /// Settles the map that this node stores, with the notes that it has by now. Returns whether that changed it.
     fn settle_stored(&mut self, store: &mut dyn Store, key: &Key) -> Result<bool, StoreError> {
-        let Ok(mut local) = self.load(store, key)? else { return Ok(false) };
-        let is_changed = !planted(Bug::GrantWithoutSettling) && self.settle(store, key, &mut local.record.state)?;
+        let Ok(mut local) = load(store, key)? else { return Ok(false) };
+        let is_changed =
+            !planted(Bug::GrantWithoutSettling) && replica!(self, store).settle(key, &mut local.record.state)?;
         if is_changed {
-            self.save(store, key, local.hash, &local.record);
+            replica!(self, store).save(key, local.hash, &local.record);
         }
         Ok(is_changed)
     }
@@ -381,8 +394,7 @@ impl Node {
             self.reaping.grants.end_pauses(&key, self.shared.now());
             let may_drop =
                 self.shared.hold.is_none() && self.shared.is_primary(self.shared.partition_of(&key), self.shared.me());
-            let Some(stored) =
-                self.stored(store, &key)?.ok().flatten().filter(|stored| may_drop && stored.hash == hash)
+            let Some(stored) = stored(store, &key)?.ok().flatten().filter(|stored| may_drop && stored.hash == hash)
             else {
                 continue;
             };
@@ -414,7 +426,7 @@ impl Node {
                 dead.contains(&Actor { incarnation: self.shared.me(), epoch: *epoch })
                     && !planted(Bug::OwnEpochOutlivesReap)
             });
-            self.save(store, &key, hash, &Record { own_epoch, state: next });
+            replica!(self, store).save(&key, hash, &Record { own_epoch, state: next });
             self.reaping.backlog.was_reaped(hash);
             self.lead.forget(&key);
         }

@@ -70,8 +70,6 @@ pub(crate) struct Lead {
     lost_since: Option<Time>,
     /// Since when this node reaches too few others for any leader.
     alone_since: Option<Time>,
-    /// The newest term that this node has seen, if nobody votes for leaders.
-    seen_term: u64,
 }
 
 impl Lead {

@@ -12,207 +12,28 @@
 //! Invariant: a stored state only grows, until it is reaped or damaged. Its entry in the hash tree changes in the same
 //! batch, and so do the notes of the puts that it covers (`applied`).
 
+mod local;
+mod observer;
+
 use bytes::Bytes;
 
-use crate::base::id::{Incarnation, Key, PartitionId, RequestId};
+use crate::base::id::{Incarnation, Key, RequestId};
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Entry, Found, Space, Store, StoreError};
+use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
-use crate::data::causality::{Actor, Context, Dot, Payload, State};
-use crate::data::part::start_of;
-use crate::data::record::{Encoded, Record, Stored, is_indexed, state_hash};
-use crate::data::tree::item_hash;
+use crate::data::causality::{Dot, State};
+use crate::data::record::{Record, is_indexed, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
 use crate::serve::room;
 use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Hold;
-
-/// What this node holds of a key, as an operation found it.
-#[derive(Debug, Default)]
-pub(crate) struct Local {
-    pub(crate) record: Record,
-    /// The hash of the record's state.
-    pub(crate) hash: u64,
-    /// Whether the key has a record.
-    pub(crate) is_present: bool,
-}
-
-/// The result of a read. The inner error is the entry of a damaged record, which is neither absent nor usable.
-pub(crate) type Loaded<T> = Result<Result<T, Entry>, StoreError>;
+pub(crate) use local::{Loaded, Local, Replica, applied_here, load, replica, stored};
+pub(crate) use observer::{Observer, Written};
 
 impl Node {
-    /// The record of `key` as it is stored, if there is one.
-    pub(crate) fn stored(&self, store: &dyn Store, key: &Key) -> Loaded<Option<Stored>> {
-        let place = key.storage_key();
-        Ok(match store.record(&place)? {
-            Found::Whole(bytes) => Ok(Some(Stored::read(&place, bytes)?)),
-            Found::Damaged(entry) if !planted(Bug::DamageIsAbsent) => Err(entry),
-            _ => Ok(None),
-        })
-    }
-
-    /// The record of `key`, or an empty one if there is none.
-    pub(crate) fn load(&self, store: &dyn Store, key: &Key) -> Loaded<Local> {
-        Ok(match self.stored(store, key)? {
-            Ok(Some(stored)) => Ok(Local { hash: stored.hash, record: stored.record()?, is_present: true }),
-            Ok(None) => Ok(Local::default()),
-            Err(entry) => Err(entry),
-        })
-    }
-
-    /// The record of `key` into which `incoming` is to be merged. A damaged one is healed if it was that very state.
-    pub(crate) fn load_for(&mut self, store: &mut dyn Store, key: &Key, incoming: &State) -> Loaded<Local> {
-        let entry = match self.load(store, key)? {
-            Ok(local) => return Ok(Ok(local)),
-            Err(entry) => entry,
-        };
-        let is_same = item_hash(&key.storage_key(), incoming.hash()) == entry.description.item_hash;
-        if !is_same || self.room.log.admit(key, incoming.size()).is_err() {
-            self.healing.urge(entry.id);
-            return Ok(Err(entry));
-        }
-        self.discard_damaged(store, self.shared.partition_of(key), entry, Event::RecordHealed);
-        self.merge_data(store, key, Local::default(), incoming).map(Ok)
-    }
-
-    /// Removes a damaged record, and with it the epoch under which this node has minted.
-    /// What replaces it must be in the same batch.
-    pub(crate) fn discard_damaged(&mut self, store: &mut dyn Store, partition: PartitionId, entry: Entry, why: Event) {
-        store.discard(entry.id);
-        self.antientropy.trees.on_change(partition, entry.id.position, entry.description.item_hash, 0);
-        self.reaping.backlog.remove(&start_of(entry.id.position));
-        self.healing.forget(entry.id);
-        if why != Event::RecordHealed {
-            self.healing.forget_superseded();
-        }
-        self.shared.outbox.observe(why);
-    }
-
-    /// Stores a record in place of one with the hash `old_hash`. A record that knows nothing is deleted.
-    pub(crate) fn save(&mut self, store: &mut dyn Store, key: &Key, old_hash: u64, record: &Record) -> Encoded {
-        let storage_key = key.storage_key();
-        let encoded = record.encode(&storage_key);
-        if let Some(ring) = &self.shared.ring {
-            let partition = ring.partition_of(key);
-            self.antientropy.trees.on_write(partition, &storage_key, old_hash, encoded.hash);
-            if record.state.corrupt_dots() > 0 {
-                self.shared.outbox.observe(Event::DotCorrupt(partition));
-            }
-        }
-        if old_hash != 0 {
-            self.healing.note_superseded(item_hash(&storage_key, old_hash));
-        }
-        self.reaping.wrote(&self.shared, (key, &storage_key), &record.state, encoded.hash);
-        self.room.wrote(key, encoded.record.len());
-        self.quotas.count(store, &self.shared, key, -1);
-        if record.state.is_empty() {
-            store.delete(Space::Data, storage_key);
-        } else {
-            store.put(Space::Data, storage_key, encoded.record.clone());
-        }
-        self.quotas.count(store, &self.shared, key, 1);
-        encoded
-    }
-
-    /// Merges `incoming` into the stored record, which the caller has read as `local`. Returns the
-    /// result.
-    pub(crate) fn merge_data(
-        &mut self,
-        store: &mut dyn Store,
-        key: &Key,
-        local: Local,
-        incoming: &State,
-    ) -> Result<Local, StoreError> {
-        debug_assert!(
-            self.shared.stores(self.shared.partition_of(key)) || cfg!(feature = "planted"),
-            "a record of another partition"
-        );
-        let Local { mut record, hash, is_present } = local;
-        self.see_terms(incoming);
-        let me = self.shared.me();
-        let own_epoch = record.own_epoch.filter(|epoch| {
-            let actor = Actor { incarnation: me, epoch: *epoch };
-            incoming.top(actor) <= record.state.top(actor)
-        });
-        let is_same_epoch = own_epoch == record.own_epoch;
-        record.own_epoch = own_epoch;
-        let before = record.state.payloads();
-        let is_changed = record.state.merge(incoming);
-        let before = before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots());
-        if self.shared.leader().is_none() {
-            self.covered.note(store, key, before, &record.state);
-        }
-        let is_settled = self.settle(store, key, &mut record.state)?;
-        if !is_changed && !is_settled && is_same_epoch {
-            return Ok(Local { record, hash, is_present });
-        }
-        let hash = self.save(store, key, hash, &record).hash;
-        Ok(Local { record, hash, is_present: true })
-    }
-
-    /// Cancels the doubts of a map that are resolved, and returns whether there were any. The caller stores the state.
-    pub(crate) fn settle(&mut self, store: &mut dyn Store, key: &Key, state: &mut State) -> Result<bool, StoreError> {
-        let count = if key.is_map() { self.covered.settle(store, key, state)? } else { 0 };
-        if count > 0 {
-            self.shared.outbox.observe(Event::DoubtsSettled(count));
-        }
-        Ok(count > 0)
-    }
-
-    /// Mints a dot for `payload` on this primary's record, which the caller has read as `local`.
-    /// Returns the whole new state.
-    pub(crate) fn mint_data(
-        &mut self,
-        store: &mut dyn Store,
-        key: &Key,
-        local: Local,
-        cover: &Context,
-        payload: Payload,
-    ) -> (State, Encoded) {
-        let Local { mut record, hash, is_present } = local;
-        let before = record.state.payloads();
-        let cover = if planted(Bug::CoversUnseen) { &record.state.context() } else { cover };
-        if let Some(expires_ms) = payload.expires_ms {
-            // Behind a value that lives far longer, this one could neither be covered nor reaped when it has expired.
-            let far_ms = expires_ms.saturating_add(expires_ms.saturating_sub(self.shared.wall_ms()));
-            let mut lasting = before.iter().filter(|(dot, other)| other.lives(far_ms) && !cover.covers(*dot));
-            record.own_epoch.take_if(|epoch| {
-                lasting.any(|(dot, _)| dot.actor == Actor { incarnation: self.shared.me(), epoch: *epoch })
-            });
-        }
-        if self.minting.mint(&mut record, is_present, cover, payload) {
-            self.shared.outbox.observe(Event::FreshEpoch);
-        }
-        if self.shared.leader().is_none() {
-            self.covered.note(store, key, before.iter().map(|(dot, put)| (*dot, put)), &record.state);
-        }
-        let encoded = self.save(store, key, hash, &record);
-        (record.state, encoded)
-    }
-
-    /// What this node knows of the puts with this id. `state`: what it holds of the key.
-    ///
-    /// A note alone would not be enough. If the hint was handed over, or had no room, this node
-    /// holds nothing that an answer could rest on. Under a leader, a value that is shown proves nothing,
-    /// because it may be a left-over. Only the leader says which puts had an effect.
-    pub(crate) fn applied_here(
-        &self,
-        store: &dyn Store,
-        key: &Key,
-        state: &State,
-        request: RequestId,
-    ) -> Result<Vec<AppliedPut>, StoreError> {
-        let mut covered = self.covered.find_in(store, key, state, request)?;
-        if covered.is_none() && key.is_map() && self.shared.leader().is_none() {
-            covered = self.covered.find_in(store, key, state, request.inverted())?;
-        }
-        let shown = applied::shown_in(state, request).filter(|_| self.shared.leader().is_none());
-        Ok(shown.chain(covered).collect())
-    }
-
     pub(crate) fn on_replicate(
         &mut self,
         store: &mut dyn Store,
@@ -264,7 +85,8 @@ impl Node {
             return Ok(Err(Refusal::NotOwner));
         }
         let is_record = owner == me || self.shared.leader().is_some();
-        let local = if is_record { self.load_for(store, &replicate.key, &incoming)? } else { Ok(Local::default()) };
+        let local =
+            if is_record { replica!(self, store).load_for(&replicate.key, &incoming)? } else { Ok(Local::default()) };
         let Ok(mut local) = local else { return Ok(Err(Refusal::Damaged)) };
         if !self.has_room_for(store, replicate, &incoming)? {
             return Ok(Err(Refusal::HintsFull));
@@ -286,7 +108,7 @@ impl Node {
         let applied: Vec<AppliedPut> =
             applied.into_iter().filter(|put| incoming.knows(put.dot) || planted(Bug::NoteWithoutItsDot)).collect();
         if self.shared.leader().is_some() {
-            return self.keep_led(store, &replicate.key, local, &incoming, &applied).map(|_| Ok(()));
+            return replica!(self, store).keep_led(&replicate.key, local, &incoming, &applied).map(|_| Ok(()));
         }
         applied.iter().for_each(|put| self.covered.keep(store, &replicate.key, put));
         if owner != me {
@@ -295,7 +117,7 @@ impl Node {
         if replicate.purpose == Purpose::Repair && planted(Bug::RepairOverwrites) {
             local.record = Record::default();
         }
-        self.merge_data(store, &replicate.key, local, &incoming)?;
+        replica!(self, store).merge_data(&replicate.key, local, &incoming)?;
         Ok(Ok(()))
     }
 
@@ -387,7 +209,7 @@ impl Node {
             true if request.is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash) => {
                 (fetch.known_hash, Bytes::new())
             }
-            true => match self.stored(store, &fetch.key)? {
+            true => match stored(store, &fetch.key)? {
                 Ok(stored) => stored.map_or((0, Bytes::new()), |stored| (stored.hash, stored.state)),
                 Err(entry) => {
                     self.healing.urge(entry.id);
@@ -404,7 +226,7 @@ impl Node {
         let mut applied = match request {
             Some(request) => {
                 let state = State::decode(encoded.clone()).map_err(|malformed| StoreError(malformed.0.to_owned()))?;
-                self.applied_here(store, &fetch.key, &state, request)?
+                applied_here(store, &self.shared, &self.covered, &fetch.key, &state, request)?
             }
             None => Vec::new(),
         };
@@ -428,7 +250,7 @@ impl Node {
     /// hints.
     pub(crate) fn read_local(&self, store: &dyn Store, key: &Key) -> Loaded<Local> {
         if self.is_owner(key) {
-            return self.load(store, key);
+            return load(store, key);
         }
         let state = self.hints.read(store, key)?;
         Ok(Ok(Local { hash: state.hash(), record: Record { own_epoch: None, state }, is_present: false }))

@@ -25,6 +25,7 @@ use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::node::Node;
 use crate::placement::layout::Slot;
+use crate::serve::replica::replica;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move};
 use crate::shared::operation::Owner;
@@ -237,11 +238,11 @@ impl Node {
         };
         for (key, state) in states.into_iter().filter(|_| !planted(Bug::CursorWithoutRecords)) {
             // The part is asked for again. A copy that heals the record need not have what the part brings.
-            let Ok(local) = self.load_for(store, &key, &state)? else {
+            let Ok(local) = replica!(self, store).load_for(&key, &state)? else {
                 self.postpone_copy(op);
                 return Ok(());
             };
-            self.merge_data(store, &key, local, &state)?;
+            replica!(self, store).merge_data(&key, local, &state)?;
         }
         self.covered.import(store, notes)?;
         let (earliest_us, cost_us) =

@@ -17,6 +17,7 @@ use crate::data::part::{RECORD_COST, start_of};
 use crate::data::tree::partition_range;
 use crate::node::Node;
 use crate::placement::layout::{Layout, Slot};
+use crate::serve::replica::replica;
 
 const SWEEP: &[u8] = b"sweep/";
 /// The time between two steps.
@@ -73,9 +74,7 @@ impl Node {
             bytes < self.shared.settings.part_bytes as usize
         });
         for id in ids {
-            self.reaping.backlog.remove(&start_of(id.position));
-            self.healing.forget(id);
-            store.discard(id);
+            replica!(self, store).discard(id);
         }
         match next {
             Some(next) => drop(self.shared.leftovers.insert(partition, start_of(next))),

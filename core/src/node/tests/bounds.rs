@@ -5,6 +5,7 @@ use crate::base::config::{ClusterConfig, Limits};
 use crate::base::id::{ClusterId, Incarnation};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, Context, Epoch};
+use crate::serve::replica::load;
 use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Request};
 
 fn five_with_siblings(siblings_max: u32) -> Net {
@@ -102,7 +103,7 @@ fn invented_writers_stop_at_a_limit_and_the_key_stays_usable() {
         let context = net.get(0, 50, false).1;
         net.put(0, 51, Put { context, ..put_of("honest", 51) });
         assert_eq!(net.get(1, 52, false).0, [super::value("honest")]);
-        let record = net.nodes[owners[0]].load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
+        let record = load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
         assert_eq!(record.state.writer_count(), 8_192);
     }
 }

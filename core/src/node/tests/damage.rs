@@ -73,7 +73,7 @@ fn one_equal_copy_heals_a_record_whose_key_is_gone_even_if_it_comes_from_the_las
         net.damage(0, Flaw::KeyAndValue);
         net.scrub(0);
         assert!(net.is_whole(0) && net.counter(0, "records_healed") == 1);
-        assert_eq!(net.nodes[0].load(&net.stores[0], &key()).unwrap().unwrap().record.own_epoch, None);
+        assert_eq!(load(&net.stores[0], &key()).unwrap().unwrap().record.own_epoch, None);
         assert_eq!(net.get(0, 2, true).0, [value("a")]);
     }
 }

@@ -55,7 +55,7 @@ impl Net {
     }
 
     fn holds_value(&self, node: usize) -> bool {
-        self.nodes[node].load(&self.stores[node], &key()).unwrap().unwrap().record.state.live_count(0) == 1
+        load(&self.stores[node], &key()).unwrap().unwrap().record.state.live_count(0) == 1
     }
 
     /// Makes a write of which only `holder` knows.

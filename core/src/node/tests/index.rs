@@ -5,6 +5,7 @@ use crate::base::config::{ClusterConfig, Mode};
 use crate::base::id::Key;
 use crate::base::store::{Space, Store};
 use crate::data::map::{Change, Edit, Update};
+use crate::serve::replica::stored;
 use crate::shared::effect::{Failure, Intent, Put};
 
 const LIMIT: u64 = 1_000;
@@ -20,7 +21,7 @@ fn is_refused(net: &Net, token: u64) -> bool {
 }
 
 fn holds(net: &Net, node: usize) -> bool {
-    net.nodes[node].stored(&net.stores[node], &key()).unwrap().unwrap().is_some()
+    stored(&net.stores[node], &key()).unwrap().unwrap().is_some()
 }
 
 fn three(mode: Mode) -> Net {

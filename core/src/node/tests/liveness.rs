@@ -3,6 +3,7 @@
 use super::{Net, envelope_of, five, key, put_of, value};
 use crate::base::config::ClusterConfig;
 use crate::base::id::Incarnation;
+use crate::serve::replica::load;
 use crate::shared::effect::{Failure, Get, Input, Put, ReadMode, Reply, Request};
 use crate::shared::message::{Class, Message, Purpose};
 
@@ -61,7 +62,7 @@ fn a_primary_that_hangs_beyond_a_short_deadline_is_suspected_and_gets_a_hint() {
     assert_eq!(held.count(), 1);
     net.cut.clear();
     net.pass(3_000);
-    let record = net.nodes[owners[2]].load(&net.stores[owners[2]], &key()).unwrap().unwrap().record;
+    let record = load(&net.stores[owners[2]], &key()).unwrap().unwrap().record;
     assert_eq!(record.state.live_count(0), 1);
 }
 
@@ -81,7 +82,7 @@ fn one_lost_message_makes_no_suspect_of_a_primary_that_answers_others() {
         assert!(net.nodes[owners[0]].shared.peers.is_reachable(lost), "it has answered the second put");
     }
     net.pass(3_000);
-    let record = net.nodes[owners[2]].load(&net.stores[owners[2]], &key()).unwrap().unwrap().record;
+    let record = load(&net.stores[owners[2]], &key()).unwrap().unwrap().record;
     assert_eq!(record.state.live_count(0), 2, "the lost write came by a hint");
 }
 

@@ -111,7 +111,7 @@ fn beside_a_member_without_maps_nothing_is_written_that_it_cannot_read() {
     assert_eq!(net.replies[&1], Err(refusal));
     net.put(0, 2, put_of("a", 2));
     net.put(0, 3, put_of("b", 3));
-    let state = net.nodes[2].load(&net.stores[2], &key()).unwrap().unwrap().record.state;
+    let state = load(&net.stores[2], &key()).unwrap().unwrap().record.state;
     let live = state.live(0);
     assert_eq!((state.encode()[0], live.len(), live[0].expires_ms), (1, 1, Some(5_001)));
 }

@@ -166,16 +166,7 @@ fn a_key_that_lives_remembers_the_puts_of_the_writers_that_it_drops_also_after_a
     }
     net.put(2, 3, put_of("lives", 4));
     seconds(&mut net, 130);
-    assert!(
-        (0..3).all(|node| net.nodes[node]
-            .load(&net.stores[node], &key())
-            .unwrap()
-            .unwrap()
-            .record
-            .state
-            .writer_count()
-            == 1)
-    );
+    assert!((0..3).all(|node| load(&net.stores[node], &key()).unwrap().unwrap().record.state.writer_count() == 1));
     net.cut(0);
     let heir = Member { incarnation: net.start(None).incarnation, ..member(0) };
     let order = Order { lost: vec![member(0).incarnation], newcomers: vec![heir], ..Order::default() };
@@ -201,7 +192,7 @@ fn a_leader_recognises_a_retry_after_the_writer_of_its_put_was_dropped() {
     }
     net.put(0, 50, put_of("lives", 50));
     seconds(&mut net, 130);
-    assert_eq!(net.nodes[0].load(&net.stores[0], &key()).unwrap().unwrap().record.state.writer_count(), 1);
+    assert_eq!(load(&net.stores[0], &key()).unwrap().unwrap().record.state.writer_count(), 1);
     net.put(0, 51, Put { is_retry: true, ..put_of("old", 1) });
     net.pass(100);
     assert!(matches!(net.replies[&51], Ok(Reply::Put { was_applied: true, .. })), "{:?}", net.replies[&51]);

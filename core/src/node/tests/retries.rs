@@ -2,6 +2,7 @@
 //! request id.
 
 use super::{Net, five, put_of, value};
+use crate::serve::replica::load;
 use crate::shared::effect::{Failure, Intent, Put, Reply};
 
 fn retry(value: &'static str, request: u128) -> Put {
@@ -68,7 +69,7 @@ fn whoever_confirms_a_retry_recognises_the_next_one() {
     // Only the first owner ever sees the value. The others learn of it when it is covered.
     net.cut.extend([owners[1], owners[2]]);
     net.put(owners[0], 1, Put { w: 1, ..put_of("v", 1) });
-    let record = net.nodes[owners[0]].load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
+    let record = load(&net.stores[owners[0]], &super::key()).unwrap().unwrap().record;
     let context = record.state.context().to_token(crate::base::id::ClusterId(9), &super::key());
     net.cut.clear();
     net.put(owners[1], 2, Put { value: None, context, ..put_of("", 2) });

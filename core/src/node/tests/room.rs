@@ -6,6 +6,7 @@ use super::reads::{delete, sized, three};
 use super::{Net, five, put_of, value};
 use crate::base::config::Mode;
 use crate::base::store::{Space, Store};
+use crate::serve::replica::load;
 use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, Request};
 
 const LIMIT: u64 = 1 << 20;
@@ -61,8 +62,7 @@ fn others_stand_in_for_an_owner_without_room_until_it_has_some() {
     fill(&mut net, &[full], 1);
     net.put(owners[0], 1, Put { w: 3, ..put_of("a", 1) });
     assert!(matches!(net.replies[&1], Ok(Reply::Put { .. })), "{:?}", net.replies[&1]);
-    let live =
-        |net: &Net| net.nodes[full].load(&net.stores[full], &super::key()).unwrap().unwrap().record.state.live_count(0);
+    let live = |net: &Net| load(&net.stores[full], &super::key()).unwrap().unwrap().record.state.live_count(0);
     net.pass(5_000);
     assert_eq!(net.get(full, 2, false).0, [value("a")]);
     net.pass(1_000);

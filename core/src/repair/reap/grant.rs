@@ -13,6 +13,7 @@ use crate::base::store::{Store, StoreError};
 use crate::data::applied;
 use crate::data::map::checkpoint;
 use crate::node::Node;
+use crate::serve::replica::{load, replica, stored};
 use crate::shared::message::{Candidate, Mark, Message, PauseReport, Reap};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -86,7 +87,7 @@ impl Node {
             }
             let differs = self.differs(store, candidate)?;
             if differs {
-                self.antientropy.mark_dirty(partition);
+                replica!(self, store).mark_dirty(partition);
             }
             let holds_other = differs || busy.has(key, partition) || self.has_hint(store, key)?;
             let awaits_state = self.reaping.grants.is_paused(key, self.shared.now());
@@ -129,7 +130,7 @@ impl Node {
         if !self.combines(key) || self.shared.is_upgraded() {
             return Ok(true);
         }
-        Ok(checkpoint::read(&self.load(store, key)?.unwrap_or_default().record.state).is_none())
+        Ok(checkpoint::read(&load(store, key)?.unwrap_or_default().record.state).is_none())
     }
 
     /// Pauses a busy map for `from`, unless this node would not grant it.
@@ -160,9 +161,9 @@ impl Node {
         if !planted(Bug::GrantKeepsFallbackEpoch) {
             self.minting.fallback.end(key);
         }
-        let Ok(mut local) = self.load(store, key)? else { return Ok(()) };
+        let Ok(mut local) = load(store, key)? else { return Ok(()) };
         if local.record.own_epoch.take().is_some() && !planted(Bug::GrantKeepsEpoch) {
-            self.save(store, key, local.hash, &local.record);
+            replica!(self, store).save(key, local.hash, &local.record);
         }
         Ok(())
     }
@@ -182,7 +183,7 @@ impl Node {
             return Ok(false);
         }
         // Healing may bring back another state than the damaged one, so even an equal hash in the index is not enough.
-        let Ok(stored) = self.stored(store, key)? else { return Ok(!planted(Bug::GrantsWhileDamaged)) };
+        let Ok(stored) = stored(store, key)? else { return Ok(!planted(Bug::GrantsWhileDamaged)) };
         Ok(stored.is_none_or(|stored| stored.hash != *hash))
     }
 

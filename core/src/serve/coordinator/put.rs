@@ -35,7 +35,7 @@ use crate::data::record::Record;
 use crate::node::Node;
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
-use crate::serve::replica::Local;
+use crate::serve::replica::{Local, applied_here, replica};
 use crate::serve::room::Verdict;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
@@ -202,7 +202,7 @@ impl Node {
     /// may be any, so that most puts cost no read. `state`: what it holds of the key.
     fn known_attempts(&self, store: &dyn Store, put: &Put, state: &State) -> Result<Vec<AppliedPut>, StoreError> {
         if put.is_retry || self.covered.may_have(&put.key, put.request) {
-            return self.applied_here(store, &put.key, state, put.request);
+            return applied_here(store, &self.shared, &self.covered, &put.key, state, put.request);
         }
         Ok(applied::shown_in(state, put.request).collect())
     }
@@ -234,7 +234,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         self.shared.outbox.observe(Event::RetryRecognised);
         let state = match start.role {
-            Role::Primary => self.merge_data(store, &start.put.key, local, seen)?.record.state,
+            Role::Primary => replica!(self, store).merge_data(&start.put.key, local, seen)?.record.state,
             Role::Fallback => {
                 let mut state = local.record.state;
                 state.merge(seen);
@@ -308,8 +308,8 @@ impl Node {
                 Kind::Timed(self.shared.hybrid_clock(start.began_ms).after(replaced.map(|(_, payload)| payload)));
         }
         if start.role == Role::Primary {
-            let local = self.merge_data(store, &key, local, seen)?;
-            let (state, encoded) = self.mint_data(store, &key, local, &start.context, payload);
+            let local = replica!(self, store).merge_data(&key, local, seen)?;
+            let (state, encoded) = replica!(self, store).mint_data(&key, local, &start.context, payload);
             return self.replicate(store, start, &state, encoded.state, None);
         }
         let mut record = local.record;
@@ -336,9 +336,9 @@ impl Node {
             local.record.state.merge(seen);
             let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
             self.covered.note(store, &key, before, &local.record.state);
-            self.settle(store, &key, &mut local.record.state)?;
+            replica!(self, store).settle(&key, &mut local.record.state)?;
         } else {
-            local = self.merge_data(store, &key, local, seen)?;
+            local = replica!(self, store).merge_data(&key, local, seen)?;
         }
         let actor = self.minting.actor_for(&key, &local.record, is_fallback);
         let doubting = self.reaping.doubting(&self.shared, &key);
@@ -368,7 +368,7 @@ impl Node {
             self.minting.fallback.set(&key, actor.epoch, record.state.top(actor));
             record.state.encode()
         } else {
-            self.save(store, &key, local.hash, &record).state
+            replica!(self, store).save(&key, local.hash, &record).state
         };
         self.replicate(store, start, &record.state, encoded, None)
     }

@@ -17,6 +17,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::node::Node;
+use crate::serve::replica::load;
 use crate::shared::effect::{Achieved, Failure, Get, Origin, Put, ReadMode};
 use crate::shared::outbox::Hold;
 
@@ -46,7 +47,7 @@ impl Node {
             self.shared.respond(origin, Hold::Now, Err(Failure::TooOld { age_ms, max_age_ms }));
             return Ok(());
         }
-        let Ok(local) = self.load(store, &get.key)? else {
+        let Ok(local) = load(store, &get.key)? else {
             return self.ask_leader(store, Task::new(origin, get.key, What::Get, deadline));
         };
         let state = local.record.state;

@@ -18,25 +18,6 @@ use crate::serve::replica::Local;
 use crate::shared::effect::{Intent, Put};
 
 impl Node {
-    /// Stores a state that a member has sent, with what its newest write has covered.
-    pub(crate) fn keep_led(
-        &mut self,
-        store: &mut dyn Store,
-        key: &Key,
-        local: Local,
-        incoming: &State,
-        covered: &[AppliedPut],
-    ) -> Result<Local, StoreError> {
-        let merged = self.merge_data(store, key, local, incoming)?;
-        let newest = |state: &State| winner(state).map(|(dot, _)| dot);
-        if newest(&merged.record.state) == newest(incoming) {
-            self.covered.keep_newest(store, key, covered);
-        } else {
-            covered.iter().for_each(|put| self.covered.keep(store, key, put));
-        }
-        Ok(merged)
-    }
-
     /// Whether a put that is not marked as a retry may have been applied all the same. If another boot or leader did
     /// that, only a majority knows. A put that expects the present value was not, because values never return.
     pub(super) fn may_follow_its_retry(&self, put: &Put, expected: Expected, state: &State) -> bool {

@@ -29,7 +29,7 @@ use crate::data::record::state_hash;
 use crate::data::winner::winner;
 use crate::node::Node;
 use crate::serve::maps;
-use crate::serve::replica::Local;
+use crate::serve::replica::{Local, applied_here, replica};
 use crate::serve::room::Verdict;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put};
 use crate::shared::message::FetchReply;
@@ -128,7 +128,9 @@ impl Node {
         let evidence = Evidence {
             was_applied: false,
             puts: match request {
-                Some(request) => self.applied_here(store, &task.key, &local.record.state, request)?,
+                Some(request) => {
+                    applied_here(store, &self.shared, &self.covered, &task.key, &local.record.state, request)?
+                }
                 None => Vec::new(),
             },
         };
@@ -257,7 +259,7 @@ impl Node {
         if let Err(failure) = self.check_write_back(&task, &local.record.state, &fold) {
             return self.finish_task(store, task, &fold, Vec::new(), Answer::Refused(failure));
         }
-        let local = self.merge_data(store, &task.key, local, &fold)?;
+        let local = replica!(self, store).merge_data(&task.key, local, &fold)?;
         let holders: Vec<_> = shown.iter().filter(|(_, hash)| *hash == local.hash).map(|(node, _)| *node).collect();
         let is_settled = holders.len() >= majority;
         let covered = match is_settled && local.hash == known_hash {
@@ -267,7 +269,14 @@ impl Node {
         let covered = if is_settled { Vec::new() } else { covered };
         // Repair may have brought a newer write while the members were read, and with it the note of this put.
         if let Some(request) = task.what.request().filter(|_| local.hash != known_hash) {
-            evidence.puts.extend(self.applied_here(store, &task.key, &local.record.state, request)?);
+            evidence.puts.extend(applied_here(
+                store,
+                &self.shared,
+                &self.covered,
+                &task.key,
+                &local.record.state,
+                request,
+            )?);
         }
         if let Some(tombstone) =
             self.tombstone_for(&local.record.state).filter(|_| !planted(Bug::ExpiryWithoutTombstone))
@@ -377,7 +386,7 @@ impl Node {
         let (term, boot) = (self.shared.leader().map_or(0, |leader| leader.term), self.minting.boot);
         local.record.own_epoch = local.record.own_epoch.filter(|epoch| (term_of(*epoch), epoch.boot) == (term, boot));
         let all = local.record.state.context();
-        let (state, encoded) = self.mint_data(store, key, local, &all, payload);
+        let (state, encoded) = replica!(self, store).mint_data(key, local, &all, payload);
         (state, encoded.state)
     }
 

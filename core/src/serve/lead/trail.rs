@@ -14,6 +14,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied;
 use crate::node::Node;
+use crate::serve::replica::load;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -107,7 +108,7 @@ impl Node {
         if trail.missing.is_empty() || self.shared.is_stopping {
             return Ok(());
         }
-        let Ok(local) = self.load(store, &trail.key)? else {
+        let Ok(local) = load(store, &trail.key)? else {
             self.lose_track(&trail.key, &Vec::from_iter(trail.missing));
             return Ok(());
         };

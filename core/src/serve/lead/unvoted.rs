@@ -6,8 +6,6 @@
 
 use crate::base::id::Incarnation;
 use crate::data::causality::State;
-use crate::data::minting::term_of;
-use crate::data::winner::winner;
 use crate::node::Node;
 use crate::placement::layout::{Layout, Leader};
 
@@ -20,7 +18,7 @@ impl Node {
     /// Looks for the first member that this node hears. A later one follows only after a while, because no
     /// node hears any other when it has just started. `is_lost`: the present leader is away for good.
     pub(super) fn choose_unvoted(&mut self, is_lost: bool) {
-        let (me, seen) = (self.shared.me(), self.lead.seen_term);
+        let (me, seen) = (self.shared.me(), self.minting.seen_term);
         let Some(leader) = self.shared.leader() else { return };
         let members = self.shared.layout.as_ref().map(Layout::in_order).unwrap_or_default();
         let is_there = |node: &Incarnation| *node == me || self.hears(*node);
@@ -37,20 +35,12 @@ impl Node {
         }
     }
 
-    /// Notes the term of a write that another leader has made.
-    pub(crate) fn see_terms(&mut self, state: &State) {
-        if self.is_unvoted() {
-            let seen = winner(state).map_or(0, |(dot, _)| term_of(dot.actor.epoch));
-            self.lead.seen_term = self.lead.seen_term.max(seen);
-        }
-    }
-
     /// Takes a newer term if `state` has a write of one. Otherwise what this leader writes next would lose
     /// against it.
     pub(super) fn outdo(&mut self, state: &State) {
-        self.see_terms(state);
         if self.is_unvoted() {
-            let seen = self.lead.seen_term;
+            self.minting.see_term(state);
+            let seen = self.minting.seen_term;
             if let Some(leader) = self.shared.leader().filter(|leader| seen > leader.term) {
                 self.shared.unvoted = Some(Leader { term: seen + 1, ..leader });
                 self.minting.begin_term(seen + 1);

@@ -15,6 +15,7 @@ use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
+use crate::serve::replica::applied_here;
 use crate::shared::message::{Fetch, Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -158,7 +159,7 @@ impl Node {
         };
         let (state, me) = (local.record.state, self.shared.me());
         if let Some(request) = op.request {
-            op.evidence.puts.extend(self.applied_here(store, &op.key, &state, request)?);
+            op.evidence.puts.extend(applied_here(store, &self.shared, &self.covered, &op.key, &state, request)?);
         }
         op.count(me, stands_for, local.hash);
         if stands_for.is_none() {

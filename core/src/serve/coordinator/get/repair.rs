@@ -17,6 +17,7 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
+use crate::serve::replica::replica;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
@@ -44,7 +45,7 @@ impl Node {
 
         for (node, hash) in shown {
             if node == me && hash != fold.hash() {
-                let Ok(local) = self.load_for(store, &key, &fold)? else {
+                let Ok(local) = replica!(self, store).load_for(&key, &fold)? else {
                     self.fetches.get_mut(&id).and_then(|op| op.shown.remove(&me));
                     continue;
                 };
@@ -52,7 +53,7 @@ impl Node {
                     self.fail_fetch(id, failure);
                     return Ok(());
                 }
-                self.merge_data(store, &key, local, &fold)?;
+                replica!(self, store).merge_data(&key, local, &fold)?;
                 merged_here = true;
             } else {
                 self.repair_holder(id, node, hash);
@@ -148,9 +149,9 @@ impl Node {
         for (node, _) in op.shown.iter().filter(|(_, shown)| **shown != hash) {
             self.shared.outbox.observe(Event::ReadRepair(*node));
             if *node == self.shared.me() {
-                let Ok(local) = self.load_for(store, &op.key, &op.fold)? else { continue };
+                let Ok(local) = replica!(self, store).load_for(&op.key, &op.fold)? else { continue };
                 if self.room.takes_repair(&op.key, &op.fold, &local.record.state) {
-                    self.merge_data(store, &op.key, local, &op.fold)?;
+                    replica!(self, store).merge_data(&op.key, local, &op.fold)?;
                 }
                 continue;
             }

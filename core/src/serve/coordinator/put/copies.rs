@@ -18,6 +18,7 @@ use crate::node::Node;
 use crate::serve::coordinator::{Role, Waiting};
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
+use crate::serve::replica::replica;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::message::{Message, Purpose, Refusal, Replicate};
@@ -176,8 +177,8 @@ impl Node {
             (op.waiting, op.gate, op.is_local_pending) =
                 (Waiting::default(), None, stands_in || self.shared.stores(op.partition));
             if self.shared.stores(op.partition) {
-                match self.load_for(store, &op.key, &state)? {
-                    Ok(local) => drop(self.merge_data(store, &op.key, local, &state)?),
+                match replica!(self, store).load_for(&op.key, &state)? {
+                    Ok(local) => drop(replica!(self, store).merge_data(&op.key, local, &state)?),
                     Err(_) => (op.is_local_pending, op.has_met_damage) = (false, true),
                 }
             }

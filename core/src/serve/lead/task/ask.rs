@@ -8,7 +8,7 @@ use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::node::Node;
 use crate::serve::lead::Task;
-use crate::serve::replica::Local;
+use crate::serve::replica::{Local, load};
 use crate::shared::Shared;
 use crate::shared::effect::Failure;
 use crate::shared::message::{Fetch, Message, Purpose, Refusal, Replicate};
@@ -133,7 +133,7 @@ impl Node {
         store: &mut dyn Store,
         mut task: Task,
     ) -> Result<Option<(Task, Local)>, StoreError> {
-        let entry = match self.load(store, &task.key)? {
+        let entry = match load(store, &task.key)? {
             Ok(local) => return Ok(Some((task, local))),
             Err(entry) => entry,
         };
