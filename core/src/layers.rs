@@ -20,7 +20,7 @@ const LAYERS: [&[&str]; 8] =
 /// Lower this when a file loses its `impl Node`. A new protocol owns its state and borrows `Shared`.
 const NODE_FILES_MAX: usize = 42;
 /// Take a pair out when it is gone. What two modules both need belongs into a layer below them.
-const PAIRS: [(&str, &str); 2] = [("cluster/bootstrap", "cluster/moves"), ("serve/coordinator", "serve/lead")];
+const PAIRS: [(&str, &str); 1] = [("serve/coordinator", "serve/lead")];
 
 struct Source {
     /// Below `src`, and without `.rs`.

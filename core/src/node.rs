@@ -21,6 +21,7 @@
 //! `lead`, `listing`, `replica`, `reap`, `admin`, and all of `cluster`.
 
 mod inbound;
+mod moves;
 mod operations;
 mod reads;
 
@@ -133,7 +134,8 @@ impl Node {
         node.shared.halted = RollbackFence::why_halted(store)?;
         node.load_mark(store)?;
         node.load_layout(store)?;
-        node.load_moves(store)?;
+        node.moves.load(store, &mut node.shared)?;
+        node.plan_trees();
         node.chain.load(store, &node.shared)?;
         if node.shared.restoring().is_some() {
             // The note stays on the disk until the restore is done, because that may be given up.
@@ -162,7 +164,7 @@ impl Node {
         self.reaping.backlog.look_at_clocks(self.shared.now(), self.shared.wall_ms());
         for input in inputs {
             self.step(store, input)?;
-            for early in self.take_early() {
+            for early in self.moves.take_early(&self.shared) {
                 self.step(store, early)?;
             }
         }
@@ -211,13 +213,20 @@ impl Node {
             .next_wake(self.shared.now())
             .min(self.shared.now().plus(self.shared.settings.probe_interval_ms));
         let swim = self.shared.peers.membership.as_ref().and_then(Membership::next_timer);
-        [operation, swim, self.chain.wake(&self.shared), self.lead_wake(), self.moves_wake(), self.reap_wake()]
-            .into_iter()
-            .flatten()
-            .chain(self.reaping.pauses.wake())
-            .chain(self.quotas.wake(&self.shared))
-            .chain(self.healing.wake(&self.shared))
-            .fold(housekeeping, Time::min)
+        [
+            operation,
+            swim,
+            self.chain.wake(&self.shared),
+            self.lead_wake(),
+            self.moves.wake(&self.shared, &self.room),
+            self.reap_wake(),
+        ]
+        .into_iter()
+        .flatten()
+        .chain(self.reaping.pauses.wake())
+        .chain(self.quotas.wake(&self.shared))
+        .chain(self.healing.wake(&self.shared))
+        .fold(housekeeping, Time::min)
     }
 
     /// Follows the wall clock, which may be set while the driver's time goes on evenly. See
@@ -279,7 +288,7 @@ impl Node {
 
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
     pub fn is_spent(&self) -> bool {
-        self.shared.halted.is_some() || self.is_retired()
+        self.shared.halted.is_some() || self.moves.is_retired()
     }
 
     /// Stops taking client requests. Operations under way go on until [`Node::is_idle`]; then call
@@ -407,7 +416,7 @@ impl Node {
         if self.room.log.takes(NOTES_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);
         }
-        self.tick_farewell(store);
+        self.moves.tick_farewell(store, &mut self.shared);
         if !self.shared.is_former() {
             self.fence.tick(&mut self.shared);
         }

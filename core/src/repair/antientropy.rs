@@ -47,7 +47,8 @@ use compare::{
     KEYS_MAX, KeyHash, choose_parts, differences, differing_leaves, is_key_of, list_keys, ranges_of, wanted,
 };
 use patience::Patience;
-use trees::{BUILD_ENTRIES, Trees};
+use trees::BUILD_ENTRIES;
+pub(crate) use trees::Trees;
 
 /// The most rounds that this node has open at once.
 const EXCHANGES_MAX: usize = 8;

@@ -3,11 +3,16 @@
 //! Invariant: the layout and all that follows from it are in one commit.
 //! Not here: how the layout was chosen (`change`).
 
+use std::collections::BTreeSet;
+
+use crate::base::id::{Incarnation, PartitionId};
+use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
-use crate::cluster::{backup, fence};
+use crate::cluster::{backup, fence, moves};
 use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::shared::effect::Event;
+use crate::shared::peers::Peers;
 
 impl Node {
     /// Takes a layout that was chosen, in the open batch. Whoever gave it hears of it after the sync.
@@ -27,5 +32,62 @@ impl Node {
         self.follow_layout(store, before.as_ref())?;
         self.chain.end_adoption(&mut self.shared);
         Ok(())
+    }
+
+    /// Does what follows from a new layout, in the batch that adopts it.
+    fn follow_layout(&mut self, store: &mut dyn Store, before: Option<&Layout>) -> Result<(), StoreError> {
+        self.moves.begin_version(&self.shared, before);
+        let (Some(before), Some(layout)) = (before, &self.shared.layout) else {
+            self.plan_trees();
+            return self.moves.plan_copies(store, &self.shared);
+        };
+        let partitions = (0..layout.partitions).map(PartitionId);
+        let changed: BTreeSet<PartitionId> = partitions.filter(|p| layout.since(*p) != before.since(*p)).collect();
+        let members = before.members.iter().map(|member| member.incarnation);
+        let gone: Vec<Incarnation> = members.filter(|member| layout.member(*member).is_none()).collect();
+        if gone.contains(&self.shared.me()) {
+            return self.retire(store);
+        }
+        if !changed.is_empty() {
+            if moves::plan_sweeps(store, &mut self.shared, before, &changed) {
+                self.healing.forget_superseded();
+            }
+            self.plan_trees();
+            self.moves.plan_copies(store, &self.shared)?;
+            self.restart_requests(store, &changed)?;
+        }
+        for former in gone {
+            Peers::forget(store, former);
+            self.on_peer_lost(store, former)?;
+        }
+        Ok(())
+    }
+
+    /// Ends all work, because nobody answers any more. The data stays for whoever wants to look at it.
+    fn retire(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        self.shared.peers.membership = None;
+        self.plan_trees();
+        self.moves.plan_copies(store, &self.shared)?;
+        let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
+        self.restart_requests(store, &partitions.collect())?;
+        self.shared.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));
+        self.refuse_parked();
+        Ok(())
+    }
+
+    /// Begins the operations on these partitions again, under their new rows.
+    fn restart_requests(&mut self, store: &mut dyn Store, changed: &BTreeSet<PartitionId>) -> Result<(), StoreError> {
+        if !planted(Bug::HandoffOutlivesItsRow) {
+            self.hints.give_up(changed);
+        }
+        self.restart_puts(store, changed)?;
+        self.restart_fetches(store, changed)
+    }
+
+    /// Keeps a hash tree for each partition that this node stores. That of a joiner grows with its copy.
+    pub(crate) fn plan_trees(&mut self) {
+        let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
+        let stored: Vec<PartitionId> = partitions.filter(|partition| self.shared.stores(*partition)).collect();
+        self.antientropy.set_partitions(&stored);
     }
 }

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{facts, place};
+use super::{Holdings, Moves, facts, place};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::flow::Flow;
 use crate::base::id::{Incarnation, Key, PartitionId};
@@ -23,9 +23,10 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Pair, Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
-use crate::node::Node;
 use crate::placement::layout::Slot;
-use crate::serve::replica::replica;
+use crate::serve::replica::Replica;
+use crate::serve::room::Room;
+use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move};
 use crate::shared::operation::Owner;
@@ -113,10 +114,10 @@ impl Copies {
     }
 }
 
-impl Node {
+impl Moves {
     /// Finds out what the layout has this node copy, and how far it has come.
-    pub(super) fn plan_copies(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let (me, Some(layout)) = (self.shared.me(), &self.shared.layout) else { return Ok(()) };
+    pub(crate) fn plan_copies(&mut self, store: &mut dyn Store, shared: &Shared) -> Result<(), StoreError> {
+        let (me, Some(layout)) = (shared.me(), &shared.layout) else { return Ok(()) };
         let mut copies = BTreeMap::new();
         for (partition, row) in layout.rows() {
             let readers = row.iter().filter_map(|slot| slot.reader());
@@ -135,20 +136,20 @@ impl Node {
                 None => store.delete(Space::Meta, place(COPY, partition)),
             }
         }
-        let Copies { of, asked, .. } = &mut self.moves.copies;
+        let Copies { of, asked, .. } = &mut self.copies;
         asked.retain(|partition, _| of.get(partition).is_some_and(|copy| copy.row == layout.since(*partition)));
         *of = copies;
         Ok(())
     }
 
     /// Asks for the next parts, as far as the limit, the link and the disk allow. Repeats late questions.
-    pub(super) fn ask_for_copies(&mut self) {
-        let (now, least_ms, rate) = (self.shared.now(), self.patience_ms(), self.move_rate());
-        let Copies { of, asked, postponed, flow, .. } = &mut self.moves.copies;
+    pub(crate) fn ask_for_copies(&mut self, shared: &mut Shared, room: &Room) {
+        let (now, least_ms, rate) = (shared.now(), patience_ms(shared), move_rate(shared));
+        let Copies { of, asked, postponed, flow, .. } = &mut self.copies;
         postponed.retain(|_, until| *until > now);
         let source_of = |partition: PartitionId| {
             let source = of.get(&partition)?.sources.last().copied();
-            source.filter(|source| self.shared.stores(partition) && self.shared.reaches(*source))
+            source.filter(|source| shared.stores(partition) && shared.reaches(*source))
         };
         let mut late = Vec::new();
         for (partition, question) in asked.iter_mut() {
@@ -161,39 +162,39 @@ impl Node {
         let is_open = |partition: &PartitionId| asked.get(partition).is_some_and(|question| question.sent_at.is_some());
         let open = asked.keys().filter(|partition| is_open(partition)).count();
         // A copy that was lost is made again even beyond the limit of the index. Other moves can wait.
-        let refills = |slot: &Slot| matches!(slot, Slot::Filling(joiner) if joiner.node == self.shared.me());
-        let fits = |partition| self.room.index.takes_keys() || self.shared.moving(partition).iter().any(refills);
+        let refills = |slot: &Slot| matches!(slot, Slot::Filling(joiner) if joiner.node == shared.me());
+        let fits = |partition| room.index.takes_keys() || shared.moving(partition).iter().any(refills);
         let waiting = of.keys().filter(|p| !is_open(p) && !postponed.contains_key(p) && fits(**p));
         let due: Vec<_> = waiting.filter_map(|p| Some((*p, source_of(*p)?))).take(ASKED_MAX).collect();
-        let copies = &mut self.moves.copies;
-        if copies.wake(now).is_some() || self.room.is_full() || self.shared.is_stopping {
+        let copies = &mut self.copies;
+        if copies.wake(now).is_some() || room.is_full() || shared.is_stopping {
             return;
         }
         let bytes_max = (rate / PARTS_A_SECOND).min(copies.flow.window() / ASKED_MAX as u64);
-        let bytes_max = bytes_max.min(self.shared.settings.part_bytes.into()) as u32;
+        let bytes_max = bytes_max.min(shared.settings.part_bytes.into()) as u32;
         for (partition, source) in due.into_iter().take(copies.asked_max().saturating_sub(open)) {
             let before = copies.asked.get(&partition).map(|question| question.op);
             let before = before.filter(|_| !planted(Bug::LatePartsDropped));
-            let op = before.unwrap_or_else(|| self.shared.outbox.new_op(Owner::Copy).number);
+            let op = before.unwrap_or_else(|| shared.outbox.new_op(Owner::Copy).number);
             copies.asked.insert(partition, Question { op, sent_at: Some(now), is_repeated: before.is_some() });
             let cursor = copies.of.get(&partition).map(|copy| copy.cursor.clone()).unwrap_or_default();
             let ask = Move::CopyAsk { op, partition, cursor, bytes_max };
-            self.shared.outbox.send(Hold::Now, source, Message::Move(ask));
+            shared.outbox.send(Hold::Now, source, Message::Move(ask));
         }
     }
 
     /// The part of the question `op` must wait until a record has healed, here or at its source.
-    pub(crate) fn postpone_copy(&mut self, op: u64) {
-        let until = self.shared.now().plus(self.patience_ms());
-        let Copies { asked, postponed, .. } = &mut self.moves.copies;
+    pub(crate) fn postpone_copy(&mut self, shared: &mut Shared, room: &Room, op: u64) {
+        let until = shared.now().plus(patience_ms(shared));
+        let Copies { asked, postponed, .. } = &mut self.copies;
         postponed
             .extend(asked.extract_if(.., |_, question| question.op == op).map(|(partition, _)| (partition, until)));
-        self.ask_for_copies();
+        self.ask_for_copies(shared, room);
     }
 
     /// The link to `peer` is gone. What it was asked is repeated as soon as it is back.
     pub(crate) fn lose_source(&mut self, peer: Incarnation) {
-        let Copies { of, asked, .. } = &mut self.moves.copies;
+        let Copies { of, asked, .. } = &mut self.copies;
         for (partition, question) in asked {
             question.sent_at.take_if(|_| of.get(partition).is_some_and(|copy| copy.sources.last() == Some(&peer)));
         }
@@ -201,54 +202,45 @@ impl Node {
 
     /// Whether `op` is a question for a part that has no answer yet.
     pub(crate) fn awaits_part(&self, op: u64) -> bool {
-        self.moves.copies.asked.values().any(|question| question.op == op)
+        self.copies.asked.values().any(|question| question.op == op)
     }
 
-    /// How long a part may take on a fast link.
-    fn patience_ms(&self) -> u64 {
-        self.shared.settings.replica_timeout_ms.saturating_mul(4)
-    }
-
-    fn move_rate(&self) -> u64 {
-        self.shared.layout.as_ref().map_or(u64::MAX, |layout| layout.move_rate)
-    }
-
-    pub(super) fn on_copy_give(
+    pub(crate) fn on_copy_give(
         &mut self,
-        store: &mut dyn Store,
+        replica: &mut Replica,
         from: Incarnation,
         op: u64,
         states: Vec<Pair>,
         notes: Vec<Pair>,
         cursor: Bytes,
     ) -> Result<(), StoreError> {
-        let Some((&partition, _)) = self.moves.copies.asked.iter().find(|(_, question)| question.op == op) else {
+        let Some((&partition, _)) = self.copies.asked.iter().find(|(_, question)| question.op == op) else {
             return Ok(());
         };
         let bytes: u64 = states.iter().chain(&notes).map(|(key, value)| (key.len() + value.len()) as u64).sum();
         let has_records = !states.is_empty();
         let read = |(key, state): Pair| {
-            let key = Key::from_storage_key(&key).filter(|key| self.shared.partition_of(key) == partition)?;
+            let key = Key::from_storage_key(&key).filter(|key| replica.shared.partition_of(key) == partition)?;
             Some((key, State::decode(state).ok()?))
         };
         let states: Option<Vec<(Key, State)>> = states.into_iter().map(read).collect();
         let Some(states) = states.filter(|_| notes.iter().all(crate::data::applied::is_note)) else {
-            self.shared.outbox.observe(Event::MalformedMessage(from));
+            replica.shared.outbox.observe(Event::MalformedMessage(from));
             return Ok(());
         };
         for (key, state) in states.into_iter().filter(|_| !planted(Bug::CursorWithoutRecords)) {
             // The part is asked for again. A copy that heals the record need not have what the part brings.
-            let Ok(local) = replica!(self, store).load_for(&key, &state)? else {
-                self.postpone_copy(op);
+            let Ok(local) = replica.load_for(&key, &state)? else {
+                self.postpone_copy(replica.shared, replica.room, op);
                 return Ok(());
             };
-            replica!(self, store).merge_data(&key, local, &state)?;
+            replica.merge_data(&key, local, &state)?;
         }
-        self.covered.import(store, notes)?;
+        replica.covered.import(replica.store, notes)?;
         let (earliest_us, cost_us) =
-            ((self.shared.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / self.move_rate());
-        let (now, least_ms) = (self.shared.now(), self.patience_ms());
-        let copies = &mut self.moves.copies;
+            ((replica.shared.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / move_rate(replica.shared));
+        let (now, least_ms) = (replica.shared.now(), patience_ms(replica.shared));
+        let copies = &mut self.copies;
         if let Some(Question { sent_at: Some(sent_at), is_repeated: false, .. }) = copies.asked.remove(&partition) {
             copies.flow.on_answer(sent_at.until(now), bytes, least_ms);
         }
@@ -261,22 +253,36 @@ impl Node {
             copy.sources.pop_if(|_| cursor.is_empty());
             // The cursor must not keep the buffer of the whole part alive.
             copy.cursor = Bytes::copy_from_slice(&cursor);
-            store.put(Space::Meta, place(COPY, partition), copy.encode());
+            replica.store.put(Space::Meta, place(COPY, partition), copy.encode());
         }
-        self.ask_for_copies();
+        self.ask_for_copies(replica.shared, replica.room);
         Ok(())
     }
 
     /// The partitions that this node could read from now on. It must have no hint of them, or its one disk
     /// would hold two of the copies that a write has counted.
-    pub(super) fn copied(&self, store: &dyn Store) -> Result<BTreeSet<PartitionId>, StoreError> {
-        let (mut copied, q) = (BTreeSet::new(), self.shared.ring.as_ref().map_or(1, |ring| ring.partitions()));
-        for (partition, copy) in &self.moves.copies.of {
-            let is_whole = copy.sources.is_empty() && self.antientropy.trees.ready(*partition).is_some();
-            if is_whole && (!self.hints.has_any_of(store, *partition, q)? || planted(Bug::CopiedWithHints)) {
+    pub(super) fn copied(
+        &self,
+        store: &dyn Store,
+        shared: &Shared,
+        holdings: &Holdings,
+    ) -> Result<BTreeSet<PartitionId>, StoreError> {
+        let (mut copied, q) = (BTreeSet::new(), shared.ring.as_ref().map_or(1, |ring| ring.partitions()));
+        for (partition, copy) in &self.copies.of {
+            let is_whole = copy.sources.is_empty() && holdings.trees.ready(*partition).is_some();
+            if is_whole && (!holdings.hints.has_any_of(store, *partition, q)? || planted(Bug::CopiedWithHints)) {
                 copied.insert(*partition);
             }
         }
         Ok(copied)
     }
+}
+
+/// How long a part may take on a fast link.
+fn patience_ms(shared: &Shared) -> u64 {
+    shared.settings.replica_timeout_ms.saturating_mul(4)
+}
+
+fn move_rate(shared: &Shared) -> u64 {
+    shared.layout.as_ref().map_or(u64::MAX, |layout| layout.move_rate)
 }

@@ -10,11 +10,12 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::base::id::{Incarnation, PartitionId};
+use super::Moves;
+use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
 use crate::base::time::Time;
-use crate::node::Node;
+use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Envelope, Message};
 use crate::shared::outbox::Hold;
@@ -32,84 +33,67 @@ pub(super) struct Farewell {
     due: Time,
 }
 
-impl Node {
+impl Moves {
     /// Whether this node has left, and may be switched off.
     pub(crate) fn is_retired(&self) -> bool {
-        self.moves.farewell.is_retired
+        self.farewell.is_retired
     }
 
     pub(super) fn load_farewell(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        self.moves.farewell.is_retired = store.get(Space::Meta, RETIRED)?.is_some();
+        self.farewell.is_retired = store.get(Space::Meta, RETIRED)?.is_some();
         Ok(())
     }
 
-    /// Ends all work, because nobody answers any more. The data stays for whoever wants to look at it.
-    pub(super) fn retire(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        self.shared.peers.membership = None;
-        self.plan_trees();
-        self.plan_copies(store)?;
-        let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
-        self.restart_requests(store, &partitions.collect())?;
-        self.shared.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));
-        self.refuse_parked();
-        Ok(())
-    }
-
-    /// Takes a message if its sender or this node has left.
-    pub(crate) fn on_farewell(
-        &mut self,
-        store: &mut dyn Store,
-        from: Incarnation,
-        envelope: Envelope,
-    ) -> Result<(), StoreError> {
-        let Some(layout) = &self.shared.layout else { return Ok(()) };
+    /// Takes a message if its sender or this node has left. Returns the layout that it brings, if any.
+    pub(crate) fn on_farewell(&mut self, shared: &mut Shared, from: Incarnation, envelope: Envelope) -> Option<Bytes> {
+        let layout = shared.layout.as_ref()?;
         let removal = |node| layout.former(node).map_or(layout.version, |former| former.version);
         let knows_own = layout.former(from).is_some() && envelope.layout_version >= removal(from);
         let is_behind = envelope.layout_version < layout.version && !knows_own;
-        if self.shared.is_former() && envelope.layout_version >= removal(self.shared.me()) {
-            self.moves.farewell.witnesses.insert(from);
+        if shared.is_former() && envelope.layout_version >= removal(shared.me()) {
+            self.farewell.witnesses.insert(from);
         }
         match envelope.message {
             Message::LayoutGive(bytes) => {
                 // The members may have changed again since, and a former one must know whom to ask.
                 if envelope.layout_version < layout.version {
-                    self.shared.give_layout(from);
+                    shared.give_layout(from);
                 }
-                self.on_layout_give(store, from, bytes)?;
+                return Some(bytes);
             }
-            _ if is_behind && self.moves.farewell.told.insert(from) => self.shared.give_layout(from),
+            _ if is_behind && self.farewell.told.insert(from) => shared.give_layout(from),
             _ => {}
         }
-        Ok(())
+        None
     }
 
     /// A former member offers its layout until enough members have it.
-    pub(crate) fn tick_farewell(&mut self, store: &mut dyn Store) {
-        if self.shared.now() < self.moves.farewell.due {
+    pub(crate) fn tick_farewell(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        if shared.now() < self.farewell.due {
             return;
         }
-        self.moves.farewell.due = self.shared.now().plus(self.shared.settings.probe_interval_ms);
-        self.moves.farewell.told.clear();
-        if !self.shared.is_former() || self.is_retired() {
+        self.farewell.due = shared.now().plus(shared.settings.probe_interval_ms);
+        self.farewell.told.clear();
+        if !shared.is_former() || self.is_retired() {
             return;
         }
         let (witnesses, others): (Vec<_>, Vec<_>) =
-            self.shared.other_members().into_iter().partition(|member| self.moves.farewell.witnesses.contains(member));
+            shared.other_members().into_iter().partition(|member| self.farewell.witnesses.contains(member));
         if witnesses.len() > others.len() || planted(Bug::RetiredTooEarly) {
             store.put(Space::Meta, Bytes::from_static(RETIRED), Bytes::from_static(&[1]));
-            self.moves.farewell.is_retired = true;
-            self.shared.outbox.observe(Event::Retired);
+            self.farewell.is_retired = true;
+            shared.outbox.observe(Event::Retired);
         } else {
-            others.into_iter().for_each(|member| self.shared.give_layout(member));
+            others.into_iter().for_each(|member| shared.give_layout(member));
         }
     }
+}
 
-    /// Asks for the layout of a node that is ahead and would not offer it, because this one does not talk to it.
-    pub(crate) fn ask_stranger(&mut self, from: Incarnation, envelope: &Envelope) {
-        let is_ahead = envelope.layout_version > self.shared.layout.as_ref().map_or(1, |layout| layout.version);
-        let is_stranger = || self.shared.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
-        if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_stranger() {
-            self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
-        }
+/// Asks for the layout of a node that is ahead and would not offer it, because this one does not talk to it.
+pub(crate) fn ask_stranger(shared: &mut Shared, from: Incarnation, envelope: &Envelope) {
+    let is_ahead = envelope.layout_version > shared.layout.as_ref().map_or(1, |layout| layout.version);
+    let is_stranger = || shared.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
+    if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_stranger() {
+        shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
     }
 }

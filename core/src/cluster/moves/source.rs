@@ -8,44 +8,43 @@ use bytes::Bytes;
 
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::store::{Store, StoreError};
+use crate::data::applied::Covered;
 use crate::data::index::positions;
 use crate::data::part::{NOTES, RECORD_COST, read_states};
 use crate::data::tree::partition_range;
-use crate::node::Node;
+use crate::shared::Shared;
 use crate::shared::message::{Message, Move, Refusal};
 use crate::shared::outbox::Hold;
 
-impl Node {
-    pub(super) fn on_copy_ask(
-        &mut self,
-        store: &dyn Store,
-        from: Incarnation,
-        op: u64,
-        partition: PartitionId,
-        cursor: Bytes,
-        bytes_max: u32,
-    ) -> Result<(), StoreError> {
-        let is_source = self.shared.not_ready().is_none() && self.shared.is_primary(partition, self.shared.me());
-        let Some(q) = self.shared.ring.as_ref().filter(|_| is_source).map(|ring| ring.partitions()) else {
+pub(crate) fn on_copy_ask(
+    store: &dyn Store,
+    shared: &mut Shared,
+    covered: &Covered,
+    from: Incarnation,
+    op: u64,
+    (partition, cursor): (PartitionId, Bytes),
+    bytes_max: u32,
+) -> Result<(), StoreError> {
+    let is_source = shared.not_ready().is_none() && shared.is_primary(partition, shared.me());
+    let Some(q) = shared.ring.as_ref().filter(|_| is_source).map(|ring| ring.partitions()) else {
+        return Ok(());
+    };
+    let (at, bytes_max) = (cursor.slice(cursor.len().min(1)..), bytes_max.min(shared.settings.part_bytes));
+
+    let part = if cursor.first() == Some(&NOTES) {
+        let limit = (bytes_max as usize / RECORD_COST).max(16);
+        let (notes, next) = covered.export(store, partition_range(partition, q), at, limit)?;
+        let cursor = next.map(|next| Bytes::from([&[NOTES], &next[..]].concat())).unwrap_or_default();
+        Move::CopyGive { op, states: Vec::new(), notes, cursor }
+    } else {
+        let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
+        let Some((states, cursor)) = part else {
+            // Release 0.3.0 ignores this, and asks again when its patience ends.
+            shared.outbox.send(Hold::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
             return Ok(());
         };
-        let (at, bytes_max) = (cursor.slice(cursor.len().min(1)..), bytes_max.min(self.shared.settings.part_bytes));
-
-        let part = if cursor.first() == Some(&NOTES) {
-            let limit = (bytes_max as usize / RECORD_COST).max(16);
-            let (notes, next) = self.covered.export(store, partition_range(partition, q), at, limit)?;
-            let cursor = next.map(|next| Bytes::from([&[NOTES], &next[..]].concat())).unwrap_or_default();
-            Move::CopyGive { op, states: Vec::new(), notes, cursor }
-        } else {
-            let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
-            let Some((states, cursor)) = part else {
-                // Release 0.3.0 ignores this, and asks again when its patience ends.
-                self.shared.outbox.send(Hold::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
-                return Ok(());
-            };
-            Move::CopyGive { op, states, notes: Vec::new(), cursor }
-        };
-        self.shared.outbox.send(Hold::Batch, from, Message::Move(part));
-        Ok(())
-    }
+        Move::CopyGive { op, states, notes: Vec::new(), cursor }
+    };
+    shared.outbox.send(Hold::Batch, from, Message::Move(part));
+    Ok(())
 }
