@@ -19,8 +19,6 @@ const LAYERS: [&[&str]; 8] =
     [&["base"], &["data"], &["placement"], &["shared"], &["serve"], &["repair"], &["cluster"], &["node", "admin"]];
 /// Lower this when a file loses its `impl Node`. A new protocol owns its state and borrows `Shared`.
 const NODE_FILES_MAX: usize = 42;
-/// Take a pair out when it is gone. What two modules both need belongs into a layer below them.
-const PAIRS: [(&str, &str); 1] = [("serve/coordinator", "serve/lead")];
 
 struct Source {
     /// Below `src`, and without `.rs`.
@@ -130,8 +128,8 @@ fn no_further_file_adds_methods_to_node() {
 }
 
 #[test]
-fn no_further_modules_call_each_other() {
-    assert_eq!(pairs(&sources()), PAIRS.map(|(first, second)| (first.to_owned(), second.to_owned())));
+fn no_modules_call_each_other() {
+    assert_eq!(pairs(&sources()), [], "what two modules both need belongs into a layer below them");
 }
 
 #[test]

@@ -21,6 +21,7 @@
 //! `lead`, `listing`, `replica`, `reap`, `admin`, and all of `cluster`.
 
 mod inbound;
+mod leader;
 mod moves;
 mod operations;
 mod reads;
@@ -47,9 +48,9 @@ use crate::repair::antientropy::AntiEntropy;
 use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
 use crate::repair::reap::{Reaping, Waiting};
-use crate::serve::coordinator::{FetchOp, ForwardOp, PutOp};
+use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
 use crate::serve::hedge::Hedge;
-use crate::serve::lead::Lead;
+use crate::serve::lead::{self, Lead};
 use crate::serve::listing::Listings;
 use crate::serve::quotas::Quotas;
 use crate::serve::room::Room;
@@ -79,7 +80,7 @@ pub struct Node {
     pub(crate) healing: Healing,
     pub(crate) fetches: BTreeMap<u64, FetchOp>,
     pub(crate) puts: BTreeMap<u64, PutOp>,
-    pub(crate) forwards: BTreeMap<u64, ForwardOp>,
+    pub(crate) forwards: Forwards,
     /// The newest forwards that arrived here, to recognise one that the network doubled.
     pub(crate) forwarded_here: Recent<(Incarnation, u64)>,
     /// Operations whose client has its answer, and which go on until every replica has the write or
@@ -122,7 +123,7 @@ impl Node {
             listings: Listings::default(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
-            forwards: BTreeMap::new(),
+            forwards: Forwards::default(),
             forwarded_here: Recent::default(),
             answered: BTreeSet::new(),
             hedge: Hedge::default(),
@@ -217,7 +218,7 @@ impl Node {
             operation,
             swim,
             self.chain.wake(&self.shared),
-            self.lead_wake(),
+            self.lead.wake(&self.shared),
             self.moves.wake(&self.shared, &self.room),
             self.reap_wake(),
         ]
@@ -295,7 +296,7 @@ impl Node {
     /// [`Node::finish`].
     pub fn begin_stop(&mut self) {
         if !std::mem::replace(&mut self.shared.is_stopping, true) {
-            self.hand_over();
+            lead::hand_over(&mut self.shared);
         }
     }
 

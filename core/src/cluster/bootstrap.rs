@@ -108,7 +108,7 @@ impl Node {
             self.shared.outbox.push(Hold::Batch, Effect::Connect(layout.clone()));
         }
         let (leader, before) = (self.shared.leader(), self.shared.layout.replace(layout));
-        self.begin_term(leader);
+        self.lead.begin_term(&mut self.shared, &mut self.minting, &mut self.forwards, leader);
         before
     }
 

@@ -25,7 +25,7 @@ impl Node {
         match op.owner {
             Owner::Put => self.on_put_timer(store, op.number)?,
             Owner::Fetch => self.on_fetch_timer(store, op.number)?,
-            Owner::Lead => self.on_lead_timer(store, op.number)?,
+            Owner::Lead => self.lead.on_timer(&mut replica!(self, store), op.number)?,
             Owner::Forward => self.on_forward_timer(op.number),
             Owner::List => self.listings.on_timer(store, &mut self.shared, op.number)?,
             // These look at the clock in the ticks of their protocols.
@@ -71,7 +71,7 @@ impl Node {
         match op.owner {
             Owner::Put => self.on_put_stored_here(op.number),
             Owner::Fetch => self.on_fold_stored_here(op.number),
-            Owner::Lead => self.on_lead_stored_here(op.number),
+            Owner::Lead => self.lead.on_stored_here(&mut self.shared, op.number),
             Owner::Change => self.chain.on_synced(&mut self.shared, op.number),
             Owner::Progress => self.moves.on_progress_synced(&self.shared, op.number),
             Owner::Forward
@@ -90,7 +90,7 @@ impl Node {
             Owner::Put => self.puts.contains_key(&op),
             Owner::Fetch => self.fetches.contains_key(&op),
             Owner::Lead => self.lead.has(op),
-            Owner::Forward => self.forwards.contains_key(&op),
+            Owner::Forward => self.forwards.has(op),
             Owner::List => self.listings.has(op),
             Owner::Handoff => self.hints.is_handing_over(op),
             Owner::Copy => self.moves.awaits_part(op),
@@ -111,7 +111,7 @@ impl Node {
         match owner {
             Owner::Put => self.on_put_ack(from, op, state_hash),
             Owner::Fetch => self.on_repair_ack(from, op, state_hash),
-            Owner::Lead => self.on_lead_ack(store, from, op, state_hash)?,
+            Owner::Lead => self.lead.on_ack(&mut replica!(self, store), from, op, state_hash)?,
             Owner::Handoff => self.on_handoff_ack(store, from, op, state_hash)?,
             Owner::Forward
             | Owner::List
@@ -134,7 +134,7 @@ impl Node {
         let Some(owner) = self.owner_of(reply.op) else { return Ok(()) };
         match owner {
             Owner::Fetch => self.on_fetch_shown(store, from, reply)?,
-            Owner::Lead => self.on_lead_shown(store, from, reply)?,
+            Owner::Lead => self.lead.on_shown(&mut replica!(self, store), from, reply)?,
             Owner::Put
             | Owner::Forward
             | Owner::List
@@ -167,7 +167,7 @@ impl Node {
             Owner::Put => self.on_put_refused(store, from, op, reason)?,
             Owner::Fetch if reason == Refusal::Damaged => self.on_fetch_damaged(store, op, from)?,
             Owner::Fetch => self.replace_in_fetch(store, op, from, true)?,
-            Owner::Lead => self.on_lead_refused(op, from, reason),
+            Owner::Lead => self.lead.on_refused(&mut self.shared, op, from, reason),
             Owner::Handoff => self.hints.on_refused(op),
             Owner::Copy if reason == Refusal::Damaged => self.moves.postpone_copy(&mut self.shared, &self.room, op),
             Owner::Forward
@@ -188,8 +188,8 @@ impl Node {
         let request = match owner {
             Owner::Put => self.open_copy(op, to),
             Owner::Fetch => self.open_fetch(op, to),
-            Owner::Lead => self.open_phase(op, to),
-            Owner::Forward => self.open_forward(op, to),
+            Owner::Lead => self.lead.open_phase(&self.shared, op, to),
+            Owner::Forward => self.forwards.open_request(&self.shared, op, to),
             Owner::List => self.listings.open_question(&self.shared, op, to),
             // The next pass sends it again.
             Owner::Handoff => return self.hints.on_refused(op),

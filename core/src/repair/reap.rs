@@ -41,6 +41,7 @@ use crate::data::part::start_of;
 use crate::data::record::{Record, Stored};
 use crate::data::tree::item_hash;
 use crate::node::Node;
+use crate::serve::lead;
 use crate::serve::replica::{Observer, Written, load, replica, stored};
 use crate::shared::Shared;
 use crate::shared::effect::Event;
@@ -361,8 +362,11 @@ impl Node {
         {
             return Ok(None);
         }
-        if self.shared.leader().is_some() && self.tombstone_for(&state).is_some() {
-            return self.bury(store, key).map(|()| None);
+        if self.shared.leader().is_some() && lead::tombstone_for(&self.shared, &state).is_some() {
+            if !self.is_overloaded() {
+                self.lead.bury(&mut replica!(self, store), key)?;
+            }
+            return Ok(None);
         }
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
         let expires_ms = deaths.filter(|dies_ms| *dies_ms <= self.shared.wall_ms()).max().unwrap_or(0);

@@ -26,7 +26,7 @@ mod forward;
 mod get;
 mod put;
 mod waiting;
-pub(crate) use forward::ForwardOp;
+pub(crate) use forward::Forwards;
 pub(crate) use get::FetchOp;
 pub(crate) use put::PutOp;
 pub(crate) use waiting::Waiting;
@@ -215,7 +215,7 @@ impl Node {
     pub(crate) fn operations(&self) -> usize {
         self.fetches.len()
             + self.puts.len()
-            + self.forwards.len()
+            + self.forwards.count()
             + self.lead.in_flight()
             + self.reaping.pauses.waiting_count()
     }

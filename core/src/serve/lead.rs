@@ -18,11 +18,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::base::id::Key;
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
-use crate::node::Node;
+use crate::data::minting::Minting;
 use crate::placement::layout::Leader;
+use crate::serve::coordinator::Forwards;
+use crate::shared::Shared;
 use crate::shared::effect::Origin;
 use crate::shared::operation::Owner;
 
@@ -36,10 +37,11 @@ mod task;
 mod trail;
 mod unvoted;
 mod version;
-use hear::Hearing;
+pub(crate) use expiry::tombstone_for;
+pub(crate) use follow::hand_over;
+use hear::{Hearing, RootOf};
 pub(crate) use request::{Task, What};
 use task::Op;
-
 use trail::Trails;
 
 /// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
@@ -109,62 +111,66 @@ impl Lead {
         }
         self.own.insert(key);
     }
-}
 
-impl Node {
     /// Another leader may be in office than `before`. What was asked of that one is asked of the new one.
-    pub(crate) fn begin_term(&mut self, before: Option<Leader>) {
-        let Some(leader) = self.shared.leader().filter(|leader| Some(*leader) != before) else { return };
-        self.lead.lost_since = None;
+    pub(crate) fn begin_term(
+        &mut self,
+        shared: &mut Shared,
+        minting: &mut Minting,
+        forwards: &mut Forwards,
+        before: Option<Leader>,
+    ) {
+        let Some(leader) = shared.leader().filter(|leader| Some(*leader) != before) else { return };
+        self.lost_since = None;
         if !planted(Bug::PutOutlivesItsTerm) {
             // Other nodes ask the next leader by themselves, also for what waits for a damaged record here.
-            self.lead.parked.retain(|task| matches!(task.origin, Origin::Client(_)));
-            let own = self.end_tasks();
-            let forwarded = self.take_back_forwards();
-            own.into_iter().chain(forwarded).for_each(|task| self.park(task));
+            self.parked.retain(|task| matches!(task.origin, Origin::Client(_)));
+            let own = self.end_tasks(shared);
+            let forwarded = forwards.take_back_tasks(shared);
+            own.into_iter().chain(forwarded).for_each(|task| self.park(shared, task));
         }
-        self.lead.retry_at = self.shared.now();
-        self.lead.trails.clear().into_iter().for_each(|op| self.shared.timers.remove(Owner::Lead.op(op)));
-        self.forget_heard(before.is_some_and(|before| before.incarnation == self.shared.me()));
-        if leader.incarnation == self.shared.me() {
-            self.minting.begin_term(leader.term);
+        self.retry_at = shared.now();
+        self.trails.clear().into_iter().for_each(|op| shared.timers.remove(Owner::Lead.op(op)));
+        self.forget_heard(shared, before.is_some_and(|before| before.incarnation == shared.me()));
+        if leader.incarnation == shared.me() {
+            minting.begin_term(leader.term);
         }
     }
 
-    /// Listens for the leader, and looks for a new one if it is gone.
-    pub(crate) fn tick_lead(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let Some(leader) = self.shared.leader().filter(|_| self.shared.not_ready().is_none()) else { return Ok(()) };
-        self.ask_members_about_leader();
-        self.note_company();
-        let is_lost = self.is_patience_over(leader);
+    /// Listens for the leader, and looks for a new one if it is gone. Returns whether this node should propose
+    /// itself.
+    pub(crate) fn watch(
+        &mut self,
+        shared: &mut Shared,
+        minting: &mut Minting,
+        forwards: &mut Forwards,
+        root_of: &RootOf,
+        leader: Leader,
+    ) -> bool {
+        self.ask_members_about_leader(shared, root_of);
+        self.note_company(shared);
+        let is_lost = self.is_patience_over(shared, leader);
         if leader.is_unsafe {
-            self.choose_unvoted(is_lost);
-        } else if is_lost && self.is_leader_lost() && !self.shared.is_stopping {
-            self.lead.lost_since = Some(self.shared.now());
-            self.chain.propose_to_lead(store, &mut self.shared);
+            self.choose_unvoted(shared, minting, forwards, is_lost);
+        } else if is_lost && self.is_leader_lost(shared) && !shared.is_stopping {
+            self.lost_since = Some(shared.now());
+            return true;
         }
-        self.unpark(store)
+        false
     }
 
     /// Whether this node has not heard the leader for long enough.
-    fn is_patience_over(&mut self, leader: Leader) -> bool {
-        if self.hears_leader() {
-            self.lead.lost_since = None;
+    fn is_patience_over(&mut self, shared: &Shared, leader: Leader) -> bool {
+        if self.hears_leader(shared) {
+            self.lost_since = None;
             return false;
         }
-        let now = self.shared.now();
-        if self.lead.lost_since.is_none() {
-            self.lead.lost_since = Some(now);
-            self.ask_who_hears();
+        let now = shared.now();
+        if self.lost_since.is_none() {
+            self.lost_since = Some(now);
+            self.ask_who_hears(shared);
         }
-        let patience = PATIENCE_MS.0 + self.shared.mixed(leader.term) % PATIENCE_MS.1;
-        self.lead.lost_since.is_some_and(|since| now >= since.plus(patience))
-    }
-
-    /// The leader goes away, and has asked this node to take over.
-    pub(crate) fn on_lead_take(&mut self, store: &mut dyn Store) {
-        if self.shared.leader().is_some_and(|leader| !leader.is_unsafe) && !self.shared.is_stopping {
-            self.chain.propose_to_lead(store, &mut self.shared);
-        }
+        let patience = PATIENCE_MS.0 + shared.mixed(leader.term) % PATIENCE_MS.1;
+        self.lost_since.is_some_and(|since| now >= since.plus(patience))
     }
 }

@@ -71,7 +71,7 @@ impl Node {
         let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
         self.restart_requests(store, &partitions.collect())?;
         self.shared.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));
-        self.refuse_parked();
+        self.lead.refuse_parked(&mut self.shared);
         Ok(())
     }
 

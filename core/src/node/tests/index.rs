@@ -141,7 +141,7 @@ fn at_the_limit_a_delete_of_an_absent_key_succeeds_and_writes_nothing() {
 fn a_replica_at_its_limit_keeps_a_tombstone_only_if_it_covers_something() {
     for mode in [Mode::Leaderless, Mode::Leader] {
         let mut net = three(mode);
-        let full = (0..3).find(|node| !net.nodes[*node].leads()).unwrap();
+        let full = (0..3).find(|node| !net.nodes[*node].status().leads).unwrap();
         let (other_node, delete) = ((full + 1) % 3, |put| Put { value: None, intent: Intent::OverwriteAll, ..put });
         fill(&mut net, &[full], LIMIT);
         net.put(other_node, 1, put_of("a", 1));

@@ -159,7 +159,7 @@ fn a_log_without_room_takes_no_tombstone_from_others_and_reaps_nothing() {
 fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_room() {
     for mode in [Mode::Leaderless, Mode::Leader] {
         let mut net = three(mode);
-        let node = (0..3).find(|node| net.nodes[*node].leads()).unwrap_or(0);
+        let node = (0..3).find(|node| net.nodes[*node].status().leads).unwrap_or(0);
         let keys = net.fill("b", 2, sized(10));
         net.pass(100);
         net.stores[node].delete(Space::Data, keys[1].storage_key());

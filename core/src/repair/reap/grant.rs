@@ -223,7 +223,7 @@ impl Node {
             match owner {
                 Owner::Put => busy.positions.extend(puts.values().map(|op| op.key.position())),
                 Owner::Fetch => busy.positions.extend(fetches.values().map(|op| op.key.position())),
-                Owner::Forward => busy.positions.extend(forwards.values().map(|op| op.key.position())),
+                Owner::Forward => busy.positions.extend(forwards.keys().map(Key::position)),
                 Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
                 Owner::List => busy.partitions.extend(listings.partitions()),
                 // A key is not granted while it has a hint, while its partition moves, or while it is damaged.

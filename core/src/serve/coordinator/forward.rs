@@ -13,6 +13,8 @@
 //!
 //! Not here: other gets, which any node coordinates itself.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::put::PutStart;
@@ -24,19 +26,27 @@ use crate::base::time::Time;
 use crate::node::Node;
 use crate::serve::lead::{Task, What};
 use crate::serve::quorum::Quorum;
+use crate::serve::replica::replica;
+use crate::shared::Shared;
 use crate::shared::effect::{Event, Failure, Origin, Put, Reply};
 use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, decode_get, encode_get, encode_put};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
+/// The requests that this node has forwarded, by operation.
+#[derive(Debug, Default)]
+pub(crate) struct Forwards {
+    ops: BTreeMap<u64, ForwardOp>,
+}
+
 /// A put that another node coordinates for us.
 #[derive(Debug)]
-pub(crate) struct ForwardOp {
+struct ForwardOp {
     origin: Origin,
     /// What the leader was asked for, to ask the next one for the same.
     task: Option<Box<Task>>,
-    pub(crate) key: Key,
+    key: Key,
     /// The request as it was sent.
     bytes: Bytes,
     to: Incarnation,
@@ -47,47 +57,72 @@ pub(crate) struct ForwardOp {
     deadline: Time,
 }
 
-impl Node {
-    pub(crate) fn forward(&mut self, origin: Origin, put: Put, to: Incarnation, deadline: Time) {
-        let (bytes, sent, needed, key) = (encode_put(&put), self.shared.now(), put.w, put.key);
-        self.send_forward(ForwardOp { origin, task: None, key, bytes, to, needed, sent, probed: None, deadline });
+impl Forwards {
+    pub(crate) fn count(&self) -> usize {
+        self.ops.len()
+    }
+
+    pub(crate) fn has(&self, op: u64) -> bool {
+        self.ops.contains_key(&op)
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.ops.values().map(|op| &op.key)
+    }
+
+    pub(crate) fn send_put(&mut self, shared: &mut Shared, origin: Origin, put: Put, to: Incarnation, deadline: Time) {
+        let (bytes, sent, needed, key) = (encode_put(&put), shared.now(), put.w, put.key);
+        self.send(shared, ForwardOp { origin, task: None, key, bytes, to, needed, sent, probed: None, deadline });
     }
 
     /// Sends a task to the leader.
-    pub(crate) fn forward_task(&mut self, task: Task, to: Incarnation) {
+    pub(crate) fn send_task(&mut self, shared: &mut Shared, task: Task, to: Incarnation) {
         let bytes = match &task.what {
             What::Put(put, _) => encode_put(put),
             What::Get => encode_get(&task.key),
         };
         let (origin, deadline, key) = (task.origin, task.deadline, task.key.clone());
-        let (sent, needed, task) = (self.shared.now(), self.shared.majority_of_members() as u32, Some(Box::new(task)));
-        self.send_forward(ForwardOp { origin, task, key, bytes, to, needed, sent, probed: None, deadline });
+        let (sent, needed, task) = (shared.now(), shared.majority_of_members() as u32, Some(Box::new(task)));
+        self.send(shared, ForwardOp { origin, task, key, bytes, to, needed, sent, probed: None, deadline });
     }
 
-    fn send_forward(&mut self, forward: ForwardOp) {
+    fn send(&mut self, shared: &mut Shared, forward: ForwardOp) {
         let ForwardOp { origin, to, deadline, .. } = forward;
-        let op = self.shared.outbox.new_op(Owner::Forward).number;
-        self.shared.runs(origin, op);
-        let message =
-            Message::Forward { op, put: forward.bytes.clone(), remaining_ms: self.shared.remaining(deadline) };
-        self.shared.outbox.observe(Event::Forwarded(to));
-        self.shared.outbox.send(Hold::Now, to, message);
-        self.forwards.insert(op, forward);
-        self.arm_forward(op, deadline);
+        let op = shared.outbox.new_op(Owner::Forward).number;
+        shared.runs(origin, op);
+        let message = Message::Forward { op, put: forward.bytes.clone(), remaining_ms: shared.remaining(deadline) };
+        shared.outbox.observe(Event::Forwarded(to));
+        shared.outbox.send(Hold::Now, to, message);
+        self.ops.insert(op, forward);
+        arm_forward(shared, op, deadline);
     }
 
     /// The forward that `to` has not answered, made anew. It keeps its number, so it runs only once.
-    pub(crate) fn open_forward(&self, op: u64, to: Incarnation) -> Option<Message> {
-        let forward = self.forwards.get(&op).filter(|forward| forward.to == to)?;
-        Some(Message::Forward { op, put: forward.bytes.clone(), remaining_ms: self.shared.remaining(forward.deadline) })
+    pub(crate) fn open_request(&self, shared: &Shared, op: u64, to: Incarnation) -> Option<Message> {
+        let forward = self.ops.get(&op).filter(|forward| forward.to == to)?;
+        Some(Message::Forward { op, put: forward.bytes.clone(), remaining_ms: shared.remaining(forward.deadline) })
     }
 
-    fn arm_forward(&mut self, op: u64, deadline: Time) {
-        self.shared
-            .timers
-            .set(Owner::Forward.op(op), deadline.min(self.shared.now().plus(self.shared.settings.replica_timeout_ms)));
+    /// Takes back what the last leader was asked for. Nobody knows whether it was done.
+    pub(crate) fn take_back_tasks(&mut self, shared: &mut Shared) -> Vec<Task> {
+        let mut taken = Vec::new();
+        for (op, forward) in std::mem::take(&mut self.ops) {
+            match forward.task {
+                Some(mut task) => {
+                    shared.timers.remove(Owner::Forward.op(op));
+                    task.may_be_done();
+                    taken.push(*task);
+                }
+                None => {
+                    self.ops.insert(op, forward);
+                }
+            }
+        }
+        taken
     }
+}
 
+impl Node {
     pub(crate) fn on_forward(
         &mut self,
         store: &mut dyn Store,
@@ -113,7 +148,7 @@ impl Node {
                 return Ok(());
             }
             if let Some(get) = decode_get(&put) {
-                return self.get_led(store, origin, get, deadline);
+                return self.lead.get(&mut replica!(self, store), &mut self.forwards, origin, get, deadline);
             }
         }
         let checked = self.check_forwarded(put, at, remaining_ms);
@@ -126,7 +161,7 @@ impl Node {
                 }
             };
         if self.shared.leader().is_some() {
-            return self.put_led(store, origin, put, deadline);
+            return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
         let partition = self.shared.partition_of(&put.key);
         if matches!(self.route(partition), Route::Here(_)) || planted(Bug::ForwardsTwice) {
@@ -167,10 +202,10 @@ impl Node {
     }
 
     pub(crate) fn on_forward_reply(&mut self, from: Incarnation, op: u64, outcome: Bytes) {
-        if self.forwards.get(&op).is_none_or(|f| f.to != from) {
+        if self.forwards.ops.get(&op).is_none_or(|f| f.to != from) {
             return;
         }
-        let Some(forward) = self.forwards.remove(&op) else { return };
+        let Some(forward) = self.forwards.ops.remove(&op) else { return };
         self.shared.timers.remove(Owner::Forward.op(op));
         let outcome = decode_forwarded_outcome(outcome).unwrap_or_else(|_| {
             self.shared.outbox.observe(Event::MalformedMessage(from));
@@ -183,7 +218,7 @@ impl Node {
             if matches!(outcome, Err(Failure::ShuttingDown { maybe_applied: true })) {
                 task.may_be_done();
             }
-            return self.park(*task);
+            return self.lead.park(&mut self.shared, *task);
         }
         let outcome = outcome.map(|reply| match reply {
             // A leader of an older release takes a map for a key without a value. No map exists yet then.
@@ -202,7 +237,7 @@ impl Node {
     /// them. Probing each only when its turn comes would cost a second for each.
     pub(crate) fn on_forward_timer(&mut self, op: u64) {
         let now = self.shared.now();
-        let Some(forward) = self.forwards.get_mut(&op) else { return };
+        let Some(forward) = self.forwards.ops.get_mut(&op) else { return };
         let partition = forward.key.partition(self.shared.settings.cluster.partitions);
         let (needed, to, deadline) = (forward.needed, forward.to, forward.deadline);
         let is_alive = self.shared.peers.answered_at(to) > forward.sent;
@@ -226,7 +261,7 @@ impl Node {
             let others: Vec<Incarnation> = self.reachable_owners(partition).filter(|owner| *owner != to).collect();
             std::iter::once(to).chain(others).for_each(|asked| self.fence.ask(&mut self.shared, asked));
         }
-        self.arm_forward(op, deadline);
+        arm_forward(&mut self.shared, op, deadline);
     }
 
     fn reachable_owners(&self, partition: PartitionId) -> impl Iterator<Item = Incarnation> {
@@ -235,41 +270,27 @@ impl Node {
 
     pub(crate) fn fail_forwards_to(&mut self, peer: Incarnation) {
         let lost_ops: Vec<(u64, u32)> =
-            self.forwards.iter().filter(|(_, f)| f.to == peer).map(|(op, f)| (*op, f.needed)).collect();
+            self.forwards.ops.iter().filter(|(_, f)| f.to == peer).map(|(op, f)| (*op, f.needed)).collect();
         for (op, needed) in lost_ops {
             self.fail_forward(op, lost(needed, false));
         }
     }
 
     fn fail_forward(&mut self, op: u64, failure: Failure) {
-        let Some(forward) = self.forwards.remove(&op) else { return };
+        let Some(forward) = self.forwards.ops.remove(&op) else { return };
         self.shared.timers.remove(Owner::Forward.op(op));
         match forward.task {
             Some(mut task) if self.shared.now() < task.deadline => {
                 task.may_be_done();
-                self.park(*task);
+                self.lead.park(&mut self.shared, *task);
             }
             _ => self.shared.respond(forward.origin, Hold::Now, Err(failure)),
         }
     }
+}
 
-    /// Takes back what the last leader was asked for. Nobody knows whether it was done.
-    pub(crate) fn take_back_forwards(&mut self) -> Vec<Task> {
-        let mut taken = Vec::new();
-        for (op, forward) in std::mem::take(&mut self.forwards) {
-            match forward.task {
-                Some(mut task) => {
-                    self.shared.timers.remove(Owner::Forward.op(op));
-                    task.may_be_done();
-                    taken.push(*task);
-                }
-                None => {
-                    self.forwards.insert(op, forward);
-                }
-            }
-        }
-        taken
-    }
+fn arm_forward(shared: &mut Shared, op: u64, deadline: Time) {
+    shared.timers.set(Owner::Forward.op(op), deadline.min(shared.now().plus(shared.settings.replica_timeout_ms)));
 }
 
 /// The failure when the coordinator is gone or late: nobody knows what it did.

@@ -35,6 +35,7 @@ use crate::data::map;
 use crate::data::record::state_hash;
 use crate::node::Node;
 use crate::serve::quorum::Quorum;
+use crate::serve::replica::replica;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Get, Origin, ReadMode, Reply};
 use crate::shared::message::FetchReply;
@@ -192,7 +193,7 @@ impl Node {
         };
         if self.shared.leader().is_some() {
             let deadline = self.shared.deadline(at, get.timeout_ms);
-            return self.get_led(store, Origin::Client(token), get, deadline);
+            return self.lead.get(&mut replica!(self, store), &mut self.forwards, Origin::Client(token), get, deadline);
         }
         if let Some(why) = needs_leader(&get) {
             self.shared.respond(Origin::Client(token), Hold::Now, Err(Failure::InvalidArgument(why.to_owned())));

@@ -100,7 +100,7 @@ impl Node {
         };
         let deadline = self.shared.deadline(at, put.timeout_ms);
         if self.shared.leader().is_some() {
-            return self.put_led(store, origin, put, deadline);
+            return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
         self.route_put(store, origin, put, context, deadline)
     }
@@ -121,7 +121,7 @@ impl Node {
             Route::Forward(_) if matches!(origin, Origin::Forwarded { .. }) && !planted(Bug::ForwardsTwice) => {
                 self.shared.respond(origin, Hold::Now, Err(Failure::NotResponsible))
             }
-            Route::Forward(to) => self.forward(origin, put, to, deadline),
+            Route::Forward(to) => self.forwards.send_put(&mut self.shared, origin, put, to, deadline),
             Route::Nowhere => self.shared.respond(origin, Hold::Now, Err(unsent(&put))),
         }
         Ok(())

@@ -13,12 +13,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
+use super::Lead;
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
-use crate::data::tree::Tree;
-use crate::node::Node;
 use crate::placement::layout::Leader;
+use crate::shared::Shared;
 use crate::shared::message::{LeadTell, Message};
 use crate::shared::outbox::Hold;
 
@@ -31,6 +31,9 @@ const SILENCE_MS: u64 = 1_500;
 const OPEN_MS: u64 = 400;
 /// How many hash trees one question compares.
 const ROOTS_MAX: usize = 1_024;
+
+/// Returns the root of a partition's hash tree, once that is built.
+pub(super) type RootOf<'a> = dyn Fn(PartitionId) -> Option<u64> + 'a;
 
 /// What one node has heard from the others in this term.
 #[derive(Debug, Default)]
@@ -52,32 +55,32 @@ pub(super) struct Hearing {
     complete_at: Option<Time>,
 }
 
-impl Node {
+impl Lead {
     /// Begins anew, because a new leader knows nothing of what this node has. `has_led`: this node was the
     /// last leader.
-    pub(super) fn forget_heard(&mut self, has_led: bool) {
-        let now = self.shared.now();
-        let others = self.shared.other_members();
+    pub(super) fn forget_heard(&mut self, shared: &Shared, has_led: bool) {
+        let now = shared.now();
+        let others = shared.other_members();
         // Order: this looks at who was heard until now.
-        let complete_at = match has_led && self.lead.hearing.open.is_empty() {
-            true => Some(self.confirmed_at()),
-            false => self.lead.hearing.complete_at,
+        let complete_at = match has_led && self.hearing.open.is_empty() {
+            true => Some(self.confirmed_at(shared)),
+            false => self.hearing.complete_at,
         };
         // Each member has some time to answer. Without votes, nobody else looks after that: a leader that is
         // cut off would be taken for heard again at once.
-        let is_unsafe = self.shared.leader().is_some_and(|leader| leader.is_unsafe);
-        let last = std::mem::take(&mut self.lead.hearing.heard);
+        let is_unsafe = shared.leader().is_some_and(|leader| leader.is_unsafe);
+        let last = std::mem::take(&mut self.hearing.heard);
         let heard = |member| last.get(&member).copied().filter(|_| is_unsafe).unwrap_or(now);
         let heard = others.into_iter().map(|member| (member, heard(member))).collect();
-        self.lead.hearing = Hearing { heard, complete_at, next_ask: now, ..Hearing::default() };
-        self.open_partitions();
+        self.hearing = Hearing { heard, complete_at, next_ask: now, ..Hearing::default() };
+        self.open_partitions(shared);
     }
 
-    fn open_partitions(&mut self) {
-        let partitions = self.shared.layout.as_ref().map_or(0, |layout| layout.partitions);
-        let is_alone = self.shared.majority_of_members() <= 1;
-        let hearing = &mut self.lead.hearing;
-        hearing.opened_at = self.shared.outbox.now;
+    fn open_partitions(&mut self, shared: &Shared) {
+        let partitions = shared.layout.as_ref().map_or(0, |layout| layout.partitions);
+        let is_alone = shared.majority_of_members() <= 1;
+        let hearing = &mut self.hearing;
+        hearing.opened_at = shared.outbox.now;
         hearing.open = match is_alone {
             true => BTreeMap::new(),
             false => (0..partitions).map(|partition| (PartitionId(partition), BTreeSet::new())).collect(),
@@ -85,79 +88,79 @@ impl Node {
     }
 
     /// Whether this node leads, or has heard the leader lately.
-    pub(super) fn hears_leader(&self) -> bool {
-        let Some(Leader { incarnation: leader, .. }) = self.shared.leader() else { return false };
-        leader == self.shared.me() || (self.shared.peers.is_reachable(leader) && self.hears(leader))
+    pub(super) fn hears_leader(&self, shared: &Shared) -> bool {
+        let Some(Leader { incarnation: leader, .. }) = shared.leader() else { return false };
+        leader == shared.me() || (shared.peers.is_reachable(leader) && self.hears(shared, leader))
     }
 
     /// Whether a member has answered a question of the last moments.
-    pub(super) fn hears(&self, member: Incarnation) -> bool {
-        let heard = self.lead.hearing.heard.get(&member).copied().unwrap_or_default();
-        self.shared.now() < heard.plus(SILENCE_MS)
+    pub(super) fn hears(&self, shared: &Shared, member: Incarnation) -> bool {
+        let heard = self.hearing.heard.get(&member).copied().unwrap_or_default();
+        shared.now() < heard.plus(SILENCE_MS)
     }
 
     /// Whether this node leads, and a majority has confirmed that lately.
-    pub(crate) fn leads(&self) -> bool {
-        let is_leader = self.shared.leader().is_some_and(|leader| leader.incarnation == self.shared.me());
-        is_leader && self.shared.now() < self.confirmed_at().plus(SILENCE_MS)
+    pub(crate) fn leads(&self, shared: &Shared) -> bool {
+        let is_leader = shared.leader().is_some_and(|leader| leader.incarnation == shared.me());
+        is_leader && shared.now() < self.confirmed_at(shared).plus(SILENCE_MS)
     }
 
     /// Whether a majority does not hear the leader, this node included.
-    pub(super) fn is_leader_lost(&self) -> bool {
-        self.lead.hearing.deaf.len() + 1 >= self.shared.majority_of_members()
+    pub(super) fn is_leader_lost(&self, shared: &Shared) -> bool {
+        self.hearing.deaf.len() + 1 >= shared.majority_of_members()
     }
 
     /// This node has just lost the leader, and wants to know who else has.
-    pub(super) fn ask_who_hears(&mut self) {
-        self.lead.hearing.deaf.clear();
-        self.lead.hearing.next_ask = self.shared.now();
+    pub(super) fn ask_who_hears(&mut self, shared: &Shared) {
+        self.hearing.deaf.clear();
+        self.hearing.next_ask = shared.now();
     }
 
     /// When the next questions are due, if the cluster has a leader.
-    pub(crate) fn lead_wake(&self) -> Option<Time> {
-        let parked = (!self.lead.parked.is_empty()).then_some(self.lead.retry_at);
-        let ask =
-            self.shared.leader().filter(|_| self.shared.not_ready().is_none()).map(|_| self.lead.hearing.next_ask);
+    pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
+        let parked = (!self.parked.is_empty()).then_some(self.retry_at);
+        let ask = shared.leader().filter(|_| shared.not_ready().is_none()).map(|_| self.hearing.next_ask);
         ask.into_iter().chain(parked).min()
     }
 
     /// Asks the leader whether it is there. Asks the others too if this node leads, has lost the leader, or
     /// does not know what it lacks.
-    pub(super) fn ask_members_about_leader(&mut self) {
-        let now = self.shared.now();
-        let Some(leader) = self.shared.leader().filter(|_| now >= self.lead.hearing.next_ask) else { return };
-        self.lead.hearing.next_ask = now.plus(ASK_MS);
-        self.mend_open_partitions(leader.incarnation);
-        let is_for_all = leader.incarnation == self.shared.me()
+    pub(super) fn ask_members_about_leader(&mut self, shared: &mut Shared, root_of: &RootOf) {
+        let now = shared.now();
+        let Some(leader) = shared.leader().filter(|_| now >= self.hearing.next_ask) else { return };
+        self.hearing.next_ask = now.plus(ASK_MS);
+        let is_for_all = leader.incarnation == shared.me()
             || leader.is_unsafe
-            || self.lead.lost_since.is_some()
-            || !self.lead.hearing.open.is_empty();
-        for to in self.shared.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
-            let roots = self.open_roots(to);
-            self.shared.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
+            || self.lost_since.is_some()
+            || !self.hearing.open.is_empty();
+        for to in shared.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
+            let roots = self.open_roots(root_of, to);
+            shared.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
         }
     }
 
     /// Writes that this node has missed while it was away, or that an earlier leader did not bring to an end,
-    /// reach it only by anti-entropy.
-    fn mend_open_partitions(&mut self, leader: Incarnation) {
-        let peers = if leader == self.shared.me() { self.shared.other_members() } else { vec![leader] };
-        let Hearing { open, opened_at, .. } = &self.lead.hearing;
-        if !open.is_empty() && self.shared.outbox.now >= opened_at.plus(OPEN_MS) {
-            for peer in peers {
-                self.antientropy.hurry(open.keys().copied().take(ROOTS_MAX), peer);
-            }
+    /// reach it only by anti-entropy. Returns the partitions to repair before the next questions, and with whom.
+    pub(crate) fn to_repair(
+        &self,
+        shared: &Shared,
+        leader: Incarnation,
+    ) -> Option<(Vec<PartitionId>, Vec<Incarnation>)> {
+        let Hearing { open, opened_at, next_ask, .. } = &self.hearing;
+        if open.is_empty() || shared.now() < opened_at.plus(OPEN_MS).max(*next_ask) {
+            return None;
         }
+        let peers = if leader == shared.me() { shared.other_members() } else { vec![leader] };
+        Some((open.keys().copied().take(ROOTS_MAX).collect(), peers))
     }
 
     /// The roots of open partitions that `peer` has not compared yet. Each question goes on where the last
     /// one stopped.
-    fn open_roots(&mut self, peer: Incarnation) -> Vec<(PartitionId, u64)> {
-        let Hearing { open, cursor, .. } = &mut self.lead.hearing;
+    fn open_roots(&mut self, root_of: &RootOf, peer: Incarnation) -> Vec<(PartitionId, u64)> {
+        let Hearing { open, cursor, .. } = &mut self.hearing;
         let following = open.range((Bound::Excluded(*cursor), Bound::Unbounded)).chain(open.range(..=*cursor));
         let unknown = following.filter(|(_, agreed)| !agreed.contains(&peer));
-        let trees = &self.antientropy.trees;
-        let roots = unknown.filter_map(|(partition, _)| Some((*partition, trees.ready(*partition)?.root())));
+        let roots = unknown.filter_map(|(partition, _)| Some((*partition, root_of(*partition)?)));
         let roots: Vec<(PartitionId, u64)> = roots.take(ROOTS_MAX).collect();
         if open.len() > ROOTS_MAX {
             *cursor = roots.last().map_or(*cursor, |(partition, _)| *partition);
@@ -165,57 +168,61 @@ impl Node {
         roots
     }
 
-    pub(crate) fn on_lead_ask(&mut self, from: Incarnation, at: Time, roots: &[(PartitionId, u64)]) {
-        let Some(leader) =
-            self.shared.leader().filter(|_| self.shared.not_ready().is_none() && !self.shared.is_stopping)
-        else {
+    pub(crate) fn on_ask(
+        &self,
+        shared: &mut Shared,
+        root_of: &RootOf,
+        from: Incarnation,
+        at: Time,
+        roots: &[(PartitionId, u64)],
+    ) {
+        let Some(leader) = shared.leader().filter(|_| shared.not_ready().is_none() && !shared.is_stopping) else {
             return;
         };
-        let trees = &self.antientropy.trees;
-        let is_same = |(partition, root): &&(PartitionId, u64)| trees.ready(*partition).map(Tree::root) == Some(*root);
+        let is_same = |(partition, root): &&(PartitionId, u64)| root_of(*partition) == Some(*root);
         // A node that still copies a partition is no part of a majority for it.
-        let both_read = |partition: &PartitionId| {
-            [from, self.shared.me()].iter().all(|node| self.shared.is_primary(*partition, *node))
-        };
+        let both_read =
+            |partition: &PartitionId| [from, shared.me()].iter().all(|node| shared.is_primary(*partition, *node));
         let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).filter(both_read).collect();
-        let books = (leader.incarnation == self.shared.me()).then(|| (self.books_of(from), self.lag_of(from)));
-        let tell = LeadTell { at, hears_leader: self.hears_leader(), books, same };
+        let books =
+            (leader.incarnation == shared.me()).then(|| (self.books_of(shared, from), self.lag_of(shared, from)));
+        let tell = LeadTell { at, hears_leader: self.hears_leader(shared), books, same };
         // Order: the answer waits for the disk. A leader whose disk stands still is not heard.
-        self.shared.outbox.send(Hold::Batch, from, Message::LeadTell(tell));
+        shared.outbox.send(Hold::Batch, from, Message::LeadTell(tell));
     }
 
     /// Names the books of a follower. A restart of the leader opens new ones.
-    fn books_of(&self, follower: Incarnation) -> u64 {
-        let term = self.shared.leader().map_or(0, |leader| leader.term);
-        self.shared.mixed(term).wrapping_add(self.lead.trails.losses(follower))
+    fn books_of(&self, shared: &Shared, follower: Incarnation) -> u64 {
+        let term = shared.leader().map_or(0, |leader| leader.term);
+        shared.mixed(term).wrapping_add(self.trails.losses(follower))
     }
 
     /// For how long a follower may have missed something that was acknowledged.
-    fn lag_of(&self, follower: Incarnation) -> u64 {
+    fn lag_of(&self, shared: &Shared, follower: Incarnation) -> u64 {
         if planted(Bug::FollowerNeverLags) {
             return 0;
         }
-        let confirmed = self.confirmed_at();
-        let since = self.lead.trails.oldest(follower).map_or(confirmed, |oldest| oldest.min(confirmed));
-        since.until(self.shared.now())
+        let confirmed = self.confirmed_at(shared);
+        let since = self.trails.oldest(follower).map_or(confirmed, |oldest| oldest.min(confirmed));
+        since.until(shared.now())
     }
 
     /// At this time a majority still followed this leader. So nobody else had acknowledged a write.
-    fn confirmed_at(&self) -> Time {
-        let Some(others) = self.shared.majority_of_members().checked_sub(2) else { return self.shared.now() };
+    fn confirmed_at(&self, shared: &Shared) -> Time {
+        let Some(others) = shared.majority_of_members().checked_sub(2) else { return shared.now() };
         if planted(Bug::LostMajorityIgnored) {
-            return self.shared.now();
+            return shared.now();
         }
-        let mut heard: Vec<Time> = self.lead.hearing.heard.values().copied().collect();
+        let mut heard: Vec<Time> = self.hearing.heard.values().copied().collect();
         heard.sort_unstable_by(|a, b| b.cmp(a));
         heard.get(others).copied().unwrap_or_default()
     }
 
-    pub(crate) fn on_lead_tell(&mut self, from: Incarnation, tell: LeadTell) {
+    pub(crate) fn on_tell(&mut self, shared: &Shared, from: Incarnation, tell: LeadTell) {
         let LeadTell { at, hears_leader, books, same } = tell;
-        let Some(leader) = self.shared.leader() else { return };
-        let majority = self.shared.majority_of_members();
-        let hearing = &mut self.lead.hearing;
+        let Some(leader) = shared.leader() else { return };
+        let majority = shared.majority_of_members();
+        let hearing = &mut self.hearing;
         if let Some(heard) = hearing.heard.get_mut(&from) {
             *heard = at.max(*heard);
         }
@@ -228,9 +235,9 @@ impl Node {
             && books != hearing.books
         {
             hearing.books = books;
-            self.open_partitions();
+            self.open_partitions(shared);
         }
-        let hearing = &mut self.lead.hearing;
+        let hearing = &mut self.hearing;
         for partition in same.into_iter().filter(|_| at > hearing.opened_at) {
             if let Some(agreed) = hearing.open.get_mut(&partition) {
                 agreed.insert(from);
@@ -248,12 +255,12 @@ impl Node {
     }
 
     /// What is stored here misses nothing that was acknowledged longer ago than this. `None`: nobody knows.
-    pub(crate) fn age_ms(&self) -> Option<u64> {
-        let is_leader = self.shared.leader()?.incarnation == self.shared.me();
-        let complete_at = match is_leader && self.lead.hearing.open.is_empty() {
-            true => Some(self.confirmed_at()),
-            false => self.lead.hearing.complete_at,
+    pub(crate) fn age_ms(&self, shared: &Shared) -> Option<u64> {
+        let is_leader = shared.leader()?.incarnation == shared.me();
+        let complete_at = match is_leader && self.hearing.open.is_empty() {
+            true => Some(self.confirmed_at(shared)),
+            false => self.hearing.complete_at,
         };
-        complete_at.map(|at| at.until(self.shared.now()))
+        complete_at.map(|at| at.until(shared.now()))
     }
 }

@@ -8,13 +8,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Lead;
 use crate::base::flow::{STRETCH_MAX, transit_ms};
 use crate::base::id::{Incarnation, Key};
-use crate::base::store::{Store, StoreError};
+use crate::base::store::StoreError;
 use crate::base::time::Time;
 use crate::data::applied;
-use crate::node::Node;
-use crate::serve::replica::load;
+use crate::serve::replica::{Replica, load};
+use crate::shared::Shared;
 use crate::shared::message::{Message, Purpose, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -70,56 +71,64 @@ impl Trails {
     }
 }
 
-impl Node {
+impl Lead {
     /// The client knows of a write that these members have not acknowledged. Its state has so many `bytes`.
-    pub(super) fn begin_trail(&mut self, id: u64, key: &Key, bytes: usize, mut missing: BTreeSet<Incarnation>) {
-        let has_room = self.lead.trails.trails.len() < TRAILS_MAX;
+    pub(super) fn begin_trail(
+        &mut self,
+        replica: &mut Replica,
+        id: u64,
+        key: &Key,
+        bytes: usize,
+        mut missing: BTreeSet<Incarnation>,
+    ) {
+        let has_room = self.trails.trails.len() < TRAILS_MAX;
         let lost: Vec<Incarnation> =
-            missing.extract_if(.., |node| !has_room || !self.shared.peers.is_reachable(*node)).collect();
-        self.lose_track(key, &lost);
+            missing.extract_if(.., |node| !has_room || !replica.shared.peers.is_reachable(*node)).collect();
+        self.lose_track(replica, key, &lost);
         if !missing.is_empty() {
-            let since = self.shared.now();
-            self.lead.trails.trails.insert(id, Trail { key: key.clone(), missing, since });
-            self.arm_trail(id, since, bytes);
+            let since = replica.shared.now();
+            self.trails.trails.insert(id, Trail { key: key.clone(), missing, since });
+            arm_trail(replica.shared, id, since, bytes);
         }
     }
 
-    fn arm_trail(&mut self, id: u64, since: Time, bytes: usize) {
-        let (now, least_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms);
-        let wait_ms = since.until(now).clamp(least_ms, least_ms.saturating_mul(STRETCH_MAX));
-        self.shared.timers.set(Owner::Lead.op(id), now.plus(wait_ms).plus(transit_ms(bytes)));
-    }
-
-    fn lose_track(&mut self, key: &Key, followers: &[Incarnation]) {
+    fn lose_track(&mut self, replica: &mut Replica, key: &Key, followers: &[Incarnation]) {
         for follower in followers {
-            *self.lead.trails.losses.entry(*follower).or_default() += 1;
+            *self.trails.losses.entry(*follower).or_default() += 1;
         }
         if !followers.is_empty() {
-            self.antientropy.mark_dirty(self.shared.partition_of(key));
+            replica.mark_dirty(replica.shared.partition_of(key));
         }
     }
 
     /// Sends the key again to those who lack it.
-    pub(super) fn on_trail_timer(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
-        let Some(mut trail) = self.lead.trails.trails.remove(&id) else { return Ok(()) };
+    pub(super) fn on_trail_timer(&mut self, replica: &mut Replica, id: u64) -> Result<(), StoreError> {
+        let Some(mut trail) = self.trails.trails.remove(&id) else { return Ok(()) };
         let lost: Vec<Incarnation> =
-            trail.missing.extract_if(.., |node| !self.shared.peers.is_reachable(*node)).collect();
-        self.lose_track(&trail.key, &lost);
-        if trail.missing.is_empty() || self.shared.is_stopping {
+            trail.missing.extract_if(.., |node| !replica.shared.peers.is_reachable(*node)).collect();
+        self.lose_track(replica, &trail.key, &lost);
+        if trail.missing.is_empty() || replica.shared.is_stopping {
             return Ok(());
         }
-        let Ok(local) = load(store, &trail.key)? else {
-            self.lose_track(&trail.key, &Vec::from_iter(trail.missing));
+        let Ok(local) = load(replica.store, &trail.key)? else {
+            self.lose_track(replica, &trail.key, &Vec::from_iter(trail.missing));
             return Ok(());
         };
         let (key, state) = (trail.key.clone(), local.record.state.encode());
-        let (purpose, applied) = (Purpose::AntiEntropy, applied::encode(&self.covered.newest_of(store, &key)?));
+        let (purpose, applied) =
+            (Purpose::AntiEntropy, applied::encode(&replica.covered.newest_of(replica.store, &key)?));
         let replicate = Replicate { op: id, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for to in &trail.missing {
-            self.shared.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
+            replica.shared.outbox.send(Hold::Batch, *to, Message::Replicate(replicate.clone()));
         }
-        self.arm_trail(id, trail.since, replicate.state.len());
-        self.lead.trails.trails.insert(id, trail);
+        arm_trail(replica.shared, id, trail.since, replicate.state.len());
+        self.trails.trails.insert(id, trail);
         Ok(())
     }
+}
+
+fn arm_trail(shared: &mut Shared, id: u64, since: Time, bytes: usize) {
+    let (now, least_ms) = (shared.now(), shared.settings.replica_timeout_ms);
+    let wait_ms = since.until(now).clamp(least_ms, least_ms.saturating_mul(STRETCH_MAX));
+    shared.timers.set(Owner::Lead.op(id), now.plus(wait_ms).plus(transit_ms(bytes)));
 }

@@ -3,12 +3,12 @@
 use super::{Answer, Op, Phase};
 use crate::base::flow::transit_ms;
 use crate::base::id::{Incarnation, Key};
-use crate::base::store::{Store, StoreError};
+use crate::base::store::StoreError;
 use crate::base::time::Time;
 use crate::data::causality::State;
-use crate::node::Node;
-use crate::serve::lead::Task;
-use crate::serve::replica::{Local, load};
+use crate::serve::lead::follow::too_late;
+use crate::serve::lead::{Lead, Task};
+use crate::serve::replica::{Local, Replica, load};
 use crate::shared::Shared;
 use crate::shared::effect::Failure;
 use crate::shared::message::{Fetch, Message, Purpose, Refusal, Replicate};
@@ -50,20 +50,20 @@ impl Op {
     }
 }
 
-impl Node {
+impl Lead {
     /// Asks all members that have not answered yet.
-    pub(super) fn ask_members(&mut self, id: u64) {
-        for to in self.shared.other_members() {
-            if let Some(message) = self.open_phase(id, to) {
-                self.shared.outbox.send(Hold::Now, to, message);
+    pub(super) fn ask_members(&self, shared: &mut Shared, id: u64) {
+        for to in shared.other_members() {
+            if let Some(message) = self.open_phase(shared, id, to) {
+                shared.outbox.send(Hold::Now, to, message);
             }
         }
     }
 
     /// The request of this phase that `to` has not answered.
-    pub(crate) fn open_phase(&self, id: u64, to: Incarnation) -> Option<Message> {
-        let op = self.lead.ops.get(&id).filter(|op| !op.has_heard(to))?;
-        let (key, remaining_ms) = (op.task.key.clone(), self.shared.remaining(op.task.deadline));
+    pub(crate) fn open_phase(&self, shared: &Shared, id: u64, to: Incarnation) -> Option<Message> {
+        let op = self.ops.get(&id).filter(|op| !op.has_heard(to))?;
+        let (key, remaining_ms) = (op.task.key.clone(), shared.remaining(op.task.deadline));
         Some(match &op.phase {
             Phase::Reading { known_hash, .. } => {
                 let request = op.task.what.request();
@@ -87,71 +87,70 @@ impl Node {
     }
 
     /// A member refuses, perhaps because it has not heard of this term yet.
-    pub(crate) fn on_lead_refused(&mut self, id: u64, from: Incarnation, reason: Refusal) {
-        if let Some(op) = self.lead.ops.get_mut(&id).filter(|_| reason == Refusal::Damaged) {
+    pub(crate) fn on_refused(&mut self, shared: &mut Shared, id: u64, from: Incarnation, reason: Refusal) {
+        if let Some(op) = self.ops.get_mut(&id).filter(|_| reason == Refusal::Damaged) {
             op.damaged.insert(from);
-            op.task.heals_by.get_or_insert(self.shared.healing_deadline(op.task.deadline));
+            op.task.heals_by.get_or_insert(shared.healing_deadline(op.task.deadline));
         }
-        let at = self.shared.now().plus(AGAIN_MS);
-        if let Some(op) = self.lead.ops.get_mut(&id)
+        let at = shared.now().plus(AGAIN_MS);
+        if let Some(op) = self.ops.get_mut(&id)
             && op.again > at
         {
             op.again = at;
-            self.shared.timers.set(Owner::Lead.op(id), at.min(op.task.deadline));
+            shared.timers.set(Owner::Lead.op(id), at.min(op.task.deadline));
         }
     }
 
     /// Notes which members have not answered an operation in time.
-    pub(super) fn miss_silent(&mut self, id: u64) {
-        let since = Time(self.shared.now().0.saturating_sub(self.shared.settings.replica_timeout_ms));
-        let Some(op) = self.lead.ops.get(&id) else { return };
-        for member in self.shared.other_members().into_iter().filter(|member| !op.has_heard(*member)) {
-            self.shared.peers.miss(&mut self.shared.outbox, member, since);
+    pub(super) fn miss_silent(&self, shared: &mut Shared, id: u64) {
+        let since = Time(shared.now().0.saturating_sub(shared.settings.replica_timeout_ms));
+        let Some(op) = self.ops.get(&id) else { return };
+        for member in shared.other_members().into_iter().filter(|member| !op.has_heard(*member)) {
+            shared.peers.miss(&mut shared.outbox, member, since);
         }
-    }
-
-    /// The failure of a request that gets no answer any more.
-    pub(super) fn unanswered(&self, op: &Op) -> Failure {
-        let failure = match &op.phase {
-            Phase::Reading { shown, .. } => self.too_late(shown.len(), false),
-            Phase::Writing { holders, answer, .. } => {
-                self.too_late(holders.len(), matches!(answer, Answer::Written { .. }))
-            }
-        };
-        failure.blaming_damage(op.count_damaged() > 0)
-    }
-
-    pub(crate) fn too_late(&self, primaries: usize, maybe_applied: bool) -> Failure {
-        let needed = self.shared.majority_of_members() as u32;
-        Failure::DeadlineExceeded { needed, primaries: primaries as u32, fallbacks: 0, maybe_applied }
     }
 
     /// The record for a request that has written nothing yet. If that is damaged, the request is parked until it is
     /// healed, and then begins anew.
     pub(super) fn load_or_park(
         &mut self,
-        store: &mut dyn Store,
+        replica: &mut Replica,
         mut task: Task,
     ) -> Result<Option<(Task, Local)>, StoreError> {
-        let entry = match load(store, &task.key)? {
+        let entry = match load(replica.store, &task.key)? {
             Ok(local) => return Ok(Some((task, local))),
             Err(entry) => entry,
         };
-        self.healing.urge(entry.id);
+        replica.urge_healing(entry.id);
         let key = task.key.clone();
-        self.lead.forget(&key);
+        self.forget(&key);
         // Those that wait for the key go too, without a call within a call for each of them.
-        let waiting = self.lead.waiting.remove(&key).unwrap_or_default();
-        self.lead.waiting_count -= waiting.len();
-        self.lead.busy.remove(&key);
-        task.heals_by.get_or_insert(self.shared.healing_deadline(task.deadline));
+        let waiting = self.waiting.remove(&key).unwrap_or_default();
+        self.waiting_count -= waiting.len();
+        self.busy.remove(&key);
+        task.heals_by.get_or_insert(replica.shared.healing_deadline(task.deadline));
         for task in std::iter::once(task).chain(waiting) {
-            if task.heals_by.is_some_and(|by| self.shared.now() >= by) {
-                self.shared.respond(task.origin, Hold::Now, Err(self.too_late(0, false).blaming_damage(true)));
+            if task.heals_by.is_some_and(|by| replica.shared.now() >= by) {
+                replica.shared.respond(
+                    task.origin,
+                    Hold::Now,
+                    Err(too_late(replica.shared, 0, false).blaming_damage(true)),
+                );
             } else {
-                self.park(task);
+                self.park(replica.shared, task);
             }
         }
         Ok(None)
     }
+}
+
+/// The failure of a request that gets no answer any more.
+pub(super) fn unanswered(shared: &Shared, op: &Op) -> Failure {
+    let failure = match &op.phase {
+        Phase::Reading { shown, .. } => too_late(shared, shown.len(), false),
+        Phase::Writing { holders, answer, .. } => {
+            too_late(shared, holders.len(), matches!(answer, Answer::Written { .. }))
+        }
+    };
+    failure.blaming_damage(op.count_damaged() > 0)
 }
