@@ -25,6 +25,7 @@ mod leader;
 mod moves;
 mod operations;
 mod reads;
+mod reaping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -133,7 +134,7 @@ impl Node {
         };
         node.shared.hold = BackupHold::load(store)?;
         node.shared.halted = RollbackFence::why_halted(store)?;
-        node.load_mark(store)?;
+        node.reaping.load_mark(store, &mut node.shared)?;
         node.load_layout(store)?;
         node.moves.load(store, &mut node.shared)?;
         node.plan_trees();
@@ -141,7 +142,7 @@ impl Node {
         if node.shared.restoring().is_some() {
             // The note stays on the disk until the restore is done, because that may be given up.
             node.shared.halted = None;
-            node.check_restore_floor(store)?;
+            node.reaping.check_restore_floor(store)?;
         }
         node.shared.boot_commit = store.commit()?;
         if let Some(why) = node.shared.halted.clone() {
@@ -162,20 +163,20 @@ impl Node {
         inputs: impl IntoIterator<Item = Input>,
     ) -> Result<(Vec<Effect>, CommitNo), StoreError> {
         self.shared.outbox.now = self.shared.now().max(now);
-        self.reaping.backlog.look_at_clocks(self.shared.now(), self.shared.wall_ms());
+        self.reaping.begin_batch(&self.shared);
         for input in inputs {
             self.step(store, input)?;
             for early in self.moves.take_early(&self.shared) {
                 self.step(store, early)?;
             }
         }
-        for waiting in self.reaping.pauses.take_resumed(self.shared.now()) {
+        for waiting in self.reaping.take_resumed(self.shared.now()) {
             self.begin_request(store, waiting)?;
         }
         self.heal(store)?;
         self.covered.save(store);
         let commit = store.commit()?;
-        self.reaping.pauses.time_syncs(&self.shared, commit);
+        self.reaping.end_batch(&self.shared, commit);
         for op in std::mem::take(&mut self.shared.opened) {
             self.set_gate(op, commit);
             self.local_acks.push_back((commit, op));
@@ -220,11 +221,10 @@ impl Node {
             self.chain.wake(&self.shared),
             self.lead.wake(&self.shared),
             self.moves.wake(&self.shared, &self.room),
-            self.reap_wake(),
+            self.reaping.wake(&self.shared, &self.room),
         ]
         .into_iter()
         .flatten()
-        .chain(self.reaping.pauses.wake())
         .chain(self.quotas.wake(&self.shared))
         .chain(self.healing.wake(&self.shared))
         .fold(housekeeping, Time::min)
@@ -377,7 +377,7 @@ impl Node {
         } else if self.is_hopeless(at, &request) && !has_priority {
             let in_flight = self.in_flight() as u32;
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::Overloaded { in_flight }));
-        } else if let Some(admitted) = self.reaping.pauses.keep(&self.shared, (token, at, request)) {
+        } else if let Some(admitted) = self.reaping.admit(&self.shared, (token, at, request)) {
             return self.begin_request(store, admitted);
         }
         Ok(())
@@ -401,7 +401,7 @@ impl Node {
         }
         backup::tick_hold(store, &mut self.shared);
         self.hints.notice_losses(store)?;
-        for (op, to) in self.tick_stamps(store) {
+        for (op, to) in self.reaping.tick_stamps(store, &mut self.shared) {
             self.repeat_request(op, to);
         }
         while let Some(op) = self.shared.timers.pop(self.shared.now()) {
@@ -440,7 +440,7 @@ impl Node {
     fn is_hopeless(&mut self, at: Time, request: &Request) -> bool {
         let timeout_ms = at.until(self.shared.deadline(at, request.timeout_ms()));
         // Without a leader, or during a pause, nothing can end. That says nothing about how much this node can do.
-        let in_flight = self.in_flight().saturating_sub(self.lead.parked_count() + self.reaping.pauses.waiting_count());
+        let in_flight = self.in_flight().saturating_sub(self.lead.parked_count() + self.reaping.paused_count());
         self.shared.pace.is_hopeless(self.shared.now(), at, timeout_ms, in_flight)
     }
 }

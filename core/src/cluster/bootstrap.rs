@@ -90,7 +90,7 @@ impl Node {
         if !has_same_members || rows != self.shared.outbox.rows {
             let ring = self.shared.ring.insert(Ring::new(&layout));
             let first = ring.owned_by(me).iter().filter(|partition| ring.primaries(**partition).first() == Some(&me));
-            self.reaping.backlog.first = first.copied().collect();
+            self.reaping.set_first_reader_of(first.copied().collect());
         }
         self.shared.peers.set_members(&layout, me);
         // SWIM goes on through a change. It knows members by their incarnations, not by addresses.

@@ -43,7 +43,7 @@ impl Node {
         // Nothing of a partition is reaped while it moves, so a part may take as long as it needs.
         let is_part =
             matches!(envelope.message, Message::Move(Move::CopyGive { op, .. }) if self.moves.awaits_part(op));
-        if !is_part && self.refuses_stamp(from, &envelope) {
+        if !is_part && self.reaping.refuses_stamp(&mut self.shared, &self.healing, from, &envelope) {
             return Ok(());
         }
         self.dispatch(store, from, at, envelope)

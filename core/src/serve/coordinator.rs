@@ -217,7 +217,7 @@ impl Node {
             + self.puts.len()
             + self.forwards.count()
             + self.lead.in_flight()
-            + self.reaping.pauses.waiting_count()
+            + self.reaping.paused_count()
     }
 
     /// Whether the node takes no further request: too many clients wait, or far too many operations

@@ -1,7 +1,7 @@
 //! Names the operations of a node, and the protocols that own them.
 //!
 //! Whatever concerns all operations is a `match` on [`Owner`] without a wildcard: timers, syncs and answers
-//! (`node/operations`), and the keys that must not be reaped (`reap/grant`). So the compiler shows a new
+//! (`node/operations`), and the keys that must not be reaped (`node/reaping`). So the compiler shows a new
 //! owner every place that must know of it.
 
 /// The protocol that an operation belongs to. Each table of operations has an owner of its own.

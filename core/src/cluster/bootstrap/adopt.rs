@@ -25,7 +25,7 @@ impl Node {
         }
         if self.shared.restoring().is_some() {
             backup::set_hold(store, &mut self.shared, None);
-            self.forget_mark(store);
+            self.reaping.forget_mark(store, &mut self.shared);
             fence::forget_halt(store, &mut self.shared);
         }
         let before = self.use_layout(layout);

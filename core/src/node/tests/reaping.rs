@@ -26,6 +26,11 @@ fn deleted() -> Net {
     net
 }
 
+fn forget_mark(net: &mut Net, node: usize) {
+    let Node { reaping, shared, .. } = &mut net.nodes[node];
+    reaping.forget_mark(&mut net.stores[node], shared);
+}
+
 #[test]
 fn a_deleted_key_stays_for_retries_whatever_the_clock_does_and_then_nothing_is_left() {
     let mut net = deleted();
@@ -79,14 +84,14 @@ fn the_requests_of_a_node_that_has_missed_a_mark_succeed_soon() {
     seconds(&mut net, 130);
     for node in 0..5 {
         let token = 10 + node as u64;
-        net.nodes[node].forget_mark(&mut net.stores[node]);
+        forget_mark(&mut net, node);
         net.put(node, token, Put { w: 3, ..put_of("new", token.into()) });
         assert!(!net.replies.contains_key(&token), "its stamp is refused");
         net.pass(60);
         assert!(net.replies[&token].as_ref().is_ok_and(|reply| reply.achieved().primaries == 3));
     }
     let (owners, others) = net.owners();
-    net.nodes[owners[0]].forget_mark(&mut net.stores[owners[0]]);
+    forget_mark(&mut net, owners[0]);
     let request = Request::Get(Get { key: key(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 0 });
     net.input(others[0], Input::Client { token: 20, has_priority: false, at: net.now, request });
     assert!(!net.replies.contains_key(&20), "the stamp of an answer is refused");
@@ -99,7 +104,7 @@ fn a_hold_of_one_member_keeps_deleted_keys_until_it_ends() {
     let mut net = deleted();
     net.input(4, Input::Admin { token: 1, request: AdminRequest::Hold { id: 1, for_ms: 150_000 } });
     seconds(&mut net, 149);
-    assert!(records(&net) == 3 && matches!(net.nodes[4].reap_status().blocked_by[..], [(_, Blocker::Hold, _)]));
+    assert!(records(&net) == 3 && matches!(net.nodes[4].status().reaping.blocked_by[..], [(_, Blocker::Hold, _)]));
     seconds(&mut net, 25);
     assert_eq!(records(&net), 0);
 }

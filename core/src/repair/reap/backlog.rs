@@ -33,11 +33,11 @@ const EXPIRED_MAX: usize = 2_048;
 
 /// The keys that wait.
 #[derive(Debug)]
-pub(crate) struct Backlog {
+pub(super) struct Backlog {
     settings: Settings,
     /// The partitions of which this node is the first reader. Of the others it offers only what stays twice as
     /// long, because their first reader may have no room for it.
-    pub(crate) first: BTreeSet<PartitionId>,
+    pub(super) first: BTreeSet<PartitionId>,
     /// The keys that have something to drop, by the `age` at which they are due.
     dead: Timers<u64>,
     /// The keys that will have, by the wall clock.
@@ -69,7 +69,7 @@ impl Backlog {
         }
     }
 
-    pub(crate) fn look_at_clocks(&mut self, now: Time, wall_ms: u64) {
+    pub(super) fn look_at_clocks(&mut self, now: Time, wall_ms: u64) {
         self.age = self.age.plus(self.looked_at.until(now).min(STEP_MS_MAX));
         (self.looked_at, self.wall_ms) = (now, wall_ms);
     }
@@ -85,7 +85,7 @@ impl Backlog {
     }
 
     /// The record at `place` has a new state.
-    pub(crate) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
+    pub(super) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
         self.remove(place);
         // Notes that a move brings later may resolve a doubt, so each one gets another look.
         let is_doubted = Key::is_map_at(place) && !map::doubted(state).is_empty();
@@ -115,7 +115,7 @@ impl Backlog {
         }
     }
 
-    pub(crate) fn remove(&mut self, place: &[u8]) {
+    pub(super) fn remove(&mut self, place: &[u8]) {
         self.dead.remove(position(place));
         self.expiring.remove(position(place));
     }

@@ -2,51 +2,51 @@
 
 use std::collections::BTreeMap;
 
+use super::Reaping;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
-use crate::node::Node;
+use crate::serve::room::Room;
+use crate::shared::Shared;
 use crate::shared::effect::{Blocker, ReapStatus};
 
 /// The members that block, and since when.
 pub(super) type Blockers = BTreeMap<Incarnation, (Blocker, Time)>;
 
-impl Node {
+impl Reaping {
     /// Whether a round could succeed.
-    pub(super) fn may_reap(&self) -> bool {
-        self.reaping.blockers.is_empty() && !self.shared.is_stopping && self.room.log.takes(0)
+    pub(super) fn may_reap(&self, shared: &Shared, room: &Room) -> bool {
+        self.blockers.is_empty() && !shared.is_stopping && room.log.takes(0)
     }
 
-    pub(super) fn look_for_blockers(&mut self) {
+    pub(super) fn look_for_blockers(&mut self, shared: &Shared) {
         let blocks = |member: Incarnation| {
-            let since = self.reaping.blockers.get(&member).map_or(self.shared.now(), |(_, since)| *since);
-            Some((member, (self.why_blocks(member)?, since)))
+            let since = self.blockers.get(&member).map_or(shared.now(), |(_, since)| *since);
+            Some((member, (self.why_blocks(shared, member)?, since)))
         };
-        let members = self.shared.layout.iter().flat_map(|layout| &layout.members);
-        self.reaping.blockers = members.filter_map(|member| blocks(member.incarnation)).collect();
+        let members = shared.layout.iter().flat_map(|layout| &layout.members);
+        self.blockers = members.filter_map(|member| blocks(member.incarnation)).collect();
     }
 
-    fn why_blocks(&self, member: Incarnation) -> Option<Blocker> {
-        if member == self.shared.me() {
-            self.shared.hold.map(|_| Blocker::Hold)
-        } else if !self.shared.peers.is_reachable(member) {
+    fn why_blocks(&self, shared: &Shared, member: Incarnation) -> Option<Blocker> {
+        if member == shared.me() {
+            shared.hold.map(|_| Blocker::Hold)
+        } else if !shared.peers.is_reachable(member) {
             Some(Blocker::Down)
-        } else if self.shared.runs_old_release(member) {
+        } else if shared.runs_old_release(member) {
             Some(Blocker::OldRelease)
         } else {
-            self.reaping.rounds.is_silent(member).then_some(Blocker::Silent)
+            self.rounds.is_silent(member).then_some(Blocker::Silent)
         }
     }
 
-    pub(crate) fn reap_status(&self) -> ReapStatus {
-        let blockers = self.reaping.blockers.iter().filter(|_| self.shared.not_ready().is_none());
+    pub(crate) fn status(&self, shared: &Shared) -> ReapStatus {
+        let blockers = self.blockers.iter().filter(|_| shared.not_ready().is_none());
         ReapStatus {
-            keys_waiting: self.reaping.backlog.count() as u64,
-            has_more: self.reaping.backlog.has_missed(),
-            blocked_by: blockers
-                .map(|(member, (why, since))| (*member, *why, since.until(self.shared.now())))
-                .collect(),
-            keys_removed: self.reaping.keys_removed,
-            writers_dropped: self.reaping.writers_dropped,
+            keys_waiting: self.backlog.count() as u64,
+            has_more: self.backlog.has_missed(),
+            blocked_by: blockers.map(|(member, (why, since))| (*member, *why, since.until(shared.now()))).collect(),
+            keys_removed: self.keys_removed,
+            writers_dropped: self.writers_dropped,
         }
     }
 }

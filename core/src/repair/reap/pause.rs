@@ -23,7 +23,7 @@ pub(crate) type Waiting = (u64, Time, Request);
 
 /// The maps whose requests wait here.
 #[derive(Debug, Default)]
-pub(crate) struct Pauses {
+pub(super) struct Pauses {
     running: BTreeMap<Key, Pause>,
     /// The newest pause that each member has asked for. A late message must not begin it again.
     newest: BTreeMap<Incarnation, u64>,
@@ -63,7 +63,7 @@ impl Pauses {
     }
 
     /// Keeps the request if its map is paused, and otherwise returns it.
-    pub(crate) fn keep(&mut self, shared: &Shared, (token, at, request): Waiting) -> Option<Waiting> {
+    pub(super) fn keep(&mut self, shared: &Shared, (token, at, request): Waiting) -> Option<Waiting> {
         let is_crowded = self.waiting_count() >= shared.settings.in_flight_max as usize / 4;
         let Some(pause) = self.running.get_mut(request.key()) else { return Some((token, at, request)) };
         let timeout_ms = at.until(shared.deadline(at, request.timeout_ms()));
@@ -78,7 +78,7 @@ impl Pauses {
     }
 
     /// A batch has ended with `commit`.
-    pub(crate) fn time_syncs(&mut self, shared: &Shared, commit: CommitNo) {
+    pub(super) fn time_syncs(&mut self, shared: &Shared, commit: CommitNo) {
         if let Some((_, since)) = self.timed.take_if(|(timed, _)| *timed <= shared.outbox.synced) {
             self.sync_ms = since.until(shared.now()).max(self.sync_ms * 3 / 4);
         }
@@ -88,16 +88,16 @@ impl Pauses {
     }
 
     /// Takes out the requests whose pause is over.
-    pub(crate) fn take_resumed(&mut self, now: Time) -> Vec<Waiting> {
+    pub(super) fn take_resumed(&mut self, now: Time) -> Vec<Waiting> {
         self.running.extract_if(.., |_, pause| pause.until <= now).flat_map(|(_, pause)| pause.waiting).collect()
     }
 
-    pub(crate) fn waiting_count(&self) -> usize {
+    pub(super) fn waiting_count(&self) -> usize {
         self.running.values().map(|pause| pause.waiting.len()).sum()
     }
 
     /// When the next pause ends.
-    pub(crate) fn wake(&self) -> Option<Time> {
+    pub(super) fn wake(&self) -> Option<Time> {
         self.running.values().map(|pause| pause.until).min()
     }
 }

@@ -5,12 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::{InUse, Reaping, first_member};
 use crate::base::flow::transit_ms;
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
-use crate::base::store::{Store, StoreError};
+use crate::base::store::StoreError;
 use crate::base::time::Time;
-use crate::node::Node;
+use crate::serve::replica::Replica;
+use crate::shared::Shared;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
@@ -60,94 +62,94 @@ impl Rounds {
     }
 }
 
-impl Node {
-    pub(super) fn tick_round(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let (now, version) = (self.shared.now(), self.shared.layout.as_ref().map_or(0, |layout| layout.version));
-        self.reaping.rounds.open.take_if(|round| round.mark.version != version);
-        if self.reaping.rounds.open.is_none() {
-            self.begin_reaping(store, version)?;
+impl Reaping {
+    pub(crate) fn tick_round(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<(), StoreError> {
+        let (now, version) = (replica.shared.now(), replica.shared.layout.as_ref().map_or(0, |layout| layout.version));
+        self.rounds.open.take_if(|round| round.mark.version != version);
+        if self.rounds.open.is_none() {
+            self.begin_round(replica, in_use, version)?;
         }
-        let Some(round) = self.reaping.rounds.open.as_mut().filter(|round| now >= round.ask_at) else { return Ok(()) };
+        let Some(round) = self.rounds.open.as_mut().filter(|round| now >= round.ask_at) else { return Ok(()) };
         let bytes = round.keys.iter().map(Candidate::size).sum();
         round.questions = round.questions.saturating_add(1);
-        round.ask_at = now.plus(self.shared.settings.replica_timeout_ms + transit_ms(bytes));
-        for member in round.awaited.iter().filter(|member| self.shared.peers.is_reachable(**member)) {
+        round.ask_at = now.plus(replica.shared.settings.replica_timeout_ms + transit_ms(bytes));
+        for member in round.awaited.iter().filter(|member| replica.shared.peers.is_reachable(**member)) {
             // Order: the question leaves with the sync of this node's own answer.
-            self.shared.outbox.send(
+            replica.shared.outbox.send(
                 Hold::Batch,
                 *member,
                 Message::Reap(Reap::Ask { mark: round.mark, keys: round.keys.clone() }),
             );
         }
-        self.end_reaping(store)
+        self.end_round(replica)
     }
 
-    fn begin_reaping(&mut self, store: &mut dyn Store, version: u64) -> Result<(), StoreError> {
-        let entries = self.reaping.rounds.offered.keys().filter_map(|key| store.entry(store.id_of(&key.storage_key())));
-        if !super::prefetch(store, entries) {
-            self.reaping.is_prefetching = true;
+    fn begin_round(&mut self, replica: &mut Replica, in_use: &InUse, version: u64) -> Result<(), StoreError> {
+        let entries =
+            self.rounds.offered.keys().filter_map(|key| replica.store.entry(replica.store.id_of(&key.storage_key())));
+        if !super::prefetch(replica.store, entries) {
+            self.is_prefetching = true;
             return Ok(());
         }
-        let offered: Vec<Candidate> = std::mem::take(&mut self.reaping.rounds).offered.into_values().collect();
-        let is_first = self.first_member() == Some(self.shared.me()) && version == self.shared.outbox.layout_version;
-        if offered.is_empty() || !is_first || !self.may_reap() {
+        let offered: Vec<Candidate> = std::mem::take(&mut self.rounds).offered.into_values().collect();
+        let is_first = first_member(replica.shared) == Some(replica.shared.me())
+            && version == replica.shared.outbox.layout_version;
+        if offered.is_empty() || !is_first || !self.may_reap(replica.shared, replica.room) {
             return Ok(());
         }
         // The round goes on even without keys, because the others must learn the mark that this node has now.
-        let mark = Mark { version, op: self.shared.outbox.new_op(Owner::Round).number };
-        let granted = self.grant(store, mark, &offered)?;
+        let mark = Mark { version, op: replica.shared.outbox.new_op(Owner::Round).number };
+        let granted = self.grant(replica, in_use, mark, &offered)?;
         let keys = only(offered, granted);
-        let is_asked =
-            |member: &Incarnation| !planted(Bug::OnlyReadersAsked) || !self.read_by(*member, &keys).is_empty();
+        let is_asked = |member: &Incarnation| {
+            !planted(Bug::OnlyReadersAsked) || !read_by(replica.shared, *member, &keys).is_empty()
+        };
         let asks = !(planted(Bug::ExpiredDroppedAlone) && keys.iter().all(|key| key.expires_ms > 0));
-        let awaited = self.shared.other_members().into_iter().filter(is_asked).filter(|_| asks).collect();
-        self.reaping.rounds.open = Some(Round {
+        let awaited = replica.shared.other_members().into_iter().filter(is_asked).filter(|_| asks).collect();
+        self.rounds.open = Some(Round {
             mark,
             granted: vec![true; keys.len()],
             keys,
             awaited,
             questions: 0,
-            ask_at: self.shared.now(),
+            ask_at: replica.shared.now(),
         });
         Ok(())
     }
 
-    pub(super) fn on_reap_free(
+    pub(super) fn on_free(
         &mut self,
-        store: &mut dyn Store,
+        replica: &mut Replica,
         from: Incarnation,
         mark: Mark,
         granted: &[bool],
     ) -> Result<(), StoreError> {
-        if let Some(round) = &mut self.reaping.rounds.open
+        if let Some(round) = &mut self.rounds.open
             && round.mark == mark
             && round.awaited.remove(&from)
         {
             round.granted.truncate(granted.len());
             round.granted.iter_mut().zip(granted).for_each(|(by_all, by_one)| *by_all &= by_one);
         }
-        self.end_reaping(store)
+        self.end_round(replica)
     }
 
     /// Once all members have answered, has the readers drop what all have granted.
-    fn end_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let Some(round) = self.reaping.rounds.open.take_if(|round| round.awaited.is_empty()) else { return Ok(()) };
+    fn end_round(&mut self, replica: &mut Replica) -> Result<(), StoreError> {
+        let Some(round) = self.rounds.open.take_if(|round| round.awaited.is_empty()) else { return Ok(()) };
         let keys = only(round.keys, round.granted);
-        for member in self.shared.other_members() {
-            let theirs = self.read_by(member, &keys);
+        for member in replica.shared.other_members() {
+            let theirs = read_by(replica.shared, member, &keys);
             if !theirs.is_empty() {
-                self.shared.outbox.send(Hold::Now, member, Message::Reap(Reap::Drop(theirs)));
+                replica.shared.outbox.send(Hold::Now, member, Message::Reap(Reap::Drop(theirs)));
             }
         }
-        self.drop_dead_writers(store, self.read_by(self.shared.me(), &keys))
+        self.drop_dead_writers(replica, read_by(replica.shared, replica.shared.me(), &keys))
     }
+}
 
-    fn read_by(&self, member: Incarnation, keys: &[Candidate]) -> Vec<Candidate> {
-        keys.iter()
-            .filter(|candidate| self.shared.is_primary(self.shared.partition_of(&candidate.key), member))
-            .cloned()
-            .collect()
-    }
+fn read_by(shared: &Shared, member: Incarnation, keys: &[Candidate]) -> Vec<Candidate> {
+    keys.iter().filter(|candidate| shared.is_primary(shared.partition_of(&candidate.key), member)).cloned().collect()
 }
 
 fn only(keys: Vec<Candidate>, granted: Vec<bool>) -> Vec<Candidate> {

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::Reaping;
 use crate::base::codec::{Malformed, Reader};
 use crate::base::flow::STRETCH_MAX;
 use crate::base::id::{CommitNo, Incarnation, Key};
@@ -21,7 +22,8 @@ use crate::base::planted::{Bug, planted};
 use crate::base::store::{Found, Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::index::walk;
-use crate::node::Node;
+use crate::repair::healing::Healing;
+use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Class, Envelope, Mark, Message, Move, Reap};
 use crate::shared::outbox::Hold;
@@ -117,18 +119,18 @@ fn write_mark(store: &mut dyn Store, place: &'static [u8], mark: Mark) {
     store.put(Space::Meta, Bytes::from_static(place), [mark.version, mark.op].map(u64::to_be_bytes).concat().into());
 }
 
-impl Node {
-    pub(crate) fn load_mark(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        self.shared.outbox.mark = read_mark(store, MARK)?.filter(|_| !planted(Bug::MarkForgotten)).unwrap_or_default();
+impl Reaping {
+    pub(crate) fn load_mark(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
+        shared.outbox.mark = read_mark(store, MARK)?.filter(|_| !planted(Bug::MarkForgotten)).unwrap_or_default();
         // Earlier releases kept no floor, so any of their rounds may have forgotten writers.
-        self.reaping.restore_floor = read_mark(store, FLOOR)?.unwrap_or(self.shared.outbox.mark);
-        self.reaping.grants.since = self.shared.outbox.mark;
+        self.restore_floor = read_mark(store, FLOOR)?.unwrap_or(shared.outbox.mark);
+        self.grants.since = shared.outbox.mark;
         Ok(())
     }
 
     /// The floor may be a guess. A copy without maps needs none, because it has no counter that could count twice.
     pub(crate) fn check_restore_floor(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        if self.reaping.restore_floor == Mark::default() {
+        if self.restore_floor == Mark::default() {
             return Ok(());
         }
         for entry in walk(store, 0..=u64::MAX) {
@@ -138,82 +140,89 @@ impl Node {
                 return Ok(());
             }
         }
-        self.reaping.restore_floor = Mark::default();
+        self.restore_floor = Mark::default();
         Ok(())
     }
 
     /// A restored cluster begins without a mark, because no message of the old one can reach it.
-    pub(crate) fn forget_mark(&mut self, store: &mut dyn Store) {
+    pub(crate) fn forget_mark(&mut self, store: &mut dyn Store, shared: &mut Shared) {
         store.delete(Space::Meta, Bytes::from_static(MARK));
         store.delete(Space::Meta, Bytes::from_static(FLOOR));
-        (self.shared.outbox.mark, self.reaping.restore_floor) = Default::default();
-        self.reaping.grants = Grants::default();
+        (shared.outbox.mark, self.restore_floor) = Default::default();
+        self.grants = Grants::default();
     }
 
-    /// Whether this node has the layout of a mark. One damaged message must not make all later marks too low.
-    pub(super) fn may_take(&self, mark: Mark) -> bool {
-        mark.version <= self.shared.outbox.layout_version
-    }
-
-    pub(super) fn take_mark(&mut self, store: &mut dyn Store, mark: Mark) {
+    pub(super) fn take_mark(&mut self, store: &mut dyn Store, shared: &mut Shared, mark: Mark) {
         // A new member does not know what the rounds before it have forgotten.
-        if self.shared.outbox.mark == Mark::default() && mark.version > 1 {
-            self.reaping.restore_floor = Mark { op: 0, ..mark };
+        if shared.outbox.mark == Mark::default() && mark.version > 1 {
+            self.restore_floor = Mark { op: 0, ..mark };
         }
-        if self.shared.outbox.mark == self.reaping.grants.since {
-            write_mark(store, FLOOR, self.reaping.restore_floor);
+        if shared.outbox.mark == self.grants.since {
+            write_mark(store, FLOOR, self.restore_floor);
         }
         write_mark(store, MARK, mark);
-        (self.shared.outbox.mark, self.shared.outbox.mark_commit) = (mark, CommitNo(store.last_commit().0 + 1));
-        self.reaping.granted.clear();
-        self.reaping.refusals.awaited.take_if(|(awaited, _)| *awaited <= mark);
+        (shared.outbox.mark, shared.outbox.mark_commit) = (mark, CommitNo(store.last_commit().0 + 1));
+        self.granted.clear();
+        self.refusals.awaited.take_if(|(awaited, _)| *awaited <= mark);
     }
 
     /// This node forgets writers of the map `key`. A copy of a disk from before that round may have their tallies.
     pub(super) fn raise_restore_floor(&mut self, store: &mut dyn Store, key: &Key) {
-        let granted = self.reaping.grants.oldest_stamp(key);
-        if granted > self.reaping.restore_floor {
-            self.reaping.restore_floor = granted;
+        let granted = self.grants.oldest_stamp(key);
+        if granted > self.restore_floor {
+            self.restore_floor = granted;
             write_mark(store, FLOOR, granted);
         }
     }
 
     /// Whether a message must not be used because it could bring back what was reaped. Tells its sender if so.
-    pub(crate) fn refuses_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
-        let is_refused = self.refuses_old_stamp(from, envelope);
+    pub(crate) fn refuses_stamp(
+        &mut self,
+        shared: &mut Shared,
+        healing: &Healing,
+        from: Incarnation,
+        envelope: &Envelope,
+    ) -> bool {
+        let is_refused = self.refuses_old_stamp(shared, healing, from, envelope);
         if let Message::Replicate(copy) = &envelope.message
             && is_refused
             && envelope.message.class() == Class::Background
-            && self.shared.is_member(from)
+            && shared.is_member(from)
         {
-            self.reaping.grants.pause(&copy.key, self.shared.now(), self.shared.settings.hint_interval_ms);
+            self.grants.pause(&copy.key, shared.now(), shared.settings.hint_interval_ms);
         }
         is_refused
     }
 
-    fn refuses_old_stamp(&mut self, from: Incarnation, envelope: &Envelope) -> bool {
-        let mark = self.shared.outbox.mark;
+    fn refuses_old_stamp(
+        &mut self,
+        shared: &mut Shared,
+        healing: &Healing,
+        from: Incarnation,
+        envelope: &Envelope,
+    ) -> bool {
+        let mark = shared.outbox.mark;
         if mark == Mark::default() || !envelope.message.is_stamped() {
             return false;
         }
         // Nobody has asked such a node. It may have left so long ago that the layout no longer names it.
-        if !self.shared.is_member(from) && envelope.layout_version <= self.shared.outbox.layout_version {
+        if !shared.is_member(from) && envelope.layout_version <= shared.outbox.layout_version {
             return true;
         }
         // A node that went back to an old release cannot stamp. It has started after the last round that ended.
-        if envelope.stamp >= mark || self.shared.runs_old_release(from) || planted(Bug::OldStampsTaken) {
+        if envelope.stamp >= mark || shared.runs_old_release(from) || planted(Bug::OldStampsTaken) {
             return false;
         }
         if let Message::Replicate(copy) = &envelope.message
             && envelope.message.class() == Class::Background
-            && envelope.stamp >= self.reaping.grants.oldest_stamp(&copy.key)
+            && envelope.stamp >= self.grants.oldest_stamp(&copy.key)
         {
             return false;
         }
         // A damaged key is not granted, so the rounds for it go on, and its healing must not wait for their end.
         if let Message::Move(Move::HealGive { op, .. } | Move::CopyGive { op, .. }) = &envelope.message
-            && let Some(position) = self.healing.position_of(*op)
-            && envelope.stamp >= self.reaping.grants.oldest_stamp_at((position >> 48) as u16)
+            && let Some(position) = healing.position_of(*op)
+            && envelope.stamp >= self.grants.oldest_stamp_at((position >> 48) as u16)
         {
             return false;
         }
@@ -231,45 +240,50 @@ impl Node {
             }
             _ => (0, 0),
         };
-        self.repeat(ours, from, self.shared.now().plus(AGAIN_MS));
-        self.shared.outbox.observe(Event::OldMark(from));
+        self.repeat(ours, from, shared.now().plus(AGAIN_MS));
+        shared.outbox.observe(Event::OldMark(from));
         // Order: the questions of the first member wait for its sync, and no refusal may overtake them.
-        let hold = if self.shared.outbox.synced < self.shared.outbox.mark_commit { Hold::Batch } else { Hold::Now };
-        self.shared.outbox.send(hold, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
+        let hold = if shared.outbox.synced < shared.outbox.mark_commit { Hold::Batch } else { Hold::Now };
+        shared.outbox.send(hold, from, Message::Reap(Reap::OldMark { op: theirs, mark }));
         true
     }
 
-    pub(super) fn on_old_mark(&mut self, from: Incarnation, op: u64, mark: Mark) {
-        if mark > self.shared.outbox.mark {
-            let at = self.shared.now().plus(PATIENCE_MS);
-            let (awaited, _) = self.reaping.refusals.awaited.get_or_insert((mark, at));
+    pub(super) fn on_old_mark(&mut self, shared: &Shared, from: Incarnation, op: u64, mark: Mark) {
+        if mark > shared.outbox.mark {
+            let at = shared.now().plus(PATIENCE_MS);
+            let (awaited, _) = self.refusals.awaited.get_or_insert((mark, at));
             *awaited = mark.max(*awaited);
         }
-        self.repeat(op, from, self.shared.now());
+        self.repeat(op, from, shared.now());
     }
 
     fn repeat(&mut self, op: u64, to: Incarnation, at: Time) {
-        if op != 0 && self.reaping.refusals.repeats.len() < REPEATS_MAX {
-            self.reaping.refusals.repeats.insert((op, to), at);
+        if op != 0 && self.refusals.repeats.len() < REPEATS_MAX {
+            self.refusals.repeats.insert((op, to), at);
         }
     }
 
     pub(super) fn stamps_wake(&self) -> Option<Time> {
-        let Refusals { awaited, repeats } = &self.reaping.refusals;
+        let Refusals { awaited, repeats } = &self.refusals;
         awaited.map(|(_, at)| at).or_else(|| repeats.values().min().copied())
     }
 
     /// Takes the mark of a refusal if it is time. Returns the requests to repeat, by operation and peer.
-    pub(crate) fn tick_stamps(&mut self, store: &mut dyn Store) -> Vec<(u64, Incarnation)> {
-        let now = self.shared.now();
-        if let Some((mark, _)) = self.reaping.refusals.awaited.take_if(|(_, at)| *at <= now)
-            && self.may_take(mark)
+    pub(crate) fn tick_stamps(&mut self, store: &mut dyn Store, shared: &mut Shared) -> Vec<(u64, Incarnation)> {
+        let now = shared.now();
+        if let Some((mark, _)) = self.refusals.awaited.take_if(|(_, at)| *at <= now)
+            && may_take(shared, mark)
         {
-            self.take_mark(store, mark);
+            self.take_mark(store, shared, mark);
         }
-        if self.reaping.refusals.awaited.is_some() {
+        if self.refusals.awaited.is_some() {
             return Vec::new();
         }
-        self.reaping.refusals.repeats.extract_if(.., |_, at| *at <= now).map(|(request, _)| request).collect()
+        self.refusals.repeats.extract_if(.., |_, at| *at <= now).map(|(request, _)| request).collect()
     }
+}
+
+/// Whether this node has the layout of a mark. One damaged message must not make all later marks too low.
+pub(super) fn may_take(shared: &Shared, mark: Mark) -> bool {
+    mark.version <= shared.outbox.layout_version
 }

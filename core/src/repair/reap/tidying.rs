@@ -6,12 +6,23 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
+use super::grant::is_still;
 use super::pause::PAUSE_MS;
+use super::{InUse, Reaping, offer_of, prefetch};
 use crate::base::id::{Incarnation, Key};
+use crate::base::planted::{Bug, planted};
+use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::Context;
+use crate::data::map::{self, checkpoint};
+use crate::data::tree::item_hash;
+use crate::serve::replica::{Replica, load};
+use crate::serve::room::Room;
 use crate::shared::Shared;
-use crate::shared::message::{Message, PauseReport, Reap};
+use crate::shared::effect::Event;
+use crate::shared::message::{Message, PauseReport, Purpose, Reap, Replicate};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
@@ -19,6 +30,10 @@ use crate::shared::outbox::Hold;
 const POLL_MS: u64 = 10;
 /// After this time the map is offered again, because a member may have been unable to grant it for a moment.
 const OFFER_AGAIN_MS: u64 = 250;
+/// How many busy maps one tick looks at.
+const BUSY_LOOKS: usize = 16;
+/// A round leaves the writers of all owners behind, and fewer than so many more. That must not cause the next pause.
+const BUSY_GARBAGE_FREE: usize = 4;
 
 /// The map that this node is tidying.
 #[derive(Debug)]
@@ -92,5 +107,92 @@ impl Tidying {
             (true, Some(at)) if at.until(shared.now()) < OFFER_AGAIN_MS => Step::Wait,
             (true, _) => Step::Offer,
         }
+    }
+}
+
+impl Reaping {
+    pub(super) fn may_tidy(&self, shared: &Shared, room: &Room) -> bool {
+        self.busy.due(self.backlog.age).next().is_some()
+            && self.tidying.is_none()
+            && self.may_reap(shared, room)
+            && shared.is_upgraded()
+            && !planted(Bug::BusyMapNeverTidied)
+    }
+
+    /// Begins to tidy the first of the watched maps that is due and worth it.
+    pub(super) fn look_at_busy_maps(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
+        let (age, settings) = (self.backlog.age, &shared.settings);
+        let least = settings.dead_writers_max.min(settings.cluster.replication_factor as usize + BUSY_GARBAGE_FREE);
+        let keys: Vec<Key> = self.busy.due(age).take(BUSY_LOOKS).cloned().collect();
+        if !prefetch(store, keys.iter().filter_map(|key| store.entry(store.id_of(&key.storage_key())))) {
+            self.is_prefetching = true;
+            return Ok(());
+        }
+        for key in keys {
+            if let Some(old) = self.busy.take_due(age, settings.reap_after_ms)
+                && is_still(shared, &key)
+                && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
+            {
+                self.tidying = Some(Tidying::new(shared, key, old));
+                break;
+            }
+            self.busy.forget(&key);
+        }
+        Ok(())
+    }
+
+    pub(super) fn tick_tidying(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<(), StoreError> {
+        let (me, now) = (replica.shared.me(), replica.shared.now());
+        let Some(mut tidying) = self.tidying.take_if(|tidying| tidying.poll_at <= now) else { return Ok(()) };
+        let key = tidying.key.clone();
+        let own = if replica.shared.is_owner(&key) {
+            self.pause(replica, in_use, me, tidying.op, &key)?
+        } else {
+            PauseReport::Refused
+        };
+        match tidying.poll(replica.shared, own) {
+            Step::Wait => {}
+            Step::WriteCheckpoint => tidying.checkpoint = self.write_checkpoint(replica, &tidying)?,
+            Step::Offer => {
+                let local = load(replica.store, &key)?.ok();
+                self.send_offer(
+                    replica.shared,
+                    Vec::from_iter(local.map(|local| offer_of(key, local.hash, &local.record.state, 0))),
+                );
+            }
+            Step::End { is_reaped } => {
+                self.pauses.end(me, tidying.op);
+                if !is_reaped {
+                    replica.shared.outbox.observe(Event::TidyingFailed);
+                }
+                // A member that has gone away says nothing about the next attempt.
+                let has_failed = !is_reaped && self.may_reap(replica.shared, replica.room) && tidying.was_costly(now);
+                self.busy.put_back(key, self.backlog.age, self.backlog.again_ms(), has_failed);
+                return Ok(());
+            }
+        }
+        self.tidying = Some(tidying);
+        Ok(())
+    }
+
+    /// Gives a paused map its checkpoint, and sends it to the other readers. Returns its new item hash.
+    fn write_checkpoint(&mut self, replica: &mut Replica, tidying: &Tidying) -> Result<Option<u64>, StoreError> {
+        let Tidying { key, old, .. } = tidying;
+        let local = load(replica.store, key)?.ok().filter(|local| local.is_present);
+        let Some(mut local) = local.filter(|local| replica.room.log.admit(key, local.record.state.size()).is_ok())
+        else {
+            return Ok(None);
+        };
+        replica.settle(key, &mut local.record.state)?;
+        checkpoint::write(&mut local.record.state, old);
+        let encoded = self.save(replica, key, local.hash, &local.record);
+        let (me, state, purpose, applied) = (replica.shared.me(), encoded.state, Purpose::Repair, Bytes::new());
+        let copy = Replicate { op: 0, key: key.clone(), state, hint_for: None, remaining_ms: 0, purpose, applied };
+        for reader in
+            replica.shared.primaries(replica.shared.partition_of(key)).into_iter().filter(|reader| *reader != me)
+        {
+            replica.shared.outbox.send(Hold::Batch, reader, Message::Replicate(copy.clone()));
+        }
+        Ok(Some(item_hash(&key.storage_key(), encoded.hash)))
     }
 }

@@ -1,0 +1,80 @@
+//! Connects reaping to the rest of the node. Reaping must know every place that holds a state of a key, and the
+//! leader must know which keys have expired or were reaped.
+
+use strum::VariantArray;
+
+use super::Node;
+use crate::base::id::{Incarnation, Key};
+use crate::base::store::{Store, StoreError};
+use crate::repair::reap::{Busy, InUse, Offer, Reaping};
+use crate::serve::replica::{Observer, Replica, replica};
+use crate::shared::message::Reap;
+use crate::shared::operation::Owner;
+
+impl Node {
+    pub(super) fn on_reap(
+        &mut self,
+        store: &mut dyn Store,
+        from: Incarnation,
+        message: Reap,
+    ) -> Result<(), StoreError> {
+        self.step_reaping(store, |reaping, replica, in_use| reaping.on_message(replica, in_use, from, message))
+    }
+
+    pub(super) fn tick_reaping(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let Some(Offer { keys, expired }) = self.step_reaping(store, Reaping::tick)? else { return Ok(()) };
+        for key in expired {
+            if !self.is_overloaded() {
+                self.lead.bury(&mut replica!(self, store), key)?;
+            }
+        }
+        self.reaping.send_offer(&mut self.shared, keys);
+        self.step_reaping(store, Reaping::tick_round)
+    }
+
+    /// Lends reaping what it needs for one step.
+    fn step_reaping<T>(
+        &mut self,
+        store: &mut dyn Store,
+        step: impl FnOnce(&mut Reaping, &mut Replica, &InUse) -> T,
+    ) -> T {
+        // Neither this pattern nor the `match` may have a wildcard. So a new field of `Node` and a new owner do not
+        // compile before somebody has decided here whether they can hold a state or a put.
+        #[rustfmt::skip]
+        let Node {
+            puts, fetches, forwards, lead, listings,
+            // What these send is read from the disk and stamped in one step (`reap/stamps`).
+            hints, antientropy, moves: _, held: _,
+            // This holds states only of keys that are damaged, and so are not granted.
+            healing,
+            // The requests of a paused map have not begun.
+            reaping,
+            // These hold no state of a key.
+            shared, minting, covered, room, quotas,
+            fence: _, chain: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
+        } = self;
+        let busy = || {
+            let mut busy = Busy::default();
+            for owner in Owner::VARIANTS {
+                match owner {
+                    Owner::Put => busy.positions.extend(puts.values().map(|op| op.key.position())),
+                    Owner::Fetch => busy.positions.extend(fetches.values().map(|op| op.key.position())),
+                    Owner::Forward => busy.positions.extend(forwards.keys().map(Key::position)),
+                    Owner::Lead => busy.positions.extend(lead.keys().map(Key::position)),
+                    Owner::List => busy.partitions.extend(listings.partitions()),
+                    // A key is not granted while it has a hint, while its partition moves, or while it is damaged.
+                    Owner::Handoff | Owner::Copy | Owner::Healing => {}
+                    // These hold no state of a key.
+                    Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => {}
+                }
+            }
+            busy
+        };
+        // Reaping notes its own writes by itself.
+        let mut observers: [&mut dyn Observer; 2] = [antientropy, healing];
+        let mut replica = Replica::new(store, shared, minting, covered, room, quotas, &mut observers);
+        let result = step(reaping, &mut replica, &InUse { hints, busy: &busy });
+        reaping.take_reaped().iter().for_each(|key| lead.forget(key));
+        result
+    }
+}
