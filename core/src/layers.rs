@@ -17,8 +17,8 @@ use std::path::Path;
 /// From the bottom up.
 const LAYERS: [&[&str]; 8] =
     [&["base"], &["data"], &["placement"], &["shared"], &["serve"], &["repair"], &["cluster"], &["node", "admin"]];
-/// Lower this when a file loses its `impl Node`. A new protocol owns its state and borrows `Shared`.
-const NODE_FILES_MAX: usize = 42;
+/// Lower this when `impl Node` shrinks. A new protocol owns its state and borrows `Shared`.
+const NODE_LINES_MAX: usize = 3_200;
 
 struct Source {
     /// Below `src`, and without `.rs`.
@@ -42,7 +42,7 @@ impl Source {
         self.path.split('/').take(depth).collect::<Vec<_>>().join("/")
     }
 
-    /// The lines inside its `impl Node` blocks.
+    /// The lines inside its `impl Node` blocks. Blank lines and those of comments count too.
     fn node_lines(&self) -> Vec<&str> {
         let (mut lines, mut is_inside) = (Vec::new(), false);
         for line in self.code.lines() {
@@ -122,9 +122,9 @@ fn no_import_runs_upwards() {
 }
 
 #[test]
-fn no_further_file_adds_methods_to_node() {
-    let count = sources().iter().filter(|source| !source.node_lines().is_empty()).count();
-    assert!(count <= NODE_FILES_MAX, "{count} files have an `impl Node`; let the new code own its state");
+fn impl_node_does_not_grow() {
+    let count: usize = sources().iter().map(|source| source.node_lines().len()).sum();
+    assert!(count <= NODE_LINES_MAX, "`impl Node` has {count} lines; let the new code own its state");
 }
 
 #[test]

@@ -15,7 +15,7 @@
 //! - `node` and `admin`: the loop above all, and its answers to operators
 //!
 //! A file imports only from its own layer and from those below. The one exception is the type `Node`, of
-//! which the older protocols are methods. The tests in `layers.rs` check this.
+//! which `coordinator`, `replica`, `bootstrap` and `backup` have methods. The tests in `layers.rs` check this.
 //! Other crates see the public modules side by side, without layers.
 mod admin;
 mod base;

@@ -16,9 +16,9 @@
 //! This file has this rule and the loop. `node/inbound` hands each message to its protocol, and
 //! `node/operations` each timer, sync and answer to its operation. See `docs/design.md`, Durability.
 //!
-//! `hints`, `antientropy`, `healing`, `peers` and `room` own their state, and borrow what they need from `shared`. A
-//! new protocol does the same. The older ones are methods of `Node` in files of their own: `coordinator`,
-//! `lead`, `listing`, `replica`, `reap`, `admin`, and all of `cluster`.
+//! A protocol owns its state. It borrows `Shared`, or `Replica` if it writes records, and returns what other
+//! protocols must hear. `node/leader`, `node/moves` and `node/reaping` pass that on. Only `coordinator`, `replica`,
+//! `bootstrap`, `backup` and `admin` have methods of `Node` in files of their own.
 
 mod inbound;
 mod leader;
