@@ -87,7 +87,7 @@ pub enum Bug {
     StrangersPileUp,
     /// A handoff that is late is given up, and sent again as a new one (Hints).
     LateHandoffsDropped,
-    // These break what ARCHITECTURE.md says in Life of a put under a leader.
+    // These break the rules at the top of `serve/lead.rs`.
     /// A leader shows a value that no majority holds.
     LeaderSkipsWriteBack,
     /// A leader shows what an older one wrote, and does not write it again.

@@ -1,14 +1,20 @@
 //! How a node takes part in a change of the layout: it votes, and it proposes what an operator asks for.
 //! See `docs/design.md`, Changing the layout.
 //!
+//! 1. `driftkv layout`, `driftkv up` or the operator sends an order to the admin port of any member.
+//! 2. That member makes the next layout (`layout/edit`), unless it would put data at risk (`change/consent`).
+//! 3. The members vote on it by Paxos (`change/vote`).
+//! 4. When a majority has accepted it, the proposer adopts it (`bootstrap/adopt`) and gives it to the others
+//!    (`change/spread`). Each driver then dials the new addresses.
+//!
+//! Two rules hold for all votes:
 //! - Every answer waits for the sync of what it says. The votes of the proposer itself are answers too.
 //! - A member votes only on the version after its own layout, and only once it has passed the rollback
 //!   fence. Whoever is older or newer gets the newest layout.
 //!
 //! Invariant: one change at a time is under way at a node, and its operator has an answer after
 //! `CHANGE_MS`.
-//! Not here: the rules of the votes (`chain`), how all members get the layout that was chosen
-//! (`change/spread`), and what a new layout does (`bootstrap`).
+//! Not here: the rules of the votes without disk and time (`chain`), and their model check (`chain/model`).
 
 mod consent;
 mod spread;

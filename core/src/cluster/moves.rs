@@ -1,10 +1,14 @@
 //! What a node does while partitions move and members come and go. See `docs/design.md`, Moving partitions.
 //!
-//! - The layout says what moves (`layout/slot`). A node that joins a partition copies it (`moves/copy`) from
-//!   its readers (`moves/source`), and one that is no longer named deletes it (`moves/sweep`).
-//! - All members report their progress to one of them, who proposes the next steps (`moves/steward`).
-//! - Requests go on meanwhile (`moves/requests`).
-//! - A member that has left is not heard any more (`moves/former`).
+//! 1. A change of the members sets a goal (`layout/edit`). The slots that differ from it must move (`layout/slot`).
+//! 2. All members report their progress to one of them (`moves/steward`), who proposes the next steps (`layout/step`).
+//! 3. A node that joins a partition copies it (`moves/copy`) from its readers (`moves/source`). Meanwhile a write
+//!    counts for the slot only if both have it (`quorum`), and requests begin again at each step (`moves/requests`).
+//! 4. The node that is no longer named deletes the partition (`moves/sweep`).
+//! 5. A member that leaves retires when it holds nothing, and is not heard any more (`moves/former`). It can return
+//!    with an empty directory.
+//!
+//! A backup pauses all moves (`backup`), and a restore renames the nodes in the slots (`layout/restore`).
 //!
 //! Invariant: all that a move needs is in the layout or on the disk of its joiner. So it goes on after any
 //! crash.

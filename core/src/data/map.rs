@@ -1,4 +1,4 @@
-//! Maps: fields and counters that merge by themselves. A map is a state like any other, and its payloads are
+//! Maps are CRDTs of fields and counters. A map is a state like any other, and its payloads are
 //! *items*. See `docs/design.md`, Maps. Fields follow the observed-remove set (Bieniusa et al. 2012).
 //!
 //! - A field shows the newest of its live items.
@@ -6,6 +6,15 @@
 //! - `update` says what clients ask for, and `apply` writes it. `settle` cancels the doubts that are resolved.
 //!   `combine` says what reaping leaves of a map, and `checkpoint` marks a busy one.
 //!   `whole` holds a map in one value, for a leader.
+//!
+//! An update goes through these steps:
+//! 1. It arrives as a put whose value is the update, and whose bucket has a hidden prefix (`Key::map`). The node
+//!    that was asked fills in the settings of the bucket, and `serve/maps` checks it.
+//! 2. The coordinator reads R replicas and applies it. Then the state is replicated like any other.
+//! 3. Each replica settles the result of its merge. This file says what a read then shows.
+//!
+//! The laws of maps are in `map/tests`. The simulator has an oracle for them (`invariants/values`), and scripts
+//! for the rules that random runs seldom need (`run/maps/scenes`).
 //!
 //! All functions here are pure. Invariant: states merge as bags of dots, so no rule here takes part in a merge.
 

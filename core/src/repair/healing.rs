@@ -1,13 +1,17 @@
 //! Heals the records that this node cannot read, from the other readers of their partitions. See `docs/design.md`,
 //! Damage.
 //!
+//! A read or the log's scrubbing notices the damage, and compaction leaves a marker in place of the record. The store
+//! then answers `Found::Damaged`, so each protocol must say what it does without the record.
+//!
 //! - A *case* is one attempt for one record. It asks all other readers at once, and judges their answers (`case`).
 //! - If a case fails, its *verdict* says why, and when the next one begins.
-//! - An operator may give a record up. Its next case then settles for what it gets.
+//! - An operator may give a record up with `driftkv damage`. Its next case then settles for what it gets.
 //!
 //! Invariant: nothing here is on disk. A damaged record stays damaged until a cure replaces it, so a restart only
 //! begins again.
 //! Not here: what requests do meanwhile (`serve/replica`), and storing a cure (`node/operations`).
+//! A directory that does not open at all is read out by `driftkv-node salvage`.
 
 mod case;
 

@@ -1,16 +1,20 @@
 //! Reaping drops the dead writers of a key. A key on which nothing lives so loses its record. See
 //! `docs/design.md`, Reaping.
 //!
-//! - Each reader knows which of its keys have something to drop (`reap/backlog`, `reap/scan`), and offers them.
-//! - The first member asks all members about them, under a new *mark* (`reap/round`).
-//! - Each member says once of which of them it holds no other state (`reap/grant`). From then on it takes
-//!   nothing that was sent before the mark (`reap/stamps`).
+//! 1. A delete is a put of a tombstone. `causality/expiry` says what else no longer lives.
+//! 2. Each reader learns from its writes which keys have something to drop (`reap/backlog`), and after a start from
+//!    its index (`reap/scan`). It offers them when they are due (`reap/offer`).
+//! 3. The first member asks all members about them, under a new *mark* (`reap/round`).
+//! 4. Each member says once of which of them it holds no other state (`reap/grant`). From then on it takes
+//!    nothing that was sent before the mark (`reap/stamps`).
+//! 5. The readers delete the record, and the log's compaction frees its space. If the key lives on, its retries
+//!    are still recognised (`covered/reaped`).
 //!
 //! Of a map that lives, readers also drop the dead items and combine the tallies (`data/map/combine`). One that
 //! is never idle (`reap/busy`) is paused for that (`reap/tidying`, `reap/pause`).
 //!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
-//! takes those.
+//! takes those. So `node/reaping` must know all that holds a state, and `Message::is_stamped` all that sends one.
 
 mod backlog;
 mod blockers;

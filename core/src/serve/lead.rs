@@ -1,5 +1,5 @@
 //! The leader of a cluster that has one: it orders all writes, and answers the strict reads. See
-//! ARCHITECTURE.md, Life of a put under a leader.
+//! `docs/design.md`, Leader.
 //!
 //! - The layout names the leader, and the members choose it as they choose every layout (`chain`). A new
 //!   leader is a new row, so a replica refuses whoever leads by an older version (`rows`).
@@ -10,9 +10,16 @@
 //!   another boot wrote, it writes that value again. Otherwise two unfinished writes of two old leaders
 //!   could surface one after the other.
 //!
+//! A put goes through these steps:
+//! 1. Any node forwards it to the leader, or keeps it while there is none (`lead/follow`).
+//! 2. The leader reads a majority, unless it wrote the key last. It compares the put's context with the winner
+//!    (`lead/version`).
+//! 3. It mints a dot in its *term*, which is the version of the layout that named it. The ids of the covered puts
+//!    travel with the write, so that late retries are recognised (`lead/lineage`).
+//! 4. It answers when a majority has the write on disk, and remembers who lacks it (`lead/trail`).
+//!
 //! Invariant: what a strict answer shows is on the disks of a majority, in the term of that answer.
-//! Not here: what the other nodes do for clients (`lead/follow`), and clusters whose leader nobody votes for
-//! (`lead/unvoted`).
+//! Not here: clusters whose leader nobody votes for (`lead/unvoted`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
