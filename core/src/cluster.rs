@@ -2,7 +2,7 @@
 //!
 //! - `bootstrap`: how a node gets its layout
 //! - `change`: how the members vote on the next one
-//! - `moves`: how partitions pass to other nodes, and members come and go
+//! - `rebalancing`: how partitions pass to other nodes, and members come and go
 //! - `fence`: which disk may speak for a member
 //! - `backup`: how a cluster is saved and restored by copies of its disks
 
@@ -10,4 +10,4 @@ pub(crate) mod backup;
 pub(crate) mod bootstrap;
 pub(crate) mod change;
 pub(crate) mod fence;
-pub(crate) mod moves;
+pub(crate) mod rebalancing;

@@ -17,15 +17,15 @@
 //! `node/operations` each timer, sync and answer to its operation. See `docs/design.md`, Durability.
 //!
 //! A protocol owns its state. It borrows `Shared`, or `Replica` if it writes records, and returns what other
-//! protocols must hear. `node/leader`, `node/moves` and `node/reaping` pass that on. Only `coordinator`, `replica`,
-//! `bootstrap`, `backup` and `admin` have methods of `Node` in files of their own.
+//! protocols must hear. `node/leader`, `node/rebalancing` and `node/reaping` pass that on. Only
+//! `coordinator`, `replica`, `bootstrap`, `backup` and `admin` have methods of `Node` in files of their own.
 
 mod inbound;
 mod leader;
-mod moves;
 mod operations;
 mod reads;
 mod reaping;
+mod rebalancing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -40,7 +40,7 @@ use crate::cluster::backup;
 use crate::cluster::bootstrap::settings_by_layout;
 use crate::cluster::change::Chain;
 use crate::cluster::fence::RollbackFence;
-use crate::cluster::moves::Moves;
+use crate::cluster::rebalancing::Rebalancing;
 use crate::data::applied::Covered;
 use crate::data::minting::Minting;
 use crate::placement::layout::Layout;
@@ -73,7 +73,7 @@ pub struct Node {
     pub(crate) covered: Covered,
     pub(crate) chain: Chain,
     pub(crate) lead: Lead,
-    pub(crate) moves: Moves,
+    pub(crate) rebalancing: Rebalancing,
     pub(crate) reaping: Reaping,
     pub(crate) listings: Listings,
     pub(crate) hints: Hints,
@@ -120,7 +120,7 @@ impl Node {
             chain: Chain::default(),
             lead: Lead::default(),
             healing: Healing::default(),
-            moves: Moves::default(),
+            rebalancing: Rebalancing::default(),
             listings: Listings::default(),
             fetches: BTreeMap::new(),
             puts: BTreeMap::new(),
@@ -136,7 +136,7 @@ impl Node {
         node.shared.halted = RollbackFence::why_halted(store)?;
         node.reaping.load_mark(store, &mut node.shared)?;
         node.load_layout(store)?;
-        node.moves.load(store, &mut node.shared)?;
+        node.rebalancing.load(store, &mut node.shared)?;
         node.plan_trees();
         node.chain.load(store, &node.shared)?;
         if node.shared.restoring().is_some() {
@@ -166,7 +166,7 @@ impl Node {
         self.reaping.begin_batch(&self.shared);
         for input in inputs {
             self.step(store, input)?;
-            for early in self.moves.take_early(&self.shared) {
+            for early in self.rebalancing.take_early(&self.shared) {
                 self.step(store, early)?;
             }
         }
@@ -220,7 +220,7 @@ impl Node {
             swim,
             self.chain.wake(&self.shared),
             self.lead.wake(&self.shared),
-            self.moves.wake(&self.shared, &self.room),
+            self.rebalancing.wake(&self.shared, &self.room),
             self.reaping.wake(&self.shared, &self.room),
         ]
         .into_iter()
@@ -289,7 +289,7 @@ impl Node {
 
     /// Whether this data directory can never serve again, because it was rolled back or has left its cluster.
     pub fn is_spent(&self) -> bool {
-        self.shared.halted.is_some() || self.moves.is_retired()
+        self.shared.halted.is_some() || self.rebalancing.is_retired()
     }
 
     /// Stops taking client requests. Operations under way go on until [`Node::is_idle`]; then call
@@ -417,7 +417,7 @@ impl Node {
         if self.room.log.takes(NOTES_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);
         }
-        self.moves.tick_farewell(store, &mut self.shared);
+        self.rebalancing.tick_farewell(store, &mut self.shared);
         if !self.shared.is_former() {
             self.fence.tick(&mut self.shared);
         }
@@ -431,7 +431,7 @@ impl Node {
         }
         self.antientropy.tick(store, &mut self.shared.outbox, &self.shared.peers, ring);
         self.take_own_handoffs(store)?;
-        self.tick_moves(store)?;
+        self.tick_rebalancing(store)?;
         self.quotas.tick(store, &self.shared)?;
         self.tick_reaping(store)
     }

@@ -6,7 +6,7 @@
 //! - The patience follows the time of the answers, and doubles when it runs out. An answer to a repeated
 //!   message counts for its protocol, but not here, because nobody knows which message it answers. See RFC 6298.
 //!
-//! Not here: what is sent, and what becomes of a late answer (`moves/copy`, `hints`).
+//! Not here: what is sent, and what becomes of a late answer (`rebalancing/copy`, `hints`).
 
 use super::time::Time;
 

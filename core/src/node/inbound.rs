@@ -5,7 +5,7 @@ use crate::base::id::{CommitNo, Incarnation, Process};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::cluster::moves;
+use crate::cluster::rebalancing;
 use crate::data::index::position_of;
 use crate::repair::healing::partition_at;
 use crate::shared::effect::Event;
@@ -31,10 +31,10 @@ impl Node {
             return self.on_peer_while_restoring(store, from, envelope);
         }
         if self.shared.has_left(from) || self.shared.is_former() {
-            let layout = self.moves.on_farewell(&mut self.shared, from, envelope);
+            let layout = self.rebalancing.on_farewell(&mut self.shared, from, envelope);
             return layout.map_or(Ok(()), |layout| self.on_layout_give(store, from, layout));
         }
-        moves::ask_stranger(&mut self.shared, from, &envelope);
+        rebalancing::ask_stranger(&mut self.shared, from, &envelope);
         self.shared.peers.hear(from, envelope.sender(), envelope.synced);
         if envelope.message.is_answer() {
             self.shared.peers.hear_answer(from, self.shared.now());
@@ -42,7 +42,7 @@ impl Node {
         self.chain.compare_layouts(&mut self.shared, from, envelope.layout_version);
         // Nothing of a partition is reaped while it moves, so a part may take as long as it needs.
         let is_part =
-            matches!(envelope.message, Message::Move(Move::CopyGive { op, .. }) if self.moves.awaits_part(op));
+            matches!(envelope.message, Message::Move(Move::CopyGive { op, .. }) if self.rebalancing.awaits_part(op));
         if !is_part && self.reaping.refuses_stamp(&mut self.shared, &self.healing, from, &envelope) {
             return Ok(());
         }
@@ -121,7 +121,7 @@ impl Node {
         Ok(())
     }
 
-    /// Healing shares its messages with the moves, so that release 0.3.0 understands them.
+    /// Healing shares its messages with rebalancing, so that release 0.3.0 understands them.
     fn on_part(&mut self, store: &mut dyn Store, from: Incarnation, message: Move) -> Result<(), StoreError> {
         match message {
             Move::HealAsk { op, partition, from: place, item_hash } => {
@@ -169,7 +169,7 @@ impl Node {
     pub(super) fn on_link_down(&mut self, store: &mut dyn Store, peer: Incarnation) -> Result<(), StoreError> {
         self.shared.peers.link_down(peer);
         self.hints.lose(peer);
-        self.moves.lose_source(peer);
+        self.rebalancing.lose_source(peer);
         self.on_peer_lost(store, peer)
     }
 }

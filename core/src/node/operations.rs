@@ -73,7 +73,7 @@ impl Node {
             Owner::Fetch => self.on_fold_stored_here(op.number),
             Owner::Lead => self.lead.on_stored_here(&mut self.shared, op.number),
             Owner::Change => self.chain.on_synced(&mut self.shared, op.number),
-            Owner::Progress => self.moves.on_progress_synced(&self.shared, op.number),
+            Owner::Progress => self.rebalancing.on_progress_synced(&self.shared, op.number),
             Owner::Forward
             | Owner::List
             | Owner::Handoff
@@ -93,7 +93,7 @@ impl Node {
             Owner::Forward => self.forwards.has(op),
             Owner::List => self.listings.has(op),
             Owner::Handoff => self.hints.is_handing_over(op),
-            Owner::Copy => self.moves.awaits_part(op),
+            Owner::Copy => self.rebalancing.awaits_part(op),
             Owner::Healing => self.healing.has(op),
             // These get their answers in messages of their own.
             Owner::Comparison | Owner::Round | Owner::Change | Owner::Progress => false,
@@ -169,7 +169,9 @@ impl Node {
             Owner::Fetch => self.replace_in_fetch(store, op, from, true)?,
             Owner::Lead => self.lead.on_refused(&mut self.shared, op, from, reason),
             Owner::Handoff => self.hints.on_refused(op),
-            Owner::Copy if reason == Refusal::Damaged => self.moves.postpone_copy(&mut self.shared, &self.room, op),
+            Owner::Copy if reason == Refusal::Damaged => {
+                self.rebalancing.postpone_copy(&mut self.shared, &self.room, op)
+            }
             Owner::Forward
             | Owner::List
             | Owner::Copy

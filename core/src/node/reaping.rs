@@ -44,7 +44,7 @@ impl Node {
         let Node {
             puts, fetches, forwards, lead, listings,
             // What these send is read from the disk and stamped in one step (`reap/stamps`).
-            hints, antientropy, moves: _, held: _,
+            hints, antientropy, rebalancing: _, held: _,
             // This holds states only of keys that are damaged, and so are not granted.
             healing,
             // The requests of a paused map have not begun.

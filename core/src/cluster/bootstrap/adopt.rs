@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::base::id::{Incarnation, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
-use crate::cluster::{backup, fence, moves};
+use crate::cluster::{backup, fence, rebalancing};
 use crate::node::Node;
 use crate::placement::layout::Layout;
 use crate::shared::effect::Event;
@@ -36,10 +36,10 @@ impl Node {
 
     /// Does what follows from a new layout, in the batch that adopts it.
     fn follow_layout(&mut self, store: &mut dyn Store, before: Option<&Layout>) -> Result<(), StoreError> {
-        self.moves.begin_version(&self.shared, before);
+        self.rebalancing.begin_version(&self.shared, before);
         let (Some(before), Some(layout)) = (before, &self.shared.layout) else {
             self.plan_trees();
-            return self.moves.plan_copies(store, &self.shared);
+            return self.rebalancing.plan_copies(store, &self.shared);
         };
         let partitions = (0..layout.partitions).map(PartitionId);
         let changed: BTreeSet<PartitionId> = partitions.filter(|p| layout.since(*p) != before.since(*p)).collect();
@@ -49,11 +49,11 @@ impl Node {
             return self.retire(store);
         }
         if !changed.is_empty() {
-            if moves::plan_sweeps(store, &mut self.shared, before, &changed) {
+            if rebalancing::plan_sweeps(store, &mut self.shared, before, &changed) {
                 self.healing.forget_superseded();
             }
             self.plan_trees();
-            self.moves.plan_copies(store, &self.shared)?;
+            self.rebalancing.plan_copies(store, &self.shared)?;
             self.restart_requests(store, &changed)?;
         }
         for former in gone {
@@ -67,7 +67,7 @@ impl Node {
     fn retire(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         self.shared.peers.membership = None;
         self.plan_trees();
-        self.moves.plan_copies(store, &self.shared)?;
+        self.rebalancing.plan_copies(store, &self.shared)?;
         let partitions = (0..self.shared.layout.as_ref().map_or(0, |layout| layout.partitions)).map(PartitionId);
         self.restart_requests(store, &partitions.collect())?;
         self.shared.other_members().into_iter().for_each(|member| self.fail_forwards_to(member));

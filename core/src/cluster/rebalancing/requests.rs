@@ -6,7 +6,7 @@
 //!
 //! Invariant: answers that were given under two rows never count towards one quorum.
 
-use super::Moves;
+use super::Rebalancing;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
 use crate::shared::Shared;
@@ -26,7 +26,7 @@ pub(super) struct Early {
     bytes: usize,
 }
 
-impl Moves {
+impl Rebalancing {
     /// Takes a request from a node that goes by another row. The two rows may name different owners, so the
     /// request cannot be judged. If it cannot wait for the layout, it is returned with the reason to refuse it.
     pub(crate) fn keep_early(

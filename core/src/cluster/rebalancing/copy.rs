@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{Holdings, Moves, facts, place};
+use super::{Holdings, Rebalancing, facts, place};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::flow::Flow;
 use crate::base::id::{Incarnation, Key, PartitionId};
@@ -114,7 +114,7 @@ impl Copies {
     }
 }
 
-impl Moves {
+impl Rebalancing {
     /// Finds out what the layout has this node copy, and how far it has come.
     pub(crate) fn plan_copies(&mut self, store: &mut dyn Store, shared: &Shared) -> Result<(), StoreError> {
         let (me, Some(layout)) = (shared.me(), &shared.layout) else { return Ok(()) };

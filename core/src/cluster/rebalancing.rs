@@ -1,12 +1,15 @@
-//! What a node does while partitions move and members come and go. See `docs/design.md`, Moving partitions.
+//! Rebalancing: what a node does while partitions move and members come and go. See `docs/design.md`,
+//! Moving partitions.
 //!
 //! 1. A change of the members sets a goal (`layout/edit`). The slots that differ from it must move (`layout/slot`).
-//! 2. All members report their progress to one of them (`moves/steward`), who proposes the next steps (`layout/step`).
-//! 3. A node that joins a partition copies it (`moves/copy`) from its readers (`moves/source`). Meanwhile a write
-//!    counts for the slot only if both have it (`quorum`), and requests begin again at each step (`moves/requests`).
-//! 4. The node that is no longer named deletes the partition (`moves/sweep`).
-//! 5. A member that leaves retires when it holds nothing, and is not heard any more (`moves/former`). It can return
-//!    with an empty directory.
+//! 2. All members report their progress to one of them (`rebalancing/steward`), who proposes the next
+//!    steps (`layout/step`).
+//! 3. A node that joins a partition copies it (`rebalancing/copy`) from its readers
+//!    (`rebalancing/source`). Meanwhile a write counts for the slot only if both have it (`quorum`),
+//!    and requests begin again at each step (`rebalancing/requests`).
+//! 4. The node that is no longer named deletes the partition (`rebalancing/sweep`).
+//! 5. A member that leaves retires when it holds nothing, and is not heard any more
+//!    (`rebalancing/former`). It can return with an empty directory.
 //!
 //! A backup pauses all moves (`backup`), and a restore renames the nodes in the slots (`layout/restore`).
 //!
@@ -40,7 +43,7 @@ pub(crate) use sweep::plan_sweeps;
 
 /// This node's progress in copying and deleting partitions.
 #[derive(Debug, Default)]
-pub(crate) struct Moves {
+pub(crate) struct Rebalancing {
     copies: copy::Copies,
     /// When the next part of a partition may be deleted.
     sweep_at: Time,
@@ -57,7 +60,7 @@ pub(crate) struct Holdings<'a> {
     pub(crate) awaits_memories: bool,
 }
 
-impl Moves {
+impl Rebalancing {
     /// Goes on with what an earlier boot has begun.
     pub(crate) fn load(&mut self, store: &mut dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         self.load_farewell(store)?;
@@ -73,7 +76,7 @@ impl Moves {
         }
     }
 
-    /// When the moves want their next tick, if there are any.
+    /// When rebalancing wants its next tick, if it has work.
     pub(crate) fn wake(&self, shared: &Shared, room: &Room) -> Option<Time> {
         let layout = shared.layout.as_ref().filter(|_| shared.not_ready().is_none() && shared.hold.is_none())?;
         let steward = (!layout.is_settled()).then_some(self.steward.due);

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::Moves;
+use super::Rebalancing;
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
@@ -33,7 +33,7 @@ pub(super) struct Farewell {
     due: Time,
 }
 
-impl Moves {
+impl Rebalancing {
     /// Whether this node has left, and may be switched off.
     pub(crate) fn is_retired(&self) -> bool {
         self.farewell.is_retired

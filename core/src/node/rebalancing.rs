@@ -1,5 +1,5 @@
-//! Connects the moves to the rest of the node. It hands them their messages and ticks, and passes on what they
-//! return to anti-entropy and to the changes of the layout.
+//! Connects rebalancing to the rest of the node. It delivers messages and ticks, and passes on what rebalancing
+//! returns to anti-entropy and to the changes of the layout.
 //! Not here: what follows from a new layout (`bootstrap/adopt`).
 
 use super::Node;
@@ -7,7 +7,7 @@ use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
-use crate::cluster::moves::{self, Holdings};
+use crate::cluster::rebalancing::{self, Holdings};
 use crate::serve::listing;
 use crate::serve::replica::replica;
 use crate::shared::effect::{Failure, Origin};
@@ -22,20 +22,26 @@ impl Node {
         message: Move,
     ) -> Result<(), StoreError> {
         match message {
-            Move::CopyAsk { op, partition, cursor, bytes_max } => {
-                moves::on_copy_ask(store, &mut self.shared, &self.covered, from, op, (partition, cursor), bytes_max)?
-            }
+            Move::CopyAsk { op, partition, cursor, bytes_max } => rebalancing::on_copy_ask(
+                store,
+                &mut self.shared,
+                &self.covered,
+                from,
+                op,
+                (partition, cursor),
+                bytes_max,
+            )?,
             Move::CopyGive { op, states, cursor, .. } if self.listings.has(op) => {
                 self.listings.on_old_part(store, &mut self.shared, from, op, states, &cursor)?
             }
             Move::ListAsk(ask) => listing::on_ask(store, &mut self.shared, from, *ask)?,
             Move::ListGive { op, part } => self.listings.on_give(store, &mut self.shared, from, op, part)?,
             Move::CopyGive { op, states, notes, cursor } => {
-                self.moves.on_copy_give(&mut replica!(self, store), from, op, states, notes, cursor)?
+                self.rebalancing.on_copy_give(&mut replica!(self, store), from, op, states, notes, cursor)?
             }
             // These belong to healing.
             Move::HealAsk { .. } | Move::HealGive { .. } => {}
-            Move::Tell { version, progress } => self.moves.on_progress(&self.shared, from, version, progress),
+            Move::Tell { version, progress } => self.rebalancing.on_progress(&self.shared, from, version, progress),
             Move::MemoryAsk => self.fence.give_memories(&mut self.shared, from),
             Move::MemoryGive { seen, is_whole } => {
                 self.fence.on_memories(store, &mut self.shared, from, seen, is_whole)
@@ -44,17 +50,17 @@ impl Node {
         Ok(())
     }
 
-    pub(super) fn tick_moves(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+    pub(super) fn tick_rebalancing(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         if self.shared.hold.is_some() && !planted(Bug::HoldIgnored) {
             return Ok(());
         }
-        if self.moves.tick_sweeps(&mut replica!(self, store)) {
+        if self.rebalancing.tick_sweeps(&mut replica!(self, store)) {
             self.plan_trees();
         }
-        self.moves.ask_for_copies(&mut self.shared, &self.room);
+        self.rebalancing.ask_for_copies(&mut self.shared, &self.room);
         let awaits_memories = self.fence.awaits_memories(&self.shared);
         let holdings = Holdings { hints: &self.hints, trees: &self.antientropy.trees, awaits_memories };
-        if let Some(next) = self.moves.tick_steward(store, &mut self.shared, &holdings, self.chain.is_idle())? {
+        if let Some(next) = self.rebalancing.tick_steward(store, &mut self.shared, &holdings, self.chain.is_idle())? {
             self.chain.propose_steps(store, &mut self.shared, next);
         }
         Ok(())
@@ -68,7 +74,7 @@ impl Node {
         at: Time,
         envelope: Envelope,
     ) -> Result<(), StoreError> {
-        let Some((message, reason)) = self.moves.keep_early(&mut self.shared, from, at, envelope) else {
+        let Some((message, reason)) = self.rebalancing.keep_early(&mut self.shared, from, at, envelope) else {
             return Ok(());
         };
         match message {

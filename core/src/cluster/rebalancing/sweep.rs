@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{Moves, facts, may_sweep, place};
+use super::{Rebalancing, facts, may_sweep, place};
 use crate::base::id::PartitionId;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store, StoreError};
@@ -23,7 +23,7 @@ const SWEEP: &[u8] = b"sweep/";
 /// The time between two steps.
 const STEP_MS: u64 = 10;
 
-impl Moves {
+impl Rebalancing {
     /// Takes one step if it is due. Returns whether a partition that this node has joined again is now empty.
     pub(crate) fn tick_sweeps(&mut self, replica: &mut Replica) -> bool {
         let now = replica.shared.now();

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Holdings, Moves};
+use super::{Holdings, Rebalancing};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -37,7 +37,7 @@ impl Steward {
     }
 }
 
-impl Moves {
+impl Rebalancing {
     /// Reports this node's progress if it is time. Returns the layout with the next steps if it is to be proposed.
     pub(crate) fn tick_steward(
         &mut self,
