@@ -2,7 +2,7 @@
 //! Moving partitions.
 //!
 //! 1. A change of the members sets a goal (`layout/edit`). The slots that differ from it must move (`layout/slot`).
-//! 2. All members report their progress to one of them (`rebalancing/steward`), who proposes the next
+//! 2. All members report their progress to one of them (`rebalancing/coordinator`), who proposes the next
 //!    steps (`layout/step`).
 //! 3. A node that joins a partition copies it (`rebalancing/copy`) from its readers
 //!    (`rebalancing/source`). Meanwhile a write counts for the slot only if both have it (`quorum`),
@@ -16,11 +16,11 @@
 //! Invariant: all that a move needs is in the layout or on the disk of its joiner. So it goes on after any
 //! crash.
 
+mod coordinator;
 mod copy;
 mod former;
 mod requests;
 mod source;
-mod steward;
 mod sweep;
 
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ pub(crate) struct Rebalancing {
     copies: copy::Copies,
     /// When the next part of a partition may be deleted.
     sweep_at: Time,
-    steward: steward::Steward,
+    coordinator: coordinator::Coordinator,
     early: requests::Early,
     farewell: former::Farewell,
 }
@@ -70,7 +70,7 @@ impl Rebalancing {
 
     /// Forgets what held only under the layout `before`.
     pub(crate) fn begin_version(&mut self, shared: &Shared, before: Option<&Layout>) {
-        self.steward.begin_version();
+        self.coordinator.begin_version();
         if before.zip(shared.layout.as_ref()).is_some_and(|(before, layout)| layout.move_rate != before.move_rate) {
             self.copies.forget_pace();
         }
@@ -79,9 +79,9 @@ impl Rebalancing {
     /// When rebalancing wants its next tick, if it has work.
     pub(crate) fn wake(&self, shared: &Shared, room: &Room) -> Option<Time> {
         let layout = shared.layout.as_ref().filter(|_| shared.not_ready().is_none() && shared.hold.is_none())?;
-        let steward = (!layout.is_settled()).then_some(self.steward.due);
+        let coordinator = (!layout.is_settled()).then_some(self.coordinator.due);
         let sweep = (!shared.leftovers.is_empty() && may_sweep(shared, room)).then_some(self.sweep_at);
-        [steward, sweep, self.copies.wake(shared.now())].into_iter().flatten().min()
+        [coordinator, sweep, self.copies.wake(shared.now())].into_iter().flatten().min()
     }
 
     pub(crate) fn status(&self, shared: &Shared, hints: &Hints) -> MoveStatus {

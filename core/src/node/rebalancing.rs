@@ -60,7 +60,9 @@ impl Node {
         self.rebalancing.ask_for_copies(&mut self.shared, &self.room);
         let awaits_memories = self.fence.awaits_memories(&self.shared);
         let holdings = Holdings { hints: &self.hints, trees: &self.antientropy.trees, awaits_memories };
-        if let Some(next) = self.rebalancing.tick_steward(store, &mut self.shared, &holdings, self.chain.is_idle())? {
+        if let Some(next) =
+            self.rebalancing.tick_coordinator(store, &mut self.shared, &holdings, self.chain.is_idle())?
+        {
             self.chain.propose_steps(store, &mut self.shared, next);
         }
         Ok(())

@@ -21,7 +21,7 @@
 //!               in clusters with a leader, several times a second; LeadTake when the leader goes away
 //! move          J -> P       CopyAsk           P -> J       CopyGive
 //!               all -> S     Tell
-//!               J joins a partition, and S is the steward, who proposes the next steps
+//!               J joins a partition, and S is the rebalance coordinator, who proposes the next steps
 //! healing       D -> P       HealAsk           P -> D       HealGive
 //!               D cannot read a record, and asks all other readers
 //! memory        new -> all   MemoryAsk         all -> new   MemoryGive

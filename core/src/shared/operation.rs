@@ -29,7 +29,7 @@ pub(crate) enum Owner {
     Round,
     /// This node's own vote on a layout, or a layout on its way to the disk.
     Change,
-    /// The steward's own report of its progress.
+    /// The rebalance coordinator's own report of its progress.
     Progress,
 }
 

@@ -3,7 +3,7 @@
 //!
 //! Invariant: a row takes its next step only when all its nodes have the last one on disk. So at most two
 //! neighbouring forms of it are in use. Only giving up a copy needs nobody, because the readers stay.
-//! Not here: who collects the reports and proposes the steps (`rebalancing/steward`).
+//! Not here: who collects the reports and proposes the steps (`rebalancing/coordinator`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

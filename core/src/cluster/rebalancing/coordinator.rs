@@ -1,7 +1,7 @@
-//! Keeps moves going. While the layout is not settled, each member reports its progress to the *steward*,
-//! which is the first member that it reaches. The steward proposes every step that the reports allow.
+//! Keeps moves going. While the layout is not settled, each member reports its progress to the *rebalance coordinator*,
+//! which is the first member that it reaches. The coordinator proposes every step that the reports allow.
 //!
-//! The steward keeps nothing on disk, and its proposals are voted on like any other. So two stewards, or none
+//! The coordinator keeps nothing on disk, and its proposals are voted on like any other. So two coordinators, or none
 //! for a while, do no harm.
 //!
 //! Invariant: a report counts only for its version of the layout, and only once all that it says is synced.
@@ -19,9 +19,9 @@ use crate::shared::message::{Message, Move};
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
 
-/// What a node knows as a steward, and when it reports next.
+/// What a node knows as a rebalance coordinator, and when it reports next.
 #[derive(Debug, Default)]
-pub(super) struct Steward {
+pub(super) struct Coordinator {
     pub(super) due: Time,
     told: BTreeMap<Incarnation, Progress>,
     /// The report of this node, and the operation whose commit it waits for.
@@ -30,7 +30,7 @@ pub(super) struct Steward {
     away_since: BTreeMap<Incarnation, Time>,
 }
 
-impl Steward {
+impl Coordinator {
     pub(super) fn begin_version(&mut self) {
         self.told.clear();
         self.own = None;
@@ -39,7 +39,7 @@ impl Steward {
 
 impl Rebalancing {
     /// Reports this node's progress if it is time. Returns the layout with the next steps if it is to be proposed.
-    pub(crate) fn tick_steward(
+    pub(crate) fn tick_coordinator(
         &mut self,
         store: &dyn Store,
         shared: &mut Shared,
@@ -48,25 +48,25 @@ impl Rebalancing {
     ) -> Result<Option<Layout>, StoreError> {
         let (me, now) = (shared.me(), shared.now());
         let Some(layout) = shared.layout.as_ref().filter(|layout| !layout.is_settled()) else {
-            self.steward.away_since.clear();
+            self.coordinator.away_since.clear();
             return Ok(None);
         };
-        if now < self.steward.due {
+        if now < self.coordinator.due {
             return Ok(None);
         }
-        self.steward.due = now.plus(shared.settings.move_interval_ms);
+        self.coordinator.due = now.plus(shared.settings.move_interval_ms);
         let mut members = layout.members.iter().map(|member| member.incarnation);
-        let steward = members.find(|member| shared.reaches(*member) && layout.duty(*member) != Duty::Leave);
+        let coordinator = members.find(|member| shared.reaches(*member) && layout.duty(*member) != Duty::Leave);
         let (version, progress) = (layout.version, self.progress(store, shared, holdings)?);
         let absent = self.long_absent(shared);
-        if steward == Some(me) {
+        if coordinator == Some(me) {
             self.report_to_self(shared, progress);
             let layout = shared.layout.as_ref().filter(|_| may_propose && !shared.is_stopping);
-            return Ok(layout.and_then(|layout| layout.stepped(&self.steward.told, &absent, shared.wall_ms())));
+            return Ok(layout.and_then(|layout| layout.stepped(&self.coordinator.told, &absent, shared.wall_ms())));
         }
-        if let Some(steward) = steward {
+        if let Some(coordinator) = coordinator {
             let hold = if planted(Bug::ProgressBeforeSync) { Hold::Now } else { Hold::Batch };
-            shared.outbox.send(hold, steward, Message::Move(Move::Tell { version, progress }));
+            shared.outbox.send(hold, coordinator, Message::Move(Move::Tell { version, progress }));
         }
         Ok(None)
     }
@@ -81,33 +81,34 @@ impl Rebalancing {
 
     /// The members that have been away for so long that moves to them are given up for now.
     fn long_absent(&mut self, shared: &Shared) -> Vec<Incarnation> {
-        let (now, before) = (shared.now(), std::mem::take(&mut self.steward.away_since));
+        let (now, before) = (shared.now(), std::mem::take(&mut self.coordinator.away_since));
         let away = shared.other_members().into_iter().filter(|member| !shared.reaches(*member));
-        self.steward.away_since = away.map(|member| (member, before.get(&member).copied().unwrap_or(now))).collect();
-        let Steward { away_since, told, .. } = &mut self.steward;
+        self.coordinator.away_since =
+            away.map(|member| (member, before.get(&member).copied().unwrap_or(now))).collect();
+        let Coordinator { away_since, told, .. } = &mut self.coordinator;
         told.retain(|member, _| !away_since.contains_key(member));
         let is_long = |since: &Time| since.plus(shared.settings.joiner_patience_ms) <= now;
         away_since.iter().filter(|(_, since)| is_long(since)).map(|(member, _)| *member).collect()
     }
 
     fn report_to_self(&mut self, shared: &mut Shared, own: Progress) {
-        if self.steward.own.is_none() {
+        if self.coordinator.own.is_none() {
             let op = shared.outbox.new_op(Owner::Progress);
             shared.opened_in_batch(op);
-            self.steward.own = Some((op.number, own));
+            self.coordinator.own = Some((op.number, own));
         }
     }
 
     pub(crate) fn on_progress(&mut self, shared: &Shared, from: Incarnation, version: u64, progress: Progress) {
         if shared.layout.as_ref().is_some_and(|layout| layout.version == version && layout.member(from).is_some()) {
-            self.steward.told.insert(from, progress);
+            self.coordinator.told.insert(from, progress);
         }
     }
 
     /// The commit of `op` is on disk.
     pub(crate) fn on_progress_synced(&mut self, shared: &Shared, op: u64) {
-        if let Some((_, progress)) = self.steward.own.take_if(|(own, _)| *own == op) {
-            self.steward.told.insert(shared.me(), progress);
+        if let Some((_, progress)) = self.coordinator.own.take_if(|(own, _)| *own == op) {
+            self.coordinator.told.insert(shared.me(), progress);
         }
     }
 }
