@@ -66,7 +66,7 @@ pub(crate) struct Shared {
     pub(crate) halted: Option<String>,
     /// The leader that this node has chosen without a vote (`lead/unvoted`).
     pub(crate) unvoted: Option<Leader>,
-    /// The partitions to delete, each with the key at which that goes on (`rebalancing/sweep`).
+    /// The partitions to delete, each with the key at which that goes on (`rebalancing/cleanup`).
     pub(crate) leftovers: BTreeMap<PartitionId, Bytes>,
 }
 

@@ -142,7 +142,7 @@ pub enum Bug {
     /// A put keeps its count when its row changes.
     AnswersOfTwoRowsAdded,
     /// The old reader deletes the partition while the row still names it.
-    SweepBeforeEnd,
+    CleanupBeforeEnd,
     /// A joiner answers reads in place of the reader.
     JoinerAnswersReads,
     /// A joiner coordinates puts.

@@ -7,7 +7,7 @@
 //! 3. A node that joins a partition copies it (`rebalancing/copy`) from its readers
 //!    (`rebalancing/source`). Meanwhile a write counts for the slot only if both have it (`quorum`),
 //!    and requests begin again at each step (`rebalancing/requests`).
-//! 4. The node that is no longer named deletes the partition (`rebalancing/sweep`).
+//! 4. The node that is no longer named deletes the partition (`rebalancing/cleanup`).
 //! 5. A member that leaves retires when it holds nothing, and is not heard any more
 //!    (`rebalancing/former`). It can return with an empty directory.
 //!
@@ -16,12 +16,12 @@
 //! Invariant: all that a move needs is in the layout or on the disk of its joiner. So it goes on after any
 //! crash.
 
+mod cleanup;
 mod coordinator;
 mod copy;
 mod former;
 mod requests;
 mod source;
-mod sweep;
 
 use std::collections::BTreeSet;
 
@@ -36,17 +36,17 @@ use crate::repair::hints::Hints;
 use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::MoveStatus;
+use cleanup::load_cleanups;
+pub(crate) use cleanup::plan_cleanups;
 pub(crate) use former::ask_stranger;
 pub(crate) use source::on_copy_ask;
-use sweep::load_sweeps;
-pub(crate) use sweep::plan_sweeps;
 
 /// This node's progress in copying and deleting partitions.
 #[derive(Debug, Default)]
 pub(crate) struct Rebalancing {
     copies: copy::Copies,
     /// When the next part of a partition may be deleted.
-    sweep_at: Time,
+    cleanup_at: Time,
     coordinator: coordinator::Coordinator,
     early: requests::Early,
     farewell: former::Farewell,
@@ -64,7 +64,7 @@ impl Rebalancing {
     /// Goes on with what an earlier boot has begun.
     pub(crate) fn load(&mut self, store: &mut dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         self.load_farewell(store)?;
-        load_sweeps(store, shared)?;
+        load_cleanups(store, shared)?;
         self.plan_copies(store, shared)
     }
 
@@ -80,8 +80,8 @@ impl Rebalancing {
     pub(crate) fn wake(&self, shared: &Shared, room: &Room) -> Option<Time> {
         let layout = shared.layout.as_ref().filter(|_| shared.not_ready().is_none() && shared.hold.is_none())?;
         let coordinator = (!layout.is_settled()).then_some(self.coordinator.due);
-        let sweep = (!shared.leftovers.is_empty() && may_sweep(shared, room)).then_some(self.sweep_at);
-        [coordinator, sweep, self.copies.wake(shared.now())].into_iter().flatten().min()
+        let cleanup = (!shared.leftovers.is_empty() && may_clean_up(shared, room)).then_some(self.cleanup_at);
+        [coordinator, cleanup, self.copies.wake(shared.now())].into_iter().flatten().min()
     }
 
     pub(crate) fn status(&self, shared: &Shared, hints: &Hints) -> MoveStatus {
@@ -108,7 +108,7 @@ impl Rebalancing {
 }
 
 /// Whether the log has room for the removals of one step.
-fn may_sweep(shared: &Shared, room: &Room) -> bool {
+fn may_clean_up(shared: &Shared, room: &Room) -> bool {
     room.log.takes(shared.settings.part_bytes as usize)
 }
 

@@ -54,7 +54,7 @@ impl Node {
         if self.shared.hold.is_some() && !planted(Bug::HoldIgnored) {
             return Ok(());
         }
-        if self.rebalancing.tick_sweeps(&mut replica!(self, store)) {
+        if self.rebalancing.tick_cleanups(&mut replica!(self, store)) {
             self.plan_trees();
         }
         self.rebalancing.ask_for_copies(&mut self.shared, &self.room);

@@ -336,7 +336,7 @@ pub(crate) fn partition_at(shared: &Shared, position: u64) -> PartitionId {
     PartitionId::at((position >> 32) as u32, shared.settings.cluster.partitions)
 }
 
-/// Whether the record is needed. Otherwise a sweep discards it.
+/// Whether the record is needed. Otherwise a cleanup discards it.
 fn is_stored(shared: &Shared, id: RecordId) -> bool {
     shared.stores(partition_at(shared, id.position))
 }

@@ -150,7 +150,7 @@ impl Listings {
         let prefers_me = step.takes_stubs == step.list.filter.omits_values;
         asked.sort_by_key(|node| (*node != me && !shared.peers.is_reachable(*node), (*node == me) != prefers_me));
         asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
-        let is_left_over = step.list.is_local && shared.is_sweeping(partition);
+        let is_left_over = step.list.is_local && shared.is_cleaning_up(partition);
         let patience_ms = shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };
         shared.timers.set(Owner::List.op(op), step.deadline.min(shared.now().plus(patience_ms)));
         let (answered, damaged) = (Vec::new(), Vec::new());

@@ -50,11 +50,11 @@ impl Shared {
     /// Whether this node keeps records of a partition.
     pub(crate) fn stores(&self, partition: PartitionId) -> bool {
         let is_named = self.ring.as_ref().is_some_and(|ring| ring.is_named(partition, self.me()));
-        is_named && !self.is_sweeping(partition)
+        is_named && !self.is_cleaning_up(partition)
     }
 
     /// Whether the records of a partition are left over, and being deleted.
-    pub(crate) fn is_sweeping(&self, partition: PartitionId) -> bool {
+    pub(crate) fn is_cleaning_up(&self, partition: PartitionId) -> bool {
         self.leftovers.contains_key(&partition)
     }
 

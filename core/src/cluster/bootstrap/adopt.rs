@@ -49,7 +49,7 @@ impl Node {
             return self.retire(store);
         }
         if !changed.is_empty() {
-            if rebalancing::plan_sweeps(store, &mut self.shared, before, &changed) {
+            if rebalancing::plan_cleanups(store, &mut self.shared, before, &changed) {
                 self.healing.forget_superseded();
             }
             self.plan_trees();

@@ -77,7 +77,7 @@ const MOVING: [(Bug, Invariant); 27] = [
     (Bug::CursorWithoutRecords, Invariant::CopiesAreKept),
     (Bug::CursorOutlivesItsRow, Invariant::MembersKeepTheRules),
     (Bug::AnswersOfTwoRowsAdded, Invariant::CopiesAreKept),
-    (Bug::SweepBeforeEnd, Invariant::CopiesAreKept),
+    (Bug::CleanupBeforeEnd, Invariant::CopiesAreKept),
     (Bug::SwapDropsOldReader, Invariant::MembersKeepTheRules),
     (Bug::NextStepEarly, Invariant::MembersKeepTheRules),
     (Bug::LeavesWithHints, Invariant::MembersKeepTheRules),

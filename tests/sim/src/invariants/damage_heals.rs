@@ -94,7 +94,7 @@ impl Damage {
         writes.iter().filter(|write| write.was_damaged).find_map(|write| {
             let key = Key::from_storage_key(&write.key)?;
             let row = facts.layout_of(node)?.row(key.partition(PARTITIONS));
-            // A sweep needs nothing of the record, and a member that was declared lost is not heard.
+            // A cleanup needs nothing of the record, and a member that was declared lost is not heard.
             row.iter().find(|slot| slot.reader() == Some(incarnation(node)) && !facts.is_lost(node))?;
             let last = writes.iter().rfind(|last| (last.space, &last.key) == (Space::Data, &write.key))?;
             let state = state_of(Space::Data, &last.key, last.new.as_ref()).map(|(_, state)| state).unwrap_or_default();
