@@ -417,7 +417,7 @@ impl Node {
         if self.room.log.takes(NOTES_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);
         }
-        self.rebalancing.tick_farewell(store, &mut self.shared);
+        self.rebalancing.tick_retirement(store, &mut self.shared);
         if !self.shared.is_former() {
             self.fence.tick(&mut self.shared);
         }

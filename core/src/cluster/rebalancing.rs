@@ -9,7 +9,7 @@
 //!    and requests begin again at each step (`rebalancing/requests`).
 //! 4. The node that is no longer named deletes the partition (`rebalancing/cleanup`).
 //! 5. A member that leaves retires when it holds nothing, and is not heard any more
-//!    (`rebalancing/former`). It can return with an empty directory.
+//!    (`rebalancing/retirement`). It can return with an empty directory.
 //!
 //! A backup pauses all moves (`backup`), and a restore renames the nodes in the slots (`layout/restore`).
 //!
@@ -19,8 +19,8 @@
 mod cleanup;
 mod coordinator;
 mod copy;
-mod former;
 mod requests;
+mod retirement;
 mod source;
 
 use std::collections::BTreeSet;
@@ -38,7 +38,7 @@ use crate::shared::Shared;
 use crate::shared::effect::MoveStatus;
 use cleanup::load_cleanups;
 pub(crate) use cleanup::plan_cleanups;
-pub(crate) use former::ask_stranger;
+pub(crate) use retirement::ask_stranger;
 pub(crate) use source::on_copy_ask;
 
 /// This node's progress in copying and deleting partitions.
@@ -49,7 +49,7 @@ pub(crate) struct Rebalancing {
     cleanup_at: Time,
     coordinator: coordinator::Coordinator,
     early: requests::Early,
-    farewell: former::Farewell,
+    retirement: retirement::Retirement,
 }
 
 /// What a node has besides its copies. Its progress depends on that too.
@@ -63,7 +63,7 @@ pub(crate) struct Holdings<'a> {
 impl Rebalancing {
     /// Goes on with what an earlier boot has begun.
     pub(crate) fn load(&mut self, store: &mut dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
-        self.load_farewell(store)?;
+        self.load_retirement(store)?;
         load_cleanups(store, shared)?;
         self.plan_copies(store, shared)
     }

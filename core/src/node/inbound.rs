@@ -31,7 +31,7 @@ impl Node {
             return self.on_peer_while_restoring(store, from, envelope);
         }
         if self.shared.has_left(from) || self.shared.is_former() {
-            let layout = self.rebalancing.on_farewell(&mut self.shared, from, envelope);
+            let layout = self.rebalancing.on_former_message(&mut self.shared, from, envelope);
             return layout.map_or(Ok(()), |layout| self.on_layout_give(store, from, layout));
         }
         rebalancing::ask_stranger(&mut self.shared, from, &envelope);

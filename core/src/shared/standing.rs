@@ -1,5 +1,5 @@
 //! Whether this node may serve, and if not, why.
-//! Not here: how that changes (`fence`, `bootstrap`, `backup`, `rebalancing/former`).
+//! Not here: how that changes (`fence`, `bootstrap`, `backup`, `rebalancing/retirement`).
 
 use super::Shared;
 use crate::base::id::Incarnation;

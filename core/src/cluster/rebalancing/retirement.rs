@@ -24,7 +24,7 @@ const RETIRED: &[u8] = b"retired";
 
 /// What a node knows of its own removal, and when it next tells another one of theirs.
 #[derive(Debug, Default)]
-pub(super) struct Farewell {
+pub(super) struct Retirement {
     /// The members that have the removal on disk.
     witnesses: BTreeSet<Incarnation>,
     is_retired: bool,
@@ -36,22 +36,27 @@ pub(super) struct Farewell {
 impl Rebalancing {
     /// Whether this node has left, and may be switched off.
     pub(crate) fn is_retired(&self) -> bool {
-        self.farewell.is_retired
+        self.retirement.is_retired
     }
 
-    pub(super) fn load_farewell(&mut self, store: &dyn Store) -> Result<(), StoreError> {
-        self.farewell.is_retired = store.get(Space::Meta, RETIRED)?.is_some();
+    pub(super) fn load_retirement(&mut self, store: &dyn Store) -> Result<(), StoreError> {
+        self.retirement.is_retired = store.get(Space::Meta, RETIRED)?.is_some();
         Ok(())
     }
 
     /// Takes a message if its sender or this node has left. Returns the layout that it brings, if any.
-    pub(crate) fn on_farewell(&mut self, shared: &mut Shared, from: Incarnation, envelope: Envelope) -> Option<Bytes> {
+    pub(crate) fn on_former_message(
+        &mut self,
+        shared: &mut Shared,
+        from: Incarnation,
+        envelope: Envelope,
+    ) -> Option<Bytes> {
         let layout = shared.layout.as_ref()?;
         let removal = |node| layout.former(node).map_or(layout.version, |former| former.version);
         let knows_own = layout.former(from).is_some() && envelope.layout_version >= removal(from);
         let is_behind = envelope.layout_version < layout.version && !knows_own;
         if shared.is_former() && envelope.layout_version >= removal(shared.me()) {
-            self.farewell.witnesses.insert(from);
+            self.retirement.witnesses.insert(from);
         }
         match envelope.message {
             Message::LayoutGive(bytes) => {
@@ -61,27 +66,27 @@ impl Rebalancing {
                 }
                 return Some(bytes);
             }
-            _ if is_behind && self.farewell.told.insert(from) => shared.give_layout(from),
+            _ if is_behind && self.retirement.told.insert(from) => shared.give_layout(from),
             _ => {}
         }
         None
     }
 
     /// A former member offers its layout until enough members have it.
-    pub(crate) fn tick_farewell(&mut self, store: &mut dyn Store, shared: &mut Shared) {
-        if shared.now() < self.farewell.due {
+    pub(crate) fn tick_retirement(&mut self, store: &mut dyn Store, shared: &mut Shared) {
+        if shared.now() < self.retirement.due {
             return;
         }
-        self.farewell.due = shared.now().plus(shared.settings.probe_interval_ms);
-        self.farewell.told.clear();
+        self.retirement.due = shared.now().plus(shared.settings.probe_interval_ms);
+        self.retirement.told.clear();
         if !shared.is_former() || self.is_retired() {
             return;
         }
         let (witnesses, others): (Vec<_>, Vec<_>) =
-            shared.other_members().into_iter().partition(|member| self.farewell.witnesses.contains(member));
+            shared.other_members().into_iter().partition(|member| self.retirement.witnesses.contains(member));
         if witnesses.len() > others.len() || planted(Bug::RetiredTooEarly) {
             store.put(Space::Meta, Bytes::from_static(RETIRED), Bytes::from_static(&[1]));
-            self.farewell.is_retired = true;
+            self.retirement.is_retired = true;
             shared.outbox.observe(Event::Retired);
         } else {
             others.into_iter().for_each(|member| shared.give_layout(member));
