@@ -141,7 +141,7 @@ impl Node {
             partitions_built: self.digests().filter(|digest| digest.is_built).count() as u32,
             moves: self.rebalancing.status(&self.shared, &self.hints),
             reaping: self.reaping.status(&self.shared),
-            index: self.room.index.status(),
+            index: self.admission.index.status(),
             quotas: self.quotas.usage(&self.shared),
             mark: self.shared.outbox.mark,
             restore_floor: self.reaping.restore_floor(),

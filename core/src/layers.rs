@@ -138,7 +138,7 @@ fn an_import_from_above_is_found_however_it_is_written() {
     for upward in [
         "use crate::serve::lead::Task;",
         "use crate::node::Node;",
-        "use crate::room::Room;",
+        "use crate::admission::DiskAdmission;",
         "use crate::{base, serve};",
         "use super::super::serve;",
     ] {

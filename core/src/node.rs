@@ -49,12 +49,12 @@ use crate::repair::antientropy::AntiEntropy;
 use crate::repair::healing::Healing;
 use crate::repair::hints::Hints;
 use crate::repair::reap::{Reaping, Waiting};
+use crate::serve::admission::DiskAdmission;
 use crate::serve::coordinator::{FetchOp, Forwards, PutOp};
 use crate::serve::hedge::Hedge;
 use crate::serve::lead::{self, Lead};
 use crate::serve::listing::Listings;
 use crate::serve::quotas::Quotas;
-use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::{BackupHold, Effect, Failure, Input, Request};
 use crate::shared::operation::Operation;
@@ -88,7 +88,7 @@ pub struct Node {
     /// the repair.
     pub(crate) answered: BTreeSet<u64>,
     pub(crate) hedge: Hedge,
-    pub(crate) room: Room,
+    pub(crate) admission: DiskAdmission,
     pub(crate) quotas: Quotas,
     /// The operations that wait for the sync of a commit.
     pub(crate) local_acks: VecDeque<(CommitNo, Operation)>,
@@ -128,7 +128,7 @@ impl Node {
             forwarded_here: Recent::default(),
             answered: BTreeSet::new(),
             hedge: Hedge::default(),
-            room: Room::default(),
+            admission: DiskAdmission::default(),
             local_acks: VecDeque::new(),
             held: Vec::new(),
         };
@@ -220,8 +220,8 @@ impl Node {
             swim,
             self.chain.wake(&self.shared),
             self.lead.wake(&self.shared),
-            self.rebalancing.wake(&self.shared, &self.room),
-            self.reaping.wake(&self.shared, &self.room),
+            self.rebalancing.wake(&self.shared, &self.admission),
+            self.reaping.wake(&self.shared, &self.admission),
         ]
         .into_iter()
         .flatten()
@@ -256,24 +256,24 @@ impl Node {
         self.shared.layout.as_ref()
     }
 
-    /// What this node knows of the room on disks.
-    pub fn room(&self) -> &Room {
-        &self.room
+    /// What this node knows of the space on disks.
+    pub fn room(&self) -> &DiskAdmission {
+        &self.admission
     }
 
     /// Notes how many bytes are free on the volume now, and how many must stay free.
     pub fn look_at_disk(&mut self, free: u64, limit: u64) {
-        self.room.look(free, limit);
+        self.admission.look(free, limit);
     }
 
     /// Notes how many bytes the log still takes for certain. That is `u64::MAX` while the volume has space.
-    pub fn look_at_log(&mut self, room_bytes: u64) {
-        self.room.log.look(room_bytes);
+    pub fn look_at_log(&mut self, space_bytes: u64) {
+        self.admission.log.look(space_bytes);
     }
 
     /// Notes how much memory the index of the store takes now, and how much it may take.
     pub fn look_at_index(&mut self, bytes: u64, bytes_max: u64) {
-        self.room.index.look(bytes, bytes_max);
+        self.admission.index.look(bytes, bytes_max);
     }
 
     /// Replaces the quotas of users. Those of buckets are among the settings.
@@ -413,8 +413,8 @@ impl Node {
             self.adopt(store, chosen)?;
         }
         self.chain.tick(store, &mut self.shared);
-        // While the log has no room for their removal, old notes do not age.
-        if self.room.log.takes(NOTES_REMOVAL_BYTES) {
+        // While the log has no space for their removal, old notes do not age.
+        if self.admission.log.takes(NOTES_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);
         }
         self.rebalancing.tick_retirement(store, &mut self.shared);

@@ -6,9 +6,10 @@
 //! - `maps`: what coordinator and leader share when they serve a map
 //! - `listing`: all keys, in the order of the ring
 //! - `quotas`: how much buckets and users may store
-//! - `room`: which requests the disk still allows
+//! - `admission`: which requests the disk still allows
 //! - `hedge`: when a get asks one more owner
 
+pub mod admission;
 pub(crate) mod coordinator;
 pub(crate) mod hedge;
 pub(crate) mod lead;
@@ -17,4 +18,3 @@ mod maps;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
 pub(crate) mod replica;
-pub mod room;

@@ -295,8 +295,8 @@ pub enum Bug {
     TimeForEachField,
     /// Each put adds a millisecond to the time that it replaces.
     TimeRunsAhead,
-    /// Old doubts take the room of new ones.
-    OldDoubtsKeepRoom,
+    /// Old doubts take the space of new ones.
+    OldDoubtsKeepSpace,
     /// An imported count has the id of its request.
     ImportNamedByRequest,
     /// An import keeps to the limits of other updates.

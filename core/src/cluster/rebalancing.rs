@@ -33,7 +33,7 @@ use crate::base::time::Time;
 use crate::placement::layout::{Duty, Layout};
 use crate::repair::antientropy::Trees;
 use crate::repair::hints::Hints;
-use crate::serve::room::Room;
+use crate::serve::admission::DiskAdmission;
 use crate::shared::Shared;
 use crate::shared::effect::MoveStatus;
 use cleanup::load_cleanups;
@@ -77,10 +77,10 @@ impl Rebalancing {
     }
 
     /// When rebalancing wants its next tick, if it has work.
-    pub(crate) fn wake(&self, shared: &Shared, room: &Room) -> Option<Time> {
+    pub(crate) fn wake(&self, shared: &Shared, admission: &DiskAdmission) -> Option<Time> {
         let layout = shared.layout.as_ref().filter(|_| shared.not_ready().is_none() && shared.hold.is_none())?;
         let coordinator = (!layout.is_settled()).then_some(self.coordinator.due);
-        let cleanup = (!shared.leftovers.is_empty() && may_clean_up(shared, room)).then_some(self.cleanup_at);
+        let cleanup = (!shared.leftovers.is_empty() && may_clean_up(shared, admission)).then_some(self.cleanup_at);
         [coordinator, cleanup, self.copies.wake(shared.now())].into_iter().flatten().min()
     }
 
@@ -107,9 +107,9 @@ impl Rebalancing {
     }
 }
 
-/// Whether the log has room for the removals of one step.
-fn may_clean_up(shared: &Shared, room: &Room) -> bool {
-    room.log.takes(shared.settings.part_bytes as usize)
+/// Whether the log has space for the removals of one step.
+fn may_clean_up(shared: &Shared, admission: &DiskAdmission) -> bool {
+    admission.log.takes(shared.settings.part_bytes as usize)
 }
 
 /// Where a fact about a partition lies among the node's own facts.

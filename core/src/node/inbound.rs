@@ -113,7 +113,7 @@ impl Node {
 
     fn on_tree(&mut self, store: &dyn Store, from: Incarnation, message: Message) -> Result<(), StoreError> {
         if self.shared.not_ready().is_none()
-            && self.room.may_compare()
+            && self.admission.may_compare()
             && let Some(ring) = &self.shared.ring
         {
             self.antientropy.on_message((store, &self.covered), &mut self.shared.outbox, ring, from, message)?;

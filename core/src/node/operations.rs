@@ -158,7 +158,7 @@ impl Node {
         reason: Refusal,
     ) -> Result<(), StoreError> {
         if reason == Refusal::IndexFull {
-            self.room.index.note_full(from, self.shared.now());
+            self.admission.index.note_full(from, self.shared.now());
         }
         let Some(owner) = self.owner_of(op) else { return Ok(()) };
         match owner {
@@ -170,7 +170,7 @@ impl Node {
             Owner::Lead => self.lead.on_refused(&mut self.shared, op, from, reason),
             Owner::Handoff => self.hints.on_refused(op),
             Owner::Copy if reason == Refusal::Damaged => {
-                self.rebalancing.postpone_copy(&mut self.shared, &self.room, op)
+                self.rebalancing.postpone_copy(&mut self.shared, &self.admission, op)
             }
             Owner::Forward
             | Owner::List
@@ -231,7 +231,7 @@ impl Node {
     }
 
     fn store_cure(&mut self, store: &mut dyn Store, Cure { entry, copies, event }: Cure) -> Result<(), StoreError> {
-        if !self.room.log.takes(copies.iter().map(|copy| copy.size()).sum()) {
+        if !self.admission.log.takes(copies.iter().map(|copy| copy.size()).sum()) {
             self.healing.postpone(&self.shared, entry.id);
             return Ok(());
         }

@@ -50,7 +50,7 @@ impl Node {
             // The requests of a paused map have not begun.
             reaping,
             // These hold no state of a key.
-            shared, minting, covered, room, quotas,
+            shared, minting, covered, admission, quotas,
             fence: _, chain: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
         } = self;
         let busy = || {
@@ -72,7 +72,7 @@ impl Node {
         };
         // Reaping notes its own writes by itself.
         let mut observers: [&mut dyn Observer; 2] = [antientropy, healing];
-        let mut replica = Replica::new(store, shared, minting, covered, room, quotas, &mut observers);
+        let mut replica = Replica::new(store, shared, minting, covered, admission, quotas, &mut observers);
         let result = step(reaping, &mut replica, &InUse { hints, busy: &busy });
         reaping.take_reaped().iter().for_each(|key| lead.forget(key));
         result

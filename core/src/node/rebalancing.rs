@@ -57,7 +57,7 @@ impl Node {
         if self.rebalancing.tick_cleanups(&mut replica!(self, store)) {
             self.plan_trees();
         }
-        self.rebalancing.ask_for_copies(&mut self.shared, &self.room);
+        self.rebalancing.ask_for_copies(&mut self.shared, &self.admission);
         let awaits_memories = self.fence.awaits_memories(&self.shared);
         let holdings = Holdings { hints: &self.hints, trees: &self.antientropy.trees, awaits_memories };
         if let Some(next) =

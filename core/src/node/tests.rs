@@ -424,7 +424,7 @@ fn two_attempts_that_read_at_once_on_one_coordinator_mint_once() {
 }
 
 #[test]
-fn a_hint_that_had_no_room_is_no_proof_that_a_put_was_applied() {
+fn a_hint_that_had_no_space_is_no_proof_that_a_put_was_applied() {
     let limits = crate::base::config::Limits { hint_bytes_max: 40, ..Default::default() };
     let mut net = Net::new(5, ClusterConfig { replicas: 5, partitions: 16, limits, ..ClusterConfig::default() });
     let (owners, fallbacks) = net.owners();
@@ -459,6 +459,7 @@ fn who_replaced_what_stand_ins_showed_does_not_call_that_strict() {
     assert!(!is_strict(&net, 4), "a retry does not know what the first attempt had read");
 }
 
+mod admission;
 mod bounds;
 mod copies;
 mod counted;
@@ -476,6 +477,5 @@ mod reads;
 mod reaping;
 mod refusals;
 mod retries;
-mod room;
 mod safety;
 mod slow_links;

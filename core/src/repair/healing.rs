@@ -144,7 +144,7 @@ impl Healing {
                 bytes += u64::from(entry.bytes);
             }
         }
-        // The next look begins with those that had no room, so records that never heal cannot keep them waiting.
+        // The next look begins with those that had no space, so records that never heal cannot keep them waiting.
         let mut left = looked.iter().map(|entry| entry.id);
         self.cursor = left.find(|id| !due.contains_key(id) && !self.cases.contains_key(id)).unwrap_or(self.cursor);
         due.into_values().collect()
@@ -202,7 +202,7 @@ impl Healing {
         cures
     }
 
-    /// The log has no room for a cure, so the record waits for this node itself.
+    /// The log has no space for a cure, so the record waits for this node itself.
     pub(crate) fn postpone(&mut self, shared: &Shared, id: RecordId) {
         self.fail(shared, id, vec![shared.me()]);
     }

@@ -6,7 +6,7 @@
 //!   until the target has acknowledged it (`hints/handoff`).
 //! - A hint is for a slot. While that moves, both of its nodes must acknowledge it, under one row. If its
 //!   target has left the partition, all nodes of the partition must.
-//! - A hint that has no room in the budget is refused. The coordinator then cannot count it. If it
+//! - A hint that has no space in the budget is refused. The coordinator then cannot count it. If it
 //!   was surplus, anti-entropy compares the partition soon. Hints that were accepted are never
 //!   dropped, but damage may take one.
 //!

@@ -41,8 +41,8 @@ use crate::data::causality::{Actor, State};
 use crate::data::map::{self, Doubting};
 use crate::data::part::start_of;
 use crate::data::record::{Encoded, Record};
+use crate::serve::admission::DiskAdmission;
 use crate::serve::replica::{Observer, Replica, Written, load, stored};
-use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
@@ -181,8 +181,8 @@ impl Reaping {
         from: Incarnation,
         message: Reap,
     ) -> Result<(), StoreError> {
-        // Without room in the log this node is silent, and the round waits for it.
-        if replica.shared.not_ready().is_some() || !replica.shared.is_member(from) || !replica.room.log.takes(0) {
+        // Without space in the log this node is silent, and the round waits for it.
+        if replica.shared.not_ready().is_some() || !replica.shared.is_member(from) || !replica.admission.log.takes(0) {
             return Ok(());
         }
         match message {
@@ -222,18 +222,23 @@ impl Reaping {
         if self.blocked_at < before {
             self.old_before = before;
         }
-        if self.may_tidy(replica.shared, replica.room) {
+        if self.may_tidy(replica.shared, replica.admission) {
             self.look_at_busy_maps(replica.store, replica.shared)?;
         }
-        Ok(Some(if self.may_offer(replica.shared, replica.room) { self.offer(replica)? } else { Offer::default() }))
+        Ok(Some(if self.may_offer(replica.shared, replica.admission) {
+            self.offer(replica)?
+        } else {
+            Offer::default()
+        }))
     }
 
     /// When reaping wants its next tick, if it has work.
-    pub(crate) fn wake(&self, shared: &Shared, room: &Room) -> Option<Time> {
+    pub(crate) fn wake(&self, shared: &Shared, admission: &DiskAdmission) -> Option<Time> {
         if shared.not_ready().is_some() {
             return self.pauses.wake();
         }
-        let has_work = self.may_offer(shared, room) || self.may_tidy(shared, room) || self.rounds.has_offers();
+        let has_work =
+            self.may_offer(shared, admission) || self.may_tidy(shared, admission) || self.rounds.has_offers();
         has_work
             .then_some(self.tick_at)
             .into_iter()
@@ -268,7 +273,7 @@ impl Reaping {
             };
             let Record { mut own_epoch, state } = stored.record()?;
             let next = self.reaped(replica.shared, &key, &state, expires_ms);
-            if replica.room.log.admit(&key, next.size()).is_err() {
+            if replica.admission.log.admit(&key, next.size()).is_err() {
                 continue;
             }
             let staying: BTreeSet<Actor> = next.writers().map(|(writer, _)| writer).collect();

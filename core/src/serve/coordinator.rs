@@ -57,9 +57,9 @@ impl Node {
             return Route::Here(Role::Primary);
         }
         let reachable = self.shared.primaries(partition).into_iter().filter(|p| self.shared.peers.is_reachable(*p));
-        // The first one with room is taken. One whose slot moves may be no primary when the put arrives.
+        // The first one with space is taken. One whose slot moves may be no primary when the put arrives.
         let moves = |primary| self.shared.moving(partition).iter().any(|slot| slot.names(primary));
-        if let Some(primary) = reachable.min_by_key(|p| (self.room.is_full_at(*p, self.shared.now()), moves(*p))) {
+        if let Some(primary) = reachable.min_by_key(|p| (self.admission.is_full_at(*p, self.shared.now()), moves(*p))) {
             return Route::Forward(primary);
         }
         if !self.shared.is_sloppy() {

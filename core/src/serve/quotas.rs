@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::room::replaces;
+use super::admission::replaces;
 use crate::base::buckets::Buckets;
 use crate::base::id::{Key, PartitionId};
 use crate::base::quota::{Quota, QuotaUsage, UserQuota};
@@ -82,7 +82,7 @@ impl Quotas {
         (self.walk, self.due_at) = (None, Time(0));
     }
 
-    /// Refuses a client's put that would exceed a quota. The arguments are those of `Room::check_write`.
+    /// Refuses a client's put that would exceed a quota. The arguments are those of `DiskAdmission::check_write`.
     pub(crate) fn check(
         &self,
         shared: &Shared,

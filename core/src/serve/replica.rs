@@ -26,7 +26,7 @@ use crate::data::causality::{Dot, State};
 use crate::data::record::{Record, is_indexed, state_hash};
 use crate::node::Node;
 use crate::placement::layout::{Duty, Slot};
-use crate::serve::room;
+use crate::serve::admission;
 use crate::shared::effect::Event;
 use crate::shared::message::{Fetch, FetchReply, Message, Purpose, Refusal, Replicate};
 use crate::shared::outbox::Hold;
@@ -88,12 +88,12 @@ impl Node {
         let local =
             if is_record { replica!(self, store).load_for(&replicate.key, &incoming)? } else { Ok(Local::default()) };
         let Ok(mut local) = local else { return Ok(Err(Refusal::Damaged)) };
-        if !self.has_room_for(store, replicate, &incoming)? {
+        if !self.has_space_for(store, replicate, &incoming)? {
             return Ok(Err(Refusal::HintsFull));
         }
-        if owner == me && !self.room.index.takes_new(&incoming) && !local.is_present {
+        if owner == me && !self.admission.index.takes_new(&incoming) && !local.is_present {
             // Under a leader, such a tombstone may beat a value of an earlier term.
-            let is_void = room::is_void(&incoming) && !replicate.key.is_map() && self.shared.leader().is_none();
+            let is_void = admission::is_void(&incoming) && !replicate.key.is_map() && self.shared.leader().is_none();
             return Ok(if is_void { Ok(()) } else { Err(Refusal::IndexFull) });
         }
         if is_recent {
@@ -170,15 +170,15 @@ impl Node {
         if leaves || self.shared.moving(self.shared.partition_of(key)).iter().any(joins) {
             return Ok(Err(Refusal::NotOwner));
         }
-        if !self.room.index.takes_new(state) && self.hints.read(store, key)?.is_empty() {
+        if !self.admission.index.takes_new(state) && self.hints.read(store, key)?.is_empty() {
             return Ok(Err(Refusal::IndexFull));
         }
-        if self.room.log.is_limited() && !self.room.takes_merge(key, state, &self.hints.read(store, key)?) {
+        if self.admission.log.is_limited() && !self.admission.takes_merge(key, state, &self.hints.read(store, key)?) {
             return Ok(Err(Refusal::HintsFull));
         }
         let kept = self.hints.keep(store, &mut self.shared.outbox, &mut self.covered, owner, key, state)?;
         if kept.is_ok() {
-            self.room.wrote(key, state.size());
+            self.admission.wrote(key, state.size());
         }
         Ok(kept)
     }
@@ -268,14 +268,15 @@ impl Node {
 
     /// Whether the disk takes a state that another node sends. An almost full disk takes no value
     /// that is new to it, unless a read or a delete waits for that.
-    fn has_room_for(&self, store: &dyn Store, replicate: &Replicate, incoming: &State) -> Result<bool, StoreError> {
+    fn has_space_for(&self, store: &dyn Store, replicate: &Replicate, incoming: &State) -> Result<bool, StoreError> {
         let is_needed = self.is_write_back(replicate) && !planted(Bug::FullFollowerRefusesWriteBack);
-        if self.room.takes_any_copy(replicate.state.len()) || (is_needed && !self.room.log.is_limited()) {
+        if self.admission.takes_any_copy(replicate.state.len()) || (is_needed && !self.admission.log.is_limited()) {
             return Ok(true);
         }
         let known = self.read_local(store, &replicate.key)?.unwrap_or_default();
         let (key, known) = (&replicate.key, &known.record.state);
         let is_led = self.shared.leader().is_some() && !planted(Bug::FullFollowerRefusesAll);
-        Ok(self.room.takes_merge(key, incoming, known) || (is_led && self.room.takes_replacement(key, incoming, known)))
+        Ok(self.admission.takes_merge(key, incoming, known)
+            || (is_led && self.admission.takes_replacement(key, incoming, known)))
     }
 }

@@ -115,9 +115,9 @@ pub enum Refusal {
     NotReady,
     /// It does not own this partition under its layout.
     NotOwner,
-    /// It has no room. Its byte budget of hints for that target is used up, or its disk is full.
+    /// It has no space. Its byte budget of hints for that target is used up, or its disk is full.
     HintsFull,
-    /// It lacks the key, and its index has no room for another one.
+    /// It lacks the key, and its index has no space for another one.
     IndexFull,
     /// Its record of the key is damaged, and not healed yet.
     Damaged,

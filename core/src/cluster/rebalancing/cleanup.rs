@@ -27,7 +27,7 @@ impl Rebalancing {
     /// Takes one step if it is due. Returns whether a partition that this node has joined again is now empty.
     pub(crate) fn tick_cleanups(&mut self, replica: &mut Replica) -> bool {
         let now = replica.shared.now();
-        let is_due = now >= self.cleanup_at && may_clean_up(replica.shared, replica.room);
+        let is_due = now >= self.cleanup_at && may_clean_up(replica.shared, replica.admission);
         let Some(ring) = replica.shared.ring.as_ref().filter(|_| is_due) else { return false };
         let Some((partition, cursor)) = replica.shared.leftovers.pop_first() else { return false };
         self.cleanup_at = now.plus(STEP_MS);

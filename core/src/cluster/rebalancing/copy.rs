@@ -24,8 +24,8 @@ use crate::base::store::{Pair, Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::State;
 use crate::placement::layout::Slot;
+use crate::serve::admission::DiskAdmission;
 use crate::serve::replica::Replica;
-use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, Move};
@@ -143,7 +143,7 @@ impl Rebalancing {
     }
 
     /// Asks for the next parts, as far as the limit, the link and the disk allow. Repeats late questions.
-    pub(crate) fn ask_for_copies(&mut self, shared: &mut Shared, room: &Room) {
+    pub(crate) fn ask_for_copies(&mut self, shared: &mut Shared, admission: &DiskAdmission) {
         let (now, least_ms, rate) = (shared.now(), patience_ms(shared), move_rate(shared));
         let Copies { of, asked, postponed, flow, .. } = &mut self.copies;
         postponed.retain(|_, until| *until > now);
@@ -163,11 +163,11 @@ impl Rebalancing {
         let open = asked.keys().filter(|partition| is_open(partition)).count();
         // A copy that was lost is made again even beyond the limit of the index. Other moves can wait.
         let refills = |slot: &Slot| matches!(slot, Slot::Filling(joiner) if joiner.node == shared.me());
-        let fits = |partition| room.index.takes_keys() || shared.moving(partition).iter().any(refills);
+        let fits = |partition| admission.index.takes_keys() || shared.moving(partition).iter().any(refills);
         let waiting = of.keys().filter(|p| !is_open(p) && !postponed.contains_key(p) && fits(**p));
         let due: Vec<_> = waiting.filter_map(|p| Some((*p, source_of(*p)?))).take(ASKED_MAX).collect();
         let copies = &mut self.copies;
-        if copies.wake(now).is_some() || room.is_full() || shared.is_stopping {
+        if copies.wake(now).is_some() || admission.is_full() || shared.is_stopping {
             return;
         }
         let bytes_max = (rate / PARTS_A_SECOND).min(copies.flow.window() / ASKED_MAX as u64);
@@ -184,12 +184,12 @@ impl Rebalancing {
     }
 
     /// The part of the question `op` must wait until a record has healed, here or at its source.
-    pub(crate) fn postpone_copy(&mut self, shared: &mut Shared, room: &Room, op: u64) {
+    pub(crate) fn postpone_copy(&mut self, shared: &mut Shared, admission: &DiskAdmission, op: u64) {
         let until = shared.now().plus(patience_ms(shared));
         let Copies { asked, postponed, .. } = &mut self.copies;
         postponed
             .extend(asked.extract_if(.., |_, question| question.op == op).map(|(partition, _)| (partition, until)));
-        self.ask_for_copies(shared, room);
+        self.ask_for_copies(shared, admission);
     }
 
     /// The link to `peer` is gone. What it was asked is repeated as soon as it is back.
@@ -231,7 +231,7 @@ impl Rebalancing {
         for (key, state) in states.into_iter().filter(|_| !planted(Bug::CursorWithoutRecords)) {
             // The part is asked for again. A copy that heals the record need not have what the part brings.
             let Ok(local) = replica.load_for(&key, &state)? else {
-                self.postpone_copy(replica.shared, replica.room, op);
+                self.postpone_copy(replica.shared, replica.admission, op);
                 return Ok(());
             };
             replica.merge_data(&key, local, &state)?;
@@ -255,7 +255,7 @@ impl Rebalancing {
             copy.cursor = Bytes::copy_from_slice(&cursor);
             replica.store.put(Space::Meta, place(COPY, partition), copy.encode());
         }
-        self.ask_for_copies(replica.shared, replica.room);
+        self.ask_for_copies(replica.shared, replica.admission);
         Ok(())
     }
 

@@ -59,7 +59,7 @@ pub(crate) struct Applied {
     pub(crate) state: State,
     pub(crate) has_added_doubts: bool,
     /// Whether a retry went into a tally, because the author has too many doubts.
-    pub(crate) has_lacked_room: bool,
+    pub(crate) has_lacked_space: bool,
 }
 
 /// Why an update is not written.
@@ -124,7 +124,7 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
         check_size(before, &state, author.wall_ms, &limits)?;
         check_counts(before, &state, author.wall_ms, update)?;
     }
-    Ok(Applied { state, has_added_doubts: writing.has_added_doubts, has_lacked_room: writing.has_lacked_room })
+    Ok(Applied { state, has_added_doubts: writing.has_added_doubts, has_lacked_space: writing.has_lacked_space })
 }
 
 /// An update that is being written.
@@ -138,7 +138,7 @@ struct Writing {
     /// How many young doubts of retries the author has.
     doubts: usize,
     has_added_doubts: bool,
-    has_lacked_room: bool,
+    has_lacked_space: bool,
 }
 
 impl Writing {
@@ -149,12 +149,12 @@ impl Writing {
         }
         let is_own_doubt = |(dot, payload, item): &(Dot, &Payload, &Item)| {
             let Part::Doubt { at, .. } = item.part else { return false };
-            let is_young = at >= author.doubting.old_before || planted(Bug::OldDoubtsKeepRoom);
+            let is_young = at >= author.doubting.old_before || planted(Bug::OldDoubtsKeepSpace);
             dot.actor == author.actor && is_young && item.update_hash != IMPORTED && payload.lives(author.wall_ms)
         };
         let (counter, doubts) = (state.top(author.actor), items(state).filter(is_own_doubt).count());
         let baselines = Baselines::of(state);
-        Writing { author, baselines, counter, time: 0, doubts, has_added_doubts: false, has_lacked_room: false }
+        Writing { author, baselines, counter, time: 0, doubts, has_added_doubts: false, has_lacked_space: false }
     }
 
     /// Any update covers receipts, and what has expired or is dead.
@@ -229,7 +229,7 @@ impl Writing {
             self.doubts += 1;
         }
         self.has_added_doubts |= is_doubt;
-        self.has_lacked_room |= doubts && !is_doubt;
+        self.has_lacked_space |= doubts && !is_doubt;
     }
 
     /// A tally ends with its epoch, because only within an epoch does a node know whether it is over.

@@ -238,7 +238,7 @@ fn doubts_are_limited_and_join_the_tally_when_they_are_old() {
     for request in 0..DOUBTS_MAX + 10 {
         let retry = Author { is_retry: true, ..author(0, 0, request as u128) };
         let applied = apply(&state, &add, retry, &Limits::default()).unwrap();
-        assert_eq!(applied.has_lacked_room, request >= DOUBTS_MAX);
+        assert_eq!(applied.has_lacked_space, request >= DOUBTS_MAX);
         state = applied.state;
     }
     let doubting = Doubting { now: Time(9), old_before: Time(1), is_moving: false };

@@ -71,7 +71,7 @@ fn an_operation_leaves_no_timer_behind() {
 }
 
 #[test]
-fn a_slow_replica_does_not_use_up_the_room_for_clients() {
+fn a_slow_replica_does_not_use_up_the_space_for_clients() {
     let mut net = five();
     let (owners, _) = net.owners();
     net.cut.insert(owners[2]);

@@ -78,7 +78,7 @@ fn a_nearly_full_owner_keeps_what_its_coordinator_took() {
 }
 
 #[test]
-fn a_node_at_its_limit_takes_no_key_by_hints_or_repairs_until_it_has_room() {
+fn a_node_at_its_limit_takes_no_key_by_hints_or_repairs_until_it_has_space() {
     let mut net = five();
     let (owners, fallbacks) = net.owners();
     let full = [owners[1], fallbacks[0]];

@@ -65,7 +65,7 @@ fn a_map_and_a_value_of_one_key_know_nothing_of_each_other() {
 fn a_full_disk_takes_removes_and_no_increments() {
     let mut net = three();
     net.put(0, 1, update(Edit::Add(3), 1));
-    net.nodes.iter_mut().for_each(|node| node.room.look(0, 1 << 20));
+    net.nodes.iter_mut().for_each(|node| node.admission.look(0, 1 << 20));
     net.put(1, 2, update(Edit::Add(3), 2));
     assert!(matches!(net.replies[&2], Err(Failure::DiskFull { .. })), "{:?}", net.replies[&2]);
     net.put(1, 3, Put { w: 3, ..update(Edit::Remove, 3) });

@@ -106,7 +106,7 @@ fn moves_keep_to_their_limit_and_name_who_blocks_them() {
 }
 
 #[test]
-fn a_move_waits_for_room_in_the_index() {
+fn a_move_waits_for_space_in_the_index() {
     let mut net = filled(3);
     let newcomers = vec![net.start(None)];
     net.nodes[3].look_at_index(1_000, 1_000);

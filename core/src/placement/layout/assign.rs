@@ -90,7 +90,7 @@ impl<'a> Assignment<'a> {
         self.shares.get(member).copied().unwrap_or_default()
     }
 
-    fn has_room(&self, member: usize) -> bool {
+    fn has_space(&self, member: usize) -> bool {
         self.tokens_of(member) < self.share_of(member)
     }
 
@@ -135,8 +135,8 @@ impl<'a> Assignment<'a> {
             while self.row(partition).len() < self.factor {
                 let allowed: Vec<usize> =
                     (0..self.members.len()).filter(|m| self.may_own(partition, *m, None)).collect();
-                let with_room = allowed.iter().copied().filter(|m| self.has_room(*m));
-                match with_room.min_by_key(|m| self.preference(partition, *m)) {
+                let with_space = allowed.iter().copied().filter(|m| self.has_space(*m));
+                match with_space.min_by_key(|m| self.preference(partition, *m)) {
                     Some(member) => self.add(partition, member),
                     None => {
                         let first = self.shift(&allowed).ok_or(LayoutError::Unsatisfiable(partition as u32))?;
@@ -179,7 +179,7 @@ impl<'a> Assignment<'a> {
         // take over.
         let mut taken_from: BTreeMap<usize, Option<(usize, usize)>> = starts.iter().map(|m| (*m, None)).collect();
         let mut queue: VecDeque<usize> = starts.iter().copied().collect();
-        let mut end = starts.iter().copied().find(|m| self.has_room(*m));
+        let mut end = starts.iter().copied().find(|m| self.has_space(*m));
         while end.is_none() {
             let member = queue.pop_front()?;
             for (_, partition) in self.tokens.get(member)? {
@@ -190,7 +190,7 @@ impl<'a> Assignment<'a> {
                 end = next
                     .iter()
                     .copied()
-                    .filter(|m| self.has_room(*m))
+                    .filter(|m| self.has_space(*m))
                     .max_by_key(|m| self.share_of(*m) - self.tokens_of(*m));
                 if end.is_some() {
                     break;

@@ -172,9 +172,9 @@ pub(super) fn wanted(store: &dyn Store, keys: &[Bytes]) -> Vec<RecordId> {
 fn to_push(entries: impl Iterator<Item = Entry>) -> Vec<RecordId> {
     let mut bytes = 0;
     let fits = |entry: &Entry| {
-        let has_room = bytes < PUSH_BYTES_MAX;
+        let has_space = bytes < PUSH_BYTES_MAX;
         bytes += entry.bytes as usize;
-        has_room
+        has_space
     };
     entries.filter(|entry| !entry.is_damaged).take_while(fits).take(KEYS_MAX).map(|entry| entry.id).collect()
 }

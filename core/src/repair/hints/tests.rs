@@ -119,7 +119,7 @@ fn the_budget_is_for_each_target_and_refuses_only_growth() {
 }
 
 #[test]
-fn a_hint_without_room_is_refused_and_not_kept() {
+fn a_hint_without_space_is_refused_and_not_kept() {
     let mut holder = Holder::new(MemStore::default(), 1000);
     assert!(holder.keep(A, 1, 1, 600).is_ok());
     assert_eq!(holder.keep(A, 2, 1, 600), Err(Refusal::HintsFull));

@@ -36,13 +36,13 @@ const EXPIRED_MAX: usize = 2_048;
 pub(super) struct Backlog {
     settings: Settings,
     /// The partitions of which this node is the first reader. Of the others it offers only what stays twice as
-    /// long, because their first reader may have no room for it.
+    /// long, because their first reader may have no space for it.
     pub(super) first: BTreeSet<PartitionId>,
     /// The keys that have something to drop, by the `age` at which they are due.
     dead: Timers<u64>,
     /// The keys that will have, by the wall clock.
     expiring: Timers<u64>,
-    /// The partitions with keys that had no room, and from when on these have something to drop.
+    /// The partitions with keys that had no space, and from when on these have something to drop.
     missed: BTreeMap<PartitionId, u64>,
     /// The hashes of the states that were reaped lately.
     reaped: Recent<u64>,

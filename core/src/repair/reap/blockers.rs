@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Reaping;
 use crate::base::id::Incarnation;
 use crate::base::time::Time;
-use crate::serve::room::Room;
+use crate::serve::admission::DiskAdmission;
 use crate::shared::Shared;
 use crate::shared::effect::{Blocker, ReapStatus};
 
@@ -14,8 +14,8 @@ pub(super) type Blockers = BTreeMap<Incarnation, (Blocker, Time)>;
 
 impl Reaping {
     /// Whether a round could succeed.
-    pub(super) fn may_reap(&self, shared: &Shared, room: &Room) -> bool {
-        self.blockers.is_empty() && !shared.is_stopping && room.log.takes(0)
+    pub(super) fn may_reap(&self, shared: &Shared, admission: &DiskAdmission) -> bool {
+        self.blockers.is_empty() && !shared.is_stopping && admission.log.takes(0)
     }
 
     pub(super) fn look_for_blockers(&mut self, shared: &Shared) {

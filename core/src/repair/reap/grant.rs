@@ -132,7 +132,7 @@ impl Reaping {
         op: u64,
         key: &Key,
     ) -> Result<PauseReport, StoreError> {
-        let may_grant = self.may_reap(replica.shared, replica.room)
+        let may_grant = self.may_reap(replica.shared, replica.admission)
             && is_still(replica.shared, key)
             && !self.grants.is_paused(key, replica.shared.now())
             && !has_hint(replica.store, in_use, key)?;
@@ -169,10 +169,10 @@ fn note_retries(replica: &mut Replica, Candidate { key, retries, .. }: &Candidat
     }
     // A note is less than twice as large as its form in a message.
     let bytes = 2 * retries.len();
-    let (Ok(puts), Ok(())) = (applied::decode(retries.clone()), replica.room.log.admit(key, bytes)) else {
+    let (Ok(puts), Ok(())) = (applied::decode(retries.clone()), replica.admission.log.admit(key, bytes)) else {
         return false;
     };
-    replica.room.log.wrote(key, bytes);
+    replica.admission.log.wrote(key, bytes);
     puts.iter().for_each(|put| replica.covered.keep(replica.store, key, put));
     true
 }

@@ -9,9 +9,9 @@ use crate::base::store::{Found, StoreError};
 use crate::data::index::walk;
 use crate::data::map;
 use crate::data::record::Stored;
+use crate::serve::admission::DiskAdmission;
 use crate::serve::lead;
 use crate::serve::replica::{Replica, load};
-use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::message::{Candidate, Message, Reap};
 use crate::shared::outbox::Hold;
@@ -32,8 +32,8 @@ pub(crate) struct Offer {
 }
 
 impl Reaping {
-    pub(super) fn may_offer(&self, shared: &Shared, room: &Room) -> bool {
-        shared.now() >= self.offer_at && self.backlog.has_due() && self.may_reap(shared, room)
+    pub(super) fn may_offer(&self, shared: &Shared, admission: &DiskAdmission) -> bool {
+        shared.now() >= self.offer_at && self.backlog.has_due() && self.may_reap(shared, admission)
     }
 
     /// Collects the keys that have been unchanged for long enough.

@@ -94,7 +94,7 @@ impl Reaping {
         let offered: Vec<Candidate> = std::mem::take(&mut self.rounds).offered.into_values().collect();
         let is_first = first_member(replica.shared) == Some(replica.shared.me())
             && version == replica.shared.outbox.layout_version;
-        if offered.is_empty() || !is_first || !self.may_reap(replica.shared, replica.room) {
+        if offered.is_empty() || !is_first || !self.may_reap(replica.shared, replica.admission) {
             return Ok(());
         }
         // The round goes on even without keys, because the others must learn the mark that this node has now.

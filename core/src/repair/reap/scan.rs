@@ -1,5 +1,5 @@
 //! Finds the keys to reap that the backlog does not know: those from before a start, and those for which it had no
-//! room. As a check, it also takes one partition after the other, as often as the trees are verified.
+//! space. As a check, it also takes one partition after the other, as often as the trees are verified.
 //!
 //! Invariants: it reads only the records that the index marks, and few of them in one step.
 

@@ -18,8 +18,8 @@ use crate::base::time::Time;
 use crate::data::causality::Context;
 use crate::data::map::{self, checkpoint};
 use crate::data::tree::item_hash;
+use crate::serve::admission::DiskAdmission;
 use crate::serve::replica::{Replica, load};
-use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 use crate::shared::message::{Message, PauseReport, Purpose, Reap, Replicate};
@@ -111,10 +111,10 @@ impl Tidying {
 }
 
 impl Reaping {
-    pub(super) fn may_tidy(&self, shared: &Shared, room: &Room) -> bool {
+    pub(super) fn may_tidy(&self, shared: &Shared, admission: &DiskAdmission) -> bool {
         self.busy.due(self.backlog.age).next().is_some()
             && self.tidying.is_none()
-            && self.may_reap(shared, room)
+            && self.may_reap(shared, admission)
             && shared.is_upgraded()
             && !planted(Bug::BusyMapNeverTidied)
     }
@@ -166,7 +166,8 @@ impl Reaping {
                     replica.shared.outbox.observe(Event::TidyingFailed);
                 }
                 // A member that has gone away says nothing about the next attempt.
-                let has_failed = !is_reaped && self.may_reap(replica.shared, replica.room) && tidying.was_costly(now);
+                let has_failed =
+                    !is_reaped && self.may_reap(replica.shared, replica.admission) && tidying.was_costly(now);
                 self.busy.put_back(key, self.backlog.age, self.backlog.again_ms(), has_failed);
                 return Ok(());
             }
@@ -179,7 +180,7 @@ impl Reaping {
     fn write_checkpoint(&mut self, replica: &mut Replica, tidying: &Tidying) -> Result<Option<u64>, StoreError> {
         let Tidying { key, old, .. } = tidying;
         let local = load(replica.store, key)?.ok().filter(|local| local.is_present);
-        let Some(mut local) = local.filter(|local| replica.room.log.admit(key, local.record.state.size()).is_ok())
+        let Some(mut local) = local.filter(|local| replica.admission.log.admit(key, local.record.state.size()).is_ok())
         else {
             return Ok(None);
         };

@@ -152,14 +152,15 @@ impl Node {
             }
         }
         let checked = self.check_forwarded(put, at, remaining_ms);
-        let (put, context) =
-            match checked.and_then(|(put, context)| self.room.check_put(&self.shared, &put).map(|()| (put, context))) {
-                Ok(checked) => checked,
-                Err(failure) => {
-                    self.shared.respond(origin, Hold::Now, Err(failure));
-                    return Ok(());
-                }
-            };
+        let (put, context) = match checked
+            .and_then(|(put, context)| self.admission.check_put(&self.shared, &put).map(|()| (put, context)))
+        {
+            Ok(checked) => checked,
+            Err(failure) => {
+                self.shared.respond(origin, Hold::Now, Err(failure));
+                return Ok(());
+            }
+        };
         if self.shared.leader().is_some() {
             return self.lead.put(&mut replica!(self, store), &mut self.forwards, origin, put, deadline);
         }
@@ -211,7 +212,7 @@ impl Node {
             self.shared.outbox.observe(Event::MalformedMessage(from));
             Err(lost(forward.needed, false))
         });
-        self.room.note_outcome(from, &outcome, self.shared.now());
+        self.admission.note_outcome(from, &outcome, self.shared.now());
         if let Some(mut task) = forward.task
             && let Err(Failure::NotReady(_) | Failure::ShuttingDown { .. }) = outcome
         {

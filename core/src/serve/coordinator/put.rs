@@ -33,10 +33,10 @@ use crate::data::causality::{Actor, Context, Kind, State};
 use crate::data::map;
 use crate::data::record::Record;
 use crate::node::Node;
+use crate::serve::admission::Verdict;
 use crate::serve::maps;
 use crate::serve::quorum::Quorum;
 use crate::serve::replica::{Local, applied_here, replica};
-use crate::serve::room::Verdict;
 use crate::shared::Shared;
 use crate::shared::effect::{Achieved, Event, Failure, Intent, Origin, Put, Reply};
 use crate::shared::outbox::Hold;
@@ -91,7 +91,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         let origin = Origin::Client(token);
         let checked = self.check_put(&mut put);
-        let context = match checked.and_then(|context| self.room.check_put(&self.shared, &put).map(|()| context)) {
+        let context = match checked.and_then(|context| self.admission.check_put(&self.shared, &put).map(|()| context)) {
             Ok(context) => context,
             Err(failure) => {
                 self.shared.respond(origin, Hold::Now, Err(failure));
@@ -172,7 +172,7 @@ impl Node {
             return self.fetch_for_put(store, start);
         }
         let failure = match earlier {
-            Earlier::ThisPut => match self.room.check_merge(&start.put.key, seen, &local.record.state) {
+            Earlier::ThisPut => match self.admission.check_merge(&start.put.key, seen, &local.record.state) {
                 Ok(()) => return self.put_again(store, start, local, seen, evidence.puts),
                 Err(failure) => failure.in_doubt(),
             },
@@ -267,7 +267,7 @@ impl Node {
         }
         let (write, held) = ((&start.put, &start.context), &local.record.state);
         let allowed = self.quotas.check(&self.shared, write, held, seen);
-        let verdict = allowed.and_then(|()| self.room.check_write(&self.shared, write, held, seen));
+        let verdict = allowed.and_then(|()| self.admission.check_write(&self.shared, write, held, seen));
         if verdict != Ok(Verdict::Write) {
             self.shared.respond(
                 start.origin,
@@ -358,7 +358,7 @@ impl Node {
         let events = [
             (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
             (applied.has_added_doubts, Event::DoubtAdded),
-            (applied.has_lacked_room, Event::DoubtsFull),
+            (applied.has_lacked_space, Event::DoubtsFull),
         ];
         events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| self.shared.outbox.observe(event));
         self.minting.recent.insert(start.put.request);

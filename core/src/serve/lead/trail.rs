@@ -81,9 +81,9 @@ impl Lead {
         bytes: usize,
         mut missing: BTreeSet<Incarnation>,
     ) {
-        let has_room = self.trails.trails.len() < TRAILS_MAX;
+        let has_space = self.trails.trails.len() < TRAILS_MAX;
         let lost: Vec<Incarnation> =
-            missing.extract_if(.., |node| !has_room || !replica.shared.peers.is_reachable(*node)).collect();
+            missing.extract_if(.., |node| !has_space || !replica.shared.peers.is_reachable(*node)).collect();
         self.lose_track(replica, key, &lost);
         if !missing.is_empty() {
             let since = replica.shared.now();

@@ -13,8 +13,8 @@ use crate::data::minting::Minting;
 use crate::data::record::{Encoded, Record, Stored};
 use crate::data::tree::item_hash;
 use crate::data::winner::winner;
+use crate::serve::admission::DiskAdmission;
 use crate::serve::quotas::Quotas;
-use crate::serve::room::Room;
 use crate::shared::Shared;
 use crate::shared::effect::Event;
 
@@ -37,7 +37,7 @@ pub(crate) struct Replica<'a> {
     pub(crate) shared: &'a mut Shared,
     pub(crate) minting: &'a mut Minting,
     pub(crate) covered: &'a mut Covered,
-    pub(crate) room: &'a mut Room,
+    pub(crate) admission: &'a mut DiskAdmission,
     pub(crate) quotas: &'a mut Quotas,
     observers: &'a mut [&'a mut dyn Observer],
 }
@@ -51,7 +51,7 @@ macro_rules! replica {
             &mut $node.shared,
             &mut $node.minting,
             &mut $node.covered,
-            &mut $node.room,
+            &mut $node.admission,
             &mut $node.quotas,
             &mut [&mut $node.antientropy, &mut $node.healing, &mut $node.reaping],
         )
@@ -65,11 +65,11 @@ impl<'a> Replica<'a> {
         shared: &'a mut Shared,
         minting: &'a mut Minting,
         covered: &'a mut Covered,
-        room: &'a mut Room,
+        admission: &'a mut DiskAdmission,
         quotas: &'a mut Quotas,
         observers: &'a mut [&'a mut dyn Observer],
     ) -> Replica<'a> {
-        Replica { store, shared, minting, covered, room, quotas, observers }
+        Replica { store, shared, minting, covered, admission, quotas, observers }
     }
 
     /// The record of `key` into which `incoming` is to be merged. A damaged one is healed if it was that very state.
@@ -79,7 +79,7 @@ impl<'a> Replica<'a> {
             Err(entry) => entry,
         };
         let is_same = item_hash(&key.storage_key(), incoming.hash()) == entry.description.item_hash;
-        if !is_same || self.room.log.admit(key, incoming.size()).is_err() {
+        if !is_same || self.admission.log.admit(key, incoming.size()).is_err() {
             self.urge_healing(entry.id);
             return Ok(Err(entry));
         }
@@ -107,7 +107,7 @@ impl<'a> Replica<'a> {
         let written =
             Written { key, place: &storage_key, partition, state: &record.state, old_hash, hash: encoded.hash };
         self.observers.iter_mut().for_each(|observer| observer.on_write(self.shared, &written));
-        self.room.wrote(key, encoded.record.len());
+        self.admission.wrote(key, encoded.record.len());
         self.quotas.count(self.store, self.shared, key, -1);
         if record.state.is_empty() {
             self.store.delete(Space::Data, storage_key);
@@ -239,7 +239,7 @@ pub(crate) fn load(store: &dyn Store, key: &Key) -> Loaded<Local> {
 
 /// What this node knows of the puts with this id. `state`: what it holds of the key.
 ///
-/// A note alone would not be enough. If the hint was handed over, or had no room, this node
+/// A note alone would not be enough. If the hint was handed over, or had no space, this node
 /// holds nothing that an answer could rest on. Under a leader, a value that is shown proves nothing,
 /// because it may be a left-over. Only the leader says which puts had an effect.
 pub(crate) fn applied_here(

@@ -46,7 +46,7 @@ pub enum Failure {
     ShuttingDown { maybe_applied: bool },
     #[error("{}", full(*bytes_free, *bytes_reserved))]
     DiskFull { bytes_free: u64, bytes_reserved: u64 },
-    /// `node` has no room for a new key. `bytes_max` is its limit, or 0 if that is not known here.
+    /// `node` has no space for a new key. `bytes_max` is its limit, or 0 if that is not known here.
     #[error(
         "index full: {node} has no memory left for new keys{}; delete keys, add nodes, or raise its memory or --index-bytes-max",
         limit_of(*bytes_max)

@@ -110,7 +110,7 @@ impl Shown {
     }
 }
 
-/// Checks the context in the answer to a put. A fallback that has no room for its own hint may
+/// Checks the context in the answer to a put. A fallback that has no space for its own hint may
 /// still show the new event, because W other nodes have it. It may also show what the client's own
 /// context covers.
 fn check_put(node: usize, put: &Put, context: &bytes::Bytes, facts: &Facts) -> Option<String> {

@@ -121,7 +121,7 @@ impl Values {
         }
     }
 
-    /// A message leaves a node. A fallback without room for its own hint shows its attempt only here.
+    /// A message leaves a node. A fallback without space for its own hint shows its attempt only here.
     pub fn sends(&mut self, message: &Message, facts: &Facts) -> Option<Broken> {
         let Message::Replicate(copy) = message else { return None };
         let story = self.stories.get_mut(&copy.key).filter(|_| copy.purpose == Purpose::Put)?;

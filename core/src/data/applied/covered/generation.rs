@@ -43,7 +43,7 @@ pub(super) struct Generation {
     buckets: BTreeMap<u32, Vec<u64>>,
     /// The filters, and how many more ids the last one takes.
     filters: Vec<BloomFilter>,
-    filter_room: usize,
+    filter_space: usize,
     /// The newest group with its number, and whether the store lacks some of it.
     open: Vec<Note>,
     open_number: u32,
@@ -114,15 +114,15 @@ impl Generation {
     }
 
     fn add_to_filter(&mut self, request: RequestId) {
-        if self.filter_room == 0 {
+        if self.filter_space == 0 {
             let last_ids = self.filters.last().map_or(0, |last| last.num_bits() / FILTER_BITS_PER_ID);
-            self.filter_room = (last_ids * 8).clamp(FILTER_IDS.0, FILTER_IDS.1);
-            let bits = self.filter_room * FILTER_BITS_PER_ID;
+            self.filter_space = (last_ids * 8).clamp(FILTER_IDS.0, FILTER_IDS.1);
+            let bits = self.filter_space * FILTER_BITS_PER_ID;
             self.filters.push(BloomFilter::with_num_bits(bits).seed(&0).hashes(FILTER_HASHES));
         }
         if let Some(last) = self.filters.last_mut() {
             last.insert_hash(hash_of(request));
-            self.filter_room -= 1;
+            self.filter_space -= 1;
         }
     }
 

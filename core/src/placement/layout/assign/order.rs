@@ -62,7 +62,7 @@ impl<'a> Place<'a> {
                 self.bounds = std::mem::take(&mut self.uppers);
             }
             for (row, member) in before.iter().enumerate() {
-                let member = member.filter(|m| self.is_open(row) && self.has_room(*m) && self.owns(row, *m));
+                let member = member.filter(|m| self.is_open(row) && self.has_space(*m) && self.owns(row, *m));
                 if let Some(member) = member {
                     self.give(row, member);
                 }
@@ -85,7 +85,7 @@ impl<'a> Place<'a> {
         self.rows.get(row).is_some_and(|owners| owners.contains(&member))
     }
 
-    fn has_room(&self, member: usize) -> bool {
+    fn has_space(&self, member: usize) -> bool {
         let count = self.holds.get(member).map_or(0, BTreeSet::len);
         self.bounds.get(member).is_some_and(|bound| count < *bound)
     }
@@ -111,7 +111,7 @@ impl<'a> Place<'a> {
         while let Some(next) = queue.pop_front() {
             let owners = self.rows.get(next).map_or(&[][..], Vec::as_slice);
             let fullness = |m: &usize| self.holds.get(*m).map_or(0, BTreeSet::len);
-            end = owners.iter().copied().filter(|m| self.has_room(*m)).min_by_key(fullness);
+            end = owners.iter().copied().filter(|m| self.has_space(*m)).min_by_key(fullness);
             if let Some(member) = end {
                 reached.entry(member).or_insert(next);
                 break;

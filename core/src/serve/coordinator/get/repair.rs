@@ -49,7 +49,7 @@ impl Node {
                     self.fetches.get_mut(&id).and_then(|op| op.shown.remove(&me));
                     continue;
                 };
-                if let Err(failure) = self.room.check_merge(&key, &fold, &local.record.state) {
+                if let Err(failure) = self.admission.check_merge(&key, &fold, &local.record.state) {
                     self.fail_fetch(id, failure);
                     return Ok(());
                 }
@@ -150,7 +150,7 @@ impl Node {
             self.shared.outbox.observe(Event::ReadRepair(*node));
             if *node == self.shared.me() {
                 let Ok(local) = replica!(self, store).load_for(&op.key, &op.fold)? else { continue };
-                if self.room.takes_repair(&op.key, &op.fold, &local.record.state) {
+                if self.admission.takes_repair(&op.key, &op.fold, &local.record.state) {
                     replica!(self, store).merge_data(&op.key, local, &op.fold)?;
                 }
                 continue;

@@ -269,9 +269,9 @@ impl Node {
         id: u64,
         reason: Refusal,
     ) -> Result<(), StoreError> {
-        // An owner has no room only if its disk is full.
+        // An owner has no space only if its disk is full.
         if reason == Refusal::HintsFull && self.puts.get(&id).is_some_and(|put| put.waiting.waits_for_owner(from)) {
-            self.room.note_full(from, self.shared.now());
+            self.admission.note_full(from, self.shared.now());
         }
         if let Some(put) = self.puts.get_mut(&id) {
             put.has_met_damage |= reason == Refusal::Damaged;

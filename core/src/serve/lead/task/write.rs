@@ -14,11 +14,11 @@ use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Payload, State};
 use crate::data::minting::term_of;
 use crate::data::winner::winner;
+use crate::serve::admission::Verdict;
 use crate::serve::lead::unvoted::outdo;
 use crate::serve::lead::{Lead, Task, What};
 use crate::serve::maps;
 use crate::serve::replica::{Local, Replica};
-use crate::serve::room::Verdict;
 use crate::shared::Shared;
 use crate::shared::effect::Intent;
 use crate::shared::operation::Owner;
@@ -57,7 +57,7 @@ impl Lead {
         let nothing = State::default();
         let (write, held) = ((&**put, &nothing.context()), &local.record.state);
         let allowed = replica.quotas.check(replica.shared, write, held, &nothing);
-        let verdict = allowed.and_then(|()| replica.room.check_write(replica.shared, write, held, &nothing));
+        let verdict = allowed.and_then(|()| replica.admission.check_write(replica.shared, write, held, &nothing));
         if verdict == Ok(Verdict::Skip) {
             return self.finish_task(
                 replica,

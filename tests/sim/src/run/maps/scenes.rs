@@ -30,7 +30,7 @@ use damage::{
 };
 use limits::{
     a_merged_map_is_imported, a_retry_follows_many_old_doubts, copies_of_different_ages_are_restored,
-    full_disks_get_a_new_leader, only_the_leader_has_room_for_a_put, two_imports_miss_each_other,
+    full_disks_get_a_new_leader, only_the_leader_has_space_for_a_put, two_imports_miss_each_other,
 };
 use order::{
     a_first_attempt_follows_a_cut_and_restarts, a_first_attempt_is_held_up_in_its_read,
@@ -81,7 +81,7 @@ scenes! {
     a_merged_map_is_imported: Limited,
     copies_of_different_ages_are_restored: Three,
     full_disks_get_a_new_leader: Led,
-    only_the_leader_has_room_for_a_put: Led,
+    only_the_leader_has_space_for_a_put: Led,
     a_busy_map_goes_through_rollouts: Usual,
     a_busy_map_has_a_young_doubt: Four,
     a_busy_map_is_empty_for_a_moment: Three,

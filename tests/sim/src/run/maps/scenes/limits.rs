@@ -82,7 +82,7 @@ pub fn full_disks_get_a_new_leader(stage: &mut Stage) {
 }
 
 /// The puts fail, but the leader keeps their values. The first remove names nothing that the map has.
-pub fn only_the_leader_has_room_for_a_put(stage: &mut Stage) {
+pub fn only_the_leader_has_space_for_a_put(stage: &mut Stage) {
     let first = stage.update(&[(0, Wish::Put)]);
     stage.world.lead(0);
     stage.wait(500);

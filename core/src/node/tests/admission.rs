@@ -11,7 +11,7 @@ use crate::shared::effect::{Failure, Get, Input, Intent, Put, ReadMode, Reply, R
 
 const LIMIT: u64 = 1 << 20;
 
-/// Fills the disks of `nodes` up to a part of the limit: 3 of 4 parts leave room for copies, 1 of 4
+/// Fills the disks of `nodes` up to a part of the limit: 3 of 4 parts leave space for copies, 1 of 4
 /// does not.
 fn fill(net: &mut Net, nodes: &[usize], quarters: u64) {
     nodes.iter().for_each(|node| net.nodes[*node].look_at_disk(LIMIT / 4 * quarters, LIMIT));
@@ -41,7 +41,7 @@ fn a_full_node_refuses_values_and_goes_on_with_reads_and_deletes() {
 }
 
 #[test]
-fn a_full_owner_keeps_what_its_coordinator_took_and_puts_begin_again_with_room() {
+fn a_full_owner_keeps_what_its_coordinator_took_and_puts_begin_again_with_space() {
     let mut net = five();
     let (owners, _) = net.owners();
     fill(&mut net, &owners[1..], 3);
@@ -55,7 +55,7 @@ fn a_full_owner_keeps_what_its_coordinator_took_and_puts_begin_again_with_room()
 }
 
 #[test]
-fn others_stand_in_for_an_owner_without_room_until_it_has_some() {
+fn others_stand_in_for_an_owner_without_space_until_it_has_some() {
     let mut net = five();
     let (owners, _) = net.owners();
     let full = owners[1];
@@ -120,7 +120,7 @@ fn leave_in_logs(net: &mut Net, bytes: u64) {
 }
 
 #[test]
-fn deletes_are_refused_before_they_use_up_the_log_and_go_on_when_it_has_room() {
+fn deletes_are_refused_before_they_use_up_the_log_and_go_on_when_it_has_space() {
     for mode in [Mode::Leaderless, Mode::Leader] {
         let mut net = three(mode);
         let keys = net.fill("b", 20, sized(100_000));
@@ -139,7 +139,7 @@ fn deletes_are_refused_before_they_use_up_the_log_and_go_on_when_it_has_room() {
 }
 
 #[test]
-fn a_log_without_room_takes_no_tombstone_from_others_and_reaps_nothing() {
+fn a_log_without_space_takes_no_tombstone_from_others_and_reaps_nothing() {
     let mut net = three(Mode::Leaderless);
     net.nodes.iter_mut().for_each(|node| node.shared.settings.reap_after_ms = 500);
     (0..3).for_each(|node| net.restart(node, net.stores[node].clone()));
@@ -156,7 +156,7 @@ fn a_log_without_room_takes_no_tombstone_from_others_and_reaps_nothing() {
 }
 
 #[test]
-fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_room() {
+fn a_read_that_would_have_to_write_is_refused_if_the_log_has_no_space() {
     for mode in [Mode::Leaderless, Mode::Leader] {
         let mut net = three(mode);
         let node = (0..3).find(|node| net.nodes[*node].status().leads).unwrap_or(0);

@@ -3,7 +3,7 @@
 //! - From nine tenths of the limit on, the node refuses puts of new keys that it coordinates. It takes them
 //!   again below seven eighths, so that they do not fail and succeed in turn.
 //! - It takes new keys from other nodes up to the limit. So a put that its coordinator took succeeds.
-//! - A peer that had no room for a key is not counted on for a second.
+//! - A peer that had no space for a key is not counted on for a second.
 //! - A delete that covers nothing would only add a key. Where a put would be refused, it writes nothing.
 //!
 //! Invariant: the limit refuses no delete that covers something, and no write of a key that this node holds.
@@ -17,21 +17,24 @@ use crate::data::causality::State;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, IndexStatus, Put};
 
-/// What this node knows of the room in indexes. By default, its own has no limit.
+/// What this node knows of the space in indexes. By default, its own has no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IndexRoom {
+pub struct IndexAdmission {
     status: IndexStatus,
-    /// The peers that had no room for a key, and until when that counts.
+    /// The peers that had no space for a key, and until when that counts.
     others: BTreeMap<Incarnation, Time>,
 }
 
-impl Default for IndexRoom {
-    fn default() -> IndexRoom {
-        IndexRoom { status: IndexStatus { bytes: 0, bytes_max: u64::MAX, is_full: false }, others: BTreeMap::new() }
+impl Default for IndexAdmission {
+    fn default() -> IndexAdmission {
+        IndexAdmission {
+            status: IndexStatus { bytes: 0, bytes_max: u64::MAX, is_full: false },
+            others: BTreeMap::new(),
+        }
     }
 }
 
-impl IndexRoom {
+impl IndexAdmission {
     /// Notes how much memory the index takes now, and how much it may take.
     pub(crate) fn look(&mut self, bytes: u64, bytes_max: u64) {
         let margin = bytes_max / if self.status.is_full { 8 } else { 10 };
@@ -75,7 +78,7 @@ impl IndexRoom {
         }
     }
 
-    /// Notes that `peer` had no room for a key.
+    /// Notes that `peer` had no space for a key.
     pub(crate) fn note_full(&mut self, peer: Incarnation, now: Time) {
         self.others.insert(peer, now.plus(FULL_FOR_MS));
     }
@@ -97,14 +100,14 @@ fn covers_nothing(state: &State) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::IndexRoom;
+    use super::IndexAdmission;
 
     #[test]
-    fn clients_are_refused_before_peers_and_taken_again_only_with_room_to_spare() {
-        let mut room = IndexRoom::default();
+    fn clients_are_refused_before_peers_and_taken_again_only_with_space_to_spare() {
+        let mut admission = IndexAdmission::default();
         let mut look = |bytes| {
-            room.look(bytes, 1_000);
-            (room.status().is_full, room.takes_keys())
+            admission.look(bytes, 1_000);
+            (admission.status().is_full, admission.takes_keys())
         };
         assert_eq!([look(899), look(900), look(999)], [(false, true), (true, true), (true, true)]);
         assert_eq!([look(1_000), look(5_000)], [(true, false); 2]);

@@ -1,5 +1,5 @@
 //! Decides which writes the log of this node still takes when its volume has no space at all. Then it has only the
-//! room that it has reserved before, and a delete needs some of that too.
+//! space that it has reserved before, and a delete needs some of that too.
 //!
 //! Invariant: a margin stays for the node's own state, such as its boots, votes and marks.
 
@@ -12,9 +12,9 @@ pub(crate) const WRITE_BYTES: usize = 256;
 
 /// How many bytes the log takes for certain; `None` while the volume has space.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LogRoom(Option<u64>);
+pub(crate) struct LogAdmission(Option<u64>);
 
-impl LogRoom {
+impl LogAdmission {
     /// Notes how many bytes the log takes now; `u64::MAX` is no limit.
     pub(crate) fn look(&mut self, bytes: u64) {
         self.0 = (bytes < u64::MAX).then_some(bytes);

@@ -1,7 +1,7 @@
-//! Decides which values the disk of this node still takes. Reads go on, and deletes do
-//! while the log has room for them (`room/log.rs`).
+//! Disk admission decides which values the disk of this node still takes. Reads go on, and deletes do
+//! while the log has space for them (`admission/log.rs`).
 //!
-//! - Below the limit, the node refuses every value that a client puts. A value also needs room
+//! - Below the limit, the node refuses every value that a client puts. A value also needs space
 //!   beyond the limit, because compaction copies it before it frees the old copy,
 //!   and because other nodes may use the same volume.
 //! - The node takes the values that other nodes send it down to half of the limit. So a put that
@@ -9,13 +9,13 @@
 //!   and for compaction.
 //! - After a refusal, more must be free than before it. Otherwise puts would fail and succeed in
 //!   turn while the log is compacted.
-//! - A peer that had no room for a value is not counted on for a second. Without enough other
+//! - A peer that had no space for a value is not counted on for a second. Without enough other
 //!   nodes, a put is refused before it is written here.
 //!
 //! The driver looks at the volume from time to time, and what is written in between is deducted
 //! here. So no put waits for a look.
 //! Invariant: the limit on free space refuses no delete.
-//! Not here: the limit on the memory for keys (`room/index.rs`).
+//! Not here: the limit on the memory for keys (`admission/index.rs`).
 
 mod index;
 mod log;
@@ -28,20 +28,20 @@ use crate::data::causality::{Context, Dot, State};
 use crate::data::map::whole;
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put, Reply};
-pub use index::IndexRoom;
+pub use index::IndexAdmission;
 pub(crate) use index::is_void;
-use log::LogRoom;
+use log::LogAdmission;
 pub(crate) use log::WRITE_BYTES;
 
 /// How many copies of a value may be on the volume at a time: its record and the copy that compaction
 /// makes, or those of several nodes that share the volume.
 const COPIES: u64 = 4;
-/// How long a peer that had no room for a value is not counted on for others.
+/// How long a peer that had no space for a value is not counted on for others.
 const FULL_FOR_MS: u64 = 1_000;
 
-/// What this node knows of the room on disks. By default, its own has no limit.
+/// What this node knows of the space on disks. By default, its own has no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Room {
+pub struct DiskAdmission {
     /// What the last look found.
     seen: u64,
     /// What is left of it after the writes since then.
@@ -50,29 +50,29 @@ pub struct Room {
     /// How much must be free before clients may put. It is more than the limit after a refusal.
     needed: u64,
     is_full: bool,
-    /// The peers that had no room for a value, and until when that counts.
+    /// The peers that had no space for a value, and until when that counts.
     others: BTreeMap<Incarnation, Time>,
-    /// The room for new keys in memory.
-    pub index: IndexRoom,
-    pub(crate) log: LogRoom,
+    /// The space for new keys in memory.
+    pub index: IndexAdmission,
+    pub(crate) log: LogAdmission,
 }
 
 /// What becomes of a put that is not refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Write,
-    /// It is a delete that covers nothing, and its tombstone has no room in an index. It succeeds without one.
+    /// It is a delete that covers nothing, and its tombstone has no space in an index. It succeeds without one.
     Skip,
 }
 
-impl Default for Room {
-    fn default() -> Room {
-        let (others, index, log) = (BTreeMap::new(), IndexRoom::default(), LogRoom::default());
-        Room { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others, index, log }
+impl Default for DiskAdmission {
+    fn default() -> DiskAdmission {
+        let (others, index, log) = (BTreeMap::new(), IndexAdmission::default(), LogAdmission::default());
+        DiskAdmission { seen: u64::MAX, free: u64::MAX, limit: 0, needed: 0, is_full: false, others, index, log }
     }
 }
 
-impl Room {
+impl DiskAdmission {
     /// Notes how many bytes are free now, and how many must stay free.
     pub fn look(&mut self, free: u64, limit: u64) {
         let needed = self.needed.max(limit);
@@ -96,7 +96,7 @@ impl Room {
     }
 
     /// Whether the next look should come at once: a value was refused since the last one, or much
-    /// was written for the room that was left.
+    /// was written for the space that was left.
     pub fn is_outdated(&self) -> bool {
         let (written, margin) = (self.seen.saturating_sub(self.free), self.seen.saturating_sub(self.limit));
         written > margin / 8 || (!self.is_full && self.needed > self.limit)
@@ -125,7 +125,7 @@ impl Room {
     }
 
     /// Refuses a client's put if its value does not fit here, or if too few of the nodes that could
-    /// keep it have room. Nothing was written yet.
+    /// keep it have space. Nothing was written yet.
     pub(crate) fn check_put(&mut self, shared: &Shared, put: &Put) -> Result<(), Failure> {
         let Some(bytes) = put.bytes_added() else { return Ok(()) };
         self.admit(bytes)?;
@@ -190,7 +190,7 @@ impl Room {
         !known.is_empty() && is_no_larger && self.check_merge(key, incoming, known).is_ok()
     }
 
-    /// Refuses to merge `incoming` into `known` if that changes it, and the log has no room for the result.
+    /// Refuses to merge `incoming` into `known` if that changes it, and the log has no space for the result.
     pub(crate) fn check_merge(&self, key: &Key, incoming: &State, known: &State) -> Result<(), Failure> {
         if !self.log.is_limited() {
             return Ok(());
@@ -210,7 +210,7 @@ impl Room {
         self.takes_copy(0) && self.index.takes_keys()
     }
 
-    /// Notes that `peer` had no room for a value.
+    /// Notes that `peer` had no space for a value.
     pub(crate) fn note_full(&mut self, peer: Incarnation, now: Time) {
         self.others.insert(peer, now.plus(FULL_FOR_MS));
     }
@@ -224,13 +224,13 @@ impl Room {
         }
     }
 
-    /// Whether this peer lately had no room for a value.
+    /// Whether this peer lately had no space for a value.
     pub(crate) fn is_full_at(&self, peer: Incarnation, now: Time) -> bool {
         self.others.get(&peer).is_some_and(|until| *until > now)
     }
 }
 
-/// Whether `put` replaces the write `dot`. The arguments are those of [`Room::check_write`].
+/// Whether `put` replaces the write `dot`. The arguments are those of [`DiskAdmission::check_write`].
 pub(super) fn replaces(shared: &Shared, (put, context): (&Put, &Context), seen: &State, dot: Dot) -> bool {
     match put.intent {
         Intent::Update | Intent::AddSibling | Intent::Import => false,
@@ -259,71 +259,71 @@ fn brings_no_value(incoming: &State, known: &State) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Key, Room};
+    use super::{DiskAdmission, Key};
 
     const LIMIT: u64 = 1_000;
 
-    fn room(free: u64) -> Room {
-        let mut room = Room::default();
-        room.look(free, LIMIT);
-        room
+    fn admission(free: u64) -> DiskAdmission {
+        let mut admission = DiskAdmission::default();
+        admission.look(free, LIMIT);
+        admission
     }
 
     #[test]
     fn a_disk_without_a_limit_takes_everything() {
-        let mut room = Room::default();
-        room.wrote(&Key::new("b", "k"), usize::MAX >> 8);
-        assert!(room.admit(1 << 30).is_ok() && room.takes_copy(1 << 30));
-        assert!(!room.is_full());
+        let mut admission = DiskAdmission::default();
+        admission.wrote(&Key::new("b", "k"), usize::MAX >> 8);
+        assert!(admission.admit(1 << 30).is_ok() && admission.takes_copy(1 << 30));
+        assert!(!admission.is_full());
     }
 
     #[test]
-    fn a_full_disk_takes_puts_again_only_when_there_is_room_to_spare() {
-        let mut room = room(LIMIT);
-        assert!(!room.is_full() && room.admit(0).is_ok());
-        room.look(LIMIT - 1, LIMIT);
-        assert!(room.is_full() && room.admit(0).is_err());
-        room.look(LIMIT + LIMIT / 8 - 1, LIMIT);
-        assert!(room.is_full(), "it would soon be full again");
-        room.look(LIMIT + LIMIT / 8, LIMIT);
-        assert!(!room.is_full() && room.admit(0).is_ok());
-        assert_eq!(room.needed(), LIMIT);
+    fn a_full_disk_takes_puts_again_only_when_there_is_space_to_spare() {
+        let mut admission = admission(LIMIT);
+        assert!(!admission.is_full() && admission.admit(0).is_ok());
+        admission.look(LIMIT - 1, LIMIT);
+        assert!(admission.is_full() && admission.admit(0).is_err());
+        admission.look(LIMIT + LIMIT / 8 - 1, LIMIT);
+        assert!(admission.is_full(), "it would soon be full again");
+        admission.look(LIMIT + LIMIT / 8, LIMIT);
+        assert!(!admission.is_full() && admission.admit(0).is_ok());
+        assert_eq!(admission.needed(), LIMIT);
     }
 
     #[test]
-    fn a_value_needs_room_for_its_copies_and_stops_the_others_until_it_has_it() {
-        let mut room = room(LIMIT + 399);
-        assert!(room.admit(99).is_ok());
-        assert!(room.admit(100).is_err());
-        assert!(room.is_outdated(), "a look decides");
-        room.look(LIMIT + 399, LIMIT);
-        assert!(room.is_full() && room.admit(1).is_err());
-        room.look(2 * LIMIT, LIMIT);
-        assert!(!room.is_full());
+    fn a_value_needs_space_for_its_copies_and_stops_the_others_until_it_has_it() {
+        let mut admission = admission(LIMIT + 399);
+        assert!(admission.admit(99).is_ok());
+        assert!(admission.admit(100).is_err());
+        assert!(admission.is_outdated(), "a look decides");
+        admission.look(LIMIT + 399, LIMIT);
+        assert!(admission.is_full() && admission.admit(1).is_err());
+        admission.look(2 * LIMIT, LIMIT);
+        assert!(!admission.is_full());
     }
 
     #[test]
-    fn one_giant_does_not_stop_the_others_on_a_disk_with_much_room() {
-        let mut room = room(50 * LIMIT);
-        assert!(room.admit(20 * LIMIT as usize).is_err());
-        room.look(50 * LIMIT, LIMIT);
-        assert!(!room.is_full() && room.admit(1).is_ok());
+    fn one_giant_does_not_stop_the_others_on_a_disk_with_much_space() {
+        let mut admission = admission(50 * LIMIT);
+        assert!(admission.admit(20 * LIMIT as usize).is_err());
+        admission.look(50 * LIMIT, LIMIT);
+        assert!(!admission.is_full() && admission.admit(1).is_ok());
     }
 
     #[test]
     fn writes_count_between_two_looks_and_bring_the_next_one_forward() {
-        let mut room = room(LIMIT + 8_000);
-        room.wrote(&Key::new("b", "k"), 250);
-        assert!(!room.is_outdated() && room.admit(1).is_ok());
-        room.wrote(&Key::new("b", "k"), 1);
-        assert!(room.is_outdated());
-        room.wrote(&Key::new("b", "k"), 2_000);
-        assert!(room.admit(1).is_err() && !room.takes_copy(1));
+        let mut admission = admission(LIMIT + 8_000);
+        admission.wrote(&Key::new("b", "k"), 250);
+        assert!(!admission.is_outdated() && admission.admit(1).is_ok());
+        admission.wrote(&Key::new("b", "k"), 1);
+        assert!(admission.is_outdated());
+        admission.wrote(&Key::new("b", "k"), 2_000);
+        assert!(admission.admit(1).is_err() && !admission.takes_copy(1));
     }
 
     #[test]
     fn copies_from_other_nodes_fit_down_to_half_of_the_limit() {
-        let room = room(LIMIT / 2 + 10);
-        assert!(room.is_full() && room.takes_copy(10) && !room.takes_copy(11));
+        let admission = admission(LIMIT / 2 + 10);
+        assert!(admission.is_full() && admission.takes_copy(10) && !admission.takes_copy(11));
     }
 }
