@@ -307,8 +307,8 @@ pub enum Bug {
     FullFollowerRefusesAll,
     /// A full follower refuses the value of a failed put also when a read or a delete waits for it.
     FullFollowerRefusesWriteBack,
-    /// Only a map that pauses by itself is tidied.
-    BusyMapNeverTidied,
+    /// Only a map that pauses by itself is compacted.
+    BusyMapNeverCompacted,
     /// A counter that only retries have touched gets no tally, so reaping never combines its doubts.
     DoubtsGetNoTally,
     /// The round for a busy map combines young doubts too.

@@ -99,12 +99,12 @@ impl Entry {
         let is_changed = self.dots.len() < count || self.top > top || !new.is_empty();
         if !new.is_empty() {
             self.dots.extend(new);
-            self.tidy();
+            self.normalise();
         }
         is_changed
     }
 
-    fn tidy(&mut self) {
+    fn normalise(&mut self) {
         self.dots.sort();
         self.dots.dedup();
     }
@@ -189,7 +189,7 @@ impl State {
             entry.dots.push((dot.counter, payload));
         } else if entry.shows(dot.counter) {
             entry.dots.push((dot.counter, payload));
-            entry.tidy();
+            entry.normalise();
         }
     }
 
@@ -302,7 +302,7 @@ impl State {
                 entry.top = entry.top.max(counter);
                 entry.dots.push((counter, payload));
             }
-            entry.tidy();
+            entry.normalise();
             state.actors.insert(actor, entry);
         }
         r.end()?;

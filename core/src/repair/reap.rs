@@ -11,7 +11,7 @@
 //!    are still recognised (`covered/reaped`).
 //!
 //! Of a map that lives, readers also drop the dead items and combine the tallies (`data/map/combine`). One that
-//! is never idle (`reap/busy`) is paused for that (`reap/tidying`, `reap/pause`).
+//! is never idle (`reap/busy`) is paused for that (`reap/compaction`, `reap/pause`).
 //!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
 //! takes those. So `node/reaping` must know all that holds a state, and `Message::is_stamped` all that sends one.
@@ -19,6 +19,7 @@
 mod backlog;
 mod blockers;
 mod busy;
+mod compaction;
 mod grant;
 mod offer;
 mod pause;
@@ -27,7 +28,6 @@ mod scan;
 mod stamps;
 #[cfg(test)]
 mod tests;
-mod tidying;
 
 use std::collections::BTreeSet;
 
@@ -48,10 +48,10 @@ use crate::shared::effect::Event;
 use crate::shared::message::{Candidate, Mark, Message, Reap};
 use crate::shared::outbox::Hold;
 use backlog::Backlog;
+use compaction::MapCompaction;
 pub(crate) use grant::{Busy, InUse};
 pub(crate) use offer::Offer;
 pub(crate) use pause::Waiting;
-use tidying::Tidying;
 
 /// An offer is full when its records have so many bytes.
 const OFFER_BYTES: usize = 4 << 20;
@@ -64,7 +64,7 @@ pub(crate) struct Reaping {
     /// A restore must not mix this disk with a copy whose mark is lower.
     restore_floor: Mark,
     busy: busy::BusyMaps,
-    tidying: Option<Tidying>,
+    compaction: Option<MapCompaction>,
     scan: scan::Scan,
     blockers: blockers::Blockers,
     rounds: round::Rounds,
@@ -93,7 +93,7 @@ impl Reaping {
             pauses: Default::default(),
             restore_floor: Mark::default(),
             busy: Default::default(),
-            tidying: None,
+            compaction: None,
             scan: scan::Scan::new(settings, now),
             blockers: Default::default(),
             rounds: Default::default(),
@@ -160,7 +160,7 @@ impl Reaping {
     /// The record of `key`, which lies at `place`, has a new state.
     fn wrote(&mut self, shared: &Shared, (key, place): (&Key, &[u8]), state: &State, hash: u64) {
         self.backlog.note(place, state, hash);
-        // What tidying writes does not make a map busy.
+        // What map compaction writes does not make a map busy.
         let is_update = key.is_map() && shared.leader().is_none() && !self.pauses.has(key);
         if is_update && !self.busy.touch(key, self.backlog.age) && self.backlog.is_first_to_offer(place) {
             self.busy.watch(key, state, self.backlog.age, shared.settings.reap_after_ms);
@@ -191,8 +191,8 @@ impl Reaping {
                 replica.shared.outbox.send(Hold::Now, from, Message::Reap(Reap::Paused { op, report }));
             }
             Reap::Paused { op, report } => {
-                if let Some(tidying) = self.tidying.as_mut().filter(|tidying| tidying.op == op) {
-                    tidying.reports.insert(from, report);
+                if let Some(compaction) = self.compaction.as_mut().filter(|compaction| compaction.op == op) {
+                    compaction.reports.insert(from, report);
                 }
             }
             Reap::Resume { op } => self.pauses.end(from, op),
@@ -208,7 +208,7 @@ impl Reaping {
     /// Does what is due. If it is time for a round, returns what to offer before [`Reaping::tick_round`].
     pub(crate) fn tick(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<Option<Offer>, StoreError> {
         self.scan.tick(replica.store, replica.shared, &mut self.backlog)?;
-        self.tick_tidying(replica, in_use)?;
+        self.tick_compaction(replica, in_use)?;
         if !std::mem::take(&mut self.is_prefetching) && replica.shared.now() < self.tick_at {
             return Ok(None);
         }
@@ -222,7 +222,7 @@ impl Reaping {
         if self.blocked_at < before {
             self.old_before = before;
         }
-        if self.may_tidy(replica.shared, replica.admission) {
+        if self.may_compact(replica.shared, replica.admission) {
             self.look_at_busy_maps(replica.store, replica.shared)?;
         }
         Ok(Some(if self.may_offer(replica.shared, replica.admission) {
@@ -238,11 +238,11 @@ impl Reaping {
             return self.pauses.wake();
         }
         let has_work =
-            self.may_offer(shared, admission) || self.may_tidy(shared, admission) || self.rounds.has_offers();
+            self.may_offer(shared, admission) || self.may_compact(shared, admission) || self.rounds.has_offers();
         has_work
             .then_some(self.tick_at)
             .into_iter()
-            .chain(self.tidying.as_ref().map(|tidying| tidying.poll_at))
+            .chain(self.compaction.as_ref().map(|compaction| compaction.poll_at))
             .chain(self.stamps_wake())
             .chain(self.scan.wake())
             .chain(self.pauses.wake())

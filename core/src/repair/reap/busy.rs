@@ -9,7 +9,7 @@ use crate::base::id::Key;
 use crate::base::time::Time;
 use crate::data::causality::{Context, State};
 
-/// A watch ends when its map is found tidy, so that further maps get their turn.
+/// A watch ends when its map is found compact, so that further maps get their turn.
 const WATCHED_MAX: usize = 16_384;
 /// How often the wait after a failure doubles.
 const DOUBLINGS_MAX: u32 = 10;

@@ -1,4 +1,4 @@
-//! Lets the requests for a busy map wait at the node that their client asked, while the map is tidied.
+//! Lets the requests for a busy map wait at the node that their client asked, while the map is compacted.
 //!
 //! No promise rests on a pause. To the protocols it looks like a slow link from the client.
 //! Invariants: a request waits once, and for no more than [`PAUSE_MS`] or a third of its time. A pause refuses nothing.

@@ -182,7 +182,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 42] = [
     (Bug::OutdatedCopyRestored, Invariant::CountedOnce, "copies_of_different_ages_are_restored"),
     (Bug::FullFollowerRefusesAll, Invariant::EveryRequestEnds, "full_disks_get_a_new_leader"),
     (Bug::FullFollowerRefusesWriteBack, Invariant::EveryRequestEnds, "only_the_leader_has_space_for_a_put"),
-    (Bug::BusyMapNeverTidied, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
+    (Bug::BusyMapNeverCompacted, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
     (Bug::DoubtsGetNoTally, Invariant::RecordsStaySmall, "only_retries_count_between_rollouts"),
     (Bug::YoungDoubtsCombined, Invariant::CountedOnce, "a_busy_map_has_a_young_doubt"),
     (Bug::FinalRetriesUnnoted, Invariant::CountedOnce, "a_first_attempt_reaches_a_fallback_after_the_round"),

@@ -1,7 +1,7 @@
 //! One run with maps and with last write wins. Clients (`clients`), faults and changes of the members act for a short
-//! time. Then everything heals, and reaping has to leave each key tidy. Some clusters are then backed up and restored.
-//! Without a leader, the oracle in `invariants/values` judges. With one, the history must be linearizable (`led`).
-//! Rules that random runs seldom need have scripts of their own (`scenes`).
+//! time. Then everything heals, and reaping has to leave each key compact. Some clusters are then backed
+//! up and restored. Without a leader, the oracle in `invariants/values` judges. With one, the history
+//! must be linearizable (`led`). Rules that random runs seldom need have scripts of their own (`scenes`).
 
 use std::collections::BTreeSet;
 
@@ -103,14 +103,14 @@ fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
         return converge::is_ripe(state);
     }
     let (mut tallies, mut doubts, mut writers) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    let (mut lasts, mut is_tidy) = (false, true);
+    let (mut lasts, mut is_compact) = (false, true);
     for (dot, payload) in state.dots() {
         let Some(item) = payload.item() else { continue };
         writers.insert(dot.actor);
         match item.part {
             Part::Whole => return false,
-            Part::Baseline(_) | Part::Receipt => is_tidy = false,
-            Part::Tally(_) => is_tidy &= tallies.insert(&item.name),
+            Part::Baseline(_) | Part::Receipt => is_compact = false,
+            Part::Tally(_) => is_compact &= tallies.insert(&item.name),
             Part::Doubt { .. } => _ = doubts.insert(&item.name),
             Part::Field { .. } => {}
         }
@@ -119,8 +119,8 @@ fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
         }
         lasts |= !matches!(item.part, Part::Baseline(_) | Part::Receipt);
     }
-    is_tidy &= writers.len() == state.writer_count();
-    !state.is_empty() && (!lasts || !tallies.is_disjoint(&doubts) || (is_eager && !is_tidy))
+    is_compact &= writers.len() == state.writer_count();
+    !state.is_empty() && (!lasts || !tallies.is_disjoint(&doubts) || (is_eager && !is_compact))
 }
 
 fn end(world: World) -> Outcome {

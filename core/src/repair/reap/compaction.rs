@@ -1,4 +1,4 @@
-//! Takes one busy map through a round of reaping. See `docs/design.md`, Busy maps.
+//! Map compaction takes one busy map through a round of reaping. See `docs/design.md`, Busy maps.
 //!
 //! All members pause the map. When its requests have drained, it gets a checkpoint. When all readers have that, it is
 //! offered like any other key. When all readers have reaped it, the requests go on.
@@ -35,9 +35,9 @@ const BUSY_LOOKS: usize = 16;
 /// A round leaves the writers of all owners behind, and fewer than so many more. That must not cause the next pause.
 const BUSY_GARBAGE_FREE: usize = 4;
 
-/// The map that this node is tidying.
+/// The map that this node is compacting.
 #[derive(Debug)]
-pub(super) struct Tidying {
+pub(super) struct MapCompaction {
     pub(super) op: u64,
     pub(super) key: Key,
     /// What the map knew `reap_after_ms` ago.
@@ -59,11 +59,20 @@ pub(super) enum Step {
     End { is_reaped: bool },
 }
 
-impl Tidying {
-    pub(super) fn new(shared: &mut Shared, key: Key, old: Context) -> Tidying {
+impl MapCompaction {
+    pub(super) fn new(shared: &mut Shared, key: Key, old: Context) -> MapCompaction {
         let (op, now) = (shared.outbox.new_op(Owner::Round).number, shared.now());
         let reports = shared.other_members().into_iter().map(|member| (member, PauseReport::Draining)).collect();
-        Tidying { op, key, old, checkpoint: None, reports, poll_at: now, offered_at: None, until: now.plus(PAUSE_MS) }
+        MapCompaction {
+            op,
+            key,
+            old,
+            checkpoint: None,
+            reports,
+            poll_at: now,
+            offered_at: None,
+            until: now.plus(PAUSE_MS),
+        }
     }
 
     /// Decides by the reports so far and this node's `own`. It asks for new ones, or lets the members resume.
@@ -111,15 +120,15 @@ impl Tidying {
 }
 
 impl Reaping {
-    pub(super) fn may_tidy(&self, shared: &Shared, admission: &DiskAdmission) -> bool {
+    pub(super) fn may_compact(&self, shared: &Shared, admission: &DiskAdmission) -> bool {
         self.busy.due(self.backlog.age).next().is_some()
-            && self.tidying.is_none()
+            && self.compaction.is_none()
             && self.may_reap(shared, admission)
             && shared.is_upgraded()
-            && !planted(Bug::BusyMapNeverTidied)
+            && !planted(Bug::BusyMapNeverCompacted)
     }
 
-    /// Begins to tidy the first of the watched maps that is due and worth it.
+    /// Begins to compact the first of the watched maps that is due and worth it.
     pub(super) fn look_at_busy_maps(&mut self, store: &dyn Store, shared: &mut Shared) -> Result<(), StoreError> {
         let (age, settings) = (self.backlog.age, &shared.settings);
         let least = settings.dead_writers_max.min(settings.cluster.replication_factor as usize + BUSY_GARBAGE_FREE);
@@ -133,7 +142,7 @@ impl Reaping {
                 && is_still(shared, &key)
                 && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
             {
-                self.tidying = Some(Tidying::new(shared, key, old));
+                self.compaction = Some(MapCompaction::new(shared, key, old));
                 break;
             }
             self.busy.forget(&key);
@@ -141,18 +150,20 @@ impl Reaping {
         Ok(())
     }
 
-    pub(super) fn tick_tidying(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<(), StoreError> {
+    pub(super) fn tick_compaction(&mut self, replica: &mut Replica, in_use: &InUse) -> Result<(), StoreError> {
         let (me, now) = (replica.shared.me(), replica.shared.now());
-        let Some(mut tidying) = self.tidying.take_if(|tidying| tidying.poll_at <= now) else { return Ok(()) };
-        let key = tidying.key.clone();
+        let Some(mut compaction) = self.compaction.take_if(|compaction| compaction.poll_at <= now) else {
+            return Ok(());
+        };
+        let key = compaction.key.clone();
         let own = if replica.shared.is_owner(&key) {
-            self.pause(replica, in_use, me, tidying.op, &key)?
+            self.pause(replica, in_use, me, compaction.op, &key)?
         } else {
             PauseReport::Refused
         };
-        match tidying.poll(replica.shared, own) {
+        match compaction.poll(replica.shared, own) {
             Step::Wait => {}
-            Step::WriteCheckpoint => tidying.checkpoint = self.write_checkpoint(replica, &tidying)?,
+            Step::WriteCheckpoint => compaction.checkpoint = self.write_checkpoint(replica, &compaction)?,
             Step::Offer => {
                 let local = load(replica.store, &key)?.ok();
                 self.send_offer(
@@ -161,24 +172,28 @@ impl Reaping {
                 );
             }
             Step::End { is_reaped } => {
-                self.pauses.end(me, tidying.op);
+                self.pauses.end(me, compaction.op);
                 if !is_reaped {
                     replica.shared.outbox.observe(Event::TidyingFailed);
                 }
                 // A member that has gone away says nothing about the next attempt.
                 let has_failed =
-                    !is_reaped && self.may_reap(replica.shared, replica.admission) && tidying.was_costly(now);
+                    !is_reaped && self.may_reap(replica.shared, replica.admission) && compaction.was_costly(now);
                 self.busy.put_back(key, self.backlog.age, self.backlog.again_ms(), has_failed);
                 return Ok(());
             }
         }
-        self.tidying = Some(tidying);
+        self.compaction = Some(compaction);
         Ok(())
     }
 
     /// Gives a paused map its checkpoint, and sends it to the other readers. Returns its new item hash.
-    fn write_checkpoint(&mut self, replica: &mut Replica, tidying: &Tidying) -> Result<Option<u64>, StoreError> {
-        let Tidying { key, old, .. } = tidying;
+    fn write_checkpoint(
+        &mut self,
+        replica: &mut Replica,
+        compaction: &MapCompaction,
+    ) -> Result<Option<u64>, StoreError> {
+        let MapCompaction { key, old, .. } = compaction;
         let local = load(replica.store, key)?.ok().filter(|local| local.is_present);
         let Some(mut local) = local.filter(|local| replica.admission.log.admit(key, local.record.state.size()).is_ok())
         else {
