@@ -225,16 +225,16 @@ pub enum Bug {
     MergeKeepsOneField,
     /// An update that adds no item leaves no trace.
     NoReceipt,
-    /// A node continues a tally of an earlier epoch.
-    TallyOutlivesEpoch,
-    /// A remove covers tallies, and leaves no baseline.
+    /// A node continues a per-actor count of an earlier epoch.
+    ActorCountOutlivesEpoch,
+    /// A remove covers per-actor counts, and leaves no baseline.
     NoBaseline,
-    /// Any writer covers a baseline whose tally it does not see.
+    /// Any writer covers a baseline whose per-actor count it does not see.
     BaselineCoveredByAnyone,
-    /// Each increment renews the expiry of its tally.
+    /// Each increment renews the expiry of its per-actor count.
     ExpirySlides,
-    /// A retry adds to the tally, like a first attempt.
-    RetryJoinsTally,
+    /// A retry adds to the per-actor count, like a first attempt.
+    RetryJoinsActorCount,
     /// A retry writes under the id of its first attempt.
     RetryKeepsRequestId,
     /// Only a first attempt that is still shown cancels a doubt.
@@ -247,7 +247,7 @@ pub enum Bug {
     HandoffWithoutNotes,
     /// A state with counters leaves its coordinator before the sync.
     CountLeavesBeforeSync,
-    /// A writer moves the doubts of others into its tally.
+    /// A writer moves the doubts of others into its per-actor count.
     ForeignDoubtsJoin,
     /// An update may name a name twice.
     RemoveAndCountTogether,
@@ -257,11 +257,11 @@ pub enum Bug {
     GrantKeepsEpoch,
     /// A fallback keeps its epoch for a map that it has granted.
     GrantKeepsFallbackEpoch,
-    /// Each reader writes combined tallies under dots of its own.
+    /// Each reader writes combined counts under dots of its own.
     CombinedDotPerReader,
-    /// A combined tally does not take over the first dot of one that it replaces.
-    CombinedTallyStartsAnew,
-    /// Reaping forgets the writers of the tallies that it combines.
+    /// A combined count does not take over the first dot of one that it replaces.
+    CombinedActorCountStartsAnew,
+    /// Reaping forgets the writers of the per-actor counts that it combines.
     CombiningForgetsWriters,
     /// Reaping forgets a writer of a map together with its dead items.
     ForgetsWritersWithDots,
@@ -309,8 +309,8 @@ pub enum Bug {
     FullFollowerRefusesWriteBack,
     /// Only a map that pauses by itself is compacted.
     BusyMapNeverCompacted,
-    /// A counter that only retries have touched gets no tally, so reaping never combines its doubts.
-    DoubtsGetNoTally,
+    /// A counter that only retries have touched gets no per-actor count, so reaping never combines its doubts.
+    DoubtsGetNoActorCount,
     /// The round for a busy map combines young doubts too.
     YoungDoubtsCombined,
     /// A member that does not store a map keeps no notes of the retries that a round combines.

@@ -2,7 +2,7 @@
 //! *items*. See `docs/design.md`, Maps. Fields follow the observed-remove set (Bieniusa et al. 2012).
 //!
 //! - A field shows the newest of its live items.
-//! - A counter is the sum of its *shares*. A share is a doubt, or a tally less its baseline.
+//! - A counter is the sum of its *shares*. A share is a doubt, or a per-actor count less its baseline.
 //! - `update` says what clients ask for, and `apply` writes it. `settle` cancels the doubts that are resolved.
 //!   `combine` says what reaping leaves of a map, and `checkpoint` marks a busy one.
 //!   `whole` holds a map in one value, for a leader.
@@ -104,7 +104,7 @@ fn entries_where(state: &State, wall_ms: u64, is_wanted: impl Fn(&Bytes, bool) -
     entries
 }
 
-/// The furthest baseline of each tally, by the tally's first dot.
+/// The furthest baseline of each per-actor count, by that count's first dot.
 struct Baselines(BTreeMap<Dot, Sum>);
 
 impl Baselines {
@@ -122,9 +122,9 @@ impl Baselines {
     fn share(&self, item: &Item) -> Option<i64> {
         match item.part {
             Part::Doubt { amount, .. } => Some(amount),
-            Part::Tally(tally) => match self.0.get(&tally.start) {
-                Some(seen) => (seen.upto < tally.upto).then(|| tally.total.wrapping_sub(seen.total)),
-                None => Some(tally.total),
+            Part::Tally(actor_count) => match self.0.get(&actor_count.start) {
+                Some(seen) => (seen.upto < actor_count.upto).then(|| actor_count.total.wrapping_sub(seen.total)),
+                None => Some(actor_count.total),
             },
             Part::Field { .. } | Part::Baseline(_) | Part::Receipt | Part::Whole => None,
         }
@@ -145,7 +145,7 @@ fn part_of(payload: &Payload) -> Option<Part> {
     payload.item().map(|item| item.part)
 }
 
-fn tally_of(payload: &Payload) -> Option<Sum> {
+fn actor_count_of(payload: &Payload) -> Option<Sum> {
     if let Some(Part::Tally(sum)) = part_of(payload) { Some(sum) } else { None }
 }
 

@@ -10,8 +10,8 @@
 //! 5. The readers delete the record, and the log's compaction frees its space. If the key lives on, its retries
 //!    are still recognised (`covered/reaped`).
 //!
-//! Of a map that lives, readers also drop the dead items and combine the tallies (`data/map/combine`). One that
-//! is never idle (`reap/busy`) is paused for that (`reap/compaction`, `reap/pause`).
+//! Of a map that lives, readers also drop the dead items and combine the per-actor counts (`data/map/combine`).
+//! One that is never idle (`reap/busy`) is paused for that (`reap/compaction`, `reap/pause`).
 //!
 //! Invariant: when all members have granted a key, older states of it exist only on the network, and nobody
 //! takes those. So `node/reaping` must know all that holds a state, and `Message::is_stamped` all that sends one.
@@ -344,7 +344,7 @@ fn first_member(shared: &Shared) -> Option<Incarnation> {
     Some(shared.layout.as_ref()?.members.first()?.incarnation)
 }
 
-/// Whether `key` is a map with tallies of many writers. A leader writes a map as one value.
+/// Whether `key` is a map with per-actor counts of many writers. A leader writes a map as one value.
 fn combines(shared: &Shared, key: &Key) -> bool {
     key.is_map() && shared.leader().is_none()
 }

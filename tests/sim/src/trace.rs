@@ -55,7 +55,7 @@ fn payload(payload: &Payload) -> String {
     let sum = |what: &str, sum: Sum| format!("{what} {} of {}..{}", count(sum.total), dot(sum.start), sum.upto);
     let what = match payload.item().map(|item| item.part) {
         None | Some(Part::Field { .. }) => value(payload.value.as_ref()),
-        Some(Part::Tally(tally)) => sum("tally", tally),
+        Some(Part::Tally(actor_count)) => sum("tally", actor_count),
         Some(Part::Baseline(seen)) => sum("baseline", seen),
         Some(Part::Doubt { amount, .. }) => format!("doubt {}", count(amount)),
         Some(Part::Receipt) => "receipt".to_owned(),
@@ -82,7 +82,7 @@ fn written(put: &Put) -> String {
     }
 }
 
-/// An actor: its node, the boot of its epoch, and the number of its epoch. That of combined tallies has no node.
+/// An actor: its node, the boot of its epoch, and the number of its epoch. That of combined counts has no node.
 pub fn actor(actor: Actor) -> String {
     if !is_node(actor.incarnation) {
         return format!("c{:04x}", actor.incarnation.0 & 0xffff);

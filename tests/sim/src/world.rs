@@ -123,7 +123,7 @@ pub fn index(incarnation: Incarnation) -> usize {
     incarnation.0 as usize - 1
 }
 
-/// Whether this incarnation belongs to a node. Reaping makes up others for the tallies that it combines.
+/// Whether this incarnation belongs to a node. Reaping makes up others for the per-actor counts that it combines.
 pub fn is_node(incarnation: Incarnation) -> bool {
     (1..=MACHINES_MAX as u64).contains(&incarnation.0)
 }

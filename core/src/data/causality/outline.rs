@@ -1,5 +1,5 @@
 //! Counts what an encoded state holds, without decoding it. Every record that is written goes through here, so
-//! values are passed over, and only the names of tallies take memory.
+//! values are passed over, and only the names of per-actor counts take memory.
 //!
 //! Invariant: a state that is not [worth a look](Outline::may_need_reaping) shows a value or an entry for ever, and is
 //! never ripe for reaping, with or without a leader.
@@ -26,7 +26,7 @@ pub(crate) struct Outline<'a> {
     fields: usize,
     receipts: usize,
     wholes: usize,
-    tallies: Vec<&'a [u8]>,
+    actor_counts: Vec<&'a [u8]>,
 }
 
 impl<'a> Outline<'a> {
@@ -58,14 +58,14 @@ impl<'a> Outline<'a> {
             // Under a leader, all writers but one are dead.
             return self.values < self.dots || self.writers > GARBAGE_MARKED;
         }
-        let living = self.fields + self.tallies.len();
+        let living = self.fields + self.actor_counts.len();
         if living != self.values || living + self.receipts < self.dots {
             // It has a doubt or a baseline.
             return true;
         }
-        self.tallies.sort_unstable();
-        self.tallies.dedup();
-        let useful = self.fields + self.tallies.len();
+        self.actor_counts.sort_unstable();
+        self.actor_counts.dedup();
+        let useful = self.fields + self.actor_counts.len();
         let garbage = self.receipts + self.writers_without_dots + 2 * (living - useful);
         map::is_wasteful(garbage, useful, GARBAGE_MARKED)
     }
@@ -96,7 +96,7 @@ impl<'a> Outline<'a> {
         let part = bytes.try_get_u8().ok()?;
         match part {
             0 => self.fields += 1,
-            1 => self.tallies.push(name),
+            1 => self.actor_counts.push(name),
             4 => self.receipts += 1,
             5 => self.wholes += 1,
             _ => {}

@@ -64,9 +64,9 @@ pub enum Part {
         /// As in [`Kind::Timed`].
         time: u64,
     },
-    /// One writer has added so much to the counter.
+    /// A per-actor count: one writer has added so much to the counter.
     Tally(Sum),
-    /// A remove saw so much of a tally.
+    /// A remove saw so much of a per-actor count.
     Baseline(Sum),
     /// A retry added an amount, and its first attempt may exist elsewhere.
     Doubt {
@@ -81,10 +81,10 @@ pub enum Part {
     Whole,
 }
 
-/// How far a tally has come.
+/// How far a per-actor count has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Sum {
-    /// The first dot of the tally, which names it.
+    /// The first dot of the per-actor count, which names it.
     pub start: Dot,
     /// The counter of its newest dot.
     pub upto: u64,

@@ -1,8 +1,9 @@
 //! Writes one update into the state of a map. See `docs/design.md`, Maps.
 //!
 //! - A put covers the fields of its name, and adds one with a later time. All fields of an update share that time.
-//! - An increment covers the author's own tally, and adds it again with the new sum. A retry adds a doubt instead.
-//! - A remove covers the field and the shares of its name, and leaves a baseline for each tally.
+//! - An increment covers the author's own per-actor count, and adds it again with the new sum. A retry
+//!   adds a doubt instead.
+//! - A remove covers the field and the shares of its name, and leaves a baseline for each per-actor count.
 //! - An imported count is a doubt whose id is made from its name and amount, so that equal ones cancel each other.
 //!
 //! Invariants: an update leaves at least one item, so that its retry is recognised. A refused one changes nothing.
@@ -13,7 +14,9 @@ use bytes::Bytes;
 use twox_hash::XxHash3_128;
 
 use super::whole::LEADER;
-use super::{Baselines, COUNT_MAX, Content, Edit, Update, counts, entries, expiry, items, part_of, payload, tally_of};
+use super::{
+    Baselines, COUNT_MAX, Content, Edit, Update, actor_count_of, counts, entries, expiry, items, part_of, payload,
+};
 use crate::base::config::Limits;
 use crate::base::id::RequestId;
 use crate::base::planted::{Bug, planted};
@@ -22,7 +25,7 @@ use crate::data::causality::{Actor, Dot, HybridClock, Item, Part, Payload, State
 
 /// The most young doubts that one writer has in a map. The oldest stay, because real doubles arise when a fault begins.
 pub(super) const DOUBTS_MAX: usize = 256;
-/// A counter with so many doubts and no tally gets an empty tally with its next doubt.
+/// A counter with so many doubts and no per-actor count gets an empty one with its next doubt.
 const LONE_DOUBTS_MAX: usize = 3;
 /// The `update_hash` of an imported count. No update has it.
 const IMPORTED: u64 = 0;
@@ -49,7 +52,8 @@ pub(crate) struct Doubting {
     pub(crate) now: Time,
     /// Repair has had enough time to settle the doubts from before this time.
     pub(crate) old_before: Time,
-    /// Whether the partition moves. The note of a first attempt may then be on its way, so no doubt joins a tally.
+    /// Whether the partition moves. The note of a first attempt may then be on its way, so no doubt
+    /// joins a per-actor count.
     pub(crate) is_moving: bool,
 }
 
@@ -58,7 +62,7 @@ pub(crate) struct Doubting {
 pub(crate) struct Applied {
     pub(crate) state: State,
     pub(crate) has_added_doubts: bool,
-    /// Whether a retry went into a tally, because the author has too many doubts.
+    /// Whether a retry went into a per-actor count, because the author has too many doubts.
     pub(crate) has_lacked_space: bool,
 }
 
@@ -144,7 +148,7 @@ struct Writing {
 impl Writing {
     fn new(state: &State, mut author: Author) -> Writing {
         // Under the same id, one dot of a retry would pass for the first attempt, and cancel the others.
-        if author.is_retry && !planted(Bug::RetryKeepsRequestId) && !planted(Bug::RetryJoinsTally) {
+        if author.is_retry && !planted(Bug::RetryKeepsRequestId) && !planted(Bug::RetryJoinsActorCount) {
             author.request = author.request.inverted();
         }
         let is_own_doubt = |(dot, payload, item): &(Dot, &Payload, &Item)| {
@@ -170,11 +174,11 @@ impl Writing {
     }
 
     fn remove(&mut self, name: &Bytes, items: &mut Named) {
-        let tallies: Vec<Sum> = items.iter().filter_map(|(_, payload)| tally_of(payload)).collect();
-        let is_renewed = |seen: Sum| tallies.iter().any(|tally| tally.start == seen.start);
+        let actor_counts: Vec<Sum> = items.iter().filter_map(|(_, payload)| actor_count_of(payload)).collect();
+        let is_renewed = |seen: Sum| actor_counts.iter().any(|actor_count| actor_count.start == seen.start);
         items.retain(|(_, payload)| matches!(part_of(payload), Some(Part::Baseline(seen)) if !is_renewed(seen)));
-        for tally in tallies.into_iter().filter(|_| !planted(Bug::NoBaseline)) {
-            items.push(self.mint(name, Part::Baseline(tally), Bytes::new(), None));
+        for actor_count in actor_counts.into_iter().filter(|_| !planted(Bug::NoBaseline)) {
+            items.push(self.mint(name, Part::Baseline(actor_count), Bytes::new(), None));
         }
     }
 
@@ -199,7 +203,7 @@ impl Writing {
         let kept: Named = items.extract_if(.., |(_, payload)| payload.time().is_some() || is_equal(payload)).collect();
         self.remove(name, items);
         if self.author.actor == LEADER {
-            items.push(self.mint_tally(name, None, count, expires_ms));
+            items.push(self.mint_actor_count(name, None, count, expires_ms));
         } else if !kept.iter().any(|(_, payload)| is_equal(payload)) {
             let part = Part::Doubt { amount: count, at: self.author.doubting.now };
             let item = Item { name: name.clone(), update_hash: IMPORTED, part };
@@ -208,21 +212,27 @@ impl Writing {
         items.extend(kept);
     }
 
-    /// Moves the author's old doubts into its tally, and adds `amount` if there is one.
+    /// Moves the author's old doubts into its per-actor count, and adds `amount` if there is one.
     fn add(&mut self, name: &Bytes, items: &mut Named, amount: Option<i64>) {
-        let own = items.iter().find(|(dot, payload)| self.may_continue(*dot) && tally_of(payload).is_some()).cloned();
+        let own =
+            items.iter().find(|(dot, payload)| self.may_continue(*dot) && actor_count_of(payload).is_some()).cloned();
         let shares = items.iter().filter(|(_, payload)| is_share(payload));
         let latest = shares.map(|(_, payload)| payload.lives_until()).max().map(expiry);
         let known = own.as_ref().map(|(_, payload)| payload.expires_ms).or(latest);
         let expires_ms = known.filter(|_| !planted(Bug::ExpirySlides)).unwrap_or(self.author.expires_ms);
 
         let joined = self.take_old_doubts(items, expires_ms);
-        let doubts = amount.is_some() && self.author.is_retry && !planted(Bug::RetryJoinsTally);
+        let doubts = amount.is_some() && self.author.is_retry && !planted(Bug::RetryJoinsActorCount);
         let is_doubt = doubts && self.doubts < DOUBTS_MAX;
-        let joined = joined.or((is_doubt && needs_tally(items, expires_ms)).then_some(0));
+        let joined = joined.or((is_doubt && needs_actor_count(items, expires_ms)).then_some(0));
         if let Some(more) = joined.into_iter().chain(amount.filter(|_| !is_doubt)).reduce(i64::wrapping_add) {
             items.retain(|item| Some(item) != own.as_ref());
-            items.push(self.mint_tally(name, own.and_then(|(_, payload)| tally_of(&payload)), more, expires_ms));
+            items.push(self.mint_actor_count(
+                name,
+                own.and_then(|(_, payload)| actor_count_of(&payload)),
+                more,
+                expires_ms,
+            ));
         }
         if let Some(amount) = amount.filter(|_| is_doubt) {
             items.push(self.mint(name, Part::Doubt { amount, at: self.author.doubting.now }, Bytes::new(), expires_ms));
@@ -232,20 +242,20 @@ impl Writing {
         self.has_lacked_space |= doubts && !is_doubt;
     }
 
-    /// A tally ends with its epoch, because only within an epoch does a node know whether it is over.
+    /// A per-actor count ends with its epoch, because only within an epoch does a node know whether it is over.
     fn may_continue(&self, dot: Dot) -> bool {
         dot.actor == self.author.actor
-            || (planted(Bug::TallyOutlivesEpoch) && dot.actor.incarnation == self.author.actor.incarnation)
+            || (planted(Bug::ActorCountOutlivesEpoch) && dot.actor.incarnation == self.author.actor.incarnation)
     }
 
-    /// The amount of a doubt that may join the author's tally. Two nodes must not take the same one.
+    /// The amount of a doubt that may join the author's per-actor count. Two nodes must not take the same one.
     fn old_doubt(&self, dot: Dot, payload: &Payload) -> Option<i64> {
         let Part::Doubt { amount, at } = part_of(payload)? else { return None };
         let is_own = dot.actor == self.author.actor || planted(Bug::ForeignDoubtsJoin);
         (is_own && at < self.author.doubting.old_before && !self.author.doubting.is_moving).then_some(amount)
     }
 
-    /// The counters with several such doubts. A single one is no larger than the tally that it would become.
+    /// The counters with several such doubts. A single one is no larger than the per-actor count that it would become.
     fn names_with_old_doubts<'a>(&self, state: &'a State) -> BTreeSet<&'a Bytes> {
         let old = items(state).filter(|(dot, payload, _)| self.old_doubt(*dot, payload).is_some());
         let mut seen = BTreeSet::new();
@@ -258,12 +268,13 @@ impl Writing {
         items.extract_if(.., |item| amount(item).is_some()).filter_map(|item| amount(&item)).reduce(i64::wrapping_add)
     }
 
-    /// Covers the baselines of the author's tallies that are over, and leaves a receipt if nothing else is new.
+    /// Covers the baselines of the author's per-actor counts that are over, and leaves a receipt if
+    /// nothing else is new.
     fn finish(&mut self, state: &mut State, before: &State) {
-        let running: BTreeSet<Dot> = state.dots().filter_map(|(_, p)| tally_of(p)).map(|sum| sum.start).collect();
+        let running: BTreeSet<Dot> = state.dots().filter_map(|(_, p)| actor_count_of(p)).map(|sum| sum.start).collect();
         state.retain(|dot, payload| {
             let Some(Part::Baseline(seen)) = part_of(payload) else { return true };
-            // Only the writer of a tally knows that it is over.
+            // Only the writer of a per-actor count knows that it is over.
             let knows =
                 seen.start.actor == self.author.actor || (planted(Bug::BaselineCoveredByAnyone) && before.knows(dot));
             running.contains(&seen.start) || !knows
@@ -280,11 +291,17 @@ impl Writing {
         (self.next_dot(), payload(self.author.request, item, value, expires_ms))
     }
 
-    fn mint_tally(&mut self, name: &Bytes, so_far: Option<Sum>, more: i64, expires_ms: Option<u64>) -> (Dot, Payload) {
+    fn mint_actor_count(
+        &mut self,
+        name: &Bytes,
+        so_far: Option<Sum>,
+        more: i64,
+        expires_ms: Option<u64>,
+    ) -> (Dot, Payload) {
         let next = Dot { actor: self.author.actor, counter: self.counter + 1 };
         let (start, total) = so_far.map_or((next, 0), |sum| (sum.start, sum.total));
-        let tally = Part::Tally(Sum { start, upto: next.counter, total: total.wrapping_add(more) });
-        self.mint(name, tally, Bytes::new(), expires_ms)
+        let actor_count = Part::Tally(Sum { start, upto: next.counter, total: total.wrapping_add(more) });
+        self.mint(name, actor_count, Bytes::new(), expires_ms)
     }
 
     fn next_dot(&mut self) -> Dot {
@@ -293,19 +310,21 @@ impl Writing {
     }
 }
 
-/// Whether a counter has several doubts and no tally. Reaping combines doubts only with a tally, and those of a writer
-/// that has restarted never become one.
-fn needs_tally(items: &Named, expires_ms: Option<u64>) -> bool {
+/// Whether a counter has several doubts and no per-actor count. Reaping combines doubts only with a
+/// per-actor count, and those of a writer that has restarted never become one.
+fn needs_actor_count(items: &Named, expires_ms: Option<u64>) -> bool {
     let shares = || items.iter().map(|(_, payload)| payload).filter(|p| is_share(p) && p.expires_ms == expires_ms);
-    shares().count() >= LONE_DOUBTS_MAX && shares().all(|p| tally_of(p).is_none()) && !planted(Bug::DoubtsGetNoTally)
+    shares().count() >= LONE_DOUBTS_MAX
+        && shares().all(|p| actor_count_of(p).is_none())
+        && !planted(Bug::DoubtsGetNoActorCount)
 }
 
 fn is_share(payload: &Payload) -> bool {
     matches!(part_of(payload), Some(Part::Tally(_) | Part::Doubt { .. }))
 }
 
-/// Merges may have made a map too large, so only growth is refused. Tallies do not count, or crashes could block a
-/// counter.
+/// Merges may have made a map too large, so only growth is refused. Per-actor counts are exempt, or
+/// crashes could block a counter.
 fn check_size(before: &State, after: &State, wall_ms: u64, limits: &Limits) -> Result<(), Refusal> {
     let (names_max, bytes_max) = (limits.names_max, u64::from(limits.value_bytes_max));
     if after.dots().count() <= names_max as usize && after.size() as u64 <= bytes_max {

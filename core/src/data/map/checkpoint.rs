@@ -12,7 +12,7 @@ use crate::base::codec::Reader;
 use crate::base::id::{Incarnation, RequestId};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Item, Part, State, put_actor, read_actor};
 
-/// No node has a boot 0, and combined tallies have the number 0.
+/// No node has a boot 0, and combined counts have the number 0.
 const EPOCH: Epoch = Epoch { boot: 0, number: 1 };
 
 /// Gives `state` a new checkpoint. `old` covers what the map knew `reapAfter` ago.

@@ -1,5 +1,5 @@
 //! What reaping leaves of a map, and when that is worth a round. Each crash, move or spell as a fallback leaves a
-//! tally behind, and a round combines them. See `docs/design.md`, Combining tallies.
+//! per-actor count behind, and a round combines them. See `docs/design.md`, Map compaction.
 //!
 //! Invariant: the result depends only on the granted state and time, so all readers write the same dots.
 
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::{Baselines, checkpoint, expiry, items, payload, tally_of};
+use super::{Baselines, actor_count_of, checkpoint, expiry, items, payload};
 use crate::base::id::{Incarnation, RequestId};
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Item, Part, Payload, State, Sum};
@@ -20,7 +20,7 @@ const GARBAGE_FREE: usize = 8;
 type Groups<'a> = BTreeMap<(&'a Bytes, u64), Vec<(Dot, &'a Payload)>>;
 
 /// From when on a map is worth a round, by the wall clock: when nothing lives, an item has expired, a doubt can join a
-/// tally, or much is useless. `garbage_max`: so many useless dots and writers are always enough.
+/// per-actor count, or much is useless. `garbage_max`: so many useless dots and writers are always enough.
 pub(crate) fn ripe_at(state: &State, garbage_max: usize) -> Option<u64> {
     let baselines = Baselines::of(state);
     let lives = || state.dots().map(|(_, payload)| baselines.lives_until(payload)).filter(|until_ms| *until_ms > 0);
@@ -28,12 +28,12 @@ pub(crate) fn ripe_at(state: &State, garbage_max: usize) -> Option<u64> {
     let (mut useful, writers) = (lives().count(), writers_with_dots(state).len());
     let mut garbage = state.dots().count() - useful + state.writer_count() - writers;
     for shares in groups(state, &baselines).into_values() {
-        let tallies = shares.iter().filter(|(_, payload)| tally_of(payload).is_some()).count();
-        if (1..shares.len()).contains(&tallies) {
+        let actor_counts = shares.iter().filter(|(_, payload)| actor_count_of(payload).is_some()).count();
+        if (1..shares.len()).contains(&actor_counts) {
             return Some(0);
         }
-        // A further tally usually takes its writer with it.
-        let surplus = tallies.saturating_sub(1);
+        // A further per-actor count usually takes its writer with it.
+        let surplus = actor_counts.saturating_sub(1);
         (useful, garbage) = (useful - surplus, garbage + 2 * surplus);
     }
     if is_wasteful(garbage, useful, garbage_max) { Some(0) } else { expiry(first_end_ms) }
@@ -51,7 +51,7 @@ pub(crate) fn is_worth_a_pause(state: &State, old: &Context, least: usize) -> bo
     let is_idle = |dot: Dot| old.covers(Dot { counter: state.top(dot.actor), ..dot });
     let mut useful = state.dots().filter(|(_, payload)| baselines.lives_until(payload) > 0).count();
     for shares in groups(state, &baselines).into_values() {
-        if shares.iter().any(|(_, payload)| tally_of(payload).is_some()) {
+        if shares.iter().any(|(_, payload)| actor_count_of(payload).is_some()) {
             useful -= shares.iter().filter(|(dot, _)| is_idle(*dot)).count().saturating_sub(1);
         }
     }
@@ -90,15 +90,15 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
     // Expired counters take their dots too, or two rounds could give one dot to different counters.
     for ((name, until_ms), mut shares) in groups(state, &baselines) {
         if let Some(old) = old.as_ref().filter(|_| !planted(Bug::YoungDoubtsCombined)) {
-            shares.retain(|(dot, payload)| tally_of(payload).is_some() || old.covers(*dot));
+            shares.retain(|(dot, payload)| actor_count_of(payload).is_some() || old.covers(*dot));
         }
-        // A remove between grant and drop leaves a baseline for this tally, and so kills the new one.
-        let Some(first) = shares.iter().find_map(|(_, payload)| tally_of(payload)) else { continue };
+        // A remove between grant and drop leaves a baseline for this per-actor count, and so kills the new one.
+        let Some(first) = shares.iter().find_map(|(_, payload)| actor_count_of(payload)) else { continue };
         if shares.len() == 1 && !baselines.0.contains_key(&first.start) {
             continue;
         }
         let dot = Dot { actor, counter: next.top(actor) + 1 };
-        let start = if planted(Bug::CombinedTallyStartsAnew) { dot } else { first.start };
+        let start = if planted(Bug::CombinedActorCountStartsAnew) { dot } else { first.start };
         let total =
             shares.iter().filter_map(|(_, payload)| baselines.share(payload.item()?)).fold(0, i64::wrapping_add);
         let item = Item { name: name.clone(), update_hash: 0, part: Part::Tally(Sum { start, total, ..first }) };

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{items, tally_of};
+use super::{actor_count_of, items};
 use crate::base::id::RequestId;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Dot, Item, Part, Payload, State};
@@ -33,7 +33,8 @@ pub(super) fn cancelled(state: &State, noted: &[RequestId]) -> BTreeSet<Dot> {
     if open.is_empty() {
         return BTreeSet::new();
     }
-    let proofs = state.dots().filter(|(_, payload)| !planted(Bug::RetryKeepsRequestId) || tally_of(payload).is_some());
+    let proofs =
+        state.dots().filter(|(_, payload)| !planted(Bug::RetryKeepsRequestId) || actor_count_of(payload).is_some());
     let noted = noted.iter().filter(|_| !planted(Bug::NotesCancelNothing));
     for request in proofs.map(|(_, payload)| &payload.request).chain(noted) {
         open.remove(request);

@@ -174,7 +174,7 @@ proptest! {
     }
 
     #[test]
-    fn reaping_changes_no_read_and_ends_with_one_tally_for_each_counter(steps in steps()) {
+    fn reaping_changes_no_read_and_ends_with_one_actor_count_for_each_counter(steps in steps()) {
         let [a, b, c] = run(&steps).map(|replica| replica.state);
         let mut state = join(&join(&a, &b), &c);
         for _ in 0..3 {
@@ -189,7 +189,8 @@ proptest! {
             state = next;
         }
         prop_assert!(state.is_empty() || ripe_at(&state, 1).is_none());
-        let names: Vec<&Bytes> = items(&state).filter(|(_, p, _)| tally_of(p).is_some()).map(|(.., i)| &i.name).collect();
+        let names: Vec<&Bytes> =
+            items(&state).filter(|(_, p, _)| actor_count_of(p).is_some()).map(|(.., i)| &i.name).collect();
         prop_assert_eq!(names.len(), BTreeSet::from_iter(&names).len());
     }
 
@@ -233,7 +234,7 @@ fn a_retry_counts_at_once_and_gives_way_to_its_first_attempt_or_its_twin() {
 }
 
 #[test]
-fn doubts_are_limited_and_join_the_tally_when_they_are_old() {
+fn doubts_are_limited_and_join_the_actor_count_when_they_are_old() {
     let (mut state, add) = (State::default(), one("", Edit::Add(1)));
     for request in 0..DOUBTS_MAX + 10 {
         let retry = Author { is_retry: true, ..author(0, 0, request as u128) };

@@ -95,7 +95,7 @@ impl Layout {
         Ok(next)
     }
 
-    /// Refuses a copy whose tallies would count beside those into which another copy has combined them.
+    /// Refuses a copy whose per-actor counts would count beside those into which another copy has combined them.
     fn check_ages(&self, nodes: &[Restored]) -> Result<(), String> {
         let mut copies: Vec<&Restored> = nodes.iter().filter(|node| node.from.is_some()).collect();
         if copies.iter().all(|a| copies.iter().all(|b| a.fits(b))) {

@@ -60,7 +60,7 @@ impl BusyMaps {
         self.watches.remove(key);
     }
 
-    /// Lets such a map be due again. A round that fails ends tallies and so makes the map larger. Where rounds
+    /// Lets such a map be due again. A round that fails ends per-actor counts and so makes the map larger. Where rounds
     /// always fail, they must therefore become rare.
     pub(super) fn put_back(&mut self, key: Key, age: Time, again_ms: u64, has_failed: bool) {
         if let Some(watch) = self.watches.get_mut(&key) {

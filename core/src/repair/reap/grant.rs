@@ -147,7 +147,8 @@ impl Reaping {
         Ok(PauseReport::Idle(entry.map_or(0, |entry| entry.description.item_hash)))
     }
 
-    /// Ends this node's tallies in a map that it grants. If it continued one that was combined, that would count twice.
+    /// Ends this node's per-actor counts in a map that it grants. If it continued one that was
+    /// combined, that would count twice.
     fn end_epochs(&mut self, replica: &mut Replica, key: &Key) -> Result<(), StoreError> {
         if !planted(Bug::GrantKeepsFallbackEpoch) {
             replica.minting.fallback.end(key);

@@ -166,7 +166,8 @@ impl Reaping {
         self.refusals.awaited.take_if(|(awaited, _)| *awaited <= mark);
     }
 
-    /// This node forgets writers of the map `key`. A copy of a disk from before that round may have their tallies.
+    /// This node forgets writers of the map `key`. A copy of a disk from before that round may have
+    /// their per-actor counts.
     pub(super) fn raise_restore_floor(&mut self, store: &mut dyn Store, key: &Key) {
         let granted = self.grants.oldest_stamp(key);
         if granted > self.restore_floor {

@@ -91,7 +91,7 @@ proptest! {
     }
 
     #[test]
-    fn a_map_of_fields_and_tallies_is_marked_exactly_if_the_backlog_keeps_it(state in maps()) {
+    fn a_map_of_fields_and_actor_counts_is_marked_exactly_if_the_backlog_keeps_it(state in maps()) {
         let (is_marked, is_kept) = judge(&Key::map("b", "k"), &state, Mode::Leaderless);
         let is_rare = |part| matches!(part, Part::Baseline(_) | Part::Doubt { .. });
         let has_rare = state.dots().any(|(_, payload)| is_rare(payload.item().unwrap().part));

@@ -30,11 +30,12 @@ pub enum Event {
     RetryRecognised,
     /// A retried update found no earlier attempt, so its increments are doubts.
     DoubtAdded,
-    /// A retried increment went into a tally, because this node has too many doubts in the map. It may count twice.
+    /// A retried increment went into a per-actor count, because this node has too many doubts in the
+    /// map. It may count twice.
     DoubtsFull,
     /// So many doubts were cancelled, because their increments count elsewhere.
     DoubtsSettled(u32),
-    /// Reaping has combined the tallies of a map.
+    /// Reaping has combined the per-actor counts of a map.
     TalliesCombined,
     /// The pause of a busy map has ended before its round.
     TidyingFailed,

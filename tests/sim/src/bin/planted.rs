@@ -139,11 +139,11 @@ const MAPS: [(Bug, Invariant); 13] = [
     (Bug::TimedHidesPlain, Invariant::ChangesStay),
     (Bug::MergeByFloors, Invariant::RemovedForGood),
     (Bug::MergeKeepsOneField, Invariant::ChangesStay),
-    (Bug::TallyOutlivesEpoch, Invariant::ChangesStay),
+    (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay),
     (Bug::NoBaseline, Invariant::RemovedForGood),
     (Bug::BaselineCoveredByAnyone, Invariant::RemovedForGood),
     (Bug::ExpirySlides, Invariant::ExpiriesAreKept),
-    (Bug::RetryJoinsTally, Invariant::CountedOnce),
+    (Bug::RetryJoinsActorCount, Invariant::CountedOnce),
     (Bug::RetryKeepsRequestId, Invariant::ChangesStay),
     (Bug::CombinedDotPerReader, Invariant::CountedOnce),
 ];
@@ -183,7 +183,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 42] = [
     (Bug::FullFollowerRefusesAll, Invariant::EveryRequestEnds, "full_disks_get_a_new_leader"),
     (Bug::FullFollowerRefusesWriteBack, Invariant::EveryRequestEnds, "only_the_leader_has_space_for_a_put"),
     (Bug::BusyMapNeverCompacted, Invariant::RecordsStaySmall, "a_busy_map_goes_through_rollouts"),
-    (Bug::DoubtsGetNoTally, Invariant::RecordsStaySmall, "only_retries_count_between_rollouts"),
+    (Bug::DoubtsGetNoActorCount, Invariant::RecordsStaySmall, "only_retries_count_between_rollouts"),
     (Bug::YoungDoubtsCombined, Invariant::CountedOnce, "a_busy_map_has_a_young_doubt"),
     (Bug::FinalRetriesUnnoted, Invariant::CountedOnce, "a_first_attempt_reaches_a_fallback_after_the_round"),
     (Bug::BusyMapRemoved, Invariant::RetriesAreRecognised, "a_busy_map_is_empty_for_a_moment"),
@@ -207,7 +207,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 42] = [
     (Bug::GrantWithoutSettling, Invariant::CountedOnce, "a_move_brings_the_note_after_the_doubt"),
     (Bug::GrantKeepsEpoch, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
     (Bug::GrantKeepsFallbackEpoch, Invariant::CountedOnce, "a_fallback_counts_between_grant_and_drop"),
-    (Bug::CombinedTallyStartsAnew, Invariant::RemovedForGood, "a_reader_removes_between_grant_and_drop"),
+    (Bug::CombinedActorCountStartsAnew, Invariant::RemovedForGood, "a_reader_removes_between_grant_and_drop"),
     (Bug::CombiningForgetsWriters, Invariant::CountedOnce, "a_reader_counts_between_grant_and_drop"),
     (Bug::ForgetsWritersWithDots, Invariant::RemovedForGood, "a_reader_misses_the_end_of_a_baseline"),
 ];
@@ -245,7 +245,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::NotesEndWithTheirWriter, Invariant::RetriesAreRecognised, 2),
     (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 12),
     (Bug::StrangersPileUp, Invariant::RecordsStaySmall, 26),
-    (Bug::TallyOutlivesEpoch, Invariant::ChangesStay, 150),
+    (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 150),
 ];
 
 fn all() -> impl Iterator<Item = (Bug, Invariant)> {

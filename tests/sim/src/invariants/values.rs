@@ -1,9 +1,9 @@
 //! The oracle for maps and for last write wins, in clusters without a leader.
 //! Source: docs/values.md, which states the promises.
 //!
-//! It knows nothing of tallies, baselines or settling. It records which attempts of which writes a state has merged
-//! (`story`), and compares what a read of that state shows with what these allow (`shown`). It does so for every
-//! state that a node stores, for every read, and at the end. New attempts are checked in `attempts`.
+//! It knows nothing of per-actor counts, baselines or settling. It records which attempts of which writes a state
+//! has merged (`story`), and compares what a read of that state shows with what these allow (`shown`). It does so
+//! for every state that a node stores, for every read, and at the end. New attempts are checked in `attempts`.
 
 use std::collections::BTreeMap;
 
@@ -271,7 +271,7 @@ fn is_heard(node: usize, facts: &Facts) -> bool {
     facts.layout.member(incarnation(node)).is_some() && !facts.is_lost(node)
 }
 
-/// Whether a remove has seen a part of a tally that has gone on since.
+/// Whether a remove has seen a part of a per-actor count that has gone on since.
 fn uses_baseline(state: &State) -> bool {
     let parts = || state.dots().filter_map(|(_, payload)| Some(&payload.item()?.part));
     parts().any(|part| {

@@ -100,7 +100,7 @@ pub fn haunt(rng: &mut SmallRng, message: &Message, delays: &mut Vec<u64>) {
     }
 }
 
-/// Loses many of the orders to reap. Some readers then combine their tallies, while others go on writing.
+/// Loses many of the orders to reap. Some readers then combine their per-actor counts, while others go on writing.
 pub fn lose_drops(rng: &mut SmallRng, message: &Message, delays: &mut Vec<u64>) {
     if matches!(message, Message::Reap(Reap::Drop(_))) && rng.random_range(0..3) == 0 {
         delays.clear();

@@ -1,5 +1,5 @@
 //! Finds new attempts in the states that nodes store and send, and checks what each of them wrote: its expiry, whether
-//! its value has a time, and which doubts it has moved into a tally.
+//! its value has a time, and which doubts it has moved into a per-actor count.
 //! Source: docs/values.md.
 
 use driftkv_core::causality::{Dot, Kind, Part, Payload, State};
@@ -35,7 +35,7 @@ impl Story {
         let saw = self.seen_by(&state.context());
         if !is_node(last.actor.incarnation) {
             counts.checkpoints += usize::from(payload.value.is_none());
-            // Reaping has combined tallies or written a checkpoint, which is no attempt of any write.
+            // Reaping has combined counts or written a checkpoint, which is no attempt of any write.
             self.merged.insert(Dot { counter: 0, ..last }, saw);
             return None;
         }
@@ -128,7 +128,7 @@ impl Story {
         Some((Invariant::ExpiriesAreKept, what))
     }
 
-    /// Notes the retries of the same writer whose amounts are now in its tally. They must be old enough.
+    /// Notes the retries of the same writer whose amounts are now in its per-actor count. They must be old enough.
     fn note_joined(
         &mut self,
         attempt: &Attempt,
@@ -141,8 +141,8 @@ impl Story {
             for other in self.attempts.iter_mut().filter(|other| other.is_retry && other.dot.actor == attempt.dot.actor)
             {
                 let write = &self.writes[other.write];
-                let is_in_tally = write.digit(name).is_some_and(|digit| sum.total / amount(name, digit) % 4 > 0);
-                if is_in_tally && !std::mem::replace(&mut other.has_joined, true) {
+                let is_in_actor_count = write.digit(name).is_some_and(|digit| sum.total / amount(name, digit) % 4 > 0);
+                if is_in_actor_count && !std::mem::replace(&mut other.has_joined, true) {
                     counts.joined += 1;
                     if other.clock.until(attempt.clock) < reap_after_ms {
                         return Some((Invariant::CountedOnce, format!("write {} joins a tally early", write.number())));

@@ -15,11 +15,11 @@ pub struct ValueCounts {
     pub doubts: usize,
     /// Doubts that a replica covered in settling.
     pub settled: usize,
-    /// Doubts that their writer moved into its tally.
+    /// Doubts that their writer moved into its per-actor count.
     pub joined: usize,
-    /// Stored states in which a baseline took away a part of a tally.
+    /// Stored states in which a baseline took away a part of a per-actor count.
     pub baselines_in_use: usize,
-    /// Records whose tallies were combined.
+    /// Records whose per-actor counts were combined.
     pub combined: usize,
     /// Busy maps that were paused and got a checkpoint.
     pub checkpoints: usize,

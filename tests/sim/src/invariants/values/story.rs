@@ -128,7 +128,7 @@ pub(super) struct Attempt {
     pub is_retry: bool,
     /// Whether its values have a time.
     pub is_timed: bool,
-    /// Whether it was a retry, and its writer has later moved its amount into a tally.
+    /// Whether it was a retry, and its writer has later moved its amount into a per-actor count.
     pub has_joined: bool,
     /// Whether it came after the hold of a backup that was restored. The copy of its node may then lack it.
     pub is_after_hold: bool,

@@ -278,7 +278,7 @@ fn a_reader_removes_between_grant_and_drop(stage: &mut Stage) {
     stage.change(2, Wish::Remove);
 }
 
-/// The fallback gets its own tally back in a hint, from a reader that has not combined it yet.
+/// The fallback gets its own per-actor count back in a hint, from a reader that has not combined it yet.
 fn a_fallback_counts_between_grant_and_drop(stage: &mut Stage) {
     let ([early, other, late], fallback) = stage.roles();
     cut_off(stage, fallback);
@@ -292,7 +292,7 @@ fn a_fallback_counts_between_grant_and_drop(stage: &mut Stage) {
     stage.change(fallback, Wish::Add);
 }
 
-/// The baseline must not come back, because the combined tally has subtracted it already.
+/// The baseline must not come back, because the combined count has subtracted it already.
 fn a_reader_misses_the_end_of_a_baseline(stage: &mut Stage) {
     stage.change(0, Wish::Add);
     cut_off(stage, 0);

@@ -193,7 +193,7 @@ impl Stage {
         self.world.stored(&self.map).into_iter().find(|(of, _)| *of == node).map(|(_, state)| state).unwrap_or_default()
     }
 
-    /// Whether an owner has a tally that reaping has combined.
+    /// Whether an owner has a per-actor count that reaping has combined.
     pub fn has_combined(&self, node: usize) -> bool {
         self.state(node).dots().any(|(dot, payload)| !is_node(dot.actor.incarnation) && payload.value.is_some())
     }

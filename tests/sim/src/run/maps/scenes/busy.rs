@@ -37,7 +37,7 @@ pub fn a_busy_map_goes_through_rollouts(stage: &mut Stage) {
     stage.expect(Invariant::CountedOnce, is_exact, "the counts are exact");
 }
 
-/// Some clients mark every request as a retry. No writer lives long enough to move its doubt into a tally.
+/// Some clients mark every request as a retry. No writer lives long enough to move its doubt into a per-actor count.
 pub fn only_retries_count_between_rollouts(stage: &mut Stage) {
     for node in (0..3).cycle().take(12) {
         stage.world.stop(node);

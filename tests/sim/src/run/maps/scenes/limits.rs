@@ -45,7 +45,7 @@ pub fn a_merged_map_is_imported(stage: &mut Stage) {
     }
 }
 
-/// The old copy has a tally whose writer the others have forgotten.
+/// The old copy has a per-actor count whose writer the others have forgotten.
 pub fn copies_of_different_ages_are_restored(stage: &mut Stage) {
     stage.change(0, Wish::Add);
     stage.change(1, Wish::Add);
