@@ -363,7 +363,7 @@ impl Node {
     ) -> Result<(), StoreError> {
         request.follow_bucket(&self.shared.settings.buckets);
         if request.is_retry() && !planted(Bug::RetryRefusedForCertain) {
-            self.shared.outbox.doubt(token);
+            self.shared.outbox.mark_outcome_unknown(token);
         }
         if self.shared.is_stopping {
             self.shared.outbox.reply(Hold::Now, token, Err(Failure::ShuttingDown { maybe_applied: false }));

@@ -98,15 +98,15 @@ pub(crate) fn encode_outcome(outcome: &Result<Reply, Failure>) -> Bytes {
     encode_with(outcome, false)
 }
 
-/// The flag of a refusal says that it is in doubt. Where a refusal has its text, a success has the nodes that took part.
-/// Older releases ignore both.
-fn encode_with(outcome: &Result<Reply, Failure>, is_in_doubt: bool) -> Bytes {
+/// The flag of a refusal says that the outcome is unknown. Where a refusal has its text, a success has
+/// the nodes that took part. Older releases ignore both.
+fn encode_with(outcome: &Result<Reply, Failure>, is_outcome_unknown: bool) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u8(VERSION);
     let mut counts = |kind: u8, numbers: [u64; 3], flag: bool, text: &str| {
         out.put_u8(kind);
         numbers.iter().for_each(|n| out.put_u64(*n));
-        out.put_u8(u8::from(flag || is_in_doubt));
+        out.put_u8(u8::from(flag || is_outcome_unknown));
         match outcome {
             Ok(reply) => put_nodes(&mut out, &reply.achieved().nodes),
             Err(_) => put_bytes(&mut out, text.as_bytes()),
@@ -284,7 +284,7 @@ pub fn decode_forwarded_outcome(bytes: Bytes) -> Result<Result<Reply, Failure>, 
         }
         _ => return Err(Malformed("unknown outcome")),
     };
-    Ok(Err(if flag { failure.in_doubt() } else { failure }))
+    Ok(Err(if flag { failure.with_unknown_outcome() } else { failure }))
 }
 
 #[cfg(test)]

@@ -45,7 +45,7 @@ pub(crate) struct Outbox {
     last_op: u64,
     effects: Vec<(Hold, Effect)>,
     /// The clients that wait for a put of which an earlier attempt may have been applied.
-    in_doubt: BTreeSet<u64>,
+    unknown_outcomes: BTreeSet<u64>,
 }
 
 impl Outbox {
@@ -62,7 +62,7 @@ impl Outbox {
             process,
             last_op: u64::from(process.boot) << 40,
             effects: Vec::new(),
-            in_doubt: BTreeSet::new(),
+            unknown_outcomes: BTreeSet::new(),
         }
     }
 
@@ -82,12 +82,12 @@ impl Outbox {
     }
 
     /// An attempt of this client's put has an unknown outcome. Whatever fails later will say so.
-    pub(crate) fn doubt(&mut self, token: u64) {
-        self.in_doubt.insert(token);
+    pub(crate) fn mark_outcome_unknown(&mut self, token: u64) {
+        self.unknown_outcomes.insert(token);
     }
 
     pub(crate) fn reply(&mut self, hold: Hold, token: u64, outcome: Result<Reply, Failure>) {
-        let outcome = if self.in_doubt.remove(&token) { outcome.map_err(Failure::of_retry) } else { outcome };
+        let outcome = if self.unknown_outcomes.remove(&token) { outcome.map_err(Failure::of_retry) } else { outcome };
         self.push(hold, Effect::Reply { token, outcome });
     }
 

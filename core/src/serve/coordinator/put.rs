@@ -174,7 +174,7 @@ impl Node {
         let failure = match earlier {
             Earlier::ThisPut => match self.admission.check_merge(&start.put.key, seen, &local.record.state) {
                 Ok(()) => return self.put_again(store, start, local, seen, evidence.puts),
-                Err(failure) => failure.in_doubt(),
+                Err(failure) => failure.with_unknown_outcome(),
             },
             Earlier::AnotherPut => Failure::RequestIdReused,
             // The retry has been applied, but no state that this node can reach would confirm it.
@@ -183,7 +183,7 @@ impl Node {
                     && !start.is_read_strict
                     && self.covered.has_retry(store, &start.put.key, start.put.request)? =>
             {
-                unsent(&start.put).in_doubt()
+                unsent(&start.put).with_unknown_outcome()
             }
             // It must not delete the value, because a client that found the key missing sends no context either.
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
@@ -350,7 +350,7 @@ impl Node {
         let applied = match applied {
             Ok(applied) => applied,
             Err(failure) => {
-                let failure = if start.put.is_retry { failure.in_doubt() } else { failure };
+                let failure = if start.put.is_retry { failure.with_unknown_outcome() } else { failure };
                 self.shared.respond(start.origin, Hold::Batch, Err(failure));
                 return Ok(());
             }

@@ -47,5 +47,5 @@ pub(super) fn check_write_back(replica: &Replica, task: &Task, local: &State, fo
         [has_news, is_earlier, tombstone_for(replica.shared, &merged).is_some()].into_iter().filter(|is| *is).count();
     let checked = if writes > 0 { replica.admission.log.admit(&task.key, writes * merged.size()) } else { Ok(()) };
     let is_retry = matches!(&task.what, What::Put(put, _) if put.is_retry);
-    checked.map_err(|failure| if is_retry { failure.in_doubt() } else { failure })
+    checked.map_err(|failure| if is_retry { failure.with_unknown_outcome() } else { failure })
 }

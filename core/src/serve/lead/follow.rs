@@ -107,7 +107,7 @@ impl Lead {
             && task.what.is_retry()
             && !planted(Bug::EarlierLeaderForgotten)
         {
-            shared.outbox.doubt(token);
+            shared.outbox.mark_outcome_unknown(token);
         }
         if self.parked.is_empty() {
             self.retry_at = shared.now().plus(AGAIN_MS);

@@ -308,7 +308,7 @@ impl Lead {
                                 &local,
                             )? =>
                     {
-                        Answer::Refused(failure.in_doubt())
+                        Answer::Refused(failure.with_unknown_outcome())
                     }
                     Some(failure) => Answer::Refused(failure),
                 },

@@ -91,7 +91,7 @@ impl Failure {
     /// The same failure for a put that was sent before, with an unknown outcome. Two refusals speak for all
     /// attempts: the id belongs to another put, or the leader has found a conflict that leaves no doubt.
     pub fn of_retry(self) -> Failure {
-        if matches!(self, Failure::RequestIdReused | Failure::Conflict) { self } else { self.in_doubt() }
+        if matches!(self, Failure::RequestIdReused | Failure::Conflict) { self } else { self.with_unknown_outcome() }
     }
 
     /// The same lack of a quorum, which names damage as its cause if `is_damaged`.
@@ -108,7 +108,7 @@ impl Failure {
     }
 
     /// The same failure for a put that may have been applied.
-    pub(crate) fn in_doubt(mut self) -> Failure {
+    pub(crate) fn with_unknown_outcome(mut self) -> Failure {
         match &mut self {
             Failure::QuorumNotReached { maybe_applied, .. }
             | Failure::DeadlineExceeded { maybe_applied, .. }

@@ -77,7 +77,7 @@ impl Lead {
                 replica.shared.respond(
                     task.origin,
                     Hold::Now,
-                    Err(if put.is_retry { failure.in_doubt() } else { failure }),
+                    Err(if put.is_retry { failure.with_unknown_outcome() } else { failure }),
                 );
                 return self.next_task(replica, &task.key);
             }

@@ -119,8 +119,8 @@ impl Story {
             let earlier = self.which(attempt.saw, |other| self.writes[other.write].digit(name).is_some());
             let is_taken =
                 expires_ms > clock.0 && self.which(earlier, |other| other.expires_ms[name] == expires_ms) != 0;
-            let doubtful = self.removed(name, attempt.saw) | self.expired(name, earlier, fastest(facts));
-            let lives = self.each(earlier).any(|(_, other)| self.writes[other.write].attempts & doubtful == 0);
+            let maybe_gone = self.removed(name, attempt.saw) | self.expired(name, earlier, fastest(facts));
+            let lives = self.each(earlier).any(|(_, other)| self.writes[other.write].attempts & maybe_gone == 0);
             is_taken || (is_own && !lives)
         };
         let name = (0..NAMES.len()).find(|name| !is_right(*name))?;
