@@ -237,18 +237,18 @@ pub enum Bug {
     RetryJoinsActorCount,
     /// A retry writes under the id of its first attempt.
     RetryKeepsRequestId,
-    /// Only a first attempt that is still shown cancels a doubt.
+    /// Only a first attempt that is still shown cancels a provisional increment.
     NotesCancelNothing,
-    /// The doubts of two retries both count.
-    TwinDoubtsStay,
+    /// The provisional increments of two retries both count.
+    TwinProvisionalsStay,
     /// A note counts with a state that does not know its dot.
     NoteWithoutItsDot,
     /// A hint is handed over without the notes of what it has covered.
     HandoffWithoutNotes,
     /// A state with counters leaves its coordinator before the sync.
     CountLeavesBeforeSync,
-    /// A writer moves the doubts of others into its per-actor count.
-    ForeignDoubtsJoin,
+    /// A writer moves the provisional increments of others into its per-actor count.
+    ForeignProvisionalsJoin,
     /// An update may name a name twice.
     RemoveAndCountTogether,
     /// A member grants a map without settling it.
@@ -295,8 +295,8 @@ pub enum Bug {
     TimeForEachField,
     /// Each put adds a millisecond to the time that it replaces.
     TimeRunsAhead,
-    /// Old doubts take the space of new ones.
-    OldDoubtsKeepSpace,
+    /// Old provisional increments take the space of new ones.
+    OldProvisionalsKeepSpace,
     /// An imported count has the id of its request.
     ImportNamedByRequest,
     /// An import keeps to the limits of other updates.
@@ -309,10 +309,11 @@ pub enum Bug {
     FullFollowerRefusesWriteBack,
     /// Only a map that pauses by itself is compacted.
     BusyMapNeverCompacted,
-    /// A counter that only retries have touched gets no per-actor count, so reaping never combines its doubts.
-    DoubtsGetNoActorCount,
-    /// The round for a busy map combines young doubts too.
-    YoungDoubtsCombined,
+    /// A counter that only retries have touched gets no per-actor count, so reaping never combines its
+    /// provisional increments.
+    ProvisionalsGetNoActorCount,
+    /// The round for a busy map combines young provisional increments too.
+    YoungProvisionalsCombined,
     /// A member that does not store a map keeps no notes of the retries that a round combines.
     FinalRetriesUnnoted,
     /// The round for a busy map removes its record if nothing lives.

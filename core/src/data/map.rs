@@ -2,10 +2,10 @@
 //! *items*. See `docs/design.md`, Maps. Fields follow the observed-remove set (Bieniusa et al. 2012).
 //!
 //! - A field shows the newest of its live items.
-//! - A counter is the sum of its *shares*. A share is a doubt, or a per-actor count less its baseline.
-//! - `update` says what clients ask for, and `apply` writes it. `settle` cancels the doubts that are resolved.
-//!   `combine` says what reaping leaves of a map, and `checkpoint` marks a busy one.
-//!   `whole` holds a map in one value, for a leader.
+//! - A counter is the sum of its *shares*. A share is a provisional increment, or a per-actor count less its baseline.
+//! - `update` says what clients ask for, and `apply` writes it. `settle` cancels the provisional
+//!   increments that are resolved. `combine` says what reaping leaves of a map, and `checkpoint` marks
+//!   a busy one. `whole` holds a map in one value, for a leader.
 //!
 //! An update goes through these steps:
 //! 1. It arrives as a put whose value is the update, and whose bucket has a hidden prefix (`Key::map`). The node
@@ -32,9 +32,9 @@ use bytes::Bytes;
 
 use crate::base::id::RequestId;
 use crate::data::causality::{Dot, Item, Kind, Part, Payload, State, Sum};
-pub(crate) use apply::{Author, Doubting, Refusal, apply};
-pub(crate) use combine::{expired_by, is_wasteful, is_worth_a_pause, old_doubts, reaped, ripe_at};
-pub(crate) use settle::{doubted, settle};
+pub(crate) use apply::{Author, ProvisionalClock, Refusal, apply};
+pub(crate) use combine::{expired_by, is_wasteful, is_worth_a_pause, old_provisionals, reaped, ripe_at};
+pub(crate) use settle::{awaited_attempts, settle};
 pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, Update};
 pub use whole::led_entries;
 

@@ -38,7 +38,7 @@ use crate::base::store::{Entry, RecordId, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::applied::{self, AppliedPut};
 use crate::data::causality::{Actor, State};
-use crate::data::map::{self, Doubting};
+use crate::data::map::{self, ProvisionalClock};
 use crate::data::part::start_of;
 use crate::data::record::{Encoded, Record};
 use crate::serve::admission::DiskAdmission;
@@ -74,7 +74,7 @@ pub(crate) struct Reaping {
     granted: Vec<bool>,
     /// The age of the backlog at which a member was last seen to block.
     blocked_at: Time,
-    /// The doubts from before this age are old. They stay so when a member goes away later.
+    /// The provisional increments from before this age are old. They stay so when a member goes away later.
     old_before: Time,
     tick_at: Time,
     /// Whether an offer or a round waits for the disk.
@@ -150,11 +150,11 @@ impl Reaping {
         self.restore_floor
     }
 
-    /// The clock of this node's doubts in the map `key`. One is old when all members have been reachable for
-    /// `reap_after_ms` since it was written.
-    pub(crate) fn doubting(&self, shared: &Shared, key: &Key) -> Doubting {
+    /// The clock of this node's provisional increments in the map `key`. One is old when all members
+    /// have been reachable for `reap_after_ms` since it was written.
+    pub(crate) fn provisional_clock(&self, shared: &Shared, key: &Key) -> ProvisionalClock {
         let is_moving = !shared.moving(shared.partition_of(key)).is_empty();
-        Doubting { now: self.backlog.age, old_before: self.old_before, is_moving }
+        ProvisionalClock { now: self.backlog.age, old_before: self.old_before, is_moving }
     }
 
     /// The record of `key`, which lies at `place`, has a new state.
@@ -350,9 +350,9 @@ fn combines(shared: &Shared, key: &Key) -> bool {
 }
 
 fn offer_of(key: Key, hash: u64, state: &State, expires_ms: u64) -> Candidate {
-    // An update has a doubt for each of its counters, and one of them is enough to name it.
+    // An update has a provisional increment for each of its counters, and one of them is enough to name it.
     let mut named = BTreeSet::new();
-    let retries = map::old_doubts(state).filter(|(_, payload)| named.insert(payload.request));
+    let retries = map::old_provisionals(state).filter(|(_, payload)| named.insert(payload.request));
     let retries: Vec<_> = retries.map(|(dot, payload)| AppliedPut::new(dot, payload)).collect();
     Candidate { key, hash, expires_ms, retries: applied::encode(&retries) }
 }

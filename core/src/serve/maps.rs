@@ -5,7 +5,7 @@ use crate::base::config::Limits;
 use crate::base::planted::{Bug, planted};
 use crate::data::applied::value_hash;
 use crate::data::causality::{Actor, Payload, State};
-use crate::data::map::{Author, CHANGES_MAX, COUNT_MAX, Doubting, Refusal, Update, whole};
+use crate::data::map::{Author, CHANGES_MAX, COUNT_MAX, ProvisionalClock, Refusal, Update, whole};
 use crate::placement::chain::{LEVEL, MAP_LEVEL};
 use crate::shared::Shared;
 use crate::shared::effect::{Failure, Intent, Put};
@@ -35,7 +35,13 @@ pub(super) fn update_of(put: &Put) -> Result<Update, Failure> {
 }
 
 /// The author of `put`, if `actor` writes it now. `began_ms`: the wall clock before its read.
-pub(super) fn author(shared: &Shared, put: &Put, actor: Actor, doubting: Doubting, began_ms: u64) -> Author {
+pub(super) fn author(
+    shared: &Shared,
+    put: &Put,
+    actor: Actor,
+    provisional_clock: ProvisionalClock,
+    began_ms: u64,
+) -> Author {
     let (update_hash, wall_ms) = (value_hash(put.value.as_ref()), shared.wall_ms());
     let (request, is_retry, expires_ms) = (put.request, put.is_retry, put.expires_ms(wall_ms));
     Author {
@@ -45,14 +51,14 @@ pub(super) fn author(shared: &Shared, put: &Put, actor: Actor, doubting: Doubtin
         is_retry,
         wall_ms,
         expires_ms,
-        doubting,
+        provisional_clock,
         clock: shared.hybrid_clock(began_ms),
     }
 }
 
 /// What a leader writes over the winner of `state` for the update in `put`.
 pub(super) fn led_payload(shared: &Shared, put: &Put, state: &State) -> Result<Payload, Failure> {
-    let author = author(shared, put, whole::LEADER, Doubting::default(), shared.wall_ms());
+    let author = author(shared, put, whole::LEADER, ProvisionalClock::default(), shared.wall_ms());
     let limits = &shared.settings.cluster.limits;
     whole::updated(state, &update_of(put)?, author, limits).map_err(|refusal| failure(refusal, limits))
 }

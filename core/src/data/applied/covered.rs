@@ -93,8 +93,9 @@ pub(crate) struct Covered {
     swept_at: Time,
     /// The notes written since the last such step.
     added: usize,
-    /// The first attempts of doubts that have no note, with the positions of their keys. A search in vain passes all
-    /// notes of its key, so a busy counter cannot afford one for each doubt in each merge.
+    /// The first attempts of provisional increments that have no note, with the positions of their
+    /// keys. A search in vain passes all notes of its key, so a busy counter cannot afford one for each
+    /// provisional increment in each merge.
     unnoted: BTreeSet<(u64, RequestId)>,
 }
 
@@ -139,11 +140,11 @@ impl Covered {
         }
     }
 
-    /// Covers the doubts of a map whose first attempt `state` shows, or has covered as far as this node remembers.
-    /// Returns how many they were. It must be in the commit that stores `state`.
+    /// Covers the provisional increments of a map whose first attempt `state` shows, or has covered as far
+    /// as this node remembers. Returns how many they were. It must be in the commit that stores `state`.
     pub(crate) fn settle(&mut self, store: &mut dyn Store, key: &Key, state: &mut State) -> Result<u32, StoreError> {
         let mut noted = Vec::new();
-        for request in map::doubted(state) {
+        for request in map::awaited_attempts(state) {
             if self.is_noted(store, key, request)? {
                 noted.extend(self.find_in(store, key, state, request)?.map(|_| request));
             }

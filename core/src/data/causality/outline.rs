@@ -60,7 +60,7 @@ impl<'a> Outline<'a> {
         }
         let living = self.fields + self.actor_counts.len();
         if living != self.values || living + self.receipts < self.dots {
-            // It has a doubt or a baseline.
+            // It has a provisional increment or a baseline.
             return true;
         }
         self.actor_counts.sort_unstable();

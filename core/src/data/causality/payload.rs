@@ -68,7 +68,7 @@ pub enum Part {
     Tally(Sum),
     /// A remove saw so much of a per-actor count.
     Baseline(Sum),
-    /// A retry added an amount, and its first attempt may exist elsewhere.
+    /// A provisional increment: a retry added an amount, and its first attempt may exist elsewhere.
     Doubt {
         /// What it added.
         amount: i64,

@@ -2,9 +2,10 @@
 //!
 //! - A put covers the fields of its name, and adds one with a later time. All fields of an update share that time.
 //! - An increment covers the author's own per-actor count, and adds it again with the new sum. A retry
-//!   adds a doubt instead.
+//!   adds a provisional increment instead.
 //! - A remove covers the field and the shares of its name, and leaves a baseline for each per-actor count.
-//! - An imported count is a doubt whose id is made from its name and amount, so that equal ones cancel each other.
+//! - An imported count is a provisional increment whose id is made from its name and amount, so that
+//!   equal ones cancel each other.
 //!
 //! Invariants: an update leaves at least one item, so that its retry is recognised. A refused one changes nothing.
 
@@ -23,10 +24,11 @@ use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, Dot, HybridClock, Item, Part, Payload, State, Sum};
 
-/// The most young doubts that one writer has in a map. The oldest stay, because real doubles arise when a fault begins.
-pub(super) const DOUBTS_MAX: usize = 256;
-/// A counter with so many doubts and no per-actor count gets an empty one with its next doubt.
-const LONE_DOUBTS_MAX: usize = 3;
+/// The most young provisional increments that one writer has in a map. The oldest stay, because real
+/// doubles arise when a fault begins.
+pub(super) const PROVISIONALS_MAX: usize = 256;
+/// A counter with so many provisional increments and no per-actor count gets an empty one with the next.
+const LONE_PROVISIONALS_MAX: usize = 3;
 /// The `update_hash` of an imported count. No update has it.
 const IMPORTED: u64 = 0;
 
@@ -42,17 +44,17 @@ pub(crate) struct Author {
     pub(crate) wall_ms: u64,
     /// The expiry of new fields and counters.
     pub(crate) expires_ms: Option<u64>,
-    pub(crate) doubting: Doubting,
+    pub(crate) provisional_clock: ProvisionalClock,
     pub(crate) clock: HybridClock,
 }
 
-/// The clock by which a writer knows the age of its doubts.
+/// The clock by which a writer knows the age of its provisional increments.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Doubting {
+pub(crate) struct ProvisionalClock {
     pub(crate) now: Time,
-    /// Repair has had enough time to settle the doubts from before this time.
+    /// Repair has had enough time to settle the provisional increments from before this time.
     pub(crate) old_before: Time,
-    /// Whether the partition moves. The note of a first attempt may then be on its way, so no doubt
+    /// Whether the partition moves. The note of a first attempt may then be on its way, so no provisional increment
     /// joins a per-actor count.
     pub(crate) is_moving: bool,
 }
@@ -61,8 +63,8 @@ pub(crate) struct Doubting {
 #[derive(Debug)]
 pub(crate) struct Applied {
     pub(crate) state: State,
-    pub(crate) has_added_doubts: bool,
-    /// Whether a retry went into a per-actor count, because the author has too many doubts.
+    pub(crate) has_added_provisionals: bool,
+    /// Whether a retry went into a per-actor count, because the author has too many provisional increments.
     pub(crate) has_lacked_space: bool,
 }
 
@@ -86,7 +88,7 @@ type Named = Vec<(Dot, Payload)>;
 pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Limits) -> Result<Applied, Refusal> {
     let (mut state, mut writing) = (before.clone(), Writing::new(before, author));
     let mut named: BTreeMap<&Bytes, Named> = update.changes().iter().map(|change| (&change.name, Vec::new())).collect();
-    let mut piled = if update.grows() { writing.names_with_old_doubts(before) } else { BTreeSet::new() };
+    let mut piled = if update.grows() { writing.names_with_old_provisionals(before) } else { BTreeSet::new() };
     piled.retain(|name| !named.contains_key(name));
     named.extend(piled.iter().map(|name| (*name, Vec::new())));
     let mut stays = BTreeSet::new();
@@ -128,7 +130,11 @@ pub(crate) fn apply(before: &State, update: &Update, author: Author, limits: &Li
         check_size(before, &state, author.wall_ms, &limits)?;
         check_counts(before, &state, author.wall_ms, update)?;
     }
-    Ok(Applied { state, has_added_doubts: writing.has_added_doubts, has_lacked_space: writing.has_lacked_space })
+    Ok(Applied {
+        state,
+        has_added_provisionals: writing.has_added_provisionals,
+        has_lacked_space: writing.has_lacked_space,
+    })
 }
 
 /// An update that is being written.
@@ -139,9 +145,9 @@ struct Writing {
     counter: u64,
     /// The time of the new fields.
     time: u64,
-    /// How many young doubts of retries the author has.
-    doubts: usize,
-    has_added_doubts: bool,
+    /// How many young provisional increments of retries the author has.
+    provisionals: usize,
+    has_added_provisionals: bool,
     has_lacked_space: bool,
 }
 
@@ -151,14 +157,22 @@ impl Writing {
         if author.is_retry && !planted(Bug::RetryKeepsRequestId) && !planted(Bug::RetryJoinsActorCount) {
             author.request = author.request.inverted();
         }
-        let is_own_doubt = |(dot, payload, item): &(Dot, &Payload, &Item)| {
+        let is_own_provisional = |(dot, payload, item): &(Dot, &Payload, &Item)| {
             let Part::Doubt { at, .. } = item.part else { return false };
-            let is_young = at >= author.doubting.old_before || planted(Bug::OldDoubtsKeepSpace);
+            let is_young = at >= author.provisional_clock.old_before || planted(Bug::OldProvisionalsKeepSpace);
             dot.actor == author.actor && is_young && item.update_hash != IMPORTED && payload.lives(author.wall_ms)
         };
-        let (counter, doubts) = (state.top(author.actor), items(state).filter(is_own_doubt).count());
+        let (counter, provisionals) = (state.top(author.actor), items(state).filter(is_own_provisional).count());
         let baselines = Baselines::of(state);
-        Writing { author, baselines, counter, time: 0, doubts, has_added_doubts: false, has_lacked_space: false }
+        Writing {
+            author,
+            baselines,
+            counter,
+            time: 0,
+            provisionals,
+            has_added_provisionals: false,
+            has_lacked_space: false,
+        }
     }
 
     /// Any update covers receipts, and what has expired or is dead.
@@ -205,14 +219,14 @@ impl Writing {
         if self.author.actor == LEADER {
             items.push(self.mint_actor_count(name, None, count, expires_ms));
         } else if !kept.iter().any(|(_, payload)| is_equal(payload)) {
-            let part = Part::Doubt { amount: count, at: self.author.doubting.now };
+            let part = Part::Doubt { amount: count, at: self.author.provisional_clock.now };
             let item = Item { name: name.clone(), update_hash: IMPORTED, part };
             items.push((self.next_dot(), payload(request, item, Bytes::new(), expires_ms)));
         }
         items.extend(kept);
     }
 
-    /// Moves the author's old doubts into its per-actor count, and adds `amount` if there is one.
+    /// Moves the author's old provisional increments into its per-actor count, and adds `amount` if there is one.
     fn add(&mut self, name: &Bytes, items: &mut Named, amount: Option<i64>) {
         let own =
             items.iter().find(|(dot, payload)| self.may_continue(*dot) && actor_count_of(payload).is_some()).cloned();
@@ -221,11 +235,11 @@ impl Writing {
         let known = own.as_ref().map(|(_, payload)| payload.expires_ms).or(latest);
         let expires_ms = known.filter(|_| !planted(Bug::ExpirySlides)).unwrap_or(self.author.expires_ms);
 
-        let joined = self.take_old_doubts(items, expires_ms);
-        let doubts = amount.is_some() && self.author.is_retry && !planted(Bug::RetryJoinsActorCount);
-        let is_doubt = doubts && self.doubts < DOUBTS_MAX;
-        let joined = joined.or((is_doubt && needs_actor_count(items, expires_ms)).then_some(0));
-        if let Some(more) = joined.into_iter().chain(amount.filter(|_| !is_doubt)).reduce(i64::wrapping_add) {
+        let joined = self.take_old_provisionals(items, expires_ms);
+        let provisionals = amount.is_some() && self.author.is_retry && !planted(Bug::RetryJoinsActorCount);
+        let is_provisional = provisionals && self.provisionals < PROVISIONALS_MAX;
+        let joined = joined.or((is_provisional && needs_actor_count(items, expires_ms)).then_some(0));
+        if let Some(more) = joined.into_iter().chain(amount.filter(|_| !is_provisional)).reduce(i64::wrapping_add) {
             items.retain(|item| Some(item) != own.as_ref());
             items.push(self.mint_actor_count(
                 name,
@@ -234,12 +248,17 @@ impl Writing {
                 expires_ms,
             ));
         }
-        if let Some(amount) = amount.filter(|_| is_doubt) {
-            items.push(self.mint(name, Part::Doubt { amount, at: self.author.doubting.now }, Bytes::new(), expires_ms));
-            self.doubts += 1;
+        if let Some(amount) = amount.filter(|_| is_provisional) {
+            items.push(self.mint(
+                name,
+                Part::Doubt { amount, at: self.author.provisional_clock.now },
+                Bytes::new(),
+                expires_ms,
+            ));
+            self.provisionals += 1;
         }
-        self.has_added_doubts |= is_doubt;
-        self.has_lacked_space |= doubts && !is_doubt;
+        self.has_added_provisionals |= is_provisional;
+        self.has_lacked_space |= provisionals && !is_provisional;
     }
 
     /// A per-actor count ends with its epoch, because only within an epoch does a node know whether it is over.
@@ -248,23 +267,26 @@ impl Writing {
             || (planted(Bug::ActorCountOutlivesEpoch) && dot.actor.incarnation == self.author.actor.incarnation)
     }
 
-    /// The amount of a doubt that may join the author's per-actor count. Two nodes must not take the same one.
-    fn old_doubt(&self, dot: Dot, payload: &Payload) -> Option<i64> {
+    /// The amount of a provisional increment that may join the author's per-actor count. Two nodes must
+    /// not take the same one.
+    fn old_provisional(&self, dot: Dot, payload: &Payload) -> Option<i64> {
         let Part::Doubt { amount, at } = part_of(payload)? else { return None };
-        let is_own = dot.actor == self.author.actor || planted(Bug::ForeignDoubtsJoin);
-        (is_own && at < self.author.doubting.old_before && !self.author.doubting.is_moving).then_some(amount)
+        let is_own = dot.actor == self.author.actor || planted(Bug::ForeignProvisionalsJoin);
+        (is_own && at < self.author.provisional_clock.old_before && !self.author.provisional_clock.is_moving)
+            .then_some(amount)
     }
 
-    /// The counters with several such doubts. A single one is no larger than the per-actor count that it would become.
-    fn names_with_old_doubts<'a>(&self, state: &'a State) -> BTreeSet<&'a Bytes> {
-        let old = items(state).filter(|(dot, payload, _)| self.old_doubt(*dot, payload).is_some());
+    /// The counters with several such provisional increments. A single one is no larger than the
+    /// per-actor count that it would become.
+    fn names_with_old_provisionals<'a>(&self, state: &'a State) -> BTreeSet<&'a Bytes> {
+        let old = items(state).filter(|(dot, payload, _)| self.old_provisional(*dot, payload).is_some());
         let mut seen = BTreeSet::new();
         old.map(|(_, _, item)| &item.name).filter(|name| !seen.insert(*name)).collect()
     }
 
     /// Takes out those of this expiry, and returns their sum.
-    fn take_old_doubts(&self, items: &mut Named, expires_ms: Option<u64>) -> Option<i64> {
-        let amount = |(dot, p): &(Dot, Payload)| self.old_doubt(*dot, p).filter(|_| p.expires_ms == expires_ms);
+    fn take_old_provisionals(&self, items: &mut Named, expires_ms: Option<u64>) -> Option<i64> {
+        let amount = |(dot, p): &(Dot, Payload)| self.old_provisional(*dot, p).filter(|_| p.expires_ms == expires_ms);
         items.extract_if(.., |item| amount(item).is_some()).filter_map(|item| amount(&item)).reduce(i64::wrapping_add)
     }
 
@@ -310,13 +332,13 @@ impl Writing {
     }
 }
 
-/// Whether a counter has several doubts and no per-actor count. Reaping combines doubts only with a
-/// per-actor count, and those of a writer that has restarted never become one.
+/// Whether a counter has several provisional increments and no per-actor count. Reaping combines provisional
+/// increments only with a per-actor count, and those of a writer that has restarted never become one.
 fn needs_actor_count(items: &Named, expires_ms: Option<u64>) -> bool {
     let shares = || items.iter().map(|(_, payload)| payload).filter(|p| is_share(p) && p.expires_ms == expires_ms);
-    shares().count() >= LONE_DOUBTS_MAX
+    shares().count() >= LONE_PROVISIONALS_MAX
         && shares().all(|p| actor_count_of(p).is_none())
-        && !planted(Bug::DoubtsGetNoActorCount)
+        && !planted(Bug::ProvisionalsGetNoActorCount)
 }
 
 fn is_share(payload: &Payload) -> bool {

@@ -1,8 +1,9 @@
-//! The *checkpoint* of a busy map says that it has not been idle for `reapAfter`, and which of its doubts are old all
-//! the same. It is part of the state, so what a round makes of a map still follows from the granted hash alone.
+//! The *checkpoint* of a busy map says that it has not been idle for `reapAfter`, and which of its
+//! provisional increments are old all the same. It is part of the state, so what a round makes of a map
+//! still follows from the granted hash alone.
 //!
 //! It is a receipt of a writer that is no node, and the next update covers it like any other. Its name lists the newest
-//! old doubt of each actor.
+//! old provisional increment of each actor.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use twox_hash::XxHash3_64;
@@ -17,8 +18,9 @@ const EPOCH: Epoch = Epoch { boot: 0, number: 1 };
 
 /// Gives `state` a new checkpoint. `old` covers what the map knew `reapAfter` ago.
 pub(crate) fn write(state: &mut State, old: &Context) {
-    let doubts = items(state).filter(|(dot, _, item)| matches!(item.part, Part::Doubt { .. }) && old.covers(*dot));
-    let newest = Context(doubts.map(|(dot, _, _)| (dot.actor, dot.counter)).collect());
+    let provisionals =
+        items(state).filter(|(dot, _, item)| matches!(item.part, Part::Doubt { .. }) && old.covers(*dot));
+    let newest = Context(provisionals.map(|(dot, _, _)| (dot.actor, dot.counter)).collect());
     let mut name = BytesMut::new();
     for (actor, counter) in newest.0 {
         put_actor(&mut name, actor);
@@ -31,7 +33,7 @@ pub(crate) fn write(state: &mut State, old: &Context) {
     state.add(dot, payload(RequestId(hash.into()), item, Bytes::new(), None));
 }
 
-/// The context that covers the old doubts, if `state` has a checkpoint.
+/// The context that covers the old provisional increments, if `state` has a checkpoint.
 pub(crate) fn read(state: &State) -> Option<Context> {
     let (_, _, item) = items(state).find(|(dot, _, item)| dot.actor.epoch == EPOCH && item.part == Part::Receipt)?;
     let mut r = Reader::new(item.name.clone());

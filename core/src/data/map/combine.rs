@@ -19,8 +19,9 @@ const GARBAGE_FREE: usize = 8;
 /// The shares of each counter and expiry.
 type Groups<'a> = BTreeMap<(&'a Bytes, u64), Vec<(Dot, &'a Payload)>>;
 
-/// From when on a map is worth a round, by the wall clock: when nothing lives, an item has expired, a doubt can join a
-/// per-actor count, or much is useless. `garbage_max`: so many useless dots and writers are always enough.
+/// From when on a map is worth a round, by the wall clock: when nothing lives, an item has expired, a
+/// provisional increment can join a per-actor count, or much is useless. `garbage_max`: so many useless
+/// dots and writers are always enough.
 pub(crate) fn ripe_at(state: &State, garbage_max: usize) -> Option<u64> {
     let baselines = Baselines::of(state);
     let lives = || state.dots().map(|(_, payload)| baselines.lives_until(payload)).filter(|until_ms| *until_ms > 0);
@@ -64,11 +65,11 @@ pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
     state.dots().filter_map(|(_, payload)| payload.expires_ms).filter(|at| *at <= wall_ms).max().unwrap_or(0)
 }
 
-/// The doubts that a round may combine. Their first attempts can no longer cancel them after that.
-pub(crate) fn old_doubts(state: &State) -> impl Iterator<Item = (Dot, &Payload)> {
+/// The provisional increments that a round may combine. Their first attempts can no longer cancel them after that.
+pub(crate) fn old_provisionals(state: &State) -> impl Iterator<Item = (Dot, &Payload)> {
     let old = checkpoint::read(state);
-    let doubts = items(state).filter(|(_, _, item)| matches!(item.part, Part::Doubt { .. }));
-    doubts
+    let provisionals = items(state).filter(|(_, _, item)| matches!(item.part, Part::Doubt { .. }));
+    provisionals
         .map(|(dot, payload, _)| (dot, payload))
         .filter(move |(dot, _)| old.as_ref().is_none_or(|old| old.covers(*dot)))
 }
@@ -89,7 +90,7 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
     next.retain(|_, payload| baselines.lives_until(payload) > 0);
     // Expired counters take their dots too, or two rounds could give one dot to different counters.
     for ((name, until_ms), mut shares) in groups(state, &baselines) {
-        if let Some(old) = old.as_ref().filter(|_| !planted(Bug::YoungDoubtsCombined)) {
+        if let Some(old) = old.as_ref().filter(|_| !planted(Bug::YoungProvisionalsCombined)) {
             shares.retain(|(dot, payload)| actor_count_of(payload).is_some() || old.covers(*dot));
         }
         // A remove between grant and drop leaves a baseline for this per-actor count, and so kills the new one.

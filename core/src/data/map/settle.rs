@@ -1,7 +1,8 @@
-//! Cancels the doubts whose increment counts elsewhere. That needs no new dot, so any node may do it at any time, and
-//! repair spreads the result. See `docs/design.md`, Retried increments.
+//! Cancels the provisional increments whose amount counts elsewhere. That needs no new dot, so any node
+//! may do it at any time, and repair spreads the result. See `docs/design.md`, Retried increments.
 //!
-//! Invariant: a doubt goes only from a state that knows the first attempt, or that has an equal doubt with a lower dot.
+//! Invariant: a provisional increment goes only from a state that knows the first attempt, or that has
+//! an equal one with a lower dot.
 
 use std::collections::BTreeSet;
 
@@ -10,12 +11,13 @@ use crate::base::id::RequestId;
 use crate::base::planted::{Bug, planted};
 use crate::data::causality::{Dot, Item, Part, Payload, State};
 
-/// The ids of the first attempts that would cancel a doubt of `state`.
-pub(crate) fn doubted(state: &State) -> BTreeSet<RequestId> {
-    doubts(state).map(|(_, payload, _)| first_attempt(payload)).collect()
+/// The ids of the first attempts that would cancel a provisional increment of `state`.
+pub(crate) fn awaited_attempts(state: &State) -> BTreeSet<RequestId> {
+    provisionals(state).map(|(_, payload, _)| first_attempt(payload)).collect()
 }
 
-/// Covers the doubts that are resolved, and returns them. `noted`: first attempts that `state` has covered.
+/// Covers the provisional increments that are resolved, and returns them. `noted`: first attempts that
+/// `state` has covered.
 pub(crate) fn settle(state: &mut State, noted: &[RequestId]) -> Vec<(Dot, Payload)> {
     let (cancelled, mut gone) = (cancelled(state, noted), Vec::new());
     if !cancelled.is_empty() {
@@ -27,9 +29,9 @@ pub(crate) fn settle(state: &mut State, noted: &[RequestId]) -> Vec<(Dot, Payloa
     gone
 }
 
-/// The doubts that [`settle`] would cover.
+/// The provisional increments that [`settle`] would cover.
 pub(super) fn cancelled(state: &State, noted: &[RequestId]) -> BTreeSet<Dot> {
-    let mut open = doubted(state);
+    let mut open = awaited_attempts(state);
     if open.is_empty() {
         return BTreeSet::new();
     }
@@ -40,17 +42,17 @@ pub(super) fn cancelled(state: &State, noted: &[RequestId]) -> BTreeSet<Dot> {
         open.remove(request);
     }
     let mut kept = BTreeSet::new();
-    let resolved = doubts(state).filter(|(_, payload, item)| {
-        let is_twin = !kept.insert((payload.request, &item.name)) && !planted(Bug::TwinDoubtsStay);
+    let resolved = provisionals(state).filter(|(_, payload, item)| {
+        let is_twin = !kept.insert((payload.request, &item.name)) && !planted(Bug::TwinProvisionalsStay);
         is_twin || !open.contains(&first_attempt(payload))
     });
     resolved.map(|(dot, _, _)| dot).collect()
 }
 
-fn doubts(state: &State) -> impl Iterator<Item = (Dot, &Payload, &Item)> {
+fn provisionals(state: &State) -> impl Iterator<Item = (Dot, &Payload, &Item)> {
     items(state).filter(|(_, _, item)| matches!(item.part, Part::Doubt { .. }))
 }
 
-fn first_attempt(doubt: &Payload) -> RequestId {
-    if planted(Bug::RetryKeepsRequestId) { doubt.request } else { doubt.request.inverted() }
+fn first_attempt(provisional: &Payload) -> RequestId {
+    if planted(Bug::RetryKeepsRequestId) { provisional.request } else { provisional.request.inverted() }
 }

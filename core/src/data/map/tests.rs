@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::apply::DOUBTS_MAX;
+use super::apply::PROVISIONALS_MAX;
 use super::*;
 use crate::base::config::Limits;
 use crate::base::id::Incarnation;
@@ -14,7 +14,7 @@ use crate::data::causality::{Actor, Epoch};
 
 fn author(node: usize, epoch: u64, request: u128) -> Author {
     let actor = Actor { incarnation: Incarnation(node as u64 + 1), epoch: Epoch { boot: 1, number: epoch } };
-    let (request, doubting) = (RequestId(request), Doubting::default());
+    let (request, provisional_clock) = (RequestId(request), ProvisionalClock::default());
     Author {
         actor,
         request,
@@ -22,7 +22,7 @@ fn author(node: usize, epoch: u64, request: u128) -> Author {
         is_retry: false,
         wall_ms: 0,
         expires_ms: None,
-        doubting,
+        provisional_clock,
         clock: Default::default(),
     }
 }
@@ -228,22 +228,22 @@ fn a_retry_counts_at_once_and_gives_way_to_its_first_attempt_or_its_twin() {
     assert_eq!([&retry, &join(&retry, &twin), &join(&retry, &first)].map(|state| count_at(state, 0)), [5; 3]);
 
     let mut both = join(&retry, &write(&first, &one("", Edit::Add(100)), author(0, 0, 8)));
-    assert_eq!((count_at(&both, 0), doubted(&both)), (110, BTreeSet::from([RequestId(7)])));
+    assert_eq!((count_at(&both, 0), awaited_attempts(&both)), (110, BTreeSet::from([RequestId(7)])));
     assert_eq!(settle(&mut both, &[RequestId(7)]).len(), 1);
     assert_eq!(count_at(&join(&both, &retry), 0), 105);
 }
 
 #[test]
-fn doubts_are_limited_and_join_the_actor_count_when_they_are_old() {
+fn provisionals_are_limited_and_join_the_actor_count_when_they_are_old() {
     let (mut state, add) = (State::default(), one("", Edit::Add(1)));
-    for request in 0..DOUBTS_MAX + 10 {
+    for request in 0..PROVISIONALS_MAX + 10 {
         let retry = Author { is_retry: true, ..author(0, 0, request as u128) };
         let applied = apply(&state, &add, retry, &Limits::default()).unwrap();
-        assert_eq!(applied.has_lacked_space, request >= DOUBTS_MAX);
+        assert_eq!(applied.has_lacked_space, request >= PROVISIONALS_MAX);
         state = applied.state;
     }
-    let doubting = Doubting { now: Time(9), old_before: Time(1), is_moving: false };
-    let [own, other] = [0, 1].map(|node| write(&state, &add, Author { doubting, ..author(node, 0, 999) }));
+    let provisional_clock = ProvisionalClock { now: Time(9), old_before: Time(1), is_moving: false };
+    let [own, other] = [0, 1].map(|node| write(&state, &add, Author { provisional_clock, ..author(node, 0, 999) }));
     assert_eq!([&own, &other].map(|state| (count_at(state, 0), state.dots().count())), [(267, 1), (267, 258)]);
 }
 

@@ -1,5 +1,6 @@
 //! A map under a leader. It is one value, whose bytes are the state of a map with a single writer. So the leader
-//! replicates it and recognises retries as with any value, and needs no doubts. An empty map is a tombstone.
+//! replicates it and recognises retries as with any value, and needs no provisional increments. An
+//! empty map is a tombstone.
 //!
 //! The value expires with its first item. The leader then writes it again without that item, as it buries a value.
 

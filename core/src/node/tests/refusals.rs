@@ -65,7 +65,7 @@ fn the_refusal_of_a_retry_speaks_for_its_earlier_attempts_too() {
     for (token, node) in [(10, owners[0]), (20, others[0]), (30, others[1])] {
         net.put(node, token, Put { is_retry: true, ..put_of("v", 1) });
         net.put(node, token + 1, put_of("w", token.into()));
-        let doubts = [token, token + 1].map(|token| net.replies[&token].as_ref().unwrap_err().maybe_applied());
-        assert_eq!(doubts, [true, false], "through node {node}");
+        let provisionals = [token, token + 1].map(|token| net.replies[&token].as_ref().unwrap_err().maybe_applied());
+        assert_eq!(provisionals, [true, false], "through node {node}");
     }
 }

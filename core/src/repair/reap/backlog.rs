@@ -87,9 +87,9 @@ impl Backlog {
     /// The record at `place` has a new state.
     pub(super) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
         self.remove(place);
-        // Notes that a move brings later may resolve a doubt, so each one gets another look.
-        let is_doubted = Key::is_map_at(place) && !map::doubted(state).is_empty();
-        if let Some(ripe_ms) = if is_doubted { Some(0) } else { self.ripe_at(place, state) } {
+        // Notes that a move brings later may resolve a provisional increment, so each one gets another look.
+        let has_provisionals = Key::is_map_at(place) && !map::awaited_attempts(state).is_empty();
+        if let Some(ripe_ms) = if has_provisionals { Some(0) } else { self.ripe_at(place, state) } {
             // A state that another reader gives back has waited before.
             let wait_ms = if self.reaped.contains(hash) { self.again_ms() } else { self.wait_ms(position(place)) };
             self.insert(position(place), ripe_ms, wait_ms);

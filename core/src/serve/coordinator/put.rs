@@ -341,8 +341,8 @@ impl Node {
             local = replica!(self, store).merge_data(&key, local, seen)?;
         }
         let actor = self.minting.actor_for(&key, &local.record, is_fallback);
-        let doubting = self.reaping.doubting(&self.shared, &key);
-        let author = maps::author(&self.shared, &start.put, actor, doubting, start.began_ms);
+        let provisional_clock = self.reaping.provisional_clock(&self.shared, &key);
+        let author = maps::author(&self.shared, &start.put, actor, provisional_clock, start.began_ms);
         let limits = &self.shared.settings.cluster.limits;
         let applied = maps::update_of(&start.put).and_then(|update| {
             map::apply(&local.record.state, &update, author, limits).map_err(|refusal| maps::failure(refusal, limits))
@@ -357,7 +357,7 @@ impl Node {
         };
         let events = [
             (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
-            (applied.has_added_doubts, Event::DoubtAdded),
+            (applied.has_added_provisionals, Event::DoubtAdded),
             (applied.has_lacked_space, Event::DoubtsFull),
         ];
         events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| self.shared.outbox.observe(event));

@@ -150,7 +150,8 @@ impl<'a> Replica<'a> {
         Ok(Local { record, hash, is_present: true })
     }
 
-    /// Cancels the doubts of a map that are resolved, and returns whether there were any. The caller stores the state.
+    /// Cancels the provisional increments of a map that are resolved, and returns whether there were
+    /// any. The caller stores the state.
     pub(crate) fn settle(&mut self, key: &Key, state: &mut State) -> Result<bool, StoreError> {
         let count = if key.is_map() { self.covered.settle(self.store, key, state)? } else { 0 };
         if count > 0 {

@@ -28,12 +28,12 @@ pub enum Event {
     MalformedMessage(Incarnation),
     FreshEpoch,
     RetryRecognised,
-    /// A retried update found no earlier attempt, so its increments are doubts.
+    /// A retried update found no earlier attempt, so its increments are provisional.
     DoubtAdded,
-    /// A retried increment went into a per-actor count, because this node has too many doubts in the
+    /// A retried increment went into a per-actor count, because this node has too many provisional increments in the
     /// map. It may count twice.
     DoubtsFull,
-    /// So many doubts were cancelled, because their increments count elsewhere.
+    /// So many provisional increments were cancelled, because their amounts count elsewhere.
     DoubtsSettled(u32),
     /// Reaping has combined the per-actor counts of a map.
     TalliesCombined,

@@ -113,7 +113,7 @@ impl Values {
     /// A node reports an event.
     pub fn observes(&mut self, event: Event) {
         match event {
-            Event::DoubtAdded => self.counts.doubts += 1,
+            Event::DoubtAdded => self.counts.provisionals += 1,
             Event::DoubtsSettled(count) => self.counts.settled += count as usize,
             Event::RetryRecognised => self.counts.recognised += 1,
             Event::TalliesCombined => self.counts.combined += 1,

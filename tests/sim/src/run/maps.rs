@@ -97,13 +97,13 @@ fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
 }
 
 /// Whether reaping still has work on a state. If it is eager, it goes on until each counter has one
-/// per-actor count for each expiry, and until no baseline, receipt or idle writer is left. Doubts may
+/// per-actor count for each expiry, and until no baseline, receipt or idle writer is left. Provisional increments may
 /// stay in a counter without a per-actor count.
 fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
     if !key.is_map() {
         return converge::is_ripe(state);
     }
-    let (mut actor_counts, mut doubts, mut writers) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut actor_counts, mut provisionals, mut writers) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     let (mut lasts, mut is_compact) = (false, true);
     for (dot, payload) in state.dots() {
         let Some(item) = payload.item() else { continue };
@@ -112,7 +112,7 @@ fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
             Part::Whole => return false,
             Part::Baseline(_) | Part::Receipt => is_compact = false,
             Part::Tally(_) => is_compact &= actor_counts.insert(&item.name),
-            Part::Doubt { .. } => _ = doubts.insert(&item.name),
+            Part::Doubt { .. } => _ = provisionals.insert(&item.name),
             Part::Field { .. } => {}
         }
         if payload.expires_ms.is_some() {
@@ -121,7 +121,7 @@ fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
         lasts |= !matches!(item.part, Part::Baseline(_) | Part::Receipt);
     }
     is_compact &= writers.len() == state.writer_count();
-    !state.is_empty() && (!lasts || !actor_counts.is_disjoint(&doubts) || (is_eager && !is_compact))
+    !state.is_empty() && (!lasts || !actor_counts.is_disjoint(&provisionals) || (is_eager && !is_compact))
 }
 
 fn end(world: World) -> Outcome {

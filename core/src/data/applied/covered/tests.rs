@@ -228,7 +228,7 @@ fn the_single_notes_of_earlier_formats_are_found_after_their_conversion() {
 }
 
 #[test]
-fn a_doubt_is_looked_for_once_and_settled_when_its_note_arrives() {
+fn a_provisional_is_looked_for_once_and_settled_when_its_note_arrives() {
     let (mut memory, mut state) = (Memory::new(1_000), State::default());
     let item = Item { name: Bytes::new(), update_hash: 7, part: Part::Doubt { amount: 1, at: Time(1) } };
     let (request, kind) = (put(1).request.inverted(), Kind::Item(item.into()));

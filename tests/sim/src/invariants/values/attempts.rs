@@ -1,5 +1,5 @@
 //! Finds new attempts in the states that nodes store and send, and checks what each of them wrote: its expiry, whether
-//! its value has a time, and which doubts it has moved into a per-actor count.
+//! its value has a time, and which provisional increments it has moved into a per-actor count.
 //! Source: docs/values.md.
 
 use driftkv_core::causality::{Dot, Kind, Part, Payload, State};

@@ -11,11 +11,11 @@ pub struct ValueCounts {
     pub contested: usize,
     /// Retries that found an earlier attempt.
     pub recognised: usize,
-    /// Doubts that were written.
-    pub doubts: usize,
-    /// Doubts that a replica covered in settling.
+    /// Provisional increments that were written.
+    pub provisionals: usize,
+    /// Provisional increments that a replica covered in settling.
     pub settled: usize,
-    /// Doubts that their writer moved into its per-actor count.
+    /// Provisional increments that their writer moved into its per-actor count.
     pub joined: usize,
     /// Stored states in which a baseline took away a part of a per-actor count.
     pub baselines_in_use: usize,
@@ -38,7 +38,7 @@ impl ValueCounts {
         self.reads += other.reads;
         self.contested += other.contested;
         self.recognised += other.recognised;
-        self.doubts += other.doubts;
+        self.provisionals += other.provisionals;
         self.settled += other.settled;
         self.joined += other.joined;
         self.baselines_in_use += other.baselines_in_use;
@@ -52,10 +52,13 @@ impl ValueCounts {
 
 impl std::fmt::Display for ValueCounts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let ValueCounts { acknowledged, reads, contested, recognised, doubts, settled, joined, .. } = self;
+        let ValueCounts { acknowledged, reads, contested, recognised, provisionals, settled, joined, .. } = self;
         let ValueCounts { baselines_in_use, combined, repeated_once, repeated_excused, led, .. } = self;
         writeln!(f, "{acknowledged} writes acknowledged; {reads} reads, {contested} of them chose a last write")?;
-        writeln!(f, "{recognised} retries recognised; {doubts} doubts, {settled} settlings, {joined} joined a tally")?;
+        writeln!(
+            f,
+            "{recognised} retries recognised; {provisionals} doubts, {settled} settlings, {joined} joined a tally"
+        )?;
         writeln!(f, "{baselines_in_use} states used a baseline; {combined} records had their tallies combined")?;
         writeln!(f, "{} busy maps got a checkpoint", self.checkpoints)?;
         writeln!(f, "of increments that wrote twice, {repeated_once} ended once and {repeated_excused} had an excuse")?;

@@ -21,7 +21,7 @@ mod damage;
 mod limits;
 mod order;
 use busy::{
-    a_busy_map_goes_through_rollouts, a_busy_map_has_a_young_doubt, a_busy_map_is_empty_for_a_moment,
+    a_busy_map_goes_through_rollouts, a_busy_map_has_a_young_provisional, a_busy_map_is_empty_for_a_moment,
     a_cut_interrupts_a_pause, only_retries_count_between_rollouts,
 };
 use damage::{
@@ -29,7 +29,7 @@ use damage::{
     a_writer_counts_on_after_a_merge,
 };
 use limits::{
-    a_merged_map_is_imported, a_retry_follows_many_old_doubts, copies_of_different_ages_are_restored,
+    a_merged_map_is_imported, a_retry_follows_many_old_provisionals, copies_of_different_ages_are_restored,
     full_disks_get_a_new_leader, only_the_leader_has_space_for_a_put, two_imports_miss_each_other,
 };
 use order::{
@@ -58,9 +58,9 @@ scenes! {
     a_first_attempt_reaches_a_fallback_after_the_round: Four,
     two_retries_miss_each_other: Three,
     a_crash_loses_two_increments: Three,
-    two_writers_meet_an_old_doubt: Three,
+    two_writers_meet_an_old_provisional: Three,
     an_update_removes_and_counts_one_name: Hintless,
-    a_move_brings_the_note_after_the_doubt: Hintless,
+    a_move_brings_the_note_after_the_provisional: Hintless,
     a_reader_counts_between_grant_and_drop: Three,
     a_reader_removes_between_grant_and_drop: Three,
     a_fallback_counts_between_grant_and_drop: Four,
@@ -76,14 +76,14 @@ scenes! {
     a_later_write_arrives_during_the_read_of_a_first_attempt: Hintless,
     two_updates_put_the_same_fields: Three,
     one_side_of_a_cut_puts_very_often: Three,
-    a_retry_follows_many_old_doubts: Three,
+    a_retry_follows_many_old_provisionals: Three,
     two_imports_miss_each_other: Three,
     a_merged_map_is_imported: Limited,
     copies_of_different_ages_are_restored: Three,
     full_disks_get_a_new_leader: Led,
     only_the_leader_has_space_for_a_put: Led,
     a_busy_map_goes_through_rollouts: Usual,
-    a_busy_map_has_a_young_doubt: Four,
+    a_busy_map_has_a_young_provisional: Four,
     a_busy_map_is_empty_for_a_moment: Three,
     a_cut_interrupts_a_pause: Three,
     only_retries_count_between_rollouts: Usual,
@@ -148,7 +148,7 @@ fn a_remove_is_retried_after_a_put(stage: &mut Stage) {
     stage.expect(Invariant::RetriesAreRecognised, stays, "the retry of a remove leaves a newer field");
 }
 
-/// A doubt does not grow old while a member is away, because that may have the first attempt.
+/// A provisional increment does not grow old while a member is away, because that may have the first attempt.
 fn a_retry_crosses_a_long_cut(stage: &mut Stage) {
     cut_off(stage, 0);
     let first = stage.change(0, Wish::Add);
@@ -221,7 +221,7 @@ fn a_crash_loses_two_increments(stage: &mut Stage) {
     stage.retry(1, &first);
 }
 
-fn two_writers_meet_an_old_doubt(stage: &mut Stage) {
+fn two_writers_meet_an_old_provisional(stage: &mut Stage) {
     let never_arrived = stage.update(&[(0, Wish::Add)]);
     stage.retry(0, &never_arrived);
     stage.wait(2 * REAP_AFTER_MS);
@@ -240,8 +240,9 @@ fn an_update_removes_and_counts_one_name(stage: &mut Stage) {
     stage.retry(1, &both);
 }
 
-/// The only node with the note leaves and never sees the doubt. Its heir gets the note when no merge is left to do.
-fn a_move_brings_the_note_after_the_doubt(stage: &mut Stage) {
+/// The only node with the note leaves and never sees the provisional increment. Its heir gets the note
+/// when no merge is left to do.
+fn a_move_brings_the_note_after_the_provisional(stage: &mut Stage) {
     cut_off(stage, 2);
     let first = stage.change(2, Wish::Add);
     stage.change(2, Wish::Add);
@@ -257,7 +258,7 @@ fn a_move_brings_the_note_after_the_doubt(stage: &mut Stage) {
     stage.world.propose(0, Order { newcomers: vec![member(heir)], edits: vec![leaves], ..Order::default() });
     stage.wait_until("the move begins", |stage| stage.world.members().contains(&heir));
     stage.wait(300);
-    // A write brings the doubt to the heir.
+    // A write brings the provisional increment to the heir.
     stage.change(1, Wish::Add);
     stage.world.heal();
     stage.world.lose(2, is_state);

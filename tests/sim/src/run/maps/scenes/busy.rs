@@ -37,7 +37,8 @@ pub fn a_busy_map_goes_through_rollouts(stage: &mut Stage) {
     stage.expect(Invariant::CountedOnce, is_exact, "the counts are exact");
 }
 
-/// Some clients mark every request as a retry. No writer lives long enough to move its doubt into a per-actor count.
+/// Some clients mark every request as a retry. No writer lives long enough to move its provisional
+/// increment into a per-actor count.
 pub fn only_retries_count_between_rollouts(stage: &mut Stage) {
     for node in (0..3).cycle().take(12) {
         stage.world.stop(node);
@@ -53,7 +54,7 @@ pub fn only_retries_count_between_rollouts(stage: &mut Stage) {
 }
 
 /// The first attempt comes in time, but after the round, and at a fallback that can ask nobody.
-pub fn a_busy_map_has_a_young_doubt(stage: &mut Stage) {
+pub fn a_busy_map_has_a_young_provisional(stage: &mut Stage) {
     let ([first, second, third], fallback) = stage.roles();
     stage.change(first, Wish::Add);
     stage.change(second, Wish::Add);

@@ -7,7 +7,7 @@ use driftkv_core::map::{Content, Edit};
 use super::{Invariant, REAP_AFTER_MS, Stage, Wish, cut_off};
 
 /// Only retries have touched these counters, so no round combines them.
-pub fn a_retry_follows_many_old_doubts(stage: &mut Stage) {
+pub fn a_retry_follows_many_old_provisionals(stage: &mut Stage) {
     let many = stage.edit((1..=300).map(|name| (name, Edit::Add(7))));
     stage.retry(1, &many);
     stage.wait(2 * REAP_AFTER_MS);
