@@ -62,8 +62,8 @@ use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
 pub use reads::{Reads, Wanted};
 
-/// About the most that one tick writes to remove old notes of covered puts.
-const NOTES_REMOVAL_BYTES: usize = 16 << 10;
+/// About the most that one tick writes to remove old deduplication records.
+const DEDUP_RECORDS_REMOVAL_BYTES: usize = 16 << 10;
 
 /// One node's protocol state. Drive it with [`Node::run_batch`] and [`Node::synced`].
 pub struct Node {
@@ -140,7 +140,7 @@ impl Node {
         node.plan_trees();
         node.chain.load(store, &node.shared)?;
         if node.shared.restoring().is_some() {
-            // The note stays on the disk until the restore is done, because that may be given up.
+            // The reason stays on the disk until the restore is done, because that may be given up.
             node.shared.halted = None;
             node.reaping.check_restore_floor(store)?;
         }
@@ -413,8 +413,8 @@ impl Node {
             self.adopt(store, chosen)?;
         }
         self.chain.tick(store, &mut self.shared);
-        // While the log has no space for their removal, old notes do not age.
-        if self.admission.log.takes(NOTES_REMOVAL_BYTES) {
+        // While the log has no space for their removal, old dedup records do not age.
+        if self.admission.log.takes(DEDUP_RECORDS_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);
         }
         self.rebalancing.tick_retirement(store, &mut self.shared);

@@ -175,8 +175,8 @@ pub enum Bug {
     OnlyReadersRefuse,
     /// A record keeps the epoch of a writer that was reaped.
     OwnEpochOutlivesReap,
-    /// The notes of a key that lives count no more when their writers are reaped.
-    NotesEndWithTheirWriter,
+    /// The dedup records of a key that lives count no more when their writers are reaped.
+    DedupRecordsEndWithTheirWriter,
     /// A restart forgets the mark.
     MarkForgotten,
     /// A member judges again when a question is repeated.
@@ -238,13 +238,13 @@ pub enum Bug {
     /// A retry writes under the id of its first attempt.
     RetryKeepsRequestId,
     /// Only a first attempt that is still shown cancels a provisional increment.
-    NotesCancelNothing,
+    DedupRecordsCancelNothing,
     /// The provisional increments of two retries both count.
     TwinProvisionalsStay,
-    /// A note counts with a state that does not know its dot.
-    NoteWithoutItsDot,
-    /// A hint is handed over without the notes of what it has covered.
-    HandoffWithoutNotes,
+    /// A dedup record counts with a state that does not know its dot.
+    DedupRecordWithoutItsDot,
+    /// A hint is handed over without the dedup records of what it has covered.
+    HandoffWithoutDedupRecords,
     /// A state with counters leaves its coordinator before the sync.
     CountLeavesBeforeSync,
     /// A writer moves the provisional increments of others into its per-actor count.
@@ -288,7 +288,7 @@ pub enum Bug {
     /// A replica does not look for the inverted id, under which the retry of an update has written.
     InvertedIdOverlooked,
     /// A leader does not ask what earlier leaders have applied.
-    LeaderTrustsItsNotes,
+    LeaderTrustsItsDedupRecords,
     /// A write takes its time when its read has ended.
     TimeTakenAfterRead,
     /// Each field of an update gets a time of its own.
@@ -314,8 +314,8 @@ pub enum Bug {
     ProvisionalsGetNoActorCount,
     /// The round for a busy map combines young provisional increments too.
     YoungProvisionalsCombined,
-    /// A member that does not store a map keeps no notes of the retries that a round combines.
-    FinalRetriesUnnoted,
+    /// A member that does not store a map keeps no dedup records of the retries that a round combines.
+    FinalRetriesUnrecorded,
     /// The round for a busy map removes its record if nothing lives.
     BusyMapRemoved,
     /// Requests wait until the node that has paused their map lets them go on.

@@ -91,7 +91,7 @@ pub enum Found<T> {
 /// A synchronous ordered store. A method that returns a `Result` may block on a disk, and the others never do.
 /// All of them see the writes of the current batch.
 ///
-/// Damage in [`Space::Data`] is reported. Damaged hints and notes of requests count as absent. The rest of
+/// Damage in [`Space::Data`] is reported. Damaged hints and deduplication records count as absent. The rest of
 /// [`Space::Meta`] is stored twice, and the loss of both copies is an error.
 pub trait Store {
     /// The value under `key`. A damaged record of [`Space::Data`] is an error here, so use [`Store::record`].

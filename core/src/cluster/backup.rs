@@ -96,7 +96,7 @@ pub(crate) fn on_hold(store: &mut dyn Store, shared: &mut Shared, id: u64, for_m
     AdminReply::Held(shared.hold)
 }
 
-/// Order: the note goes before anything else is deleted. So a copy that shows it lacks nothing, whatever
+/// Order: the marker goes before anything else is deleted. So a copy that shows it lacks nothing, whatever
 /// the clock did.
 pub(crate) fn tick_hold(store: &mut dyn Store, shared: &mut Shared) {
     if shared.hold.is_some_and(|hold| hold.until_ms <= shared.wall_ms()) {

@@ -19,7 +19,7 @@ use crate::data::causality::{Dot, Payload, State, put_actor, read_actor};
 
 mod covered;
 pub use covered::Regrouper;
-pub(crate) use covered::{Covered, is_note};
+pub(crate) use covered::{Covered, is_dedup_record};
 
 const VERSION: u8 = 1;
 /// The bytes of one put in a message: its request id, the hash of its value, and its dot.

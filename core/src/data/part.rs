@@ -14,9 +14,9 @@ use crate::base::store::{Found, Pair, Store, StoreError};
 use crate::data::index::{position_of, walk};
 use crate::data::record::Stored;
 
-/// The first byte of a cursor says whether it is among the records or among the notes.
+/// The first byte of a cursor says whether it is among the records or among the dedup records.
 const RECORDS: u8 = 0;
-pub(crate) const NOTES: u8 = 1;
+pub(crate) const DEDUP_RECORDS: u8 = 1;
 /// What a record costs besides its bytes. It keeps a part of many small records from holding up requests.
 pub(crate) const RECORD_COST: usize = 256;
 
@@ -71,5 +71,5 @@ pub(crate) fn read_states(
             states.push((key, state));
         }
     }
-    Ok(Some((states, Bytes::from_static(&[NOTES]))))
+    Ok(Some((states, Bytes::from_static(&[DEDUP_RECORDS]))))
 }

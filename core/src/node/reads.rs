@@ -10,7 +10,7 @@ use super::Node;
 use crate::base::id::Key;
 use crate::base::store::{Pair, RecordId, Store};
 use crate::data::index::{position_of, walk};
-use crate::data::part::{NOTES, key_in};
+use crate::data::part::{DEDUP_RECORDS, key_in};
 use crate::data::record::is_indexed;
 use crate::repair::antientropy::Needs;
 use crate::serve::admission::WRITE_BYTES;
@@ -103,7 +103,7 @@ fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
             of_keys(node, store, &key)
         }
         Message::Move(Move::ListAsk(ask)) => of_part(node, store, ListAsk::clone(ask)),
-        Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }) if cursor.first() != Some(&NOTES) => {
+        Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }) if cursor.first() != Some(&DEDUP_RECORDS) => {
             let (from, filter) = (key_in(cursor).unwrap_or_default(), Filter::default());
             let (op, partition, bytes_max) = (*op, *partition, *bytes_max);
             of_part(node, store, ListAsk { op, partition, from, bytes_max, filter, takes_stubs: false })

@@ -44,7 +44,7 @@ const SCAN_CHUNK: usize = 16;
 /// The length of the target's incarnation, with which the key of a hint begins.
 const TARGET_BYTES: usize = 8;
 
-/// Who can be reached, who owns what, and the notes that travel with hints.
+/// Who can be reached, who owns what, and the dedup records that travel with hints.
 type Routes<'a> = (&'a Peers, &'a Ring, &'a Covered);
 
 /// The hints held for each target, and the handoffs under way.

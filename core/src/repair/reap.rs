@@ -249,7 +249,8 @@ impl Reaping {
             .min()
     }
 
-    /// Settles the map that this node stores, with the notes that it has by now. Returns whether that changed it.
+    /// Settles the map that this node stores, with the dedup records that it has by now. Returns
+    /// whether that changed it.
     fn settle_stored(&mut self, replica: &mut Replica, key: &Key) -> Result<bool, StoreError> {
         let Ok(mut local) = load(replica.store, key)? else { return Ok(false) };
         let is_changed = !planted(Bug::GrantWithoutSettling) && replica.settle(key, &mut local.record.state)?;

@@ -4,13 +4,13 @@
 //!
 //! - A state that arrives is merged into the record. If it knows more of our own events than the
 //!   record does, our history of the key has a gap, and the record loses its epoch (`minting`).
-//! - A map is settled after each merge, even if that has brought only notes (`map/settle`).
+//! - A map is settled after each merge, even if that has brought only dedup records (`map/settle`).
 //! - Until this node has passed the rollback fence, it answers no reads and takes no handoffs. It
 //!   keeps all other states that it is sent.
 //! - While its record of a key is damaged, it neither shows nor takes any state of that key (`repair/healing`).
 //!
 //! Invariant: a stored state only grows, until it is reaped or damaged. Its entry in the hash tree changes in the same
-//! batch, and so do the notes of the puts that it covers (`applied`).
+//! batch, and so do the dedup records of the puts that it covers (`applied`).
 
 mod local;
 mod observer;
@@ -103,10 +103,12 @@ impl Node {
                 self.minting.recent.insert(payload.request);
             }
         }
-        // A note of a put that the state does not know proves nothing. It could even replace one
+        // A dedup record of a put that the state does not know proves nothing. It could even replace one
         // that proves something.
-        let applied: Vec<AppliedPut> =
-            applied.into_iter().filter(|put| incoming.knows(put.dot) || planted(Bug::NoteWithoutItsDot)).collect();
+        let applied: Vec<AppliedPut> = applied
+            .into_iter()
+            .filter(|put| incoming.knows(put.dot) || planted(Bug::DedupRecordWithoutItsDot))
+            .collect();
         if self.shared.leader().is_some() {
             return replica!(self, store).keep_led(&replicate.key, local, &incoming, &applied).map(|_| Ok(()));
         }

@@ -160,8 +160,8 @@ pub struct Fetch {
     pub known_hash: u64,
     /// A put; the answer says whether the receiver has applied it.
     pub request: Option<RequestId>,
-    /// Whether that put is no retry. The sender then looks for it in the state itself, so a receiver without a note
-    /// of it need not read its record.
+    /// Whether that put is no retry. The sender then looks for it in the state itself, so a receiver
+    /// without a dedup record of it need not read its record.
     pub is_first_attempt: bool,
     /// Time left, in milliseconds; 0 means no limit.
     pub remaining_ms: u32,

@@ -75,8 +75,8 @@ pub struct Facts {
     pub set_back: Option<usize>,
     /// The events that only a damaged record had among the owners.
     pub sole: BTreeSet<(Key, Dot)>,
-    /// The puts of which a node has lost the note or the value to damage.
-    pub unnoted: BTreeSet<(usize, RequestId)>,
+    /// The puts of which a node has lost the dedup record or the value to damage.
+    pub unrecorded: BTreeSet<(usize, RequestId)>,
     /// The version of the layout by which each node goes, and the newest one that its disk ever had.
     versions: Vec<(u64, u64)>,
     /// What the synced disk of each node holds now, by the place of the record.
@@ -124,7 +124,7 @@ impl Facts {
             rolled_back: None,
             set_back: None,
             sole: BTreeSet::new(),
-            unnoted: BTreeSet::new(),
+            unrecorded: BTreeSet::new(),
             versions: vec![(0, 0); count],
             held: vec![BTreeMap::new(); count],
             layout,

@@ -90,7 +90,7 @@ pub struct Watch {
     pub only: Option<Invariant>,
     /// The kind of cluster.
     pub mode: Mode,
-    /// Whether records, hints and notes are damaged.
+    /// Whether records, hints and dedup records are damaged.
     pub has_damage: bool,
 }
 
@@ -116,7 +116,8 @@ pub struct Counts {
     pub restored: usize,
     /// What happened to maps.
     pub values: ValueCounts,
-    /// Records that were damaged, healed from one copy, merged and given up, and lost hints and groups of notes.
+    /// Records that were damaged, healed from one copy, merged and given up, and lost hints and groups
+    /// of dedup records.
     pub damage: [usize; 6],
 }
 

@@ -1,6 +1,6 @@
 //! Deletes the partitions that the layout no longer gives to this node, in small steps.
 //!
-//! Invariants: the note that a partition must go is in the commit of the layout that says so. A node that
+//! Invariants: the marker that a partition must go is in the commit of the layout that says so. A node that
 //! joins a partition again takes nothing of it until the old records are gone, because they have missed
 //! whatever happened in between.
 

@@ -211,20 +211,20 @@ impl Rebalancing {
         from: Incarnation,
         op: u64,
         states: Vec<Pair>,
-        notes: Vec<Pair>,
+        dedup_records: Vec<Pair>,
         cursor: Bytes,
     ) -> Result<(), StoreError> {
         let Some((&partition, _)) = self.copies.asked.iter().find(|(_, question)| question.op == op) else {
             return Ok(());
         };
-        let bytes: u64 = states.iter().chain(&notes).map(|(key, value)| (key.len() + value.len()) as u64).sum();
+        let bytes: u64 = states.iter().chain(&dedup_records).map(|(key, value)| (key.len() + value.len()) as u64).sum();
         let has_records = !states.is_empty();
         let read = |(key, state): Pair| {
             let key = Key::from_storage_key(&key).filter(|key| replica.shared.partition_of(key) == partition)?;
             Some((key, State::decode(state).ok()?))
         };
         let states: Option<Vec<(Key, State)>> = states.into_iter().map(read).collect();
-        let Some(states) = states.filter(|_| notes.iter().all(crate::data::applied::is_note)) else {
+        let Some(states) = states.filter(|_| dedup_records.iter().all(crate::data::applied::is_dedup_record)) else {
             replica.shared.outbox.observe(Event::MalformedMessage(from));
             return Ok(());
         };
@@ -236,7 +236,7 @@ impl Rebalancing {
             };
             replica.merge_data(&key, local, &state)?;
         }
-        replica.covered.import(replica.store, notes)?;
+        replica.covered.import(replica.store, dedup_records)?;
         let (earliest_us, cost_us) =
             ((replica.shared.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / move_rate(replica.shared));
         let (now, least_ms) = (replica.shared.now(), patience_ms(replica.shared));

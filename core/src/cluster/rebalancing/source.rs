@@ -1,4 +1,4 @@
-//! What a reader gives to the joiner of its partition: first all records, then the notes of covered puts, so
+//! What a reader gives to the joiner of its partition: first all records, then the deduplication records, so
 //! that the joiner recognises the same retries. The reader remembers nothing between two parts.
 //!
 //! Invariant: a part leaves only when the row that names the joiner is on this disk. From then on this node
@@ -10,7 +10,7 @@ use crate::base::id::{Incarnation, PartitionId};
 use crate::base::store::{Store, StoreError};
 use crate::data::applied::Covered;
 use crate::data::index::positions;
-use crate::data::part::{NOTES, RECORD_COST, read_states};
+use crate::data::part::{DEDUP_RECORDS, RECORD_COST, read_states};
 use crate::data::tree::partition_range;
 use crate::shared::Shared;
 use crate::shared::message::{Message, Move, Refusal};
@@ -31,10 +31,10 @@ pub(crate) fn on_copy_ask(
     };
     let (at, bytes_max) = (cursor.slice(cursor.len().min(1)..), bytes_max.min(shared.settings.part_bytes));
 
-    let part = if cursor.first() == Some(&NOTES) {
+    let part = if cursor.first() == Some(&DEDUP_RECORDS) {
         let limit = (bytes_max as usize / RECORD_COST).max(16);
         let (notes, next) = covered.export(store, partition_range(partition, q), at, limit)?;
-        let cursor = next.map(|next| Bytes::from([&[NOTES], &next[..]].concat())).unwrap_or_default();
+        let cursor = next.map(|next| Bytes::from([&[DEDUP_RECORDS], &next[..]].concat())).unwrap_or_default();
         Move::CopyGive { op, states: Vec::new(), notes, cursor }
     } else {
         let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;

@@ -1,16 +1,16 @@
 //! Remembers covered puts on disk for a limited time. See `docs/design.md`, Put.
 //!
-//! A put is noted in the commit that covers its value, so this costs no sync and no read. The notes
-//! lie in generations. A generation ends when it is old enough or has enough notes. The one before
-//! it is kept whole, and older ones are deleted in small steps. A put is therefore remembered for
-//! at least the age of one generation, unless very many puts follow it.
+//! A put gets its deduplication record (*dedup record*) in the commit that covers its value, so this
+//! costs no sync and no read. These records lie in generations. A generation ends when it is old enough
+//! or has enough dedup records. The one before it is kept whole, and older ones are deleted in small steps. A
+//! put is therefore remembered for at least the age of one generation, unless very many puts follow it.
 //!
 //! A generation ages only while the node runs, and by no more than [`STEP_MS_MAX`] from one look at
 //! the clock to the next. So neither a restart nor a clock that jumps makes the node forget early.
 //!
-//! A key that lives on may lose its dead writers (`reaped`). Their notes stay valid.
+//! A key that lives on may lose its dead writers (`reaped`). Their dedup records stay valid.
 //!
-//! Invariant: memory and disk hold a limited number of notes, however often the node restarts.
+//! Invariant: memory and disk hold a limited number of dedup records, however often the node restarts.
 
 mod generation;
 mod group;
@@ -22,7 +22,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use self::generation::Generation;
 pub use self::group::Regrouper;
-use self::group::{Content, Note, damaged};
+use self::group::{Content, DedupRecord, damaged};
 use super::{AppliedPut, PUTS_MAX, decode, encode};
 use crate::base::codec::{Malformed, Reader};
 use crate::base::id::{Key, RequestId};
@@ -37,21 +37,21 @@ use crate::data::tree::PrefixRange;
 /// The cursors of earlier releases begin with `put/`. Each side takes the other's for the beginning.
 const CURSOR: &[u8] = b"note";
 const MARK: &[u8] = b"puts";
-/// So many notes are counted on disk at once, before they are written.
+/// So many dedup records are counted on disk at once, before they are written.
 const RESERVED: u32 = 1_024;
 /// The most by which one look at the clock makes a generation older.
 const STEP_MS_MAX: u64 = 1_000;
-/// The time between two steps that delete old notes, and how many groups a step deletes at least.
+/// The time between two steps that delete old dedup records, and how many groups a step deletes at least.
 const SWEEP_MS: u64 = 100;
 const SWEEP_GROUPS: usize = 16;
-/// How many first attempts are remembered to have no note.
-const UNNOTED_MAX: usize = 65_536;
+/// How many first attempts are remembered to have no dedup record.
+const UNRECORDED_MAX: usize = 65_536;
 
 /// The running generation, as the disk knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Mark {
     generation: u32,
-    /// The generation has at most so many notes.
+    /// The generation has at most so many dedup records.
     reserved: u32,
 }
 
@@ -77,26 +77,26 @@ impl Mark {
 pub(crate) struct Covered {
     /// The age at which a generation ends.
     keep_ms: u64,
-    /// The number of notes at which it ends.
-    notes_max: u32,
+    /// The number of dedup records at which it ends.
+    records_max: u32,
     mark: Mark,
     /// The generations that are remembered, the running one first.
     generations: [Generation; 2],
-    /// The notes of the running generation, counted too high after a restart.
+    /// The dedup records of the running generation, counted too high after a restart.
     count: u32,
-    /// Whether older generations have notes.
+    /// Whether older generations have dedup records.
     has_older: bool,
     age_ms: u64,
     looked_at: Time,
-    /// Whether old notes may be left to delete.
+    /// Whether old dedup records may be left to delete.
     is_sweeping: bool,
     swept_at: Time,
-    /// The notes written since the last such step.
+    /// The dedup records written since the last such step.
     added: usize,
-    /// The first attempts of provisional increments that have no note, with the positions of their
-    /// keys. A search in vain passes all notes of its key, so a busy counter cannot afford one for each
+    /// The first attempts of provisional increments that have no dedup record, with the positions of their
+    /// keys. A search in vain passes all dedup records of its key, so a busy counter cannot afford one for each
     /// provisional increment in each merge.
-    unnoted: BTreeSet<(u64, RequestId)>,
+    unrecorded: BTreeSet<(u64, RequestId)>,
 }
 
 impl Covered {
@@ -109,7 +109,7 @@ impl Covered {
         }
         Ok(Covered {
             keep_ms: settings.retry_memory_ms,
-            notes_max: settings.retry_memory_puts,
+            records_max: settings.retry_memory_puts,
             mark,
             generations: [
                 Generation::load(store, mark.generation)?,
@@ -122,7 +122,7 @@ impl Covered {
             is_sweeping: true,
             swept_at: now,
             added: 0,
-            unnoted: BTreeSet::new(),
+            unrecorded: BTreeSet::new(),
         })
     }
 
@@ -156,40 +156,40 @@ impl Covered {
 
     fn is_noted(&mut self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
         let name = (position_of(key), request);
-        if self.unnoted.contains(&name) {
+        if self.unrecorded.contains(&name) {
             return Ok(false);
         }
         let is_noted = self.find(store, key, request)?.is_some();
         if !is_noted {
-            if self.unnoted.len() >= UNNOTED_MAX {
-                self.unnoted.clear();
+            if self.unrecorded.len() >= UNRECORDED_MAX {
+                self.unrecorded.clear();
             }
-            self.unnoted.insert(name);
+            self.unrecorded.insert(name);
         }
         Ok(is_noted)
     }
 
     /// Notes one put.
     pub(crate) fn keep(&mut self, store: &mut dyn Store, key: &Key, put: &AppliedPut) {
-        self.count_note(store);
-        self.add(store, Note { position: position_of(key), content: Content::Put(*put) });
+        self.count_record(store);
+        self.add(store, DedupRecord { position: position_of(key), content: Content::Put(*put) });
     }
 
-    fn add(&mut self, store: &mut dyn Store, note: Note) {
-        if let Content::Put(put) = &note.content {
-            self.unnoted.remove(&(note.position, put.request));
+    fn add(&mut self, store: &mut dyn Store, record: DedupRecord) {
+        if let Content::Put(put) = &record.content {
+            self.unrecorded.remove(&(record.position, put.request));
         }
-        self.generations[0].add(store, note);
+        self.generations[0].add(store, record);
         self.added += 1;
     }
 
-    /// Writes the newest notes. Order: this comes before each commit.
+    /// Writes the newest dedup records. Order: this comes before each commit.
     pub(crate) fn save(&mut self, store: &mut dyn Store) {
         self.generations[0].save(store);
     }
 
-    fn count_note(&mut self, store: &mut dyn Store) {
-        if self.count >= self.notes_max || self.generations[0].is_spent() {
+    fn count_record(&mut self, store: &mut dyn Store) {
+        if self.count >= self.records_max || self.generations[0].is_spent() {
             self.begin_generation(store);
         }
         if self.count >= self.mark.reserved {
@@ -199,7 +199,7 @@ impl Covered {
         self.count += 1;
     }
 
-    /// Up to `limit` notes of the keys in `range` for another node, from the cursor `from` on. Also returns
+    /// Up to `limit` dedup records of the keys in `range` for another node, from the cursor `from` on. Also returns
     /// where more may follow.
     pub(crate) fn export(
         &self,
@@ -212,28 +212,28 @@ impl Covered {
         let range = (top(start), end.map_or(u64::MAX, |end| top(end).saturating_sub(1)));
         let mut r = Reader::new(if from.starts_with(CURSOR) { from.slice(CURSOR.len()..) } else { Bytes::new() });
         let [first, bucket, group, at] = [(); 4].map(|()| r.u32().unwrap_or(0));
-        let mut notes = Vec::new();
+        let mut records = Vec::new();
         for generation in self.generations.iter().rev().filter(|generation| generation.number >= first) {
             let from = if generation.number == first { (bucket, group, at) } else { (0, 0, 0) };
-            if let Some((bucket, group, at)) = generation.export(store, range, from, (&mut notes, limit))? {
+            if let Some((bucket, group, at)) = generation.export(store, range, from, (&mut records, limit))? {
                 let numbers = [generation.number, bucket, group, at].map(u32::to_be_bytes).concat();
-                return Ok((notes, Some([CURSOR, &numbers].concat().into())));
+                return Ok((records, Some([CURSOR, &numbers].concat().into())));
             }
         }
-        Ok((notes, None))
+        Ok((records, None))
     }
 
-    /// Keeps the notes of another node. They must pass [`is_note`].
-    pub(crate) fn import(&mut self, store: &mut dyn Store, notes: Vec<Pair>) -> Result<(), StoreError> {
-        for pair in notes {
-            self.count_note(store);
-            let mut note = Note::from_pair(&pair).map_err(damaged)?;
+    /// Keeps the dedup records of another node. They must pass [`is_dedup_record`].
+    pub(crate) fn import(&mut self, store: &mut dyn Store, records: Vec<Pair>) -> Result<(), StoreError> {
+        for pair in records {
+            self.count_record(store);
+            let mut record = DedupRecord::from_pair(&pair).map_err(damaged)?;
             // Nobody knows which of two lists belongs to the newer write, so both stay.
-            if let Content::Newest(list) = &mut note.content {
-                let own = self.generations[0].list(store, note.position)?.unwrap_or_default();
+            if let Content::Newest(list) = &mut record.content {
+                let own = self.generations[0].list(store, record.position)?.unwrap_or_default();
                 *list = encode(&[decode(own).map_err(damaged)?, decode(list.clone()).map_err(damaged)?].concat());
             }
-            self.add(store, note);
+            self.add(store, record);
         }
         Ok(())
     }
@@ -242,22 +242,22 @@ impl Covered {
     pub(crate) fn keep_newest(&mut self, store: &mut dyn Store, key: &Key, puts: &[AppliedPut]) {
         puts.iter().for_each(|put| self.keep(store, key, put));
         if !puts.is_empty() {
-            self.add(store, Note { position: position_of(key), content: Content::Newest(encode(puts)) });
+            self.add(store, DedupRecord { position: position_of(key), content: Content::Newest(encode(puts)) });
         }
     }
 
-    /// Whether any attempt of this request may have a note. It reads nothing, and is seldom true in vain.
+    /// Whether any attempt of this request may have a dedup record. It reads nothing, and is seldom true in vain.
     pub(crate) fn may_have(&self, key: &Key, request: RequestId) -> bool {
         let may_have = |id| self.generations.iter().any(|generation| generation.may_have(id));
         may_have(request) || (key.is_map() && may_have(request.inverted()) && !planted(Bug::InvertedIdOverlooked))
     }
 
-    /// Whether a retry of this update has a note, even if no state here knows its dot.
+    /// Whether a retry of this update has a dedup record, even if no state here knows its dot.
     pub(crate) fn has_retry(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
         Ok(key.is_map() && self.find(store, key, request.inverted())?.is_some())
     }
 
-    /// The note of `key` with this id, if there is one.
+    /// The dedup record of `key` with this id, if there is one.
     fn find(&self, store: &dyn Store, key: &Key, request: RequestId) -> Result<Option<AppliedPut>, StoreError> {
         for generation in self.generations.iter().filter(|generation| generation.may_have(request)) {
             if let Some((Content::Put(put), _)) = generation.find(store, position_of(key), Some(request))? {
@@ -291,7 +291,7 @@ impl Covered {
         Ok(Vec::new())
     }
 
-    /// Deletes the notes of a key whose record is reaped. Without `state` they would count for nothing. If they
+    /// Deletes the dedup records of a key whose record is reaped. Without `state` they would count for nothing. If they
     /// are very many, the rest goes with its generation.
     pub(crate) fn forget(&mut self, store: &mut dyn Store, key: &Key, state: &State) -> Result<(), StoreError> {
         let (position, mut unknown, mut kept) = (position_of(key), BTreeSet::new(), BTreeSet::new());
@@ -310,7 +310,7 @@ impl Covered {
         self.generations.iter_mut().try_for_each(|generation| generation.forget(store, position, PUTS_MAX, is_doomed))
     }
 
-    /// Ends the running generation if it is old enough, and deletes some notes that are too old.
+    /// Ends the running generation if it is old enough, and deletes some dedup records that are too old.
     pub(crate) fn tick(&mut self, store: &mut dyn Store, now: Time) {
         let passed_ms = self.looked_at.until(now).min(STEP_MS_MAX);
         self.looked_at = self.looked_at.max(now);
@@ -335,7 +335,7 @@ impl Covered {
         self.is_sweeping = true;
     }
 
-    /// Deletes more notes than were written since the last step, so that old ones cannot pile up.
+    /// Deletes more dedup records than were written since the last step, so that old ones cannot pile up.
     fn sweep(&mut self, store: &mut dyn Store) {
         let limit = SWEEP_GROUPS.saturating_add(std::mem::take(&mut self.added) / 4);
         let end = start_of(self.mark.generation.saturating_sub(1));
@@ -343,9 +343,9 @@ impl Covered {
     }
 }
 
-/// Whether this is a note, or the list of a newest write, as another node exports it.
-pub(crate) fn is_note(pair: &Pair) -> bool {
-    Note::from_pair(pair).is_ok()
+/// Whether this is a dedup record, or the list of a newest write, as another node exports it.
+pub(crate) fn is_dedup_record(pair: &Pair) -> bool {
+    DedupRecord::from_pair(pair).is_ok()
 }
 
 fn position_of(key: &Key) -> u64 {

@@ -54,8 +54,8 @@ pub(crate) struct ProvisionalClock {
     pub(crate) now: Time,
     /// Repair has had enough time to settle the provisional increments from before this time.
     pub(crate) old_before: Time,
-    /// Whether the partition moves. The note of a first attempt may then be on its way, so no provisional increment
-    /// joins a per-actor count.
+    /// Whether the partition moves. The dedup record of a first attempt may then be on its way, so no
+    /// provisional increment joins a per-actor count.
     pub(crate) is_moving: bool,
 }
 

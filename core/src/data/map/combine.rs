@@ -79,7 +79,7 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
     let baselines = Baselines::of(state);
     let lives = |payload: &Payload| baselines.lives_until(payload) > expired_ms;
     let old = checkpoint::read(state);
-    // The notes of a busy map would go with its record, and retries of its last updates may still come.
+    // The dedup records of a busy map would go with its record, and retries of its last updates may still come.
     if !state.dots().any(|(_, payload)| lives(payload)) && (old.is_none() || planted(Bug::BusyMapRemoved)) {
         return State::default();
     }

@@ -37,7 +37,7 @@ pub(super) fn cancelled(state: &State, noted: &[RequestId]) -> BTreeSet<Dot> {
     }
     let proofs =
         state.dots().filter(|(_, payload)| !planted(Bug::RetryKeepsRequestId) || actor_count_of(payload).is_some());
-    let noted = noted.iter().filter(|_| !planted(Bug::NotesCancelNothing));
+    let noted = noted.iter().filter(|_| !planted(Bug::DedupRecordsCancelNothing));
     for request in proofs.map(|(_, payload)| &payload.request).chain(noted) {
         open.remove(request);
     }

@@ -76,7 +76,7 @@ fn a_retry_is_recognised_although_repair_covers_it_while_the_leader_reads() {
     net.put(leader, 3, Put { is_retry: true, ..put_of("first", 1) });
     let envelope = Envelope { layout_version: term, row: term, ..envelope_of(1, message) };
     net.input(leader, Input::Peer { from: Incarnation(1), at: net.now, envelope });
-    // The follower must answer before anti-entropy gives it the note too.
+    // The follower must answer before anti-entropy gives it the dedup record too.
     net.pass(490);
     net.cut.remove(&(3 - leader));
     net.pass(1_000);

@@ -44,8 +44,8 @@ pub(crate) struct Copy {
 impl Copy {
     /// About how many bytes storing it takes.
     pub(crate) fn size(&self) -> usize {
-        let notes = size_of_val(self.applied.as_slice()) + 2 * size_of_val(self.newest.as_slice());
-        self.key.bucket().len() + self.key.key().len() + self.state.size() + RECORD_COST + notes
+        let dedup_records = size_of_val(self.applied.as_slice()) + 2 * size_of_val(self.newest.as_slice());
+        self.key.bucket().len() + self.key.key().len() + self.state.size() + RECORD_COST + dedup_records
     }
 }
 

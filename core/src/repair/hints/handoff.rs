@@ -129,8 +129,9 @@ impl Hints {
             awaited.truncate(1);
         }
         // The target may never have seen these puts, and the hint no longer shows them.
-        let notes = if planted(Bug::HandoffWithoutNotes) { Vec::new() } else { covered.puts_of(store, &key)? };
-        let applied = applied::encode(&notes);
+        let dedup_records =
+            if planted(Bug::HandoffWithoutDedupRecords) { Vec::new() } else { covered.puts_of(store, &key)? };
+        let applied = applied::encode(&dedup_records);
         let purpose = Purpose::Handoff;
         let replicate = Replicate { op, key, state, hint_for: None, remaining_ms: 0, purpose, applied };
         for heir in &awaited {

@@ -87,7 +87,7 @@ impl Backlog {
     /// The record at `place` has a new state.
     pub(super) fn note(&mut self, place: &[u8], state: &State, hash: u64) {
         self.remove(place);
-        // Notes that a move brings later may resolve a provisional increment, so each one gets another look.
+        // Dedup records that a move brings later may resolve a provisional increment, so each one gets another look.
         let has_provisionals = Key::is_map_at(place) && !map::awaited_attempts(state).is_empty();
         if let Some(ripe_ms) = if has_provisionals { Some(0) } else { self.ripe_at(place, state) } {
             // A state that another reader gives back has waited before.

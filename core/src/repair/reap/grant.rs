@@ -165,10 +165,10 @@ impl Reaping {
 /// not store the map would take their first attempts for new increments when it is cut off.
 fn note_retries(replica: &mut Replica, Candidate { key, retries, .. }: &Candidate) -> bool {
     let is_reader = replica.shared.is_primary(replica.shared.partition_of(key), replica.shared.me());
-    if retries.is_empty() || is_reader || planted(Bug::FinalRetriesUnnoted) {
+    if retries.is_empty() || is_reader || planted(Bug::FinalRetriesUnrecorded) {
         return true;
     }
-    // A note is less than twice as large as its form in a message.
+    // A dedup record is less than twice as large as its form in a message.
     let bytes = 2 * retries.len();
     let (Ok(puts), Ok(())) = (applied::decode(retries.clone()), replica.admission.log.admit(key, bytes)) else {
         return false;

@@ -80,7 +80,8 @@ impl Reaping {
     ) -> Result<Option<Candidate>, StoreError> {
         let (hash, state) = (stored.hash, stored.record()?.state);
         if combines(replica.shared, &key) && (!is_still(replica.shared, &key) || self.settle_stored(replica, &key)?) {
-            // The map waits again, for the notes that the move brings, or for repair to spread what has changed.
+            // The map waits again, for the dedup records that the move brings, or for repair to spread
+            // what has changed.
             let Ok(local) = load(replica.store, &key)? else { return Ok(None) };
             self.backlog.note(&key.storage_key(), &local.record.state, local.hash);
             return Ok(None);

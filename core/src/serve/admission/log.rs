@@ -7,7 +7,7 @@ use crate::base::id::Key;
 use crate::shared::effect::Failure;
 
 const MARGIN_BYTES: u64 = 64 << 10;
-/// What a write takes besides its key and its state: the headers, and the note of what it covers.
+/// What a write takes besides its key and its state: the headers, and the dedup record of what it covers.
 pub(crate) const WRITE_BYTES: usize = 256;
 
 /// How many bytes the log takes for certain; `None` while the volume has space.

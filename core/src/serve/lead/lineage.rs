@@ -4,7 +4,7 @@
 //! The leader sends this list with each write. If the write stays unfinished, few members have the list. So it
 //! travels with the state from then on: by repair, and to the next leader, which gives it to a majority.
 //!
-//! Invariant: whoever holds a write remembers what it has covered, for as long as notes last (`applied`).
+//! Invariant: whoever holds a write remembers what it has covered, for as long as dedup records last (`applied`).
 
 use super::Lead;
 use super::version::Expected;
@@ -27,11 +27,12 @@ impl Lead {
             return true;
         }
         let term = replica.shared.leader().map_or(0, |leader| leader.term);
-        let are_notes_left = self.term_since.until(replica.shared.now()) < replica.shared.settings.retry_memory_ms;
+        let are_dedup_records_left =
+            self.term_since.until(replica.shared.now()) < replica.shared.settings.retry_memory_ms;
         !matches!((put.intent, expected), (Intent::WithContext, Expected::Value(Some(_))))
-            && are_notes_left
+            && are_dedup_records_left
             && state.writers().any(|(writer, _)| !replica.minting.is_of(writer, term))
-            && !planted(Bug::LeaderTrustsItsNotes)
+            && !planted(Bug::LeaderTrustsItsDedupRecords)
     }
 }
 

@@ -274,7 +274,7 @@ impl Lead {
             false => adopt_covered(replica.store, replica.covered, &task.key, &local, covered)?,
         };
         let covered = if is_settled { Vec::new() } else { covered };
-        // Repair may have brought a newer write while the members were read, and with it the note of this put.
+        // Repair may have brought a newer write while the members were read, and with it the dedup record of this put.
         if let Some(request) = task.what.request().filter(|_| local.hash != known_hash) {
             evidence.puts.extend(applied_here(
                 replica.store,

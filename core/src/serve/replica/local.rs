@@ -240,7 +240,7 @@ pub(crate) fn load(store: &dyn Store, key: &Key) -> Loaded<Local> {
 
 /// What this node knows of the puts with this id. `state`: what it holds of the key.
 ///
-/// A note alone would not be enough. If the hint was handed over, or had no space, this node
+/// A dedup record alone would not be enough. If the hint was handed over, or had no space, this node
 /// holds nothing that an answer could rest on. Under a leader, a value that is shown proves nothing,
 /// because it may be a left-over. Only the leader says which puts had an effect.
 pub(crate) fn applied_here(

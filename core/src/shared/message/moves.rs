@@ -83,7 +83,8 @@ pub enum Move {
         cursor: Bytes,
         bytes_max: u32,
     },
-    /// Storage keys with their states, or notes of covered puts. `cursor` is empty if this was the last part.
+    /// Storage keys with their states, or in `notes` the deduplication records of covered puts.
+    /// `cursor` is empty if this was the last part.
     CopyGive {
         op: u64,
         states: Vec<Pair>,

@@ -2,7 +2,7 @@
 //! one seed with its trace. `MODE=leader` runs clusters with a leader, `MODE=members` those whose
 //! members change, `MODE=reaping` those that reap within a run, `MODE=copies` those whose disks are copied, and
 //! `MODE=maps` those with maps. `make sim SCENE=NAME TRACE=1` plays one of the scripts.
-//! `DAMAGE=1` adds damaged records, hints and notes to any mode.
+//! `DAMAGE=1` adds damaged records, hints and dedup records to any mode.
 use std::env;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};

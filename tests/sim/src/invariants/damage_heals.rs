@@ -23,8 +23,8 @@ use crate::world::{PARTITIONS, incarnation, index};
 /// The damaged records of a run.
 #[derive(Debug, Default)]
 pub struct Damage {
-    /// How many records were damaged, healed from one copy, merged and given up, and how many hints and groups of notes
-    /// were lost.
+    /// How many records were damaged, healed from one copy, merged and given up, and how many hints and
+    /// groups of dedup records were lost.
     pub counts: [usize; 6],
     /// Whether some write may have one copy fewer than it was promised, so that no disk may be lost on top.
     pub is_thin: bool,

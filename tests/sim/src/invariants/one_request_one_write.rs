@@ -49,7 +49,7 @@ pub fn minted(key: &Key, state: &State, facts: &Facts) -> Vec<String> {
             )
         };
         let is_forgotten = facts.reaped.get(key).is_some_and(|reaped| reaped.knows(*other))
-            || facts.unnoted.contains(&(node, payload.request));
+            || facts.unrecorded.contains(&(node, payload.request));
         (facts.is_primary(node, key) && !is_forgotten).then(what)
     });
     twice.collect()

@@ -8,7 +8,7 @@
 //!
 //! Source: docs/design.md, Put. No run lasts as long as nodes remember covered puts. Where keys are reaped, the
 //! first rule holds until the whole record goes, and the second one is not checked. Damage to
-//! the record or the note ends the first one too.
+//! the record or the dedup record ends the first one too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +72,7 @@ impl Retries {
         let Message::FetchReply(reply) = message else { return None };
         let (key, request) = self.asked.get(&(to, reply.op, from)).cloned().flatten()?;
         if self.removed.get(&(from, key)).is_some_and(|last| request <= *last)
-            || facts.unnoted.contains(&(from, request))
+            || facts.unrecorded.contains(&(from, request))
         {
             return None;
         }

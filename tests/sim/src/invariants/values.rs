@@ -240,13 +240,13 @@ fn check_read(
     }
 }
 
-/// Any attempt whose read overlaps an acknowledged one finds that. No run lasts as long as notes do, so only the
-/// removal of the whole record and damage let a node forget.
+/// Any attempt whose read overlaps an acknowledged one finds that. No run lasts as long as dedup
+/// records do, so only the removal of the whole record and damage let a node forget.
 fn check_recognised(story: &Story, write: usize, reply: &Reply, facts: &Facts) -> Option<Broken> {
     let (Reply::Map { was_applied, .. } | Reply::Put { was_applied, .. }) = reply else { return None };
     let written = &story.writes[write];
     let ids = [written.request, written.request.inverted()];
-    let is_forgotten = written.attempts & story.buried != 0 || facts.unnoted.iter().any(|(_, id)| ids.contains(id));
+    let is_forgotten = written.attempts & story.buried != 0 || facts.unrecorded.iter().any(|(_, id)| ids.contains(id));
     (!was_applied && !is_forgotten)
         .then(|| (Invariant::RetriesAreRecognised, format!("write {} is carried out again", written.number())))
 }

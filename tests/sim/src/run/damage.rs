@@ -1,11 +1,11 @@
-//! Damages records, hints and notes at random, scrubs now and then, and in the end gives up what is lost.
+//! Damages records, hints and dedup records at random, scrubs now and then, and in the end gives up what is lost.
 //!
 //! The invariants excuse no lost write for damage. Instead, only such damage happens as the manual promises to
 //! outlive (docs/design.md, Damage):
 //! - A record or a hint is hit if another slot has all its events. That may leave one copy of three.
 //! - If it is the only damage of its key, a record may also have events that no other slot has yet: any under a leader,
 //!   and otherwise those that its node has minted for W=2 or more.
-//! - Notes are hit if the other owners remember the same puts, and every retry asks one of them.
+//! - Dedup records are hit if the other owners remember the same puts, and every retry asks one of them.
 //!
 //! It has a generator of its own, so a run is the same as without damage until the first hit.
 
@@ -73,7 +73,7 @@ impl Damage {
             0 => world.disk(node).scrub(),
             1 if may_thin => self.hit_hint(world, node),
             2 if may_thin && !self.shape.has_own_quorums && self.shape.config.read_quorum > 1 => {
-                self.hit_notes(world, node)
+                self.hit_dedup_records(world, node)
             }
             _ => self.hit_record(world, node, may_thin),
         }
@@ -138,7 +138,7 @@ impl Damage {
         }
     }
 
-    fn hit_notes(&mut self, world: &mut World, node: usize) {
+    fn hit_dedup_records(&mut self, world: &mut World, node: usize) {
         let Some((place, group)) = groups(world, node).choose(&mut self.rng) else { return };
         // The oracle for maps cannot tell a first attempt from its retry if both have one writer.
         if world.judge.values.is_some() && group.windows(8).any(|writer| writer == incarnation(node).0.to_be_bytes()) {
@@ -155,12 +155,12 @@ impl Damage {
         if lost.iter().all(is_spare) && world.damage_other(node, Space::Meta, &place) {
             world.judge.damage.counts[5] += 1;
             world.judge.damage.is_thin = true;
-            world.judge.facts.unnoted.extend(lost.into_iter().map(|request| (node, request)));
+            world.judge.facts.unrecorded.extend(lost.into_iter().map(|request| (node, request)));
         }
     }
 }
 
-/// The groups of notes on a disk.
+/// The groups of dedup records on a disk.
 fn groups(world: &World, node: usize) -> impl Iterator<Item = (&Bytes, &Bytes)> {
     world.disk(node).written(Space::Meta).iter().filter(|(place, _)| place.starts_with(b"note"))
 }

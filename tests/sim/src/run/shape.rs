@@ -136,7 +136,7 @@ impl Shape {
         (shape.changes_members, shape.is_thrifty) = (pick([0, 0, 0, 1]) == 1, seed % 5 == 3);
         shape.has_own_quorums = !shape.is_led && pick([0, 0, 1, u64::from(!shape.changes_members)]) == 1;
         shape.calm_ms = pick([80, 200, 200, 500]);
-        // The notes that a move brings settle a map only when it is due to be reaped.
+        // The dedup records that a move brings settle a map only when it is due to be reaped.
         let reaps = pick([0, u64::from(!shape.is_led), 1, 1]) == 1 || (shape.changes_members && !shape.is_led);
         let maps = MapTuning {
             reap_after_ms: pick([20, 60, 250, 700]),

@@ -1,4 +1,4 @@
-//! Damages records, hints and notes on the disks, and lets operators ask about it.
+//! Damages records, hints and dedup records on the disks, and lets operators ask about it.
 //! Not here: which damage a cluster must outlive, and when it happens (`run/damage.rs`).
 
 use bytes::Bytes;
@@ -29,13 +29,13 @@ impl World {
         }
         let (_, state) = state_of(Space::Data, &place, disk.durable(Space::Data, &place)).expect("a record");
         planted::show_version_before(disk, &place, self.judge.damage.version_before(node, &place));
-        self.judge.facts.unnoted.extend(state.dots().map(|(_, payload)| (node, payload.request)));
+        self.judge.facts.unrecorded.extend(state.dots().map(|(_, payload)| (node, payload.request)));
         self.judge.damage.hit(node, key, &state, &self.judge.facts);
         self.trace.note(self.now, || format!("the record of {:?} on n{node} is damaged: {flaw:?}", key.key()));
         true
     }
 
-    /// The same for a hint or a group of notes, which are simply gone.
+    /// The same for a hint or a group of dedup records, which are simply gone.
     pub fn damage_other(&mut self, node: usize, space: Space, place: &Bytes) -> bool {
         let old = self.disk(node).durable(space, place).cloned();
         if !self.machines[node].disk.damage(space, place, Flaw::KeyAndValue) {

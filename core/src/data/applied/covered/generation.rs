@@ -1,7 +1,7 @@
-//! The notes of one generation, and how they are found.
+//! The dedup records of one generation, and how they are found.
 //!
-//! Memory has a *clue* of eight bytes for each note: some bits of its key's position, some of its request id, and the
-//! number of its group. A clue that fits may be another note's, so the group is always read.
+//! Memory has a *clue* of eight bytes for each dedup record: some bits of its key's position, some of its request
+//! id, and the number of its group. A clue that fits may be another dedup record's, so the group is always read.
 //! A search in vain would pass all clues of a busy key, so Bloom filters of the request ids come first.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use fastbloom::BloomFilter;
 use twox_hash::XxHash3_64;
 
-use super::group::{self, Content, NOTES_MAX, Note};
+use super::group::{self, Content, DedupRecord, RECORDS_MAX};
 use crate::base::id::RequestId;
 use crate::base::store::{Pair, Space, Store, StoreError, after};
 
@@ -20,8 +20,9 @@ const NUMBER_BITS: u32 = 21;
 const REQUEST_BITS: u32 = 21;
 const NUMBER_MASK: u64 = (1 << NUMBER_BITS) - 1;
 const POSITION_MASK: u64 = u64::MAX << (NUMBER_BITS + REQUEST_BITS);
-/// A smaller group takes the notes of the next commit too. Otherwise a quiet node would have an entry for each note.
-const NOTES_MIN: usize = 8;
+/// A smaller group takes the dedup records of the next commit too. Otherwise a quiet node would have an
+/// entry for each dedup record.
+const RECORDS_MIN: usize = 8;
 /// How many groups are read at once at a start.
 const SCAN_GROUPS: usize = 256;
 
@@ -39,13 +40,13 @@ pub(super) type Cursor = (u32, u32, u32);
 #[derive(Debug, Default)]
 pub(super) struct Generation {
     pub(super) number: u32,
-    /// The clues of each bucket, in the order in which their notes were added.
+    /// The clues of each bucket, in the order in which their dedup records were added.
     buckets: BTreeMap<u32, Vec<u64>>,
     /// The filters, and how many more ids the last one takes.
     filters: Vec<BloomFilter>,
     filter_space: usize,
     /// The newest group with its number, and whether the store lacks some of it.
-    open: Vec<Note>,
+    open: Vec<DedupRecord>,
     open_number: u32,
     is_unsaved: bool,
 }
@@ -77,7 +78,7 @@ impl Generation {
             from = after(last);
             for (place, bytes) in groups {
                 generation.open_number = group::number_in(&place);
-                group::read(bytes)?.iter().for_each(|note| generation.add_clue(note));
+                group::read(bytes)?.iter().for_each(|record| generation.add_clue(record));
                 generation.open_number = generation.open_number.saturating_add(1);
             }
         }
@@ -88,29 +89,29 @@ impl Generation {
         u64::from(self.open_number) >= NUMBER_MASK / 2
     }
 
-    /// The store has the note after the next [`Generation::save`].
-    pub(super) fn add(&mut self, store: &mut dyn Store, note: Note) {
-        self.add_clue(&note);
-        self.open.push(note);
+    /// The store has the dedup record after the next [`Generation::save`].
+    pub(super) fn add(&mut self, store: &mut dyn Store, record: DedupRecord) {
+        self.add_clue(&record);
+        self.open.push(record);
         self.is_unsaved = true;
-        if self.open.len() >= NOTES_MAX {
+        if self.open.len() >= RECORDS_MAX {
             self.save(store);
         }
     }
 
-    fn add_clue(&mut self, note: &Note) {
-        let request = match &note.content {
+    fn add_clue(&mut self, record: &DedupRecord) {
+        let request = match &record.content {
             Content::Put(put) => Some(put.request),
             Content::Newest(_) => None,
             Content::Nothing => return,
         };
         request.into_iter().for_each(|request| self.add_to_filter(request));
-        let clues = self.buckets.entry(bucket_of(note.position)).or_default();
+        let clues = self.buckets.entry(bucket_of(record.position)).or_default();
         if clues.len() == clues.capacity() {
             // All buckets fill at the same pace, so they would also double at the same time.
             clues.reserve_exact(clues.len() / 4 + 4);
         }
-        clues.push(clue_of(note.position, request) | u64::from(self.open_number));
+        clues.push(clue_of(record.position, request) | u64::from(self.open_number));
     }
 
     fn add_to_filter(&mut self, request: RequestId) {
@@ -135,21 +136,21 @@ impl Generation {
         if std::mem::take(&mut self.is_unsaved) {
             self.store_group(store, self.open_number, &self.open);
         }
-        if self.open.len() >= NOTES_MIN {
+        if self.open.len() >= RECORDS_MIN {
             self.open.clear();
             self.open_number += 1;
         }
     }
 
-    fn store_group(&self, store: &mut dyn Store, number: u32, notes: &[Note]) {
+    fn store_group(&self, store: &mut dyn Store, number: u32, records: &[DedupRecord]) {
         let place = group::place(self.number, number);
-        match notes.iter().all(|note| note.content == Content::Nothing) {
+        match records.iter().all(|record| record.content == Content::Nothing) {
             true => store.delete(Space::Meta, place),
-            false => store.put(Space::Meta, place, group::write(notes)),
+            false => store.put(Space::Meta, place, group::write(records)),
         }
     }
 
-    fn group(&self, store: &dyn Store, number: u32) -> Result<Vec<Note>, StoreError> {
+    fn group(&self, store: &dyn Store, number: u32) -> Result<Vec<DedupRecord>, StoreError> {
         if number == self.open_number {
             return Ok(self.open.clone());
         }
@@ -164,29 +165,30 @@ impl Generation {
         numbers.filter(move |number| last.replace(*number) != Some(*number))
     }
 
-    /// The newest note of the put `request`, or the newest list if that is `None`. Also returns where it is.
+    /// The newest dedup record of the put `request`, or the newest list if that is `None`. Also returns where it is.
     pub(super) fn find(
         &self,
         store: &dyn Store,
         position: u64,
         request: Option<RequestId>,
     ) -> Result<Option<(Content, Spot)>, StoreError> {
-        let is_it = |note: &Note| match &note.content {
-            Content::Put(put) => note.position == position && request == Some(put.request),
-            Content::Newest(_) => note.position == position && request.is_none(),
+        let is_it = |record: &DedupRecord| match &record.content {
+            Content::Put(put) => record.position == position && request == Some(put.request),
+            Content::Newest(_) => record.position == position && request.is_none(),
             Content::Nothing => false,
         };
         for number in self.candidates(position, clue_of(position, request), !NUMBER_MASK) {
-            if let Some((at, note)) = self.group(store, number)?.into_iter().enumerate().rfind(|(_, note)| is_it(note))
+            if let Some((at, record)) =
+                self.group(store, number)?.into_iter().enumerate().rfind(|(_, record)| is_it(record))
             {
-                return Ok(Some((note.content, (number, at as u32))));
+                return Ok(Some((record.content, (number, at as u32))));
             }
         }
         Ok(None)
     }
 
-    /// The notes of a key in the newest `groups_max` groups that have any, the newest first. `visit` returns whether
-    /// it wants more.
+    /// The dedup records of a key in the newest `groups_max` groups that have any, the newest first.
+    /// `visit` returns whether it wants more.
     pub(super) fn visit(
         &self,
         store: &dyn Store,
@@ -195,15 +197,15 @@ impl Generation {
         mut visit: impl FnMut(Content) -> bool,
     ) -> Result<(), StoreError> {
         for number in self.candidates(position, clue_of(position, None), POSITION_MASK).take(groups_max) {
-            let mut notes = self.group(store, number)?.into_iter().rev().filter(|note| note.position == position);
-            if !notes.all(|note| visit(note.content)) {
+            let mut records = self.group(store, number)?.into_iter().rev().filter(|record| record.position == position);
+            if !records.all(|record| visit(record.content)) {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Deletes those of the notes that [`Generation::visit`] shows for which `is_doomed` holds.
+    /// Deletes those of the dedup records that [`Generation::visit`] shows for which `is_doomed` holds.
     pub(super) fn forget(
         &mut self,
         store: &mut dyn Store,
@@ -213,16 +215,17 @@ impl Generation {
     ) -> Result<(), StoreError> {
         let (clue, mut emptied) = (clue_of(position, None), Vec::new());
         for number in self.candidates(position, clue, POSITION_MASK).take(groups_max).collect::<Vec<_>>() {
-            let mut notes = self.group(store, number)?;
-            let doomed = notes.iter_mut().filter(|note| note.position == position && is_doomed(&note.content));
-            if doomed.map(|note| *note = Note { position: 0, content: Content::Nothing }).count() == 0 {
+            let mut records = self.group(store, number)?;
+            let doomed = records.iter_mut().filter(|record| record.position == position && is_doomed(&record.content));
+            if doomed.map(|record| *record = DedupRecord { position: 0, content: Content::Nothing }).count() == 0 {
                 continue;
             }
-            self.store_group(store, number, &notes);
-            let is_alike = |note: &Note| note.content != Content::Nothing && (note.position ^ position) >> 32 == 0;
-            emptied.extend((!notes.iter().any(is_alike)).then_some(u64::from(number)));
+            self.store_group(store, number, &records);
+            let is_alike =
+                |record: &DedupRecord| record.content != Content::Nothing && (record.position ^ position) >> 32 == 0;
+            emptied.extend((!records.iter().any(is_alike)).then_some(u64::from(number)));
             if number == self.open_number {
-                self.open = notes;
+                self.open = records;
             }
         }
         if let Some(clues) = self.buckets.get_mut(&bucket_of(position)).filter(|_| !emptied.is_empty()) {
@@ -231,8 +234,8 @@ impl Generation {
         Ok(())
     }
 
-    /// Adds the notes with a position in `first..=last` to `out`, from the cursor on and until it has `limit`. Returns
-    /// where more may follow. The notes of one key come in the order in which they were added.
+    /// Adds the dedup records with a position in `first..=last` to `out`, from the cursor on and until it has `limit`.
+    /// Returns where more may follow. The dedup records of one key come in the order in which they were added.
     pub(super) fn export(
         &self,
         store: &dyn Store,
@@ -250,25 +253,25 @@ impl Generation {
                 if !is_wanted || done.replace(number) == Some(number) {
                     continue;
                 }
-                for (at, note) in (0..).zip(self.group(store, number)?) {
-                    let is_here = bucket_of(note.position) == bucket && (first..=last).contains(&note.position);
-                    if !is_here || (bucket, number, at) < from || self.is_replaced(store, &note, (number, at))? {
+                for (at, record) in (0..).zip(self.group(store, number)?) {
+                    let is_here = bucket_of(record.position) == bucket && (first..=last).contains(&record.position);
+                    if !is_here || (bucket, number, at) < from || self.is_replaced(store, &record, (number, at))? {
                         continue;
                     }
                     if out.len() >= limit {
                         return Ok(Some((bucket, number, at)));
                     }
-                    out.extend(note.to_pair());
+                    out.extend(record.to_pair());
                 }
             }
         }
         Ok(None)
     }
 
-    /// Whether `note` is a list, and its key has a newer one.
-    fn is_replaced(&self, store: &dyn Store, note: &Note, place: Spot) -> Result<bool, StoreError> {
-        let Content::Newest(_) = note.content else { return Ok(false) };
-        Ok(self.find(store, note.position, None)?.is_some_and(|(_, newest)| newest != place))
+    /// Whether `record` is a list, and its key has a newer one.
+    fn is_replaced(&self, store: &dyn Store, record: &DedupRecord, place: Spot) -> Result<bool, StoreError> {
+        let Content::Newest(_) = record.content else { return Ok(false) };
+        Ok(self.find(store, record.position, None)?.is_some_and(|(_, newest)| newest != place))
     }
 
     /// The newest list of a key.

@@ -1,10 +1,11 @@
-//! Keeps the notes of a key valid when reaping drops their writers and the key lives on.
+//! Keeps the dedup records of a key valid when reaping drops their writers and the key lives on.
 //!
-//! A note counts only with a state that knows its dot, and the state no longer does. So each dropped writer
-//! gets a *receipt* with its last dot. A key may have a million notes, and none of them has to be written again.
+//! A dedup record counts only with a state that knows its dot, and the state no longer does. So each dropped writer
+//! gets a *receipt* with its last dot. A key may have a million dedup records, and none of them has to
+//! be written again.
 //!
-//! A receipt is stored like a note, under an id that is made from the writer. It therefore lasts at least as
-//! long as the notes before it, and moves with its partition.
+//! A receipt is stored like a dedup record, under an id that is made from the writer. It therefore lasts at least as
+//! long as the dedup records before it, and moves with its partition.
 
 use std::collections::BTreeSet;
 
@@ -29,11 +30,11 @@ impl Covered {
         request: RequestId,
     ) -> Result<Option<AppliedPut>, StoreError> {
         let Some(put) =
-            self.find(store, key, request)?.filter(|_| !state.is_empty() || planted(Bug::NoteWithoutItsDot))
+            self.find(store, key, request)?.filter(|_| !state.is_empty() || planted(Bug::DedupRecordWithoutItsDot))
         else {
             return Ok(None);
         };
-        if state.knows(put.dot) || planted(Bug::NoteWithoutItsDot) {
+        if state.knows(put.dot) || planted(Bug::DedupRecordWithoutItsDot) {
             return Ok(Some(put));
         }
         Ok(self.was_reaped(store, key, put.dot)?.then_some(AppliedPut { dot: Dot { counter: 0, ..put.dot }, ..put }))
@@ -47,12 +48,12 @@ impl Covered {
         state: &State,
         dead: &[Actor],
     ) -> Result<(), StoreError> {
-        if planted(Bug::NotesEndWithTheirWriter) {
+        if planted(Bug::DedupRecordsEndWithTheirWriter) {
             return Ok(());
         }
-        let notes = self.puts_of(store, key)?;
-        let noted: BTreeSet<Actor> = notes.iter().map(|put| put.dot.actor).collect();
-        for actor in dead.iter().copied().filter(|actor| notes.len() == PUTS_MAX || noted.contains(actor)) {
+        let records = self.puts_of(store, key)?;
+        let noted: BTreeSet<Actor> = records.iter().map(|put| put.dot.actor).collect();
+        for actor in dead.iter().copied().filter(|actor| records.len() == PUTS_MAX || noted.contains(actor)) {
             // An old context may have brought back a part of a writer that was reaped before.
             let counter = state.top(actor).max(self.reaped_up_to(store, key, actor)?);
             self.keep(store, key, &AppliedPut { request: id_of(actor), value_hash: 0, dot: Dot { actor, counter } });

@@ -59,7 +59,7 @@ impl Memory {
         self.now = Time(1);
     }
 
-    fn notes(&self) -> usize {
+    fn records(&self) -> usize {
         self.groups().into_iter().map(|(_, bytes)| group::read(bytes).unwrap().len()).sum()
     }
 
@@ -77,7 +77,7 @@ fn a_put_is_remembered_for_its_time_and_then_deleted() {
     assert!(memory.knows(1));
     memory.pass(HOUR_MS + 1_000);
     assert!(!memory.knows(1));
-    assert_eq!(memory.notes(), 0);
+    assert_eq!(memory.records(), 0);
     let last = memory.store.last_commit();
     memory.pass(3 * HOUR_MS);
     assert_eq!(memory.store.last_commit(), last, "a memory without notes writes nothing");
@@ -109,7 +109,7 @@ fn the_newest_puts_are_remembered_and_the_disk_holds_a_limited_number() {
         if n % 7_000 == 0 {
             memory.restart();
         }
-        assert!(n % 1_000 != 0 || memory.notes() <= 30_000, "{} notes", memory.notes());
+        assert!(n % 1_000 != 0 || memory.records() <= 30_000, "{} notes", memory.records());
     }
     assert!((95_000..=100_000).all(|n| memory.knows(n)));
     assert!(!memory.knows(60_000));
@@ -124,9 +124,9 @@ fn old_puts_are_deleted_in_small_steps() {
         }
         memory.keep(n);
     }
-    let before = memory.notes();
+    let before = memory.records();
     memory.pass(500);
-    let deleted = before - memory.notes();
+    let deleted = before - memory.records();
     assert!((1..=2_000).contains(&deleted), "{deleted}");
 }
 
@@ -146,13 +146,13 @@ fn the_puts_of_one_key_are_found_together() {
 }
 
 #[test]
-fn the_notes_of_a_commit_share_an_entry_and_so_do_those_of_small_commits() {
+fn the_dedup_records_of_a_commit_share_an_entry_and_so_do_those_of_small_commits() {
     let mut memory = Memory::new(1_000);
     (1..=30).for_each(|n| memory.covered.keep(&mut memory.store, &Key::new("b", n.to_string()), &put(n)));
     memory.covered.save(&mut memory.store);
-    assert_eq!((memory.groups().len(), memory.notes()), (1, 30));
+    assert_eq!((memory.groups().len(), memory.records()), (1, 30));
     (31..=46).for_each(|n| memory.keep(n));
-    assert_eq!((memory.groups().len(), memory.notes()), (3, 46));
+    assert_eq!((memory.groups().len(), memory.records()), (3, 46));
 }
 
 /// Notes three puts and two lists for each of 300 keys, in two generations.
@@ -166,16 +166,16 @@ fn of_many_keys() -> (Memory, Vec<Key>) {
 }
 
 #[test]
-fn an_export_in_parts_brings_the_notes_of_a_partition_and_no_others_although_its_source_restarts() {
+fn an_export_in_parts_brings_the_dedup_records_of_a_partition_and_no_others_although_its_source_restarts() {
     for partitions in [1, 4, 65_536] {
         let ((mut source, keys), mut joiner) = (of_many_keys(), Memory::new(10_000));
         let partition = keys.first().unwrap().partition(partitions);
         let mut cursor = Some(Bytes::from_static(b"put/ of an earlier release"));
         while let Some(from) = cursor {
             let range = crate::data::tree::partition_range(partition, partitions);
-            let (notes, next) = source.covered.export(&source.store, range, from, 7).unwrap();
-            assert!(notes.len() <= 7 && notes.iter().all(is_note));
-            joiner.covered.import(&mut joiner.store, notes).unwrap();
+            let (records, next) = source.covered.export(&source.store, range, from, 7).unwrap();
+            assert!(records.len() <= 7 && records.iter().all(is_dedup_record));
+            joiner.covered.import(&mut joiner.store, records).unwrap();
             source.restart();
             cursor = next;
         }
@@ -188,7 +188,7 @@ fn an_export_in_parts_brings_the_notes_of_a_partition_and_no_others_although_its
 }
 
 #[test]
-fn a_reaped_key_loses_the_notes_that_its_state_knows_and_its_neighbours_keep_theirs() {
+fn a_reaped_key_loses_the_dedup_records_that_its_state_knows_and_its_neighbours_keep_theirs() {
     let ((mut memory, keys), mut state) = (of_many_keys(), State::default());
     for n in [1, 2] {
         state.add(
@@ -207,10 +207,10 @@ fn a_reaped_key_loses_the_notes_that_its_state_knows_and_its_neighbours_keep_the
 }
 
 #[test]
-fn the_single_notes_of_earlier_formats_are_found_after_their_conversion() {
+fn the_single_dedup_records_of_earlier_formats_are_found_after_their_conversion() {
     let (mut memory, mut regrouper) = (Memory::new(1_000), Regrouper::default());
     let old = |generation: u32, content| {
-        let (name, value) = Note { position: position_of(&key()), content }.to_pair().unwrap();
+        let (name, value) = DedupRecord { position: position_of(&key()), content }.to_pair().unwrap();
         (Bytes::from([b"put/", &generation.to_be_bytes()[..], &name].concat()), value)
     };
     let mut pairs: Vec<Pair> = (1..=200).map(|n| old(4 + u32::from(n > 70), Content::Put(put(n)))).collect();
@@ -228,7 +228,7 @@ fn the_single_notes_of_earlier_formats_are_found_after_their_conversion() {
 }
 
 #[test]
-fn a_provisional_is_looked_for_once_and_settled_when_its_note_arrives() {
+fn a_provisional_is_looked_for_once_and_settled_when_its_dedup_record_arrives() {
     let (mut memory, mut state) = (Memory::new(1_000), State::default());
     let item = Item { name: Bytes::new(), update_hash: 7, part: Part::Doubt { amount: 1, at: Time(1) } };
     let (request, kind) = (put(1).request.inverted(), Kind::Item(item.into()));
@@ -236,8 +236,8 @@ fn a_provisional_is_looked_for_once_and_settled_when_its_note_arrives() {
     let mut settle = |memory: &mut Memory| memory.covered.settle(&mut memory.store, &key(), &mut state).unwrap();
     assert_eq!(settle(&mut memory), 0);
     memory.keep(3);
-    assert_eq!(memory.covered.unnoted, [(position_of(&key()), put(1).request)].into());
+    assert_eq!(memory.covered.unrecorded, [(position_of(&key()), put(1).request)].into());
     assert_eq!(settle(&mut memory), 0);
     memory.keep(1);
-    assert_eq!((settle(&mut memory), memory.covered.unnoted.len()), (1, 0));
+    assert_eq!((settle(&mut memory), memory.covered.unrecorded.len()), (1, 0));
 }

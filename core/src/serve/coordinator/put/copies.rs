@@ -101,7 +101,7 @@ impl Node {
             state: encoded,
             key: put.key.clone(),
         };
-        // A crash would otherwise lose the note of an increment that lives on in a later sum.
+        // A crash would otherwise lose the dedup record of an increment that lives on in a later sum.
         let counts = put.key.is_map() && map::has_counters(state) && !planted(Bug::CountLeavesBeforeSync);
         self.send_copies(store, op, state, role, if was_applied || counts { Hold::Batch } else { Hold::Now })
     }

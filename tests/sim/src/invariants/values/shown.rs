@@ -142,7 +142,7 @@ impl Story {
 
     /// Whether an increment may stay counted more than once. A retry was late, or the first coordinator has lost its
     /// disk, or repair stalled until a provisional increment joined its per-actor count. No run has so
-    /// many provisional increments or notes that any are lost.
+    /// many provisional increments or dedup records that any are lost.
     fn is_excused(&self, write: &Written, facts: &Facts) -> bool {
         let excuses = self.which(write.attempts, |attempt| {
             let has_lost_disk = attempt.is_after_hold || facts.is_lost(index(attempt.dot.actor.incarnation));

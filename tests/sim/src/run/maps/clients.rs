@@ -215,7 +215,8 @@ impl Clients {
     }
 
     fn send(&mut self, world: &mut World, c: usize, request: Request, sends: u32) {
-        // A node that is cut off covers its own increments with later ones, so that only its notes know of them.
+        // A node that is cut off covers its own increments with later ones, so that only its dedup
+        // records know of them.
         let node = self.victim.filter(|_| sends == 1 && chance(world, 40)).unwrap_or_else(|| world.any_node());
         let patience_ms = world.rng.random_range(if self.shape.is_impatient { 10..150 } else { 100..500 });
         if matches!(request, Request::Put(_)) && self.heal_at.is_none() && chance(world, self.mix.ambushed) {

@@ -60,7 +60,7 @@ scenes! {
     a_crash_loses_two_increments: Three,
     two_writers_meet_an_old_provisional: Three,
     an_update_removes_and_counts_one_name: Hintless,
-    a_move_brings_the_note_after_the_provisional: Hintless,
+    a_move_brings_the_dedup_record_after_the_provisional: Hintless,
     a_reader_counts_between_grant_and_drop: Three,
     a_reader_removes_between_grant_and_drop: Three,
     a_fallback_counts_between_grant_and_drop: Four,
@@ -162,7 +162,7 @@ fn a_retry_crosses_a_long_cut(stage: &mut Stage) {
     stage.expect(Invariant::CountedOnce, is_exact, "each increment counts once");
 }
 
-/// The fallback has a note of the first attempt, but no longer the state that the note speaks of.
+/// The fallback has a dedup record of the first attempt, but no longer the state that the dedup record speaks of.
 fn a_fallback_is_asked_again_after_its_handoff(stage: &mut Stage) {
     let (_, fallback) = stage.roles();
     cut_off(stage, fallback);
@@ -205,7 +205,7 @@ fn two_retries_miss_each_other(stage: &mut Stage) {
     stage.retry(1, &never_arrived);
 }
 
-/// If the second one had left, its sum would hold the first one, of which no note is left.
+/// If the second one had left, its sum would hold the first one, of which no dedup record is left.
 fn a_crash_loses_two_increments(stage: &mut Stage) {
     let [first, second] = [(); 2].map(|()| stage.update(&[(0, Wish::Add)]));
     stage.world.stall_disk(0);
@@ -230,7 +230,7 @@ fn two_writers_meet_an_old_provisional(stage: &mut Stage) {
     stage.change(1, Wish::Add);
 }
 
-/// The retry would remove its own first attempt, and then be cancelled by the note of that.
+/// The retry would remove its own first attempt, and then be cancelled by the dedup record of that.
 fn an_update_removes_and_counts_one_name(stage: &mut Stage) {
     cut_off(stage, 0);
     let both = stage.update(&[(0, Wish::Remove), (0, Wish::Add)]);
@@ -240,9 +240,9 @@ fn an_update_removes_and_counts_one_name(stage: &mut Stage) {
     stage.retry(1, &both);
 }
 
-/// The only node with the note leaves and never sees the provisional increment. Its heir gets the note
+/// The only node with the dedup record leaves and never sees the provisional increment. Its heir gets the dedup record
 /// when no merge is left to do.
-fn a_move_brings_the_note_after_the_provisional(stage: &mut Stage) {
+fn a_move_brings_the_dedup_record_after_the_provisional(stage: &mut Stage) {
     cut_off(stage, 2);
     let first = stage.change(2, Wish::Add);
     stage.change(2, Wish::Add);

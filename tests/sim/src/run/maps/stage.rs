@@ -27,7 +27,7 @@ const PATIENCE_MS: u64 = 30_000;
 pub enum Set {
     /// Three nodes, which all own every key.
     Three,
-    /// The same without space for hints. No handoff then carries the notes of a coordinator to the others.
+    /// The same without space for hints. No handoff then carries the dedup records of a coordinator to the others.
     Hintless,
     /// Three owners and a fallback.
     Four,
