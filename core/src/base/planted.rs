@@ -84,7 +84,7 @@ pub enum Bug {
     /// A node forgets that an earlier leader may have applied a put (Leader).
     EarlierLeaderForgotten,
     /// Each put may add invented writers to a record, however many it has (Causality).
-    StrangersPileUp,
+    UnknownWritersPileUp,
     /// A handoff that is late is given up, and sent again as a new one (Hints).
     LateHandoffsDropped,
     // These break the rules at the top of `serve/lead.rs`.

@@ -38,7 +38,7 @@ use crate::shared::Shared;
 use crate::shared::effect::MoveStatus;
 use cleanup::load_cleanups;
 pub(crate) use cleanup::plan_cleanups;
-pub(crate) use retirement::ask_stranger;
+pub(crate) use retirement::ask_non_member;
 pub(crate) use source::on_copy_ask;
 
 /// This node's progress in copying and deleting partitions.

@@ -34,7 +34,7 @@ impl Node {
             let layout = self.rebalancing.on_former_message(&mut self.shared, from, envelope);
             return layout.map_or(Ok(()), |layout| self.on_layout_give(store, from, layout));
         }
-        rebalancing::ask_stranger(&mut self.shared, from, &envelope);
+        rebalancing::ask_non_member(&mut self.shared, from, &envelope);
         self.shared.peers.hear(from, envelope.sender(), envelope.synced);
         if envelope.message.is_answer() {
             self.shared.peers.hear_answer(from, self.shared.now());

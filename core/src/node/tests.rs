@@ -288,8 +288,8 @@ fn a_node_shows_what_it_stores_itself_and_asks_nobody() {
     let seen = Peeked { is_owned: true, is_known: true, values: vec![Bytes::from_static(b"v")] };
     assert_eq!(shown(&net, owners[0]), seen);
     assert_eq!(shown(&net, away), Peeked { is_owned: true, ..Peeked::default() }, "the write did not reach it");
-    for stranger in fallbacks {
-        assert_eq!(shown(&net, stranger), Peeked::default(), "a node does not show its hints");
+    for fallback in fallbacks {
+        assert_eq!(shown(&net, fallback), Peeked::default(), "a node does not show its hints");
     }
     let sent = net.sent.len();
     let held = |node: usize| net.nodes[node].inspect(&net.stores[node], &key()).unwrap().unwrap();

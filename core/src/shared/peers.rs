@@ -35,7 +35,7 @@ const SAVE_INTERVAL_MS: u64 = 1_000;
 /// How many commits of a peer may be remembered only in memory while nothing else is written here.
 const SAVE_COMMITS: u64 = 64;
 /// The most linked peers that no layout names. It is the most members that a cluster can have.
-const STRANGERS_MAX: usize = 1_024;
+const NON_MEMBERS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
 struct Peer {
@@ -71,7 +71,7 @@ impl Peers {
     /// Reads what is remembered of each peer.
     pub(crate) fn open(store: &dyn Store) -> Result<Peers, StoreError> {
         let mut peers = Peers::default();
-        for (key, value) in store.scan(Space::Meta, SEEN, Some(b"seen0"), STRANGERS_MAX)? {
+        for (key, value) in store.scan(Space::Meta, SEEN, Some(b"seen0"), NON_MEMBERS_MAX)? {
             let damaged = |_| StoreError("damaged memory of a peer".to_owned());
             let mut r = Reader::new(key.slice(SEEN.len().min(key.len())..));
             let incarnation = Incarnation(r.u64().map_err(damaged)?);
@@ -95,8 +95,8 @@ impl Peers {
     pub(crate) fn link_up(&mut self, peer: Incarnation, process: Process, level: u32, now: Time) -> bool {
         // A link may be up before the layout names its peer. So peers that are no members are kept
         // too.
-        let strangers = self.peers.values().filter(|peer| !peer.is_member).count();
-        if !self.peers.contains_key(&peer) && strangers >= STRANGERS_MAX {
+        let non_members = self.peers.values().filter(|peer| !peer.is_member).count();
+        if !self.peers.contains_key(&peer) && non_members >= NON_MEMBERS_MAX {
             return false;
         }
         let known = self.peers.entry(peer).or_default();

@@ -95,10 +95,10 @@ impl Rebalancing {
 }
 
 /// Asks for the layout of a node that is ahead and would not offer it, because this one does not talk to it.
-pub(crate) fn ask_stranger(shared: &mut Shared, from: Incarnation, envelope: &Envelope) {
+pub(crate) fn ask_non_member(shared: &mut Shared, from: Incarnation, envelope: &Envelope) {
     let is_ahead = envelope.layout_version > shared.layout.as_ref().map_or(1, |layout| layout.version);
-    let is_stranger = || shared.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
-    if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_stranger() {
+    let is_non_member = || shared.layout.as_ref().is_none_or(|layout| layout.member(from).is_none());
+    if is_ahead && matches!(envelope.message, Message::FenceAsk { .. }) && is_non_member() {
         shared.outbox.send(Hold::Now, from, Message::LayoutAsk);
     }
 }

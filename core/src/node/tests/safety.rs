@@ -174,10 +174,10 @@ fn a_layout_from_a_peer_is_taken_only_if_it_names_both_and_fits() {
 }
 
 #[test]
-fn a_stranger_is_neither_kept_nor_remembered_on_disk() {
+fn a_non_member_is_neither_kept_nor_remembered_on_disk() {
     let mut net = five();
-    for stranger in 100..110 {
-        let peer = Incarnation(stranger);
+    for non_member in 100..110 {
+        let peer = Incarnation(non_member);
         net.input(0, Input::LinkUp { peer, process: Process { boot: 7, nonce: 0 }, synced: CommitNo(1_000), level: 2 });
         let boots = vec![BootMark { boot: 7, nonce: 2, end: CommitNo(0) }];
         net.input(0, Input::Peer { from: peer, at: net.now, envelope: envelope_of(7, Message::FenceAsk { boots }) });

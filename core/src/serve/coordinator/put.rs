@@ -144,7 +144,7 @@ impl Node {
         if is_applied && start.role == Role::Primary {
             return self.put_read(store, start, &State::default(), Evidence { was_applied: true, puts: Vec::new() });
         }
-        if reads || is_applied || self.names_strangers(&start.context, &[&local.record.state]).is_some() {
+        if reads || is_applied || self.names_unknown_writers(&start.context, &[&local.record.state]).is_some() {
             return self.fetch_for_put(store, start);
         }
         self.put_minted(store, start, &State::default(), local)
@@ -189,7 +189,7 @@ impl Node {
             Earlier::Nothing if start.is_blind_delete() && seen.live_count(self.shared.wall_ms()) > 0 => {
                 Failure::InvalidArgument(BLIND_DELETE.to_owned())
             }
-            Earlier::Nothing => match self.names_strangers(&start.context, &[&local.record.state, seen]) {
+            Earlier::Nothing => match self.names_unknown_writers(&start.context, &[&local.record.state, seen]) {
                 Some(why) => Failure::BadContext(why.to_owned()),
                 None => return self.put_minted(store, start, seen, local),
             },
@@ -209,16 +209,16 @@ impl Node {
 
     /// Why `context` names too much of which no state in `known` shows anything, if so. Anybody can invent
     /// writers, and they would stay in the record. Those that are known never count.
-    fn names_strangers(&self, context: &Context, known: &[&State]) -> Option<&'static str> {
+    fn names_unknown_writers(&self, context: &Context, known: &[&State]) -> Option<&'static str> {
         let top = |writer: Actor| known.iter().map(|state| state.top(writer)).max().unwrap_or(0);
-        let strangers = context.0.keys().filter(|writer| top(**writer) == 0 || planted(Bug::KnownWritersCounted));
-        if strangers.count() > self.shared.settings.unknown_writers_max {
+        let unknown = context.0.keys().filter(|writer| top(**writer) == 0 || planted(Bug::KnownWritersCounted));
+        if unknown.count() > self.shared.settings.unknown_writers_max {
             return Some("it names many writers that no replica knows");
         }
         // A counter that is ahead adds a writer too, because it ends the epoch that it names.
         let more = context.0.iter().filter(|(writer, counter)| top(**writer) < (**counter).max(1)).count();
         let writers = known.iter().map(|state| state.writer_count()).max().unwrap_or(0);
-        (more > 0 && writers + more > self.shared.settings.writers_max && !planted(Bug::StrangersPileUp))
+        (more > 0 && writers + more > self.shared.settings.writers_max && !planted(Bug::UnknownWritersPileUp))
             .then_some("it names writes that no replica knows, and the key has too many past writers already")
     }
 

@@ -63,7 +63,7 @@ const PLANTED: [(Bug, Invariant); 46] = [
     (Bug::LostMajorityIgnored, Invariant::AgesAreTrue),
     (Bug::RetryRefusedForCertain, Invariant::RefusalsAreTrue),
     (Bug::EarlierLeaderForgotten, Invariant::RefusalsAreTrue),
-    (Bug::StrangersPileUp, Invariant::RecordsStaySmall),
+    (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall),
 ];
 
 /// The same for the bugs that show only while members change.
@@ -244,7 +244,7 @@ const KNOWN_SEEDS: &[(Bug, Invariant, u64)] = &[
     (Bug::NoFreshEpochOnAbsentKey, Invariant::OneDotOneValue, 204),
     (Bug::DedupRecordsEndWithTheirWriter, Invariant::RetriesAreRecognised, 2),
     (Bug::OnlyReadersRefuse, Invariant::NothingIsRevived, 12),
-    (Bug::StrangersPileUp, Invariant::RecordsStaySmall, 26),
+    (Bug::UnknownWritersPileUp, Invariant::RecordsStaySmall, 26),
     (Bug::ActorCountOutlivesEpoch, Invariant::ChangesStay, 150),
 ];
 
