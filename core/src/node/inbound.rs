@@ -97,7 +97,7 @@ impl Node {
             }
             Message::Reap(message) => self.on_reap(store, from, message)?,
             // These say something about one term only.
-            Message::LeadTell(tell) if is_same_row => self.lead.on_tell(&self.shared, from, tell),
+            Message::LeadTell(tell) if is_same_row => self.lead.on_report(&self.shared, from, tell),
             // Order: this check comes before the requests, which assume that both sides go by the same
             // row. Otherwise a node that does not own the key could be counted as an owner.
             message if !is_same_row => self.on_other_row(store, from, at, Envelope { message, ..envelope })?,

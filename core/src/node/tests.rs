@@ -23,7 +23,7 @@ struct Net {
     unsynced: BTreeSet<usize>,
     replies: BTreeMap<u64, Result<Reply, Failure>>,
     /// The answers to operators. Token 0 is for bootstraps, which must succeed.
-    told: BTreeMap<u64, AdminReply>,
+    admin_replies: BTreeMap<u64, AdminReply>,
     sent: Vec<(usize, Incarnation, Message)>,
     /// Nodes that may halt, and why they did if they did.
     halts: BTreeMap<usize, Option<String>>,
@@ -60,7 +60,7 @@ impl Net {
             cut: BTreeSet::new(),
             unsynced: BTreeSet::new(),
             replies: BTreeMap::new(),
-            told: BTreeMap::new(),
+            admin_replies: BTreeMap::new(),
             sent: Vec::new(),
             halts: BTreeMap::new(),
             slow_link: None,
@@ -132,7 +132,7 @@ impl Net {
                     }
                 }
                 Effect::AdminReply { token: 0, reply: AdminReply::Refused(why) } => panic!("{why}"),
-                Effect::AdminReply { token, reply } => drop(self.told.insert(token, reply)),
+                Effect::AdminReply { token, reply } => drop(self.admin_replies.insert(token, reply)),
                 Effect::Halt(why) => match self.halts.get_mut(&i) {
                     Some(place) => *place = Some(why),
                     None => panic!("{why}"),

@@ -51,7 +51,7 @@ struct Peer {
     /// The process that the last link led to.
     dialled: Option<Process>,
     /// When it was last given a layout that it had missed.
-    told_at: Time,
+    notified_at: Time,
     seen: Seen,
     saved: Seen,
 }
@@ -287,11 +287,11 @@ impl Peers {
 
     /// Whether it is time to give `peer` a layout that it has missed. At most one goes out in
     /// `interval_ms`, because many messages may name the old version.
-    pub(crate) fn may_be_told(&mut self, peer: Incarnation, now: Time, interval_ms: u64) -> bool {
-        let Some(peer) = self.peers.get_mut(&peer).filter(|peer| peer.told_at.plus(interval_ms) <= now) else {
+    pub(crate) fn may_be_notified(&mut self, peer: Incarnation, now: Time, interval_ms: u64) -> bool {
+        let Some(peer) = self.peers.get_mut(&peer).filter(|peer| peer.notified_at.plus(interval_ms) <= now) else {
             return false;
         };
-        peer.told_at = now;
+        peer.notified_at = now;
         true
     }
 

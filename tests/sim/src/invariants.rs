@@ -299,7 +299,7 @@ impl Judge {
     }
 
     /// An operator receives an answer.
-    pub fn told(&mut self, reply: &AdminReply) {
+    pub fn admin_replied(&mut self, reply: &AdminReply) {
         if let AdminReply::Proposed { version, .. } = reply {
             let broken = self.layouts.done(*version);
             self.all(Invariant::VotesAreOnDisk, broken);

@@ -76,7 +76,7 @@ impl Chain {
             return;
         }
         self.note_adopted(shared, from, version);
-        if version > 0 && version < mine && shared.peers.may_be_told(from, shared.now(), SPREAD_MS) {
+        if version > 0 && version < mine && shared.peers.may_be_notified(from, shared.now(), SPREAD_MS) {
             shared.give_layout(from);
         }
     }

@@ -23,7 +23,7 @@ use crate::shared::outbox::Hold;
 #[derive(Debug, Default)]
 pub(super) struct Coordinator {
     pub(super) due: Time,
-    told: BTreeMap<Incarnation, Progress>,
+    reports: BTreeMap<Incarnation, Progress>,
     /// The report of this node, and the operation whose commit it waits for.
     own: Option<(u64, Progress)>,
     /// Since when members cannot be reached.
@@ -32,7 +32,7 @@ pub(super) struct Coordinator {
 
 impl Coordinator {
     pub(super) fn begin_version(&mut self) {
-        self.told.clear();
+        self.reports.clear();
         self.own = None;
     }
 }
@@ -62,7 +62,7 @@ impl Rebalancing {
         if coordinator == Some(me) {
             self.report_to_self(shared, progress);
             let layout = shared.layout.as_ref().filter(|_| may_propose && !shared.is_stopping);
-            return Ok(layout.and_then(|layout| layout.stepped(&self.coordinator.told, &absent, shared.wall_ms())));
+            return Ok(layout.and_then(|layout| layout.stepped(&self.coordinator.reports, &absent, shared.wall_ms())));
         }
         if let Some(coordinator) = coordinator {
             let hold = if planted(Bug::ProgressBeforeSync) { Hold::Now } else { Hold::Batch };
@@ -85,8 +85,8 @@ impl Rebalancing {
         let away = shared.other_members().into_iter().filter(|member| !shared.reaches(*member));
         self.coordinator.away_since =
             away.map(|member| (member, before.get(&member).copied().unwrap_or(now))).collect();
-        let Coordinator { away_since, told, .. } = &mut self.coordinator;
-        told.retain(|member, _| !away_since.contains_key(member));
+        let Coordinator { away_since, reports, .. } = &mut self.coordinator;
+        reports.retain(|member, _| !away_since.contains_key(member));
         let is_long = |since: &Time| since.plus(shared.settings.joiner_patience_ms) <= now;
         away_since.iter().filter(|(_, since)| is_long(since)).map(|(member, _)| *member).collect()
     }
@@ -101,14 +101,14 @@ impl Rebalancing {
 
     pub(crate) fn on_progress(&mut self, shared: &Shared, from: Incarnation, version: u64, progress: Progress) {
         if shared.layout.as_ref().is_some_and(|layout| layout.version == version && layout.member(from).is_some()) {
-            self.coordinator.told.insert(from, progress);
+            self.coordinator.reports.insert(from, progress);
         }
     }
 
     /// The commit of `op` is on disk.
     pub(crate) fn on_progress_synced(&mut self, shared: &Shared, op: u64) {
         if let Some((_, progress)) = self.coordinator.own.take_if(|(own, _)| *own == op) {
-            self.coordinator.told.insert(shared.me(), progress);
+            self.coordinator.reports.insert(shared.me(), progress);
         }
     }
 }

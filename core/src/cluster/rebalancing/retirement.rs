@@ -29,7 +29,7 @@ pub(super) struct Retirement {
     witnesses: BTreeSet<Incarnation>,
     is_retired: bool,
     /// The former members that have been told since `due` last passed.
-    told: BTreeSet<Incarnation>,
+    notified: BTreeSet<Incarnation>,
     due: Time,
 }
 
@@ -66,7 +66,7 @@ impl Rebalancing {
                 }
                 return Some(bytes);
             }
-            _ if is_behind && self.retirement.told.insert(from) => shared.give_layout(from),
+            _ if is_behind && self.retirement.notified.insert(from) => shared.give_layout(from),
             _ => {}
         }
         None
@@ -78,7 +78,7 @@ impl Rebalancing {
             return;
         }
         self.retirement.due = shared.now().plus(shared.settings.probe_interval_ms);
-        self.retirement.told.clear();
+        self.retirement.notified.clear();
         if !shared.is_former() || self.is_retired() {
             return;
         }

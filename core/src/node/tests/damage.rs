@@ -55,7 +55,7 @@ impl Net {
     fn operate(&mut self, node: usize, request: AdminRequest) -> AdminReply {
         self.input(node, Input::Admin { token: 98, request });
         self.pass(1_000);
-        self.told.remove(&98).unwrap()
+        self.admin_replies.remove(&98).unwrap()
     }
 
     fn damaged_keys(&mut self, node: usize) -> Vec<DamagedKey> {
@@ -153,7 +153,11 @@ fn a_key_without_a_good_copy_fails_until_it_is_given_up() {
         let list = List { from: key().storage_key().slice(..1), ..List::default() };
         net.input(0, Input::Admin { token: 97, request: AdminRequest::List(list) });
         net.pass(6_000);
-        assert!(matches!(net.told[&97], AdminReply::Listed(Err(Failure::Damaged { .. }))), "{:?}", net.told[&97]);
+        assert!(
+            matches!(net.admin_replies[&97], AdminReply::Listed(Err(Failure::Damaged { .. }))),
+            "{:?}",
+            net.admin_replies[&97]
+        );
         let position = (key().position() >> 64) as u64;
         for node in 0..3 {
             assert_eq!(net.damaged_keys(node), [DamagedKey { position, key: None, is_lost: true, waits_for: vec![] }]);

@@ -33,7 +33,11 @@ fn an_edit_reaches_every_member_and_moves_nothing() {
     let before = net.nodes[0].layout().unwrap().clone();
     propose(&mut net, 1, 1, 1, zone(2, "there"));
     net.pass(300);
-    assert!(matches!(net.told[&1], AdminReply::Proposed { version: 2, is_new: true, .. }), "{:?}", net.told);
+    assert!(
+        matches!(net.admin_replies[&1], AdminReply::Proposed { version: 2, is_new: true, .. }),
+        "{:?}",
+        net.admin_replies
+    );
     assert_eq!(versions(&net), [2, 2, 2]);
     let after = net.nodes[0].layout().unwrap();
     assert_eq!((after.member(Incarnation(3)).unwrap().zone.as_str(), after.proposed_at_ms), ("there", 5));
@@ -44,7 +48,11 @@ fn an_edit_reaches_every_member_and_moves_nothing() {
         assert_eq!((owners(&before), after.since(partition)), (owners(after), 1));
     }
     propose(&mut net, 0, 2, 2, zone(2, "there"));
-    assert!(matches!(net.told[&2], AdminReply::Proposed { version: 2, is_new: false, .. }), "{:?}", net.told);
+    assert!(
+        matches!(net.admin_replies[&2], AdminReply::Proposed { version: 2, is_new: false, .. }),
+        "{:?}",
+        net.admin_replies
+    );
     let layouts = net.nodes[0].layouts(&net.stores[0]).unwrap();
     assert_eq!(layouts.iter().map(|layout| layout.version).collect::<Vec<_>>(), [1, 2]);
 }
@@ -57,12 +65,12 @@ fn of_two_changes_at_once_one_wins_and_the_other_hears_of_it() {
     propose(&mut net, 1, 2, 1, zone(1, "second"));
     (0..3).for_each(|node| net.sync(node));
     net.pass(3_000);
-    let is_won = |token: u64| matches!(net.told.get(&token), Some(AdminReply::Proposed { version: 2, .. }));
-    let is_lost = |token: u64| matches!(net.told.get(&token), Some(AdminReply::Outrun { version: 2 }));
-    assert!((is_won(1) && is_lost(2)) || (is_won(2) && is_lost(1)), "{:?}", net.told);
+    let is_won = |token: u64| matches!(net.admin_replies.get(&token), Some(AdminReply::Proposed { version: 2, .. }));
+    let is_lost = |token: u64| matches!(net.admin_replies.get(&token), Some(AdminReply::Outrun { version: 2 }));
+    assert!((is_won(1) && is_lost(2)) || (is_won(2) && is_lost(1)), "{:?}", net.admin_replies);
     assert_eq!(versions(&net), [2, 2, 2]);
     propose(&mut net, 2, 3, 1, zone(2, "late"));
-    assert!(is_lost_at(&net, 3), "{:?}", net.told);
+    assert!(is_lost_at(&net, 3), "{:?}", net.admin_replies);
 }
 
 /// Otherwise an operator could hear that a change is done, and lose it with one disk.
@@ -78,10 +86,14 @@ fn a_change_is_confirmed_only_once_a_majority_has_it() {
     assert_eq!(versions(&net)[0], 3);
     propose(&mut net, 0, 2, 3, zone(1, "newer"));
     net.pass(100);
-    assert!(!net.told.contains_key(&2), "only one disk has it: {:?}", net.told);
+    assert!(!net.admin_replies.contains_key(&2), "only one disk has it: {:?}", net.admin_replies);
     (1..5).for_each(|node| net.sync(node));
     net.pass(300);
-    assert!(matches!(net.told[&2], AdminReply::Proposed { version: 3, is_new: false, .. }), "{:?}", net.told);
+    assert!(
+        matches!(net.admin_replies[&2], AdminReply::Proposed { version: 3, is_new: false, .. }),
+        "{:?}",
+        net.admin_replies
+    );
 }
 
 /// The second one waits until the first is decided, and a change that was made can be repeated.
@@ -93,10 +105,18 @@ fn two_changes_at_one_node_both_get_an_answer() {
     propose(&mut net, 0, 2, 1, zone(1, "second"));
     (0..3).for_each(|node| net.sync(node));
     net.pass(300);
-    assert!(matches!(net.told[&1], AdminReply::Proposed { version: 2, is_new: true, .. }), "{:?}", net.told);
-    assert!(is_lost_at(&net, 2), "{:?}", net.told);
+    assert!(
+        matches!(net.admin_replies[&1], AdminReply::Proposed { version: 2, is_new: true, .. }),
+        "{:?}",
+        net.admin_replies
+    );
+    assert!(is_lost_at(&net, 2), "{:?}", net.admin_replies);
     propose(&mut net, 1, 3, 1, zone(0, "first"));
-    assert!(matches!(net.told[&3], AdminReply::Proposed { version: 2, is_new: false, .. }), "{:?}", net.told);
+    assert!(
+        matches!(net.admin_replies[&3], AdminReply::Proposed { version: 2, is_new: false, .. }),
+        "{:?}",
+        net.admin_replies
+    );
 }
 
 #[test]
@@ -104,7 +124,11 @@ fn an_address_belongs_to_one_port() {
     let mut net = three();
     let edit = Edit { incarnation: Incarnation(1), client_address: Some("p1:1".to_owned()), ..Edit::default() };
     propose(&mut net, 0, 1, 1, edit);
-    assert!(matches!(&net.told[&1], AdminReply::Refused(why) if why.contains("p1:1")), "{:?}", net.told);
+    assert!(
+        matches!(&net.admin_replies[&1], AdminReply::Refused(why) if why.contains("p1:1")),
+        "{:?}",
+        net.admin_replies
+    );
 }
 
 #[test]
@@ -119,11 +143,15 @@ fn the_bootstrap_can_be_repeated_after_many_changes() {
     let kept = net.nodes[1].layouts(&net.stores[1]).unwrap();
     assert_eq!((kept.len(), kept[0].version, kept[1].version), (33, 1, 9));
     net.input(1, Input::Admin { token: 99, request: AdminRequest::Bootstrap(first) });
-    assert!(matches!(net.told[&99], AdminReply::Bootstrapped { was_adopted: false, .. }), "{:?}", net.told);
+    assert!(
+        matches!(net.admin_replies[&99], AdminReply::Bootstrapped { was_adopted: false, .. }),
+        "{:?}",
+        net.admin_replies
+    );
 }
 
 fn is_lost_at(net: &Net, token: u64) -> bool {
-    matches!(net.told.get(&token), Some(AdminReply::Outrun { version: 2 }))
+    matches!(net.admin_replies.get(&token), Some(AdminReply::Outrun { version: 2 }))
 }
 
 #[test]
@@ -207,7 +235,7 @@ fn nothing_changes_while_a_member_runs_an_old_release() {
         Input::LinkUp { peer: Incarnation(3), process: Process { boot: 1, nonce: 0 }, synced: CommitNo(0), level: 1 },
     );
     propose(&mut net, 0, 1, 1, zone(0, "new"));
-    let AdminReply::Refused(why) = &net.told[&1] else { panic!("{:?}", net.told) };
+    let AdminReply::Refused(why) = &net.admin_replies[&1] else { panic!("{:?}", net.admin_replies) };
     assert!(why.contains("upgrade n2,"), "{why}");
     assert_eq!(versions(&net), [1, 1, 1]);
 }
@@ -218,7 +246,11 @@ fn a_change_without_a_majority_says_that_nobody_knows() {
     net.cut.extend([1, 2]);
     propose(&mut net, 0, 1, 1, zone(0, "new"));
     net.pass(4_000);
-    assert!(matches!(&net.told[&1], AdminReply::Unknown(why) if why.contains("may still happen")), "{:?}", net.told);
+    assert!(
+        matches!(&net.admin_replies[&1], AdminReply::Unknown(why) if why.contains("may still happen")),
+        "{:?}",
+        net.admin_replies
+    );
     net.cut.clear();
     propose(&mut net, 1, 2, 1, zone(1, "other"));
     net.pass(1_000);

@@ -26,7 +26,7 @@ fn three() -> Net {
 
 fn step(net: &mut Net, from: Bytes) -> Result<Listed, Failure> {
     net.input(0, Input::Admin { token: 7, request: AdminRequest::List(List { from, ..List::default() }) });
-    match net.told.remove(&7) {
+    match net.admin_replies.remove(&7) {
         Some(AdminReply::Listed(outcome)) => outcome,
         other => panic!("{other:?}"),
     }
@@ -82,10 +82,10 @@ fn list(net: &mut Net, node: usize, filter: &Filter) -> Result<Vec<(Key, Option<
     while let Some(from) = next {
         let list = List { from, filter: filter.clone(), ..List::default() };
         net.input(node, Input::Admin { token: 7, request: AdminRequest::List(list) });
-        if !net.told.contains_key(&7) {
+        if !net.admin_replies.contains_key(&7) {
             net.pass(1_000);
         }
-        let Some(AdminReply::Listed(outcome)) = net.told.remove(&7) else { panic!("no answer") };
+        let Some(AdminReply::Listed(outcome)) = net.admin_replies.remove(&7) else { panic!("no answer") };
         let listed = outcome?;
         keys.extend(listed.keys);
         next = listed.next;

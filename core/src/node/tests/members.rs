@@ -39,7 +39,7 @@ impl Net {
     fn admin(&mut self, node: usize, request: AdminRequest) -> AdminReply {
         self.input(node, Input::Admin { token: 7, request });
         for _ in 0..600 {
-            if let Some(reply) = self.told.remove(&7) {
+            if let Some(reply) = self.admin_replies.remove(&7) {
                 return reply;
             }
             self.pass(10);

@@ -72,7 +72,7 @@ fn a_start_its_trees_and_the_status_read_no_lasting_value() {
         net.restart_all();
         net.pass(3_000);
         net.input(0, Input::Admin { token: 7, request: AdminRequest::Status });
-        let AdminReply::Status(status) = &net.told[&7] else { panic!() };
+        let AdminReply::Status(status) = &net.admin_replies[&7] else { panic!() };
         assert!((40_000..60_000).contains(&status.moves.bytes_stored), "{status:?}");
         assert_eq!((digests(&net), status.keys, net.counts.bytes), (before, 40, 0), "{mode:?}");
     }

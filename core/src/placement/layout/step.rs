@@ -53,19 +53,20 @@ impl Layout {
     /// have this version on disk. `absent`: those that have been away for so long that no copy waits for them.
     pub fn stepped(
         &self,
-        told: &BTreeMap<Incarnation, Progress>,
+        reports: &BTreeMap<Incarnation, Progress>,
         absent: &[Incarnation],
         at_ms: u64,
     ) -> Option<Layout> {
         let mut next = Layout { version: self.version.checked_add(1)?, proposed_at_ms: at_ms, ..self.clone() };
         let is_known = |row: &[Slot]| {
-            row.iter().flat_map(|slot| slot.nodes()).all(|node| told.contains_key(&node)) || planted(Bug::NextStepEarly)
+            row.iter().flat_map(|slot| slot.nodes()).all(|node| reports.contains_key(&node))
+                || planted(Bug::NextStepEarly)
         };
         for ((partition, before), row) in self.rows().zip(next.slots.chunks_mut(self.factor())) {
             let (goal, is_known) = (self.goal_of(partition), is_known(before));
             let has_copied = |joiner: Joiner| {
                 let has = |progress: &Progress| progress.copied.contains(&partition) || planted(Bug::SwapBeforeCopy);
-                is_known && told.get(&joiner.node).is_some_and(has)
+                is_known && reports.get(&joiner.node).is_some_and(has)
             };
             let is_wanted = |node| goal.contains(&node) && !absent.contains(&node);
             for slot in row {
@@ -83,15 +84,15 @@ impl Layout {
             }
         }
         let may_begin = |row: &[Slot]| is_known(row) && !row.iter().any(|slot| slot.is_moving());
-        next.begin_moves(|partition| may_begin(self.row(partition)), |node| told.contains_key(&node));
+        next.begin_moves(|partition| may_begin(self.row(partition)), |node| reports.contains_key(&node));
         next.forget_reached_goal();
         next.date_rows(self);
         // One member goes at a time, and only if those that stay can vote without it.
         let is_done = |(node, progress): &(&Incarnation, &Progress)| {
-            self.duty(**node) == Duty::Leave && progress.is_empty && (told.len() - 1) * 2 > self.members.len() - 1
+            self.duty(**node) == Duty::Leave && progress.is_empty && (reports.len() - 1) * 2 > self.members.len() - 1
         };
         let is_named = |node: Incarnation| self.slots.iter().any(|slot| slot.names(node));
-        if let Some((node, _)) = told.iter().filter(is_done).find(|(node, _)| !is_named(**node)) {
+        if let Some((node, _)) = reports.iter().filter(is_done).find(|(node, _)| !is_named(**node)) {
             next.dismiss(*node, false);
         }
         (next.slots != self.slots || next.members != self.members).then_some(next)

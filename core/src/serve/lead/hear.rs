@@ -186,9 +186,9 @@ impl Lead {
         let same = roots.iter().filter(is_same).map(|(partition, _)| *partition).filter(both_read).collect();
         let books =
             (leader.incarnation == shared.me()).then(|| (self.books_of(shared, from), self.lag_of(shared, from)));
-        let tell = LeadTell { at, hears_leader: self.hears_leader(shared), books, same };
+        let report = LeadTell { at, hears_leader: self.hears_leader(shared), books, same };
         // Order: the answer waits for the disk. A leader whose disk stands still is not heard.
-        shared.outbox.send(Hold::Batch, from, Message::LeadTell(tell));
+        shared.outbox.send(Hold::Batch, from, Message::LeadTell(report));
     }
 
     /// Names the books of a follower. A restart of the leader opens new ones.
@@ -218,8 +218,8 @@ impl Lead {
         heard.get(others).copied().unwrap_or_default()
     }
 
-    pub(crate) fn on_tell(&mut self, shared: &Shared, from: Incarnation, tell: LeadTell) {
-        let LeadTell { at, hears_leader, books, same } = tell;
+    pub(crate) fn on_report(&mut self, shared: &Shared, from: Incarnation, report: LeadTell) {
+        let LeadTell { at, hears_leader, books, same } = report;
         let Some(leader) = shared.leader() else { return };
         let majority = shared.majority_of_members();
         let hearing = &mut self.hearing;
@@ -230,8 +230,8 @@ impl Lead {
             true => hearing.deaf.remove(&from),
             false => hearing.deaf.insert(from),
         };
-        let told = books.filter(|_| from == leader.incarnation);
-        if let Some((books, _)) = told
+        let reported = books.filter(|_| from == leader.incarnation);
+        if let Some((books, _)) = reported
             && books != hearing.books
         {
             hearing.books = books;
@@ -246,7 +246,7 @@ impl Lead {
                 }
             }
         }
-        if let Some((_, lag_ms)) = told
+        if let Some((_, lag_ms)) = reported
             && hearing.open.is_empty()
         {
             let complete_at = Time(at.0.saturating_sub(lag_ms));

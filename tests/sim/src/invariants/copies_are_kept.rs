@@ -29,10 +29,10 @@ pub fn check(request: RequestId, facts: &Facts) -> Option<String> {
         Slot::Filling(_) => was_lost,
     };
     let row = facts.layout.row(key.partition(PARTITIONS));
-    let (copies, told) = (row.iter().filter(counts).count() as u32, sent.primaries);
+    let (copies, reported) = (row.iter().filter(counts).count() as u32, sent.primaries);
     let was_damaged = |dot: &Dot| facts.sole.iter().any(|(of, top)| of == key && top.actor == dot.actor && top >= dot);
-    (copies < told && !(told == 1 && (was_lost || dots.iter().any(was_damaged)))).then(|| {
+    (copies < reported && !(reported == 1 && (was_lost || dots.iter().any(was_damaged)))).then(|| {
         let (number, version) = (request.0 >> 64, facts.layout.version);
-        format!("put {number} was on {told} primaries, and is on {copies} in layout {version}: {row:?}")
+        format!("put {number} was on {reported} primaries, and is on {copies} in layout {version}: {row:?}")
     })
 }

@@ -16,7 +16,7 @@ use driftkv_judge::run_verdict::{Promises, Property, Quorums};
 
 /// One operation of a client.
 #[derive(Debug)]
-struct Told {
+struct Call {
     client: usize,
     key: Key,
     start: Time,
@@ -49,7 +49,7 @@ enum What {
 /// All operations of a run.
 #[derive(Debug, Default)]
 pub struct History {
-    told: Vec<Told>,
+    calls: Vec<Call>,
     places: HashMap<RequestId, usize>,
     asked: HashMap<u64, usize>,
     /// N, R and W of the cluster.
@@ -81,10 +81,10 @@ impl History {
             Request::Get(get) => usual(get.r, r),
             Request::Put(put) => usual(put.w, w),
         };
-        let told = &mut self.told[place];
-        (told.attempts, told.quorum) = (told.attempts + 1, told.quorum.min(quorum));
+        let call = &mut self.calls[place];
+        (call.attempts, call.quorum) = (call.attempts + 1, call.quorum.min(quorum));
         if let Request::Put(Put { intent: Intent::OverwriteAll, r: asked, .. }) = request {
-            told.reads = told.reads.into_iter().chain([usual(*asked, r)]).min();
+            call.reads = call.reads.into_iter().chain([usual(*asked, r)]).min();
         }
         self.asked.insert(token, place);
     }
@@ -97,7 +97,7 @@ impl History {
     }
 
     fn begin(&mut self, client: usize, key: Key, start: Time, what: What) -> usize {
-        let told = Told {
+        let call = Call {
             client,
             key,
             start,
@@ -109,34 +109,34 @@ impl History {
             is_sloppy: false,
             what,
         };
-        self.told.push(told);
-        self.told.len() - 1
+        self.calls.push(call);
+        self.calls.len() - 1
     }
 
     /// Records the answer that the client received for `token`.
     pub fn heard(&mut self, token: u64, outcome: &Result<Reply, Failure>, now: Time) {
-        let Some(told) = self.asked.get(&token).map(|place| &mut self.told[*place]) else { return };
+        let Some(call) = self.asked.get(&token).map(|place| &mut self.calls[*place]) else { return };
         match outcome {
             Ok(Reply::Get { siblings, achieved, .. }) => {
-                told.is_sloppy |= !achieved.is_strict;
-                told.end = Some(now);
-                if let What::Get { brought, .. } = &mut told.what {
+                call.is_sloppy |= !achieved.is_strict;
+                call.end = Some(now);
+                if let What::Get { brought, .. } = &mut call.what {
                     *brought = Some(siblings.iter().map(|sibling| sibling.request).collect());
                 }
             }
             Ok(Reply::Put { achieved, .. } | Reply::Map { achieved, .. }) => {
-                told.is_sloppy |= told.end.is_none() && !achieved.is_strict;
-                told.end = told.end.or(Some(now));
+                call.is_sloppy |= call.end.is_none() && !achieved.is_strict;
+                call.end = call.end.or(Some(now));
             }
-            Err(failure) => told.refusals += u64::from(!failure.maybe_applied()),
+            Err(failure) => call.refusals += u64::from(!failure.maybe_applied()),
         }
     }
 
     /// Forgets all answers from `since` on. Their puts have an unknown outcome again.
     pub fn forget(&mut self, since: Time) {
-        for told in self.told.iter_mut().filter(|told| told.end >= Some(since)) {
-            told.end = None;
-            if let What::Get { brought, .. } = &mut told.what {
+        for call in self.calls.iter_mut().filter(|call| call.end >= Some(since)) {
+            call.end = None;
+            if let What::Get { brought, .. } = &mut call.what {
                 *brought = None;
             }
         }
@@ -162,10 +162,10 @@ impl History {
 
     fn promises(&self, is_monotonic: bool) -> Promises {
         let mut quorums = Quorums::default();
-        for (place, told) in (0..).zip(&self.told).filter(|(_, told)| told.end.is_some()) {
-            let is_put = matches!(told.what, What::Put { .. });
-            quorums.note(place, is_put, Some(told.quorum), told.is_sloppy);
-            told.reads.into_iter().for_each(|reads| quorums.note_overwrite(Some(reads)));
+        for (place, call) in (0..).zip(&self.calls).filter(|(_, call)| call.end.is_some()) {
+            let is_put = matches!(call.what, What::Put { .. });
+            quorums.note(place, is_put, Some(call.quorum), call.is_sloppy);
+            call.reads.into_iter().for_each(|reads| quorums.note_overwrite(Some(reads)));
         }
         quorums.promises(Some(self.cluster[0]), is_monotonic)
     }
@@ -174,12 +174,12 @@ impl History {
     /// be.
     fn account(&self, is_wanted: fn(bool) -> bool, with_retries: bool) -> Account {
         let (mut names, mut keys) = (Names::default(), BTreeMap::<String, account::Key>::new());
-        for (place, told) in self.told.iter().enumerate() {
-            let did = match &told.what {
+        for (place, call) in self.calls.iter().enumerate() {
+            let did = match &call.what {
                 What::Get { is_monotonic, brought: Some(brought) } if is_wanted(*is_monotonic) => {
                     Did::Read(Seen::Many(values(&mut names, brought)))
                 }
-                What::Put { request, is_delete, intent, seen } if told.refusals < told.attempts => {
+                What::Put { request, is_delete, intent, seen } if call.refusals < call.attempts => {
                     let covers = match intent {
                         Intent::OverwriteAll => Covers::Everything,
                         _ => Covers::These(values(&mut names, seen)),
@@ -188,13 +188,13 @@ impl History {
                 }
                 _ => continue,
             };
-            let name = String::from_utf8_lossy(told.key.key()).into_owned();
+            let name = String::from_utf8_lossy(call.key.key()).into_owned();
             let key = keys.entry(name.clone()).or_insert_with(|| account::Key { name, ..account::Key::default() });
-            let end = told.end.map_or(NEVER, |end| end.0 as i64);
-            let (process, source, start) = (told.client as u32, place as u64, told.start.0 as i64);
-            if let (Did::Replace { id, .. }, true) = (&did, with_retries && told.attempts > 1) {
+            let end = call.end.map_or(NEVER, |end| end.0 as i64);
+            let (process, source, start) = (call.client as u32, place as u64, call.start.0 as i64);
+            if let (Did::Replace { id, .. }, true) = (&did, with_retries && call.attempts > 1) {
                 let place = key.repeated.partition_point(|(other, _)| other < id);
-                key.repeated.insert(place, (*id, u32::try_from(told.attempts).unwrap_or(u32::MAX)));
+                key.repeated.insert(place, (*id, u32::try_from(call.attempts).unwrap_or(u32::MAX)));
             }
             key.operations.push(Operation { process, source, start, end, did });
         }

@@ -65,8 +65,8 @@ impl World {
             Due::Synced { node, boot, commit } if self.machines[node].boot == boot && self.is_up(node) => {
                 let durable = self.machines[node].disk.sync_to(commit);
                 self.judge.synced(node, &durable);
-                self.machines[node].untold = Some(commit);
-                self.tell_synced(node);
+                self.machines[node].unreported = Some(commit);
+                self.report_synced(node);
             }
             Due::Arrive { from, to, boots, bytes } => self.arrive(from, to, boots, bytes),
             Due::Synced { .. } => {}
@@ -117,10 +117,10 @@ impl World {
     }
 
     /// Tells the node what its disk has synced, unless the node is paused.
-    pub(super) fn tell_synced(&mut self, node: usize) {
+    pub(super) fn report_synced(&mut self, node: usize) {
         let machine = &mut self.machines[node];
         if !machine.is_paused
-            && let Some(commit) = machine.untold.take()
+            && let Some(commit) = machine.unreported.take()
         {
             let mut effects = machine.node.as_mut().map(|n| n.synced(commit)).unwrap_or_default();
             planted::stamp_when_sent(&mut effects, &machine.disk);
@@ -150,7 +150,7 @@ impl World {
                 }
                 Effect::AdminReply { reply, .. } => {
                     self.trace.note(self.now, || format!("an operator hears n{node}: {reply:?}"));
-                    self.judge.told(&reply);
+                    self.judge.admin_replied(&reply);
                 }
                 Effect::Observe(event) => {
                     self.trace.note(self.now, || format!("n{node} observes {event:?}"));

@@ -75,7 +75,7 @@ impl World {
     pub fn resume(&mut self, node: usize) {
         if std::mem::take(&mut self.machines[node].is_paused) {
             self.trace.note(self.now, || format!("n{node} goes on"));
-            self.tell_synced(node);
+            self.report_synced(node);
             self.wake(node);
         }
     }

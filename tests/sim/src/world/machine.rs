@@ -84,7 +84,7 @@ pub struct Machine {
     pub links: BTreeSet<usize>,
     /// The newest commit that was synced, if the node does not know of it yet. This happens while
     /// the node is paused.
-    pub untold: Option<CommitNo>,
+    pub unreported: Option<CommitNo>,
 }
 
 impl Machine {
@@ -120,7 +120,7 @@ impl Machine {
     fn forget(&mut self) {
         self.inbox.clear();
         self.links.clear();
-        self.untold = None;
+        self.unreported = None;
         self.is_stalled = false;
     }
 }
