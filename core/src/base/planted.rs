@@ -284,7 +284,7 @@ pub enum Bug {
     /// The read of a first attempt does not ask whether its retry was applied.
     FirstAttemptAsksNobody,
     /// A put replaces what has arrived during its read, without reading again.
-    NewsReplacedUnread,
+    NewValuesReplacedUnread,
     /// A replica does not look for the inverted id, under which the retry of an update has written.
     InvertedIdOverlooked,
     /// A leader does not ask what earlier leaders have applied.

@@ -85,13 +85,13 @@ pub struct SwimConfig {
     pub probe_timeout_ms: u64,
     /// How long a suspect has to answer before it is declared down.
     pub suspicion_ms: u64,
-    /// How often news is passed on.
+    /// How often an update is passed on.
     pub gossip_interval_ms: u64,
     /// How often the node announces itself to peers that are not alive.
     pub announce_interval_ms: u64,
     /// How many members are asked to probe for us, and how many are gossiped to at once.
     pub indirect_probes: usize,
-    /// How many times one piece of news is passed on.
+    /// How many times one update is passed on.
     pub transmissions: u8,
     /// The most members, dead ones included.
     pub members_max: usize,

@@ -159,10 +159,10 @@ impl DiskAdmission {
         if self.log.is_limited() {
             let is_covered = |dot| replaces(shared, (put, context), seen, dot);
             let mut merged = local.clone();
-            // What was read is stored first, if it has news.
-            let news_bytes = if merged.merge(seen) { merged.size() } else { 0 };
+            // What was read is stored first, if it has changes.
+            let changed_bytes = if merged.merge(seen) { merged.size() } else { 0 };
             let value_bytes = put.value.as_ref().map_or(0, |value| value.len());
-            self.log.admit(&put.key, news_bytes + size_without(merged, is_covered) + value_bytes)?;
+            self.log.admit(&put.key, changed_bytes + size_without(merged, is_covered) + value_bytes)?;
         }
         Ok(Verdict::Write)
     }

@@ -98,8 +98,8 @@ impl Node {
         }
         if is_recent {
             // The older items of a large map would crowd out all other requests.
-            let is_news = |dot: Dot| !replicate.key.is_map() || incoming.top(dot.actor) == dot.counter;
-            for (_, payload) in incoming.dots().filter(|(dot, _)| is_news(*dot)) {
+            let is_newest = |dot: Dot| !replicate.key.is_map() || incoming.top(dot.actor) == dot.counter;
+            for (_, payload) in incoming.dots().filter(|(dot, _)| is_newest(*dot)) {
                 self.minting.recent.insert(payload.request);
             }
         }

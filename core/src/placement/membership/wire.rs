@@ -1,4 +1,4 @@
-//! SWIM messages as bytes: a header, and, if the message carries news, a u16 count and that many
+//! SWIM messages as bytes: a header, and, if the message carries updates, a u16 count and that many
 //! members. An identity is `incarnation | boot | renewals | address`. A header is `src | foca
 //! incarnation | dst | tag | what the tag needs`.
 //!
@@ -31,12 +31,12 @@ pub(super) fn named(data: Bytes) -> Result<Named, Malformed> {
     let mut reader = Reader::new(data);
     let header = read_header(&mut reader)?;
     let mut all = BTreeSet::from([header.src.incarnation]);
-    let news = reader.rest();
-    if !news.is_empty() {
+    let updates = reader.rest();
+    if !updates.is_empty() {
         if matches!(header.message, Message::Announce | Message::TurnUndead) {
             return Err(Malformed("news where none belongs"));
         }
-        let mut reader = Reader::new(news);
+        let mut reader = Reader::new(updates);
         let count = u16::from_be_bytes([reader.u8()?, reader.u8()?]);
         for _ in 0..count {
             all.insert(read_member(&mut reader)?.id().incarnation);

@@ -188,7 +188,7 @@ fn is_reaped_alike(store: &dyn Store, shared: &Shared, key: &Key) -> Result<bool
 
 /// Whether this node may grant any key for the mark.
 fn may_grant(shared: &Shared, mark: Mark) -> bool {
-    // The stamps of such a member are not checked, and the first member may have newer news of it.
+    // The stamps of such a member are not checked, and the first member may have heard from it since.
     let hears_unstamped = shared.other_members().into_iter().any(|member| shared.runs_old_release(member));
     let is_same_version = shared.layout.as_ref().is_some_and(|layout| layout.version == mark.version);
     shared.hold.is_none() && !hears_unstamped && (is_same_version || planted(Bug::OtherVersionGrants))

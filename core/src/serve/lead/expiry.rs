@@ -34,17 +34,19 @@ pub(crate) fn tombstone_for(shared: &Shared, state: &State) -> Option<Payload> {
     Some(remains.unwrap_or(Payload { request, value: None, expires_ms: None, kind: Kind::Plain }))
 }
 
-/// Refuses a request if the log has no space for what the leader must write before it answers: the news in `fold`,
+/// Refuses a request if the log has no space for what the leader must write before it answers: the changes in `fold`,
 /// and the tombstone of an expired winner or the winner of an earlier term once more.
 pub(super) fn check_write_back(replica: &Replica, task: &Task, local: &State, fold: &State) -> Result<(), Failure> {
     if !replica.admission.log.is_limited() {
         return Ok(());
     }
     let (term, mut merged) = (replica.shared.leader().map_or(0, |leader| leader.term), local.clone());
-    let has_news = merged.merge(fold);
+    let has_changes = merged.merge(fold);
     let is_earlier = winner(&merged).is_some_and(|(dot, _)| !replica.minting.is_of(dot.actor, term));
-    let writes =
-        [has_news, is_earlier, tombstone_for(replica.shared, &merged).is_some()].into_iter().filter(|is| *is).count();
+    let writes = [has_changes, is_earlier, tombstone_for(replica.shared, &merged).is_some()]
+        .into_iter()
+        .filter(|is| *is)
+        .count();
     let checked = if writes > 0 { replica.admission.log.admit(&task.key, writes * merged.size()) } else { Ok(()) };
     let is_retry = matches!(&task.what, What::Put(put, _) if put.is_retry);
     checked.map_err(|failure| if is_retry { failure.with_unknown_outcome() } else { failure })

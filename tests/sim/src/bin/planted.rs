@@ -165,7 +165,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 /// Those that random runs seldom meet, each with the scene that is written for it.
 const SCRIPTED: [(Bug, Invariant, &str); 42] = [
     (
-        Bug::NewsReplacedUnread,
+        Bug::NewValuesReplacedUnread,
         Invariant::RetriesAreRecognised,
         "a_later_write_arrives_during_the_read_of_a_first_attempt",
     ),

@@ -35,8 +35,11 @@ impl Reads {
     pub(super) fn repeat(&mut self, shared: &Shared, put: &Put, found: [&State; 2]) -> bool {
         let is_slow = self.began.until(shared.now()) >= shared.settings.replica_timeout_ms;
         let may_repeat = self.repeats == 0 || (self.repeats == 1 && is_slow);
-        let news = found.into_iter().flat_map(State::dots).filter(|(dot, _)| !self.known.covers(*dot));
-        if !may_repeat || !replaces_any(put, news.map(|(_, payload)| payload)) || planted(Bug::NewsReplacedUnread) {
+        let unseen = found.into_iter().flat_map(State::dots).filter(|(dot, _)| !self.known.covers(*dot));
+        if !may_repeat
+            || !replaces_any(put, unseen.map(|(_, payload)| payload))
+            || planted(Bug::NewValuesReplacedUnread)
+        {
             return false;
         }
         found.into_iter().for_each(|state| self.known.join(&state.context()));
