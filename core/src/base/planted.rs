@@ -160,7 +160,7 @@ pub enum Bug {
     /// Partitions go on moving under the hold of a backup.
     HoldIgnored,
     /// A new member vouches for a disk that it has never seen.
-    NoviceVouches,
+    NewcomerVouches,
     /// Only the readers of a key are asked before it is reaped. This and the rest break rules of Reaping.
     OnlyReadersAsked,
     /// A member grants a key of which it holds a hint.

@@ -13,12 +13,12 @@
 //! - Until a majority of members, itself included, has denied that, the node does not coordinate,
 //!   answer reads or take handoffs. It does keep other states that it is sent. It also waits a moment
 //!   for the other linked members, because any of them may be the one that has seen more.
-//! - A new member denies nothing before it has learnt what the others remember (`fence/novice`).
+//! - A new member denies nothing before it has learnt what the others remember (`fence/newcomer`).
 //!
 //! Invariant: a node stops for good once it learns that its disk lacks anything a peer has seen of
 //! it.
 
-mod novice;
+mod newcomer;
 
 use std::collections::BTreeSet;
 
@@ -52,7 +52,7 @@ pub(crate) struct RollbackFence {
     probe_at: Time,
     /// When a majority had answered.
     majority_at: Option<Time>,
-    novice: Option<novice::Novice>,
+    newcomer: Option<newcomer::Newcomer>,
 }
 
 impl RollbackFence {
@@ -71,8 +71,8 @@ impl RollbackFence {
         marks.push(BootMark { boot, nonce, end: CommitNo(0) });
         marks.drain(..marks.len().saturating_sub(BOOTS_KEPT));
         store.put(Space::Meta, Bytes::from_static(BOOTS), write_marks(&marks));
-        let novice = novice::Novice::open(store)?;
-        Ok(RollbackFence { boot, commit_at_boot: commit, marks, novice, ..RollbackFence::default() })
+        let newcomer = newcomer::Newcomer::open(store)?;
+        Ok(RollbackFence { boot, commit_at_boot: commit, marks, newcomer, ..RollbackFence::default() })
     }
 
     /// Why an earlier boot has halted this incarnation, if one has.

@@ -21,7 +21,7 @@ impl Node {
         self.save_layout(store, &layout)?;
         self.shared.outbox.observe(Event::LayoutAdopted(layout.version));
         if self.shared.layout.is_none() && layout.version > 1 {
-            self.fence.become_novice(store);
+            self.fence.become_newcomer(store);
         }
         if self.shared.restoring().is_some() {
             backup::set_hold(store, &mut self.shared, None);

@@ -87,7 +87,7 @@ const MOVING: [(Bug, Invariant); 27] = [
     (Bug::FormerMemberServes, Invariant::MembersKeepTheRules),
     (Bug::FormerMemberHeard, Invariant::MembersKeepTheRules),
     (Bug::RetiredTooEarly, Invariant::MembersKeepTheRules),
-    (Bug::NoviceVouches, Invariant::MembersKeepTheRules),
+    (Bug::NewcomerVouches, Invariant::MembersKeepTheRules),
     (Bug::HandoffToOne, Invariant::HintsGoHome),
     (Bug::HandoffOutlivesItsRow, Invariant::HintsGoHome),
     (Bug::JoinerAnswersReads, Invariant::PromisesAreKept),
