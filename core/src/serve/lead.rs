@@ -3,7 +3,7 @@
 //!
 //! - The layout names the leader, and the members choose it as they choose every layout (`chain`). A new
 //!   leader is a new row, so a replica refuses whoever leads by an older version (`rows`).
-//! - If a majority has not heard the leader for a while (`lead/hear`), one of them proposes itself.
+//! - If a majority has not heard the leader for a while (`lead/heartbeat`), one of them proposes itself.
 //! - The *winner* of a state is its newest dot, by term, boot, epoch and counter. Others are left-overs of
 //!   earlier leaders, and the next write covers them.
 //! - The leader works on one request for a key at a time (`lead/task`). Before it shows a winner that
@@ -37,7 +37,7 @@ use crate::shared::operation::Owner;
 mod answer;
 mod expiry;
 mod follow;
-mod hear;
+mod heartbeat;
 mod lineage;
 mod request;
 mod task;
@@ -46,7 +46,7 @@ mod unvoted;
 mod version;
 pub(crate) use expiry::tombstone_for;
 pub(crate) use follow::hand_over;
-use hear::{Hearing, RootOf};
+use heartbeat::{Heartbeats, RootOf};
 pub(crate) use request::{Task, What};
 use task::Op;
 use trail::Trails;
@@ -71,7 +71,7 @@ pub(crate) struct Lead {
     /// When this boot learnt of the present term.
     term_since: Time,
     trails: Trails,
-    hearing: Hearing,
+    heartbeats: Heartbeats,
     /// Requests that wait for a leader, and when they are tried again.
     parked: Vec<Task>,
     retry_at: Time,
@@ -155,7 +155,7 @@ impl Lead {
         leader: Leader,
     ) -> bool {
         self.ask_members_about_leader(shared, root_of);
-        self.note_company(shared);
+        self.note_isolation(shared);
         let is_lost = self.is_patience_over(shared, leader);
         if leader.is_unsafe {
             self.choose_unvoted(shared, minting, forwards, is_lost);

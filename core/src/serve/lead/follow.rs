@@ -141,13 +141,13 @@ impl Lead {
     }
 
     /// Notes whether so few members can be reached that nobody here can lead or hear a leader.
-    pub(super) fn note_company(&mut self, shared: &Shared) {
-        let (is_alone, now) = (self.company(shared) < shared.majority_of_members(), shared.now());
+    pub(super) fn note_isolation(&mut self, shared: &Shared) {
+        let (is_alone, now) = (self.count_in_contact(shared) < shared.majority_of_members(), shared.now());
         self.alone_since = is_alone.then(|| self.alone_since.unwrap_or(now));
     }
 
     /// How many members are with this node, itself included.
-    fn company(&self, shared: &Shared) -> usize {
+    fn count_in_contact(&self, shared: &Shared) -> usize {
         // A node that does not hear the leader asks all others, and so does the leader. A link may be open
         // although nobody answers.
         let asks_all = self.lost_since.is_some() || shared.leader().is_some_and(|l| l.incarnation == shared.me());
@@ -162,7 +162,7 @@ impl Lead {
     fn refuse_alone(&self, shared: &mut Shared, task: Task) {
         let needed = shared.majority_of_members() as u32;
         // A member that has returned since the last tick had no part in this refusal.
-        let primaries = (self.company(shared) as u32).min(needed.saturating_sub(1));
+        let primaries = (self.count_in_contact(shared) as u32).min(needed.saturating_sub(1));
         let failure = Failure::QuorumNotReached { needed, primaries, fallbacks: 0, maybe_applied: false };
         shared.respond(task.origin, Hold::Now, Err(failure));
     }

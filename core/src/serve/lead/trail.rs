@@ -1,5 +1,5 @@
 //! What followers still lack of the writes that clients were told of. The leader keeps this list, so that a
-//! follower can say how old its data is (`hear`).
+//! follower can say how old its data is (`heartbeat`).
 //!
 //! - A *trail* is one write that some followers have not acknowledged. They are sent the key again until they
 //!   have it, and less often each time, so that the repeats cannot fill a slow link.

@@ -1,4 +1,4 @@
-//! What the nodes of a cluster with a leader ask each other all the time: who hears the leader, and how old
+//! Heartbeats. The nodes of a cluster with a leader ask each other all the time who hears the leader, and how old
 //! the data of a follower is.
 //!
 //! A node says that it misses nothing that was acknowledged before some moment. Two things prove that:
@@ -37,12 +37,12 @@ pub(super) type RootOf<'a> = dyn Fn(PartitionId) -> Option<u64> + 'a;
 
 /// What one node has heard from the others in this term.
 #[derive(Debug, Default)]
-pub(super) struct Hearing {
+pub(super) struct Heartbeats {
     next_ask: Time,
     /// When this node asked the newest question that each member has answered.
     heard: BTreeMap<Incarnation, Time>,
     /// The members that do not hear the leader either.
-    deaf: BTreeSet<Incarnation>,
+    suspecting: BTreeSet<Incarnation>,
     /// Partitions in which older writes may be missing here, with the members that have the same data.
     open: BTreeMap<PartitionId, BTreeSet<Incarnation>>,
     /// When they were opened. Answers to earlier questions prove nothing.
@@ -62,26 +62,26 @@ impl Lead {
         let now = shared.now();
         let others = shared.other_members();
         // Order: this looks at who was heard until now.
-        let complete_at = match has_led && self.hearing.open.is_empty() {
+        let complete_at = match has_led && self.heartbeats.open.is_empty() {
             true => Some(self.confirmed_at(shared)),
-            false => self.hearing.complete_at,
+            false => self.heartbeats.complete_at,
         };
         // Each member has some time to answer. Without votes, nobody else looks after that: a leader that is
         // cut off would be taken for heard again at once.
         let is_unsafe = shared.leader().is_some_and(|leader| leader.is_unsafe);
-        let last = std::mem::take(&mut self.hearing.heard);
+        let last = std::mem::take(&mut self.heartbeats.heard);
         let heard = |member| last.get(&member).copied().filter(|_| is_unsafe).unwrap_or(now);
         let heard = others.into_iter().map(|member| (member, heard(member))).collect();
-        self.hearing = Hearing { heard, complete_at, next_ask: now, ..Hearing::default() };
+        self.heartbeats = Heartbeats { heard, complete_at, next_ask: now, ..Heartbeats::default() };
         self.open_partitions(shared);
     }
 
     fn open_partitions(&mut self, shared: &Shared) {
         let partitions = shared.layout.as_ref().map_or(0, |layout| layout.partitions);
         let is_alone = shared.majority_of_members() <= 1;
-        let hearing = &mut self.hearing;
-        hearing.opened_at = shared.outbox.now;
-        hearing.open = match is_alone {
+        let heartbeats = &mut self.heartbeats;
+        heartbeats.opened_at = shared.outbox.now;
+        heartbeats.open = match is_alone {
             true => BTreeMap::new(),
             false => (0..partitions).map(|partition| (PartitionId(partition), BTreeSet::new())).collect(),
         };
@@ -95,7 +95,7 @@ impl Lead {
 
     /// Whether a member has answered a question of the last moments.
     pub(super) fn hears(&self, shared: &Shared, member: Incarnation) -> bool {
-        let heard = self.hearing.heard.get(&member).copied().unwrap_or_default();
+        let heard = self.heartbeats.heard.get(&member).copied().unwrap_or_default();
         shared.now() < heard.plus(SILENCE_MS)
     }
 
@@ -107,19 +107,19 @@ impl Lead {
 
     /// Whether a majority does not hear the leader, this node included.
     pub(super) fn is_leader_lost(&self, shared: &Shared) -> bool {
-        self.hearing.deaf.len() + 1 >= shared.majority_of_members()
+        self.heartbeats.suspecting.len() + 1 >= shared.majority_of_members()
     }
 
     /// This node has just lost the leader, and wants to know who else has.
     pub(super) fn ask_who_hears(&mut self, shared: &Shared) {
-        self.hearing.deaf.clear();
-        self.hearing.next_ask = shared.now();
+        self.heartbeats.suspecting.clear();
+        self.heartbeats.next_ask = shared.now();
     }
 
     /// When the next questions are due, if the cluster has a leader.
     pub(crate) fn wake(&self, shared: &Shared) -> Option<Time> {
         let parked = (!self.parked.is_empty()).then_some(self.retry_at);
-        let ask = shared.leader().filter(|_| shared.not_ready().is_none()).map(|_| self.hearing.next_ask);
+        let ask = shared.leader().filter(|_| shared.not_ready().is_none()).map(|_| self.heartbeats.next_ask);
         ask.into_iter().chain(parked).min()
     }
 
@@ -127,12 +127,12 @@ impl Lead {
     /// does not know what it lacks.
     pub(super) fn ask_members_about_leader(&mut self, shared: &mut Shared, root_of: &RootOf) {
         let now = shared.now();
-        let Some(leader) = shared.leader().filter(|_| now >= self.hearing.next_ask) else { return };
-        self.hearing.next_ask = now.plus(ASK_MS);
+        let Some(leader) = shared.leader().filter(|_| now >= self.heartbeats.next_ask) else { return };
+        self.heartbeats.next_ask = now.plus(ASK_MS);
         let is_for_all = leader.incarnation == shared.me()
             || leader.is_unsafe
             || self.lost_since.is_some()
-            || !self.hearing.open.is_empty();
+            || !self.heartbeats.open.is_empty();
         for to in shared.other_members().into_iter().filter(|to| is_for_all || *to == leader.incarnation) {
             let roots = self.open_roots(root_of, to);
             shared.outbox.send(Hold::Now, to, Message::LeadAsk { at: now, roots });
@@ -146,7 +146,7 @@ impl Lead {
         shared: &Shared,
         leader: Incarnation,
     ) -> Option<(Vec<PartitionId>, Vec<Incarnation>)> {
-        let Hearing { open, opened_at, next_ask, .. } = &self.hearing;
+        let Heartbeats { open, opened_at, next_ask, .. } = &self.heartbeats;
         if open.is_empty() || shared.now() < opened_at.plus(OPEN_MS).max(*next_ask) {
             return None;
         }
@@ -157,7 +157,7 @@ impl Lead {
     /// The roots of open partitions that `peer` has not compared yet. Each question goes on where the last
     /// one stopped.
     fn open_roots(&mut self, root_of: &RootOf, peer: Incarnation) -> Vec<(PartitionId, u64)> {
-        let Hearing { open, cursor, .. } = &mut self.hearing;
+        let Heartbeats { open, cursor, .. } = &mut self.heartbeats;
         let following = open.range((Bound::Excluded(*cursor), Bound::Unbounded)).chain(open.range(..=*cursor));
         let unknown = following.filter(|(_, agreed)| !agreed.contains(&peer));
         let roots = unknown.filter_map(|(partition, _)| Some((*partition, root_of(*partition)?)));
@@ -213,7 +213,7 @@ impl Lead {
         if planted(Bug::LostMajorityIgnored) {
             return shared.now();
         }
-        let mut heard: Vec<Time> = self.hearing.heard.values().copied().collect();
+        let mut heard: Vec<Time> = self.heartbeats.heard.values().copied().collect();
         heard.sort_unstable_by(|a, b| b.cmp(a));
         heard.get(others).copied().unwrap_or_default()
     }
@@ -222,44 +222,44 @@ impl Lead {
         let LeadTell { at, hears_leader, books, same } = report;
         let Some(leader) = shared.leader() else { return };
         let majority = shared.majority_of_members();
-        let hearing = &mut self.hearing;
-        if let Some(heard) = hearing.heard.get_mut(&from) {
+        let heartbeats = &mut self.heartbeats;
+        if let Some(heard) = heartbeats.heard.get_mut(&from) {
             *heard = at.max(*heard);
         }
         match hears_leader {
-            true => hearing.deaf.remove(&from),
-            false => hearing.deaf.insert(from),
+            true => heartbeats.suspecting.remove(&from),
+            false => heartbeats.suspecting.insert(from),
         };
         let reported = books.filter(|_| from == leader.incarnation);
         if let Some((books, _)) = reported
-            && books != hearing.books
+            && books != heartbeats.books
         {
-            hearing.books = books;
+            heartbeats.books = books;
             self.open_partitions(shared);
         }
-        let hearing = &mut self.hearing;
-        for partition in same.into_iter().filter(|_| at > hearing.opened_at) {
-            if let Some(agreed) = hearing.open.get_mut(&partition) {
+        let heartbeats = &mut self.heartbeats;
+        for partition in same.into_iter().filter(|_| at > heartbeats.opened_at) {
+            if let Some(agreed) = heartbeats.open.get_mut(&partition) {
                 agreed.insert(from);
                 if agreed.len() + 1 >= majority {
-                    hearing.open.remove(&partition);
+                    heartbeats.open.remove(&partition);
                 }
             }
         }
         if let Some((_, lag_ms)) = reported
-            && hearing.open.is_empty()
+            && heartbeats.open.is_empty()
         {
             let complete_at = Time(at.0.saturating_sub(lag_ms));
-            hearing.complete_at = Some(hearing.complete_at.map_or(complete_at, |known| known.max(complete_at)));
+            heartbeats.complete_at = Some(heartbeats.complete_at.map_or(complete_at, |known| known.max(complete_at)));
         }
     }
 
     /// What is stored here misses nothing that was acknowledged longer ago than this. `None`: nobody knows.
     pub(crate) fn age_ms(&self, shared: &Shared) -> Option<u64> {
         let is_leader = shared.leader()?.incarnation == shared.me();
-        let complete_at = match is_leader && self.hearing.open.is_empty() {
+        let complete_at = match is_leader && self.heartbeats.open.is_empty() {
             true => Some(self.confirmed_at(shared)),
-            false => self.hearing.complete_at,
+            false => self.heartbeats.complete_at,
         };
         complete_at.map(|at| at.until(shared.now()))
     }
