@@ -16,7 +16,7 @@
 //!    (`lead/version`).
 //! 3. It mints a dot in its *term*, which is the version of the layout that named it. The ids of the covered puts
 //!    travel with the write, so that late retries are recognised (`lead/lineage`).
-//! 4. It answers when a majority has the write on disk, and remembers who lacks it (`lead/trail`).
+//! 4. It answers when a majority has the write on disk, and remembers who lacks it (`lead/catch_up`).
 //!
 //! Invariant: what a strict answer shows is on the disks of a majority, in the term of that answer.
 //! Not here: clusters whose leader nobody votes for (`lead/unvoted`).
@@ -35,21 +35,21 @@ use crate::shared::effect::Origin;
 use crate::shared::operation::Owner;
 
 mod answer;
+mod catch_up;
 mod expiry;
 mod follow;
 mod heartbeat;
 mod lineage;
 mod request;
 mod task;
-mod trail;
 mod unvoted;
 mod version;
+use catch_up::CatchUps;
 pub(crate) use expiry::tombstone_for;
 pub(crate) use follow::hand_over;
 use heartbeat::{Heartbeats, RootOf};
 pub(crate) use request::{Task, What};
 use task::Op;
-use trail::Trails;
 
 /// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
 /// wait equally long could outvote each other.
@@ -70,7 +70,7 @@ pub(crate) struct Lead {
     own: BTreeSet<Key>,
     /// When this boot learnt of the present term.
     term_since: Time,
-    trails: Trails,
+    catch_ups: CatchUps,
     heartbeats: Heartbeats,
     /// Requests that wait for a leader, and when they are tried again.
     parked: Vec<Task>,
@@ -94,7 +94,7 @@ impl Lead {
 
     /// Whether this operation is one of the leader.
     pub(crate) fn has(&self, op: u64) -> bool {
-        self.ops.contains_key(&op) || self.trails.has(op)
+        self.ops.contains_key(&op) || self.catch_ups.has(op)
     }
 
     /// The keys of all requests that are under way, or wait.
@@ -137,7 +137,7 @@ impl Lead {
             own.into_iter().chain(forwarded).for_each(|task| self.park(shared, task));
         }
         self.retry_at = shared.now();
-        self.trails.clear().into_iter().for_each(|op| shared.timers.remove(Owner::Lead.op(op)));
+        self.catch_ups.clear().into_iter().for_each(|op| shared.timers.remove(Owner::Lead.op(op)));
         self.forget_heard(shared, before.is_some_and(|before| before.incarnation == shared.me()));
         if leader.incarnation == shared.me() {
             minting.begin_term(leader.term);

@@ -11,7 +11,7 @@ pub(crate) enum Owner {
     Put,
     /// A read that this node coordinates, for a client or for a put.
     Fetch,
-    /// A phase of a request at the leader, or the trail of its write.
+    /// A phase of a request at the leader, or the catch-up of its write.
     Lead,
     /// A request that another node coordinates.
     Forward,

@@ -3,7 +3,7 @@
 //!
 //! A node says that it misses nothing that was acknowledged before some moment. Two things prove that:
 //! - *Since the leader took over*, it sent everything that it acknowledged, and it knows what this node has
-//!   not confirmed (`trail`).
+//!   not confirmed (`catch_up`).
 //! - *Before that*, whatever was acknowledged is on a majority. So this node once compares the roots of its
 //!   hash trees with those of so many members that they are a majority together.
 //!
@@ -194,7 +194,7 @@ impl Lead {
     /// Names the books of a follower. A restart of the leader opens new ones.
     fn books_of(&self, shared: &Shared, follower: Incarnation) -> u64 {
         let term = shared.leader().map_or(0, |leader| leader.term);
-        shared.mixed(term).wrapping_add(self.trails.losses(follower))
+        shared.mixed(term).wrapping_add(self.catch_ups.losses(follower))
     }
 
     /// For how long a follower may have missed something that was acknowledged.
@@ -203,7 +203,7 @@ impl Lead {
             return 0;
         }
         let confirmed = self.confirmed_at(shared);
-        let since = self.trails.oldest(follower).map_or(confirmed, |oldest| oldest.min(confirmed));
+        let since = self.catch_ups.oldest(follower).map_or(confirmed, |oldest| oldest.min(confirmed));
         since.until(shared.now())
     }
 

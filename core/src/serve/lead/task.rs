@@ -222,7 +222,7 @@ impl Lead {
                 holders.insert(from);
                 self.answer_if_written(replica, id)?;
             }
-            None if self.trails.on_ack(from, id) => replica.shared.timers.remove(Owner::Lead.op(id)),
+            None if self.catch_ups.on_ack(from, id) => replica.shared.timers.remove(Owner::Lead.op(id)),
             _ => {}
         }
         Ok(())
@@ -230,7 +230,7 @@ impl Lead {
 
     pub(crate) fn on_timer(&mut self, replica: &mut Replica, id: u64) -> Result<(), StoreError> {
         if !self.ops.contains_key(&id) {
-            return self.on_trail_timer(replica, id);
+            return self.on_catch_up_timer(replica, id);
         }
         self.decide_if_read(replica, id)?;
         self.answer_if_written(replica, id)?;

@@ -134,7 +134,7 @@ impl Lead {
         replica.shared.timers.remove(Owner::Lead.op(id));
         let missing: BTreeSet<Incarnation> =
             replica.shared.other_members().into_iter().filter(|member| !holders.contains(member)).collect();
-        self.begin_trail(replica, id, &task.key, state.size(), missing);
+        self.begin_catch_up(replica, id, &task.key, state.size(), missing);
         self.know(task.key.clone());
         self.finish_task(replica, task, &state, holders.into_iter().collect(), answer)
     }
