@@ -25,7 +25,7 @@ impl Node {
         let Some(Offer { keys, expired }) = self.step_reaping(store, Reaping::tick)? else { return Ok(()) };
         for key in expired {
             if !self.is_overloaded() {
-                self.lead.bury(&mut replica!(self, store), key)?;
+                self.lead.expire(&mut replica!(self, store), key)?;
             }
         }
         self.reaping.send_offer(&mut self.shared, keys);

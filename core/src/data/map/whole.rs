@@ -2,7 +2,8 @@
 //! replicates it and recognises retries as with any value, and needs no provisional increments. An
 //! empty map is a tombstone.
 //!
-//! The value expires with its first item. The leader then writes it again without that item, as it buries a value.
+//! The value expires with its first item. The leader then writes it again without that item, as it
+//! writes a tombstone over an expired value.
 
 use bytes::Bytes;
 
@@ -39,7 +40,7 @@ pub(crate) fn updated(state: &State, update: &Update, author: Author, limits: &L
 }
 
 /// What replaces `expired`, if that holds a map.
-pub(crate) fn buried(expired: &Payload, request: RequestId, wall_ms: u64) -> Option<Payload> {
+pub(crate) fn after_expiry(expired: &Payload, request: RequestId, wall_ms: u64) -> Option<Payload> {
     Some(wrap(unwrap(expired), request, expired.item()?.update_hash, wall_ms))
 }
 

@@ -15,7 +15,7 @@ use crate::shared::effect::{Failure, Origin};
 
 impl Lead {
     /// If this node leads, it reads a key whose value has expired, and so writes the tombstone.
-    pub(crate) fn bury(&mut self, replica: &mut Replica, key: Key) -> Result<(), StoreError> {
+    pub(crate) fn expire(&mut self, replica: &mut Replica, key: Key) -> Result<(), StoreError> {
         if !self.leads(replica.shared) || replica.shared.is_stopping {
             return Ok(());
         }
@@ -30,7 +30,7 @@ impl Lead {
 pub(crate) fn tombstone_for(shared: &Shared, state: &State) -> Option<Payload> {
     let (_, expired) = winner(state).filter(|(_, payload)| payload.is_expired(shared.wall_ms()))?;
     let request = expired.request.inverted();
-    let remains = whole::buried(expired, request, shared.wall_ms());
+    let remains = whole::after_expiry(expired, request, shared.wall_ms());
     Some(remains.unwrap_or(Payload { request, value: None, expires_ms: None, kind: Kind::Plain }))
 }
 

@@ -55,7 +55,7 @@ enum Answer {
     /// Nothing yet: its put replaces the winner next.
     GoOn,
     /// Nothing yet: the winner has expired, and this tombstone replaces it next.
-    Bury(Payload),
+    Expire(Payload),
     /// Nothing yet: the request begins anew.
     Again,
 }
@@ -288,7 +288,7 @@ impl Lead {
         if let Some(tombstone) =
             tombstone_for(replica.shared, &local.record.state).filter(|_| !planted(Bug::ExpiryWithoutTombstone))
         {
-            return self.show(replica, task, local, holders, &covered, Answer::Bury(tombstone));
+            return self.show(replica, task, local, holders, &covered, Answer::Expire(tombstone));
         }
         let answer = match &task.what {
             What::Get => Answer::Shown { wall_ms: replica.shared.wall_ms() },
@@ -333,7 +333,7 @@ impl Lead {
             Answer::Shown { wall_ms } => Ok(answer::shown(&task.key, state, wall_ms, cluster, achieved)),
             Answer::Written { was_applied } => Ok(answer::written(&task, state, was_applied, cluster, achieved)),
             Answer::Refused(failure) => Err(failure),
-            Answer::Bury(tombstone) => {
+            Answer::Expire(tombstone) => {
                 let Some((task, local)) = self.load_or_park(replica, task)? else { return Ok(()) };
                 self.replace_winner(replica, task, local, tombstone, Answer::Again);
                 return Ok(());

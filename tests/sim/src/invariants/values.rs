@@ -141,7 +141,7 @@ impl Values {
         if new.is_empty() {
             let row = facts.layout_of(node)?.row(key.partition(PARTITIONS));
             row.iter().find(|slot| slot.reader() == Some(incarnation(node)))?;
-            let seen = story.bury(&old);
+            let seen = story.expire(&old);
             let broken = story.check(&Shown::default(), View::of(seen, clock, facts));
             return broken.map(|broken| located(broken, &format!("n{node} reaps all"), &key, &old));
         }
@@ -246,7 +246,8 @@ fn check_recognised(story: &Story, write: usize, reply: &Reply, facts: &Facts) -
     let (Reply::Map { was_applied, .. } | Reply::Put { was_applied, .. }) = reply else { return None };
     let written = &story.writes[write];
     let ids = [written.request, written.request.inverted()];
-    let is_forgotten = written.attempts & story.buried != 0 || facts.unrecorded.iter().any(|(_, id)| ids.contains(id));
+    let is_forgotten =
+        written.attempts & story.after_expiry != 0 || facts.unrecorded.iter().any(|(_, id)| ids.contains(id));
     (!was_applied && !is_forgotten)
         .then(|| (Invariant::RetriesAreRecognised, format!("write {} is carried out again", written.number())))
 }

@@ -51,7 +51,7 @@ impl Story {
         let broken = broken.or_else(|| self.note_joined(&attempt, &new, reap_after_ms, counts));
         let written = &mut self.writes[write];
         let passed_ms = written.began.iter().zip(&facts.clocks).map(|(then, now)| then.until(*now)).max();
-        written.is_late |= (attempt.is_retry || written.attempts & self.buried != 0)
+        written.is_late |= (attempt.is_retry || written.attempts & self.after_expiry != 0)
             && written.attempts != 0
             && passed_ms >= Some(reap_after_ms);
         written.attempts |= bit;

@@ -144,7 +144,7 @@ pub(super) struct Story {
     pub merged: BTreeMap<Dot, Attempts>,
     pub payloads: BTreeMap<Dot, Payload>,
     /// The attempts of the records that were reaped whole.
-    pub buried: Attempts,
+    pub after_expiry: Attempts,
     /// The attempts that each node has ever stored.
     pub held: [Attempts; MACHINES_MAX],
 }
@@ -152,7 +152,15 @@ pub(super) struct Story {
 impl Story {
     pub fn new(is_map: bool) -> Story {
         let (merged, payloads) = (BTreeMap::new(), BTreeMap::new());
-        Story { is_map, writes: Vec::new(), attempts: Vec::new(), merged, payloads, buried: 0, held: [0; MACHINES_MAX] }
+        Story {
+            is_map,
+            writes: Vec::new(),
+            attempts: Vec::new(),
+            merged,
+            payloads,
+            after_expiry: 0,
+            held: [0; MACHINES_MAX],
+        }
     }
 
     /// Records that a client sends `put`. Returns the place of its write.
@@ -211,9 +219,9 @@ impl Story {
     }
 
     /// A reader removes its record. Returns what that had merged.
-    pub fn bury(&mut self, old: &State) -> Attempts {
+    pub fn expire(&mut self, old: &State) -> Attempts {
         let seen = self.seen_by(&old.context());
-        self.buried |= seen;
+        self.after_expiry |= seen;
         seen
     }
 
@@ -240,7 +248,8 @@ impl Story {
 
     /// Which of these writes a state lacks that has merged `seen`, if any.
     pub fn lacks(&self, seen: Attempts, owed: &[usize]) -> Option<Broken> {
-        let write = owed.iter().map(|at| &self.writes[*at]).find(|write| write.attempts & (seen | self.buried) == 0)?;
+        let write =
+            owed.iter().map(|at| &self.writes[*at]).find(|write| write.attempts & (seen | self.after_expiry) == 0)?;
         Some((Invariant::ChangesStay, format!("misses write {}, which was acknowledged", write.number())))
     }
 
