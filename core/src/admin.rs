@@ -35,12 +35,12 @@ impl Node {
                 reply
             }
             AdminRequest::Preview(order) => {
-                let wish = self
+                let proposal = self
                     .shared
                     .layout
                     .as_ref()
                     .map(|layout| change::next_layout(&self.shared, layout, &order, self.shared.wall_ms()));
-                wish.transpose().map_or_else(AdminReply::Refused, AdminReply::Layout)
+                proposal.transpose().map_or_else(AdminReply::Refused, AdminReply::Layout)
             }
             AdminRequest::Lead { .. } if self.shared.leader().is_none() => {
                 AdminReply::Refused("this cluster has no leader".to_owned())

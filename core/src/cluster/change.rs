@@ -100,10 +100,10 @@ impl Ask {
 #[derive(Debug)]
 struct Change {
     token: Option<u64>,
-    wish: Layout,
+    proposal: Layout,
     /// What is asked again if a step of a move takes the version.
     again: Option<Ask>,
-    /// Whether the wish differs from the layout that this node had.
+    /// Whether the proposal differs from the layout that this node had.
     is_new: bool,
     until: Time,
     /// When the next step is due, whatever happens.
@@ -175,32 +175,32 @@ impl Chain {
             return None;
         }
         let layout = shared.layout.as_ref()?;
-        let wish = match &ask.wants {
+        let proposal = match &ask.wants {
             Wants::Order(order, at_ms) => next_layout(shared, layout, order, *at_ms),
             Wants::Lead => {
                 may_lead(shared).and_then(|()| layout.led_by(shared.me(), shared.wall_ms()).map_err(|e| e.to_string()))
             }
         };
-        let wish = match wish {
-            Ok(wish) => wish,
+        let proposal = match proposal {
+            Ok(proposal) => proposal,
             Err(why) => return refused(&why),
         };
         // Order: a change can be repeated after it was made, although the version is another one by then.
-        let is_new = !wish.decides_like(layout);
+        let is_new = !proposal.decides_like(layout);
         if is_new && !(layout.decided..=layout.version).contains(&ask.expected_version) {
             return Some(AdminReply::Outrun { version: layout.version });
         }
-        if is_new && let Some(why) = who_cannot_follow(shared, &wish) {
+        if is_new && let Some(why) = who_cannot_follow(shared, &proposal) {
             return refused(&why);
         }
         let now = shared.now();
         // Without a change, the layout may still be missing on most disks.
-        let (wish, step) = match is_new {
-            true => (wish, Step::Pausing),
+        let (proposal, step) = match is_new {
+            true => (proposal, Step::Pausing),
             false => (layout.clone(), Step::Spreading(BTreeSet::new())),
         };
         self.change =
-            Some(Change { token: ask.token, wish, is_new, until: ask.until, at: now, step, again: Some(ask) });
+            Some(Change { token: ask.token, proposal, is_new, until: ask.until, at: now, step, again: Some(ask) });
         match is_new {
             true => self.begin_round(store, shared),
             false if self.adopting.is_none() => self.layout_is_durable(shared),
@@ -216,9 +216,9 @@ impl Chain {
     }
 
     /// Proposes the next steps of moves. Nobody waits for the outcome.
-    pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, shared: &mut Shared, wish: Layout) {
+    pub(crate) fn propose_steps(&mut self, store: &mut dyn Store, shared: &mut Shared, proposal: Layout) {
         let (at, until) = (shared.now(), shared.now().plus(CHANGE_MS));
-        self.change = Some(Change { token: None, wish, again: None, is_new: true, until, at, step: Step::Pausing });
+        self.change = Some(Change { token: None, proposal, again: None, is_new: true, until, at, step: Step::Pausing });
         self.begin_round(store, shared);
     }
 
@@ -230,7 +230,7 @@ impl Chain {
         let round = self.acceptor.promised().round.max(self.last_round).saturating_add(1);
         self.last_round = round;
         let ballot = Ballot { round, nonce: shared.settings.seed, proposer: me };
-        let Some(wish) = self.change.as_ref().map(|change| change.wish.encode()) else { return };
+        let Some(proposal) = self.change.as_ref().map(|change| change.proposal.encode()) else { return };
         let Ok(accepted) = self.acceptor.prepare(ballot) else { return };
         self.save(store, shared);
         let own = own_answer(shared, false, accepted);
@@ -238,7 +238,7 @@ impl Chain {
             shared.outbox.send(Hold::Now, *to, Message::Prepare { version, ballot });
         });
         if let Some(change) = &mut self.change {
-            change.step = Step::Voting { proposer: Proposer::new(ballot, wish, voters), own };
+            change.step = Step::Voting { proposer: Proposer::new(ballot, proposal, voters), own };
             change.at = now.plus(ROUND_MS);
         }
     }
@@ -392,13 +392,13 @@ fn next_version(shared: &Shared) -> u64 {
 
 /// Names the members that keep the layout from changing. From version 2 on, a node that cannot change
 /// the layout cannot read it either.
-fn who_cannot_follow(shared: &Shared, wish: &Layout) -> Option<String> {
+fn who_cannot_follow(shared: &Shared, proposal: &Layout) -> Option<String> {
     let layout = shared.layout.as_ref().filter(|layout| layout.version == 1 && !planted(Bug::OldMembersIgnored))?;
     // No old release can have joined a cluster with a leader.
     if layout.leader.is_some() {
         return None;
     }
-    let stays = |node| node != shared.me() && wish.member(node).is_some();
+    let stays = |node| node != shared.me() && proposal.member(node).is_some();
     let others = || layout.members.iter().filter(|member| stays(member.incarnation));
     let named = |is_it: &dyn Fn(Option<u32>) -> bool| {
         let names = others().filter(|member| is_it(shared.peers.level(member.incarnation)));

@@ -131,7 +131,7 @@ fn read_ballot(r: &mut Reader) -> Result<Ballot, Malformed> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proposer {
     ballot: Ballot,
-    wish: Bytes,
+    proposal: Bytes,
     voters: BTreeSet<Incarnation>,
     phase: Phase,
 }
@@ -145,9 +145,9 @@ enum Phase {
 }
 
 impl Proposer {
-    /// An attempt to have `wish` chosen by `voters`, the members of the newest layout.
-    pub fn new(ballot: Ballot, wish: Bytes, voters: BTreeSet<Incarnation>) -> Proposer {
-        Proposer { ballot, wish, voters, phase: Phase::Preparing(BTreeMap::new()) }
+    /// An attempt to have `proposal` chosen by `voters`, the members of the newest layout.
+    pub fn new(ballot: Ballot, proposal: Bytes, voters: BTreeSet<Incarnation>) -> Proposer {
+        Proposer { ballot, proposal, voters, phase: Phase::Preparing(BTreeMap::new()) }
     }
 
     /// The ballot of this attempt.
@@ -169,7 +169,7 @@ impl Proposer {
         promises.insert(from, accepted);
         let newest = promises.values().flatten().max_by_key(|(ballot, _)| *ballot);
         let newest = newest.filter(|_| !planted(Bug::AcceptedLayoutIgnored));
-        let layout = newest.map_or_else(|| self.wish.clone(), |(_, layout)| layout.clone());
+        let layout = newest.map_or_else(|| self.proposal.clone(), |(_, layout)| layout.clone());
         let count = promises.len();
         self.is_majority(count).then(|| {
             self.phase = Phase::Accepting(layout.clone(), BTreeSet::new());

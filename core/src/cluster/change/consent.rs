@@ -16,14 +16,14 @@ pub(crate) fn next_layout(shared: &Shared, layout: &Layout, order: &Order, at_ms
     if order.lost.contains(&shared.me()) {
         return Err("a node cannot declare itself lost; ask another member".to_owned());
     }
-    let mut wish = layout.edited(order, at_ms).map_err(|error| error.to_string())?;
-    if shared.hold.is_some() && !wish.decides_like(layout) {
+    let mut proposal = layout.edited(order, at_ms).map_err(|error| error.to_string())?;
+    if shared.hold.is_some() && !proposal.decides_like(layout) {
         return Err("the members cannot change while a backup holds them; wait, or release the hold".to_owned());
     }
-    check_majority(shared, layout, &wish)?;
+    check_majority(shared, layout, &proposal)?;
     let lost: Vec<Incarnation> = order.lost.iter().copied().filter(|node| layout.member(*node).is_some()).collect();
     if !order.accepts_loss {
-        check_loss(shared, layout, &wish, &lost)?;
+        check_loss(shared, layout, &proposal, &lost)?;
     }
     // What followers know of their age rests on the old members. A new term has them find it out again.
     if let Some(leader) = layout.leader.filter(|_| !lost.is_empty()) {
@@ -31,9 +31,9 @@ pub(crate) fn next_layout(shared: &Shared, layout: &Layout, order: &Order, at_ms
             false => (leader.incarnation, leader.since_ms),
             true => (may_lead(shared).map(|()| shared.me())?, at_ms),
         };
-        wish.leader = Some(Leader { incarnation, since_ms, term: wish.version, ..leader });
+        proposal.leader = Some(Leader { incarnation, since_ms, term: proposal.version, ..leader });
     }
-    Ok(wish)
+    Ok(proposal)
 }
 
 /// Refuses to lead while this node lacks partitions. A leader counts its own disk.
@@ -44,12 +44,12 @@ pub(super) fn may_lead(shared: &Shared) -> Result<(), String> {
 }
 
 /// Refuses so many newcomers that the others could not take them out again if they never arrive.
-fn check_majority(shared: &Shared, layout: &Layout, wish: &Layout) -> Result<(), String> {
+fn check_majority(shared: &Shared, layout: &Layout, proposal: &Layout) -> Result<(), String> {
     let (old, new): (Vec<_>, Vec<_>) =
-        wish.members.iter().partition(|member| layout.member(member.incarnation).is_some());
+        proposal.members.iter().partition(|member| layout.member(member.incarnation).is_some());
     let present = old.iter().filter(|member| shared.reaches(member.incarnation)).count();
     // A single node could never grow otherwise.
-    if new.is_empty() || present * 2 > wish.members.len() || wish.members.len() == 2 {
+    if new.is_empty() || present * 2 > proposal.members.len() || proposal.members.len() == 2 {
         return Ok(());
     }
     if present * 2 <= layout.members.len() {
@@ -64,17 +64,17 @@ fn check_majority(shared: &Shared, layout: &Layout, wish: &Layout) -> Result<(),
     ];
     Err(format!(
         "the {present} members that answer would be no majority of {}; {}",
-        wish.members.len(),
+        proposal.members.len(),
         ways.into_iter().flatten().collect::<Vec<_>>().join(", or ")
     ))
 }
 
 /// Refuses to give up a copy of a partition if acknowledged writes may have no other one.
-fn check_loss(shared: &Shared, layout: &Layout, wish: &Layout, lost: &[Incarnation]) -> Result<(), String> {
+fn check_loss(shared: &Shared, layout: &Layout, proposal: &Layout, lost: &[Incarnation]) -> Result<(), String> {
     let [_, _, w] = shared.settings.cluster.quorums();
     let is_missing = |slot: &&Slot| slot.reader().is_none_or(|reader| !shared.reaches(reader));
     let (mut partitions, mut names): (Vec<PartitionId>, _) = (Vec::new(), BTreeSet::new());
-    for (partition, row) in wish.rows() {
+    for (partition, row) in proposal.rows() {
         let was_read = layout.row(partition).iter().filter_map(|slot| slot.reader()).any(|node| lost.contains(&node));
         if was_read && row.iter().filter(is_missing).count() >= w.min(2) as usize {
             partitions.push(partition);
@@ -90,7 +90,7 @@ fn check_loss(shared: &Shared, layout: &Layout, wish: &Layout, lost: &[Incarnati
         "acknowledged writes may be lost in {} of {} partitions ({}{}), because their copies on {} are gone or \
          cannot be reached, and W is {w}. Bring these nodes back if you can; otherwise repeat this with --accept-loss",
         partitions.len(),
-        wish.partitions,
+        proposal.partitions,
         named.join(", "),
         if partitions.len() > NAMED_MAX { " and more" } else { "" },
         names.into_iter().collect::<Vec<_>>().join(" and "),

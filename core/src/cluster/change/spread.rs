@@ -84,7 +84,7 @@ impl Chain {
     /// Ends the change once a majority of the members has the chosen layout on disk.
     fn note_adopted(&mut self, shared: &mut Shared, member: Incarnation, version: u64) {
         let Some(layout) = &shared.layout else { return };
-        let Some(Change { step: Step::Spreading(adopted), wish, is_new, again, .. }) = &mut self.change else {
+        let Some(Change { step: Step::Spreading(adopted), proposal, is_new, again, .. }) = &mut self.change else {
             return;
         };
         if version < layout.version || layout.member(member).is_none() {
@@ -94,9 +94,10 @@ impl Chain {
         let is_done = adopted.len() > layout.members.len() / 2 || planted(Bug::DoneTooEarly);
         if is_done {
             let (version, hash, is_new) = (layout.version, layout.hash(), *is_new);
-            let has_won = hash == wish.hash() || (layout.decided == wish.decided && layout.decides_like(wish));
+            let has_won =
+                hash == proposal.hash() || (layout.decided == proposal.decided && layout.decides_like(proposal));
             // A step of a move is no reason to give up.
-            if let Some(ask) = again.take_if(|_| !has_won && layout.decided < wish.version) {
+            if let Some(ask) = again.take_if(|_| !has_won && layout.decided < proposal.version) {
                 self.change = None;
                 return self.waiting.push_front(ask);
             }

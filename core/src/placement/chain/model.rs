@@ -1,5 +1,5 @@
 //! Explores schedules of a small cluster with `stateright`, shortest first: three acceptors, two proposers with
-//! different wishes, and a crash. Messages are lost, doubled and late, because each one that was ever
+//! different proposals, and a crash. Messages are lost, doubled and late, because each one that was ever
 //! sent may arrive at any time or never. A crash forgets what was not synced.
 //!
 //! The model runs the code of `chain`. It adds only the disk and the network. One member can crash. The
@@ -149,8 +149,8 @@ impl Model for Cluster {
                 member.last_round = round;
                 let nonce = if self.repeats_ballots { 0 } else { member.boot };
                 let ballot = Ballot { round, nonce, proposer: voter(node) };
-                let wish = Bytes::from(format!("layout {}", state.attempts));
-                member.proposer = Some(Proposer::new(ballot, wish, (0..NODES).map(voter).collect()));
+                let proposal = Bytes::from(format!("layout {}", state.attempts));
+                member.proposer = Some(Proposer::new(ballot, proposal, (0..NODES).map(voter).collect()));
                 state.network.insert(Message::Prepare(ballot));
             }
             Action::Deliver(node, message) => self.deliver(&mut state, node, message),
