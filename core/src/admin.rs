@@ -31,7 +31,7 @@ impl Node {
             AdminRequest::Propose { expected_version, order, at_ms } => {
                 let ask = Ask::new(token, expected_version, order, at_ms, self.shared.now());
                 // Without an answer, the members have to decide first.
-                let Some(reply) = self.chain.propose(store, &mut self.shared, ask) else { return Ok(()) };
+                let Some(reply) = self.changes.propose(store, &mut self.shared, ask) else { return Ok(()) };
                 reply
             }
             AdminRequest::Preview(order) => {
@@ -52,7 +52,7 @@ impl Node {
             }
             AdminRequest::Lead { expected_version } => {
                 let ask = Ask::to_lead(Some(token), expected_version, self.shared.now());
-                let Some(reply) = self.chain.propose(store, &mut self.shared, ask) else { return Ok(()) };
+                let Some(reply) = self.changes.propose(store, &mut self.shared, ask) else { return Ok(()) };
                 reply
             }
             AdminRequest::Hold { id, for_ms } => backup::on_hold(store, &mut self.shared, id, for_ms),

@@ -38,7 +38,7 @@ use crate::base::store::{Store, StoreError};
 use crate::base::time::Time;
 use crate::cluster::backup;
 use crate::cluster::bootstrap::settings_by_layout;
-use crate::cluster::change::Chain;
+use crate::cluster::change::LayoutChanges;
 use crate::cluster::fence::RollbackFence;
 use crate::cluster::rebalancing::Rebalancing;
 use crate::data::applied::Covered;
@@ -71,7 +71,7 @@ pub struct Node {
     pub(crate) fence: RollbackFence,
     pub(crate) minting: Minting,
     pub(crate) covered: Covered,
-    pub(crate) chain: Chain,
+    pub(crate) changes: LayoutChanges,
     pub(crate) lead: Lead,
     pub(crate) rebalancing: Rebalancing,
     pub(crate) reaping: Reaping,
@@ -117,7 +117,7 @@ impl Node {
             shared: Shared::new(settings, Outbox::new(process, commit_at_boot, now), Peers::open(store)?),
             minting,
             fence,
-            chain: Chain::default(),
+            changes: LayoutChanges::default(),
             lead: Lead::default(),
             healing: Healing::default(),
             rebalancing: Rebalancing::default(),
@@ -138,7 +138,7 @@ impl Node {
         node.load_layout(store)?;
         node.rebalancing.load(store, &mut node.shared)?;
         node.plan_trees();
-        node.chain.load(store, &node.shared)?;
+        node.changes.load(store, &node.shared)?;
         if node.shared.restoring().is_some() {
             // The reason stays on the disk until the restore is done, because that may be given up.
             node.shared.halted = None;
@@ -218,7 +218,7 @@ impl Node {
         [
             operation,
             swim,
-            self.chain.wake(&self.shared),
+            self.changes.wake(&self.shared),
             self.lead.wake(&self.shared),
             self.rebalancing.wake(&self.shared, &self.admission),
             self.reaping.wake(&self.shared, &self.admission),
@@ -409,10 +409,10 @@ impl Node {
         }
         self.shared.peers.tick(store, &mut self.shared.outbox);
         self.tick_lead(store)?;
-        if let Some(chosen) = self.chain.count_own_answer(store, &mut self.shared)? {
+        if let Some(chosen) = self.changes.count_own_answer(store, &mut self.shared)? {
             self.adopt(store, chosen)?;
         }
-        self.chain.tick(store, &mut self.shared);
+        self.changes.tick(store, &mut self.shared);
         // While the log has no space for their removal, old dedup records do not age.
         if self.admission.log.takes(DEDUP_RECORDS_REMOVAL_BYTES) {
             self.covered.tick(store, self.shared.outbox.now);

@@ -159,7 +159,7 @@ impl Node {
         match Layout::decode(bytes) {
             Ok(layout) if layout.version == 1 && self.shared.peers.seen(from).is_none() => Ok(()),
             Ok(layout) if self.shared.fits_settings(&layout) && self.shared.layout.is_some() => {
-                let newer = self.chain.on_give(store, &mut self.shared, from, layout);
+                let newer = self.changes.on_give(store, &mut self.shared, from, layout);
                 newer.map_or(Ok(()), |layout| self.adopt(store, layout))
             }
             Ok(layout) if self.shared.fits_settings(&layout) && names_both(&layout) => self.adopt(store, layout),

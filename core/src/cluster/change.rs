@@ -53,7 +53,7 @@ const SPREAD_MS: u64 = 250;
 
 /// What this node has promised, and the changes that it proposes.
 #[derive(Debug, Default)]
-pub(crate) struct Chain {
+pub(crate) struct LayoutChanges {
     acceptor: Acceptor,
     /// The highest round that this boot has used or heard of.
     last_round: u64,
@@ -134,7 +134,7 @@ struct OwnAnswer {
     accepted: Option<Vote>,
 }
 
-impl Chain {
+impl LayoutChanges {
     /// Whether this node neither proposes a change nor has one waiting.
     pub(crate) fn is_idle(&self) -> bool {
         self.change.is_none() && self.waiting.is_empty()

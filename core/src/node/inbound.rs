@@ -39,7 +39,7 @@ impl Node {
         if envelope.message.is_answer() {
             self.shared.peers.hear_answer(from, self.shared.now());
         }
-        self.chain.compare_layouts(&mut self.shared, from, envelope.layout_version);
+        self.changes.compare_layouts(&mut self.shared, from, envelope.layout_version);
         // Nothing of a partition is reaped while it moves, so a part may take as long as it needs.
         let is_part =
             matches!(envelope.message, Message::Move(Move::CopyGive { op, .. }) if self.rebalancing.awaits_part(op));
@@ -60,7 +60,7 @@ impl Node {
             && envelope.layout_version > 0)
             || planted(Bug::OldLeaderObeyed)
             || planted(Bug::RowsNotCompared);
-        let (sender, Node { shared, fence, chain, .. }) = (envelope.sender(), &mut *self);
+        let (sender, Node { shared, fence, changes, .. }) = (envelope.sender(), &mut *self);
         match envelope.message {
             Message::FenceAsk { boots } => fence.on_ask(shared, from, envelope.boot, envelope.synced, &boots),
             Message::FenceAnswer { asked_boot, asked_nonce, is_behind, seen_boot, seen_commit } => {
@@ -71,19 +71,19 @@ impl Node {
             Message::LayoutGive(bytes) => self.on_layout_give(store, from, bytes)?,
             // The envelope has said it all.
             Message::LayoutHave => {}
-            Message::Prepare { version, ballot } => chain.on_prepare(store, shared, from, version, ballot),
+            Message::Prepare { version, ballot } => changes.on_prepare(store, shared, from, version, ballot),
             Message::Promise { version, ballot, accepted } => {
-                chain.on_promise(store, shared, from, version, ballot, accepted)
+                changes.on_promise(store, shared, from, version, ballot, accepted)
             }
             Message::Accept { version, ballot, layout } => {
-                chain.on_accept(store, shared, from, version, ballot, layout)
+                changes.on_accept(store, shared, from, version, ballot, layout)
             }
             Message::Accepted { version, ballot } => {
-                if let Some(chosen) = chain.on_accepted(shared, from, version, ballot)? {
+                if let Some(chosen) = changes.on_accepted(shared, from, version, ballot)? {
                     self.adopt(store, chosen)?;
                 }
             }
-            Message::Outvoted { version, ballot, promised } => chain.on_outvoted(shared, version, ballot, promised),
+            Message::Outvoted { version, ballot, promised } => changes.on_outvoted(shared, version, ballot, promised),
             _ if self.shared.layout.is_none() => self.shared.outbox.send(Hold::Now, from, Message::LayoutAsk),
             // Answers are never refused, because they say what was done under the row of the question.
             Message::ForwardReply { op, outcome } => self.on_forward_reply(from, op, outcome),

@@ -16,7 +16,7 @@ impl Node {
         }
         let root_of = |partition| self.antientropy.trees.ready(partition).map(Tree::root);
         if self.lead.watch(&mut self.shared, &mut self.minting, &mut self.forwards, &root_of, leader) {
-            self.chain.propose_to_lead(store, &mut self.shared);
+            self.changes.propose_to_lead(store, &mut self.shared);
         }
         self.lead.unpark(&mut replica!(self, store), &mut self.forwards)
     }
@@ -29,7 +29,7 @@ impl Node {
     /// The leader goes away, and has asked this node to take over.
     pub(super) fn on_lead_take(&mut self, store: &mut dyn Store) {
         if self.shared.leader().is_some_and(|leader| !leader.is_unsafe) && !self.shared.is_stopping {
-            self.chain.propose_to_lead(store, &mut self.shared);
+            self.changes.propose_to_lead(store, &mut self.shared);
         }
     }
 }

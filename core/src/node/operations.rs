@@ -72,7 +72,7 @@ impl Node {
             Owner::Put => self.on_put_stored_here(op.number),
             Owner::Fetch => self.on_fold_stored_here(op.number),
             Owner::Lead => self.lead.on_stored_here(&mut self.shared, op.number),
-            Owner::Change => self.chain.on_synced(&mut self.shared, op.number),
+            Owner::Change => self.changes.on_synced(&mut self.shared, op.number),
             Owner::Progress => self.rebalancing.on_progress_synced(&self.shared, op.number),
             Owner::Forward
             | Owner::List

@@ -51,7 +51,7 @@ impl Node {
             reaping,
             // These hold no state of a key.
             shared, minting, covered, admission, quotas,
-            fence: _, chain: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
+            fence: _, changes: _, forwarded_here: _, answered: _, hedge: _, local_acks: _,
         } = self;
         let busy = || {
             let mut busy = Busy::default();

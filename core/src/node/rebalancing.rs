@@ -61,9 +61,9 @@ impl Node {
         let awaits_memories = self.fence.awaits_memories(&self.shared);
         let holdings = Holdings { hints: &self.hints, trees: &self.antientropy.trees, awaits_memories };
         if let Some(next) =
-            self.rebalancing.tick_coordinator(store, &mut self.shared, &holdings, self.chain.is_idle())?
+            self.rebalancing.tick_coordinator(store, &mut self.shared, &holdings, self.changes.is_idle())?
         {
-            self.chain.propose_steps(store, &mut self.shared, next);
+            self.changes.propose_steps(store, &mut self.shared, next);
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::shared::peers::Peers;
 impl Node {
     /// Takes a layout that was chosen, in the open batch. Whoever gave it hears of it after the sync.
     pub(crate) fn adopt(&mut self, store: &mut dyn Store, layout: Layout) -> Result<(), StoreError> {
-        self.chain.begin_adoption(store, &mut self.shared, layout.version);
+        self.changes.begin_adoption(store, &mut self.shared, layout.version);
         self.save_layout(store, &layout)?;
         self.shared.outbox.observe(Event::LayoutAdopted(layout.version));
         if self.shared.layout.is_none() && layout.version > 1 {
@@ -30,7 +30,7 @@ impl Node {
         }
         let before = self.use_layout(layout);
         self.follow_layout(store, before.as_ref())?;
-        self.chain.end_adoption(&mut self.shared);
+        self.changes.end_adoption(&mut self.shared);
         Ok(())
     }
 

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Acceptor, Chain, Change, RECORD, SPREAD_MS, Step};
+use super::{Acceptor, Change, LayoutChanges, RECORD, SPREAD_MS, Step};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Space, Store};
@@ -22,7 +22,7 @@ use crate::shared::outbox::Hold;
 
 use bytes::Bytes;
 
-impl Chain {
+impl LayoutChanges {
     /// The node adopts the layout `version` in the open batch, so the votes on it are over.
     pub(crate) fn begin_adoption(&mut self, store: &mut dyn Store, shared: &mut Shared, version: u64) {
         self.acceptor = Acceptor::default();

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::{Chain, is_next, next_version};
+use super::{LayoutChanges, is_next, next_version};
 use crate::base::id::Incarnation;
 use crate::base::planted::{Bug, planted};
 use crate::base::store::Store;
@@ -15,7 +15,7 @@ use crate::shared::effect::Event;
 use crate::shared::message::Message;
 use crate::shared::outbox::Hold;
 
-impl Chain {
+impl LayoutChanges {
     pub(crate) fn on_prepare(
         &mut self,
         store: &mut dyn Store,

@@ -262,11 +262,11 @@ fn a_promise_outlives_a_restart() {
     let mut net = three();
     net.cut.extend([1, 2]);
     propose(&mut net, 0, 1, 1, zone(0, "new"));
-    let promised = net.nodes[0].chain.promised();
+    let promised = net.nodes[0].changes.promised();
     assert!(promised.round > 0);
     let store = net.stores[0].clone();
     net.restart(0, store);
-    assert_eq!(net.nodes[0].chain.promised(), promised);
+    assert_eq!(net.nodes[0].changes.promised(), promised);
 }
 
 #[test]
