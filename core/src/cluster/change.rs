@@ -2,7 +2,7 @@
 //! See `docs/design.md`, Changing the layout.
 //!
 //! 1. `driftkv layout`, `driftkv up` or the operator sends an order to the admin port of any member.
-//! 2. That member makes the next layout (`layout/edit`), unless it would put data at risk (`change/consent`).
+//! 2. That member makes the next layout (`layout/edit`), unless it would put data at risk (`change/safety`).
 //! 3. The members vote on it by Paxos (`change/vote`).
 //! 4. When a majority has accepted it, the proposer adopts it (`bootstrap/adopt`) and gives it to the others
 //!    (`change/spread`). Each driver then dials the new addresses.
@@ -16,7 +16,7 @@
 //! `CHANGE_MS`.
 //! Not here: the rules of the votes without disk and time (`chain`), and their model check (`chain/model`).
 
-mod consent;
+mod safety;
 mod spread;
 mod vote;
 
@@ -35,8 +35,8 @@ use crate::shared::effect::{AdminReply, Effect, Event};
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
-use consent::may_lead;
-pub(crate) use consent::next_layout;
+use safety::may_lead;
+pub(crate) use safety::next_layout;
 
 const RECORD: &[u8] = b"chain";
 /// How long a change may take until its operator is told that nobody knows the outcome.
