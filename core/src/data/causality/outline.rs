@@ -2,7 +2,7 @@
 //! values are passed over, and only the names of per-actor counts take memory.
 //!
 //! Invariant: a state that is not [worth a look](Outline::may_need_reaping) shows a value or an entry for ever, and is
-//! never ripe for reaping, with or without a leader.
+//! never reapable, with or without a leader.
 
 use bytes::Buf;
 

@@ -22,7 +22,7 @@ type Groups<'a> = BTreeMap<(&'a Bytes, u64), Vec<(Dot, &'a Payload)>>;
 /// From when on a map is worth a round, by the wall clock: when nothing lives, an item has expired, a
 /// provisional increment can join a per-actor count, or much is useless. `garbage_max`: so many useless
 /// dots and writers are always enough.
-pub(crate) fn ripe_at(state: &State, garbage_max: usize) -> Option<u64> {
+pub(crate) fn reapable_at(state: &State, garbage_max: usize) -> Option<u64> {
     let baselines = Baselines::of(state);
     let lives = || state.dots().map(|(_, payload)| baselines.lives_until(payload)).filter(|until_ms| *until_ms > 0);
     let Some(first_end_ms) = lives().min() else { return Some(0) };

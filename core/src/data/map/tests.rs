@@ -178,7 +178,7 @@ proptest! {
         let [a, b, c] = run(&steps).map(|replica| replica.state);
         let mut state = join(&join(&a, &b), &c);
         for _ in 0..3 {
-            if state.is_empty() || ripe_at(&state, 1).is_none() {
+            if state.is_empty() || reapable_at(&state, 1).is_none() {
                 break;
             }
             let next = reaped(&state, 0, Incarnation(1));
@@ -188,7 +188,7 @@ proptest! {
             prop_assert_eq!(entries(&join(&next, &state), 0), entries(&state, 0));
             state = next;
         }
-        prop_assert!(state.is_empty() || ripe_at(&state, 1).is_none());
+        prop_assert!(state.is_empty() || reapable_at(&state, 1).is_none());
         let names: Vec<&Bytes> =
             items(&state).filter(|(_, p, _)| actor_count_of(p).is_some()).map(|(.., i)| &i.name).collect();
         prop_assert_eq!(names.len(), BTreeSet::from_iter(&names).len());
@@ -256,7 +256,7 @@ fn a_counter_lives_for_a_fixed_time_and_a_put_renews_a_field() {
         state = write(&write(&state, &add, at(node, wall_ms)), &put, at(node, wall_ms + 1));
     }
     assert_eq!(entries(&state, 9).iter().map(|entry| entry.expires_ms).collect::<Vec<_>>(), [Some(19), Some(10)]);
-    assert_eq!((count_at(&state, 9), count_at(&state, 10), ripe_at(&state, 32)), (3, 0, Some(10)));
+    assert_eq!((count_at(&state, 9), count_at(&state, 10), reapable_at(&state, 32)), (3, 0, Some(10)));
     assert_eq!(count_at(&write(&state, &add, at(0, 12)), 21), 1);
 }
 
@@ -296,12 +296,12 @@ fn an_update_that_no_map_would_take_is_refused() {
 }
 
 #[test]
-fn a_lone_counter_is_ripe_before_it_has_a_kibibyte() {
+fn a_lone_counter_is_reapable_before_it_has_a_kibibyte() {
     let mut state = State::default();
     for epoch in 0..50 {
         state = write(&state, &one("", Edit::Add(1)), author(0, epoch, epoch.into()));
         let mut paused = state.clone();
-        while ripe_at(&paused, 32).is_some() {
+        while reapable_at(&paused, 32).is_some() {
             paused = reaped(&paused, 0, Incarnation(1));
         }
         assert!(paused.encode().len() < 900, "{} bytes after {epoch} crashes", paused.encode().len());

@@ -89,10 +89,10 @@ impl Backlog {
         self.remove(place);
         // Dedup records that a move brings later may resolve a provisional increment, so each one gets another look.
         let has_provisionals = Key::is_map_at(place) && !map::awaited_attempts(state).is_empty();
-        if let Some(ripe_ms) = if has_provisionals { Some(0) } else { self.ripe_at(place, state) } {
+        if let Some(reapable_ms) = if has_provisionals { Some(0) } else { self.reapable_at(place, state) } {
             // A state that another reader gives back has waited before.
             let wait_ms = if self.reaped.contains(hash) { self.again_ms() } else { self.wait_ms(position(place)) };
-            self.insert(position(place), ripe_ms, wait_ms);
+            self.insert(position(place), reapable_ms, wait_ms);
         }
     }
 
@@ -140,9 +140,9 @@ impl Backlog {
 
     /// Keeps a key that was due, in case its round fails. Returns whether it has something to drop.
     pub(super) fn put_back(&mut self, place: &[u8], state: &State) -> bool {
-        let Some(ripe_ms) = self.ripe_at(place, state) else { return false };
-        self.insert(position(place), ripe_ms, self.again_ms());
-        ripe_ms <= self.wall_ms
+        let Some(reapable_ms) = self.reapable_at(place, state) else { return false };
+        self.insert(position(place), reapable_ms, self.again_ms());
+        reapable_ms <= self.wall_ms
     }
 
     /// Lets the keys that have expired wait like deleted ones. A leader first has to write their tombstones.
@@ -182,9 +182,9 @@ impl Backlog {
 
     /// From when on a state is worth a round, by the wall clock: when nothing lives, when many writers are dead,
     /// or when a writer has died that takes values with it.
-    fn ripe_at(&self, place: &[u8], state: &State) -> Option<u64> {
+    fn reapable_at(&self, place: &[u8], state: &State) -> Option<u64> {
         if Key::is_map_at(place) && !self.is_led() && !state.is_empty() {
-            return map::ripe_at(state, self.settings.dead_writers_max);
+            return map::reapable_at(state, self.settings.dead_writers_max);
         }
         let (mut dead, mut next) = (0, None);
         for (_, dies_ms) in self.deaths(state) {
@@ -193,16 +193,16 @@ impl Backlog {
                 _ => next = Some(next.map_or(dies_ms, |next: u64| next.min(dies_ms))),
             }
         }
-        let is_ripe = dead >= self.settings.dead_writers_max || (dead > 0 && next.is_none());
-        if is_ripe { Some(0) } else { next.filter(|at| *at < u64::MAX) }
+        let is_reapable = dead >= self.settings.dead_writers_max || (dead > 0 && next.is_none());
+        if is_reapable { Some(0) } else { next.filter(|at| *at < u64::MAX) }
     }
 
-    fn insert(&mut self, position: u64, ripe_ms: u64, wait_ms: u64) {
-        let shed = if ripe_ms <= self.wall_ms {
+    fn insert(&mut self, position: u64, reapable_ms: u64, wait_ms: u64) {
+        let shed = if reapable_ms <= self.wall_ms {
             self.dead.set(position, self.age.plus(wait_ms));
             self.dead.shed(self.settings.reap_keys_max).map(|(_, position)| (Time(self.wall_ms), position))
         } else {
-            self.expiring.set(position, Time(ripe_ms));
+            self.expiring.set(position, Time(reapable_ms));
             self.expiring.shed(self.settings.reap_keys_max / EXPIRING_SHARE)
         };
         if let Some((Time(at), position)) = shed {

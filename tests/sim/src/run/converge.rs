@@ -26,14 +26,14 @@ pub fn converge(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
 
 /// Lets the run go on until everything has converged.
 pub fn settle(world: &mut World, keys: u32, hear: impl FnMut(&mut World)) {
-    settle_keys(world, &(0..keys).map(key).collect::<Vec<_>>(), |_, state| is_ripe(state), hear);
+    settle_keys(world, &(0..keys).map(key).collect::<Vec<_>>(), |_, state| is_reapable(state), hear);
 }
 
 /// The same for any keys. `is_ripe` says whether reaping still has work on a state.
 pub fn settle_keys(
     world: &mut World,
     keys: &[Key],
-    is_ripe: impl Fn(&Key, &State) -> bool,
+    is_reapable: impl Fn(&Key, &State) -> bool,
     mut hear: impl FnMut(&mut World),
 ) {
     let until = world.now.plus(if world.has_slow_links() { CONVERGE_SLOW_MS } else { CONVERGE_MS });
@@ -43,7 +43,7 @@ pub fn settle_keys(
         hear(world);
         if world.now >= look_at {
             look_at = world.now.plus(LOOK_INTERVAL_MS);
-            left = unconverged(world, keys, &is_ripe);
+            left = unconverged(world, keys, &is_reapable);
             if left.is_none() {
                 break;
             }
@@ -64,14 +64,14 @@ fn fold(world: &World, n: u32) -> State {
 }
 
 /// Whether nothing of a state lives for ever, or too many of its writers have no value.
-pub fn is_ripe(state: &State) -> bool {
+pub fn is_reapable(state: &State) -> bool {
     let values = || state.dots().filter(|(_, payload)| payload.value.is_some());
     let dead = state.context().0.len() - values().map(|(dot, _)| dot.actor).collect::<BTreeSet<_>>().len();
     dead >= DEAD_WRITERS_MAX || (!state.is_empty() && values().all(|(_, payload)| payload.expires_ms.is_some()))
 }
 
 /// The first thing that has not converged yet, or `None` if everything has.
-fn unconverged(world: &World, keys: &[Key], is_ripe: impl Fn(&Key, &State) -> bool) -> Option<(Invariant, String)> {
+fn unconverged(world: &World, keys: &[Key], is_reapable: impl Fn(&Key, &State) -> bool) -> Option<(Invariant, String)> {
     if let Some(node) = world.members().into_iter().find(|node| world.disk(*node).flawed().next().is_some()) {
         return Some((Invariant::DamageHeals, format!("a record of n{node} stays damaged")));
     }
@@ -87,7 +87,8 @@ fn unconverged(world: &World, keys: &[Key], is_ripe: impl Fn(&Key, &State) -> bo
             let states: Vec<String> = stored.iter().map(|(node, s)| format!("n{node}: {}", trace::state(s))).collect();
             return Some((Invariant::ReplicasConverge, format!("{:?} differs: {}", key.key(), states.join("; "))));
         }
-        if let Some((_, state)) = stored.first().filter(|(_, state)| world.judge.is_reaping && is_ripe(key, state)) {
+        if let Some((_, state)) = stored.first().filter(|(_, state)| world.judge.is_reaping && is_reapable(key, state))
+        {
             return Some((
                 Invariant::ReplicasConverge,
                 format!("{:?} is never reaped: {}", key.key(), trace::state(state)),

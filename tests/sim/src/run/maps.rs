@@ -88,7 +88,7 @@ fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
     // Nothing is reaped before it has expired by the slowest clock.
     world.align_clocks();
     let is_eager = shape.tuning.maps.is_some_and(|tuning| tuning.dead_writers_max == 1) && !shape.is_led;
-    converge::settle_keys(world, &keys(shape), |key, state| is_ripe(key, state, is_eager), hear);
+    converge::settle_keys(world, &keys(shape), |key, state| is_reapable(key, state, is_eager), hear);
     for key in keys(shape) {
         if let Some((_, state)) = world.stored(&key).first().filter(|_| world.judge.breaches.is_empty()) {
             world.judge.value_ended(&key, state);
@@ -99,9 +99,9 @@ fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
 /// Whether reaping still has work on a state. If it is eager, it goes on until each counter has one
 /// per-actor count for each expiry, and until no baseline, receipt or idle writer is left. Provisional increments may
 /// stay in a counter without a per-actor count.
-fn is_ripe(key: &Key, state: &State, is_eager: bool) -> bool {
+fn is_reapable(key: &Key, state: &State, is_eager: bool) -> bool {
     if !key.is_map() {
-        return converge::is_ripe(state);
+        return converge::is_reapable(state);
     }
     let (mut actor_counts, mut provisionals, mut writers) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     let (mut lasts, mut is_compact) = (false, true);
