@@ -1,7 +1,7 @@
 //! One run of a seed. First, clients and faults act. Then everything heals, the run waits for
 //! convergence, and the result is judged.
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
-//! changes of the layout (`operators`) and of the members (`keeper`), and the faults (`faults`).
+//! changes of the layout (`operators`) and of the members (`churn`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
 //! In others, disks are copied (`slips`). Runs with maps have a course of their own (`maps`).
 //! Every kind of run can have damaged records too (`damage`).
@@ -15,6 +15,7 @@ use crate::trace::Trace;
 use crate::world::{World, layout};
 
 mod backup;
+mod churn;
 mod clients;
 mod converge;
 mod damage;
@@ -22,7 +23,6 @@ mod faults;
 mod forger;
 mod history;
 mod hunt;
-mod keeper;
 mod led;
 mod losses;
 mod maps;
@@ -30,13 +30,13 @@ mod operators;
 mod sequel;
 mod shape;
 mod slips;
+use churn::Churn;
 use clients::Clients;
 use damage::Damage;
 use faults::Faults;
 pub(crate) use forger::FORGED;
 use forger::Forger;
 use hunt::Hunt;
-use keeper::Keeper;
 use led::Led;
 pub use maps::scenes;
 use operators::Operators;
@@ -189,13 +189,13 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
-    let (mut keeper, mut slips) = (Keeper::new(shape), Slips::new(shape));
+    let (mut churn, mut slips) = (Churn::new(shape), Slips::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
         forger.act(&mut world);
-        keeper.act(&mut world);
+        churn.act(&mut world);
         slips.act(&mut world);
         damage.act(&mut world);
         operators.act(&mut world);
@@ -210,10 +210,10 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         faults.recover(&mut world);
         converge::converge(&mut world, shape.keys, |world| {
             clients.only_hear(world);
-            keeper.mend(world);
+            churn.mend(world);
             damage.mend(world);
         });
-        Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper }.play(&mut world);
+        Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
         for what in clients.history.broken() {
             world.judge.breach(Invariant::PromisesAreKept, what);
         }
@@ -240,12 +240,12 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
-    let (mut keeper, mut slips) = (Keeper::new(shape), Slips::new(shape));
+    let (mut churn, mut slips) = (Churn::new(shape), Slips::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
-        keeper.act(&mut world);
+        churn.act(&mut world);
         slips.act(&mut world);
         damage.act(&mut world);
         match &mut hunt {
@@ -260,10 +260,10 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
         faults.recover(&mut world);
         converge::settle(&mut world, shape.keys, |world| {
             clients.hear(world, false);
-            keeper.mend(world);
+            churn.mend(world);
             damage.mend(world);
         });
-        Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper }.play(&mut world);
+        Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
         clients.judge(&mut world);
     }
     let counts = Counts {

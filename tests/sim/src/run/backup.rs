@@ -6,7 +6,7 @@ use driftkv_core::layout::Layout;
 use driftkv_core::time::Time;
 use rand::RngExt;
 
-use super::keeper::Keeper;
+use super::churn::Churn;
 use super::sequel::{ACT_MS, Cast};
 use crate::invariants::Invariant;
 use crate::world::backups::Snapshot;
@@ -18,14 +18,14 @@ const AGAIN_MS: u64 = 50;
 /// Replaces the cluster by a restored one. If a member cannot hold, the backup is given up.
 pub fn back_up_and_restore(cast: &mut Cast<'_>, world: &mut World) {
     let before_ms = world.rng.random_range(0..ACT_MS);
-    cast.go_on(world, before_ms, |world, keeper: &mut Keeper| keeper.change(world));
+    cast.go_on(world, before_ms, |world, churn: &mut Churn| churn.change(world));
     let (since, promises) = (world.now, world.judge.promises());
     let Some((snapshots, newest)) = copy_all(cast, world) else {
         return set_holds(cast, world, false);
     };
     cast.clients.rewind(world, since);
     world.present().into_iter().for_each(|node| world.destroy(node));
-    *cast.keeper = Keeper::new(cast.shape);
+    *cast.churn = Churn::new(cast.shape);
     let at = world.count() + snapshots.iter().position(|copy| copy.layout.version == newest.version).unwrap_or(0);
     let nodes: Vec<_> = snapshots.into_iter().map(|snapshot| world.start_from(snapshot)).collect();
     let version = match newest.restored(&nodes, false) {

@@ -9,9 +9,9 @@ use driftkv_core::causality::{Part, State};
 use driftkv_core::id::Key;
 use driftkv_core::time::Time;
 
+use super::churn::Churn;
 use super::damage::Damage;
 use super::faults::Faults;
-use super::keeper::Keeper;
 use super::operators::Operators;
 use super::sequel::Cast;
 use super::shape::Shape;
@@ -42,7 +42,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let shape = Shape::with_maps(seed);
     let mut world = begin(seed, shape, watch);
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
-    let (mut keeper, mut operators) = (Keeper::new(shape), Operators::new(shape));
+    let (mut churn, mut operators) = (Churn::new(shape), Operators::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
     let mut slips = Slips::new(shape);
     // A key takes a limited number of writes, and some must be left for the time of the backup.
@@ -50,7 +50,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     while world.now < until && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
-        keeper.act(&mut world);
+        churn.act(&mut world);
         operators.act(&mut world);
         slips.act(&mut world);
         damage.act(&mut world);
@@ -59,17 +59,17 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     faults.recover(&mut world);
     come_to_rest(&mut world, shape, |world| {
         clients.hear(world, false);
-        keeper.mend(world);
+        churn.mend(world);
         damage.mend(world);
     });
     if !shape.sequel.is_empty() && world.judge.breaches.is_empty() {
         clients.slow_down();
-        let mut cast = Cast { shape, clients: &mut clients, faults: &mut faults, keeper: &mut keeper };
+        let mut cast = Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn };
         backup::back_up_and_restore(&mut cast, &mut world);
         faults.recover(&mut world);
         come_to_rest(&mut world, shape, |world| {
             clients.hear(world, false);
-            keeper.mend(world);
+            churn.mend(world);
         });
     }
     let led = clients.history.judge(&mut world);

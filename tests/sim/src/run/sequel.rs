@@ -3,9 +3,9 @@
 
 use driftkv_core::time::Time;
 
+use super::churn::Churn;
 use super::clients::Clients;
 use super::faults::Faults;
-use super::keeper::Keeper;
 use super::led::Led;
 use super::shape::Shape;
 use super::{backup, converge, losses};
@@ -86,7 +86,7 @@ pub struct Cast<'a> {
     pub shape: Shape,
     pub clients: &'a mut dyn Audience,
     pub faults: &'a mut Faults,
-    pub keeper: &'a mut Keeper,
+    pub churn: &'a mut Churn,
 }
 
 impl Cast<'_> {
@@ -96,9 +96,9 @@ impl Cast<'_> {
             if !world.judge.breaches.is_empty() {
                 return;
             }
-            self.keeper.allow_loss(world);
+            self.churn.allow_loss(world);
             match act {
-                Act::Loss => self.go_on(world, ACT_MS, |world, keeper| keeper.act(world)),
+                Act::Loss => self.go_on(world, ACT_MS, |world, churn| churn.act(world)),
                 Act::DoubleLoss => losses::lose_two(self, world),
                 Act::Restore => backup::back_up_and_restore(self, world),
             }
@@ -107,11 +107,11 @@ impl Cast<'_> {
     }
 
     /// Lets clients and faults go on for so many milliseconds, and calls `also` after each event.
-    pub fn go_on(&mut self, world: &mut World, ms: u64, mut also: impl FnMut(&mut World, &mut Keeper)) {
+    pub fn go_on(&mut self, world: &mut World, ms: u64, mut also: impl FnMut(&mut World, &mut Churn)) {
         let until = world.now.plus(ms);
         while world.now < until && world.judge.breaches.is_empty() && world.advance() {
             self.clients.go_on(world);
-            also(world, self.keeper);
+            also(world, self.churn);
             self.faults.disturb(world);
         }
     }
@@ -137,7 +137,7 @@ impl Cast<'_> {
         let Shape { is_led, keys, .. } = self.shape;
         let hear = |world: &mut World| {
             self.clients.listen(world);
-            self.keeper.mend(world);
+            self.churn.mend(world);
         };
         if is_led { converge::settle(world, keys, hear) } else { converge::converge(world, keys, hear) }
     }

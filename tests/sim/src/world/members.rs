@@ -1,5 +1,5 @@
 //! Machines that come and go, and disks that are lost or rolled back.
-//! Not here: when that happens (`run/keeper.rs`).
+//! Not here: when that happens (`run/churn.rs`).
 
 use driftkv_core::id::Key;
 use driftkv_core::store::Space;

@@ -20,7 +20,7 @@ const GROWN: usize = 8;
 
 /// The schedule of changes.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct Churn {
     shape: Shape,
     next: Time,
     mend_at: Time,
@@ -29,10 +29,10 @@ pub struct Keeper {
     heir: Option<usize>,
 }
 
-impl Keeper {
+impl Churn {
     /// Nothing has changed yet.
-    pub fn new(shape: Shape) -> Keeper {
-        Keeper { shape, next: Time(FIRST_MS), mend_at: Time(0), spare: None, heir: None }
+    pub fn new(shape: Shape) -> Churn {
+        Churn { shape, next: Time(FIRST_MS), mend_at: Time(0), spare: None, heir: None }
     }
 
     /// If it is time, changes something or loses a disk.
