@@ -3,7 +3,7 @@
 //! The seed decides everything: the cluster (`shape`), the requests of the clients (`clients`), the
 //! changes of the layout (`operators`) and of the members (`churn`), and the faults (`faults`).
 //! Some runs then go on, lose more disks, or are restored from a backup (`sequel`).
-//! In others, disks are copied (`slips`). Runs with maps have a course of their own (`maps`).
+//! In others, disks are copied (`stale_copies`). Runs with maps have a course of their own (`maps`).
 //! Every kind of run can have damaged records too (`damage`).
 
 use driftkv_core::id::Key;
@@ -29,7 +29,7 @@ mod maps;
 mod operators;
 mod sequel;
 mod shape;
-mod slips;
+mod stale_copies;
 use churn::Churn;
 use clients::Clients;
 use damage::Damage;
@@ -42,7 +42,7 @@ pub use maps::scenes;
 use operators::Operators;
 use sequel::Cast;
 use shape::Shape;
-use slips::Slips;
+use stale_copies::StaleCopies;
 
 const SAFETY_MS: u64 = 4_000;
 
@@ -178,7 +178,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         Mode::Leader => Shape::led(seed),
         Mode::Members => Shape::moving(seed),
         Mode::Reaping => Shape::reaping(seed),
-        Mode::Copies => Shape::slipping(seed),
+        Mode::Copies => Shape::with_stale_copies(seed),
         Mode::Maps => return maps::run(seed, watch),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
@@ -189,23 +189,23 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut forger) = (Clients::new(shape), Forger::new(shape));
     let (mut faults, mut operators) = (Faults::new(shape), Operators::new(shape));
-    let (mut churn, mut slips) = (Churn::new(shape), Slips::new(shape));
+    let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world);
         clients.act(&mut world);
         forger.act(&mut world);
         churn.act(&mut world);
-        slips.act(&mut world);
+        stale_copies.act(&mut world);
         damage.act(&mut world);
         operators.act(&mut world);
-        if !slips.needs_calm() {
+        if !stale_copies.needs_calm() {
             faults.disturb(&mut world);
         }
     }
     if let Some(node) = world.judge.facts.set_back {
         faults.recover(&mut world);
-        slips::judge_without(&mut world, node, shape.keys, |world| clients.only_hear(world));
+        stale_copies::judge_without(&mut world, node, shape.keys, |world| clients.only_hear(world));
     } else if world.judge.breaches.is_empty() {
         faults.recover(&mut world);
         converge::converge(&mut world, shape.keys, |world| {
@@ -240,13 +240,13 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
     let mut world = World::new(seed, shape.config, shape.tuning, judge, Trace::new(watch.is_traced));
     let (mut clients, mut faults, mut operators) = (Led::new(shape), Faults::new(shape), Operators::new(shape));
     let mut hunt = shape.hunts_leaders.then(Hunt::new);
-    let (mut churn, mut slips) = (Churn::new(shape), Slips::new(shape));
+    let (mut churn, mut stale_copies) = (Churn::new(shape), StaleCopies::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
     while world.now < Time(SAFETY_MS) && world.judge.breaches.is_empty() && world.advance() {
         clients.hear(&mut world, true);
         clients.act(&mut world);
         churn.act(&mut world);
-        slips.act(&mut world);
+        stale_copies.act(&mut world);
         damage.act(&mut world);
         match &mut hunt {
             Some(hunt) => hunt.disturb(&mut world),

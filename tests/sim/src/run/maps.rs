@@ -15,7 +15,7 @@ use super::faults::Faults;
 use super::operators::Operators;
 use super::sequel::Cast;
 use super::shape::Shape;
-use super::slips::Slips;
+use super::stale_copies::StaleCopies;
 use super::{Counts, Outcome, Watch, backup, converge, gone};
 use crate::invariants::Judge;
 use crate::trace::Trace;
@@ -44,7 +44,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     let (mut clients, mut faults) = (Clients::new(shape, keys(shape), &mut world), Faults::new(shape));
     let (mut churn, mut operators) = (Churn::new(shape), Operators::new(shape));
     let mut damage = Damage::new(seed, shape, watch.has_damage);
-    let mut slips = Slips::new(shape);
+    let mut stale_copies = StaleCopies::new(shape);
     // A key takes a limited number of writes, and some must be left for the time of the backup.
     let until = Time(if shape.sequel.is_empty() { BUSY_MS } else { BUSY_MS / 3 });
     while world.now < until && world.judge.breaches.is_empty() && world.advance() {
@@ -52,7 +52,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         clients.act(&mut world);
         churn.act(&mut world);
         operators.act(&mut world);
-        slips.act(&mut world);
+        stale_copies.act(&mut world);
         damage.act(&mut world);
         faults.disturb(&mut world);
     }

@@ -107,7 +107,7 @@ impl Shape {
 
     /// The shape that belongs to this seed in clusters whose disks are copied. In half of them a rollback is
     /// missed. These have no leader and no changes of the layout, which do not survive that (docs/design.md).
-    pub fn slipping(seed: u64) -> Shape {
+    pub fn with_stale_copies(seed: u64) -> Shape {
         let mut shape = match seed % 6 {
             1 => Shape::led(seed / 6),
             3 => Shape::moving(seed / 6),

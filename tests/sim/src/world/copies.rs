@@ -1,7 +1,7 @@
 //! Copies of disks that somebody starts at another address, and disks that are put back unnoticed.
 //! A copy dials the members as a node of an old release does, and nobody dials it. It is no part of the
 //! cluster, so the judge sees only what it does to the others.
-//! Not here: when that happens (`run/slips.rs`).
+//! Not here: when that happens (`run/stale_copies.rs`).
 
 use driftkv_core::causality::State;
 use driftkv_core::effect::{Effect, Input};

@@ -11,7 +11,7 @@ use super::shape::Shape;
 use crate::world::World;
 use crate::world::copies::Twin;
 
-/// The time of the first slip. The cluster serves by then.
+/// The time of the first copy. The cluster serves by then.
 const FIRST_MS: u64 = 300;
 /// The time between two steps of the copies.
 const STEP_MS: u64 = 20;
@@ -29,8 +29,8 @@ enum Rollback {
     Return,
 }
 
-/// The schedule of slips.
-pub struct Slips {
+/// The schedule of stale copies.
+pub struct StaleCopies {
     starts_copies: bool,
     twins: Vec<Twin>,
     step_at: Time,
@@ -38,10 +38,10 @@ pub struct Slips {
     rollback_at: Time,
 }
 
-impl Slips {
+impl StaleCopies {
     /// Nothing was copied yet.
-    pub fn new(shape: Shape) -> Slips {
-        Slips {
+    pub fn new(shape: Shape) -> StaleCopies {
+        StaleCopies {
             starts_copies: shape.starts_copies,
             twins: Vec::new(),
             step_at: Time(FIRST_MS),
