@@ -55,7 +55,7 @@ const EXCHANGES_MAX: usize = 8;
 /// How many pairs of partition and peer one turn looks at before it leaves the rest to the next
 /// turn.
 const PAIRS_LOOKED_AT: u64 = 256;
-/// Rounds that begin together on a node with nothing to mend.
+/// Rounds that begin together on a node with nothing to repair.
 const IDLE_ROUNDS: u64 = 5;
 
 /// The trees of this node, and the rounds in which they are compared with those of its peers.
@@ -77,7 +77,7 @@ pub(crate) struct AntiEntropy {
     dirty: BTreeSet<(PartitionId, Incarnation)>,
     last_dirty: (PartitionId, Incarnation),
     was_dirty: bool,
-    /// Whether clients wait for what is mended. Then each turn begins as many rounds as may be open.
+    /// Whether clients wait for what is repaired. Then each turn begins as many rounds as may be open.
     is_urgent: bool,
     turn: u64,
     /// The open rounds that this node began.
@@ -188,13 +188,13 @@ impl AntiEntropy {
     }
 
     /// The latest time at which the trees want a tick. It is soon if there is something to build or
-    /// to mend. Otherwise ticks are rare, because each wake of an idle node costs CPU time.
+    /// to repair. Otherwise ticks are rare, because each wake of an idle node costs CPU time.
     pub(crate) fn next_wake(&self, now: Time) -> Time {
         now.plus(self.interval_ms.saturating_mul(self.rounds_due()))
     }
 
     /// How many intervals lie between two turns, and how many rounds a turn begins. That is one
-    /// while something is to be built or mended. Otherwise it is [`IDLE_ROUNDS`], which compares as
+    /// while something is to be built or repaired. Otherwise it is [`IDLE_ROUNDS`], which compares as
     /// many pairs a second but wakes the node less often.
     fn rounds_due(&self) -> u64 {
         let is_idle = self.trees.next_pending().is_none() && self.dirty.is_empty() && self.marked.is_empty();

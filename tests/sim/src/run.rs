@@ -210,8 +210,8 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         faults.recover(&mut world);
         converge::converge(&mut world, shape.keys, |world| {
             clients.only_hear(world);
-            churn.mend(world);
-            damage.mend(world);
+            churn.repair(world);
+            damage.repair(world);
         });
         Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
         for what in clients.history.broken() {
@@ -260,8 +260,8 @@ fn run_led(seed: u64, shape: Shape, watch: Watch) -> Outcome {
         faults.recover(&mut world);
         converge::settle(&mut world, shape.keys, |world| {
             clients.hear(world, false);
-            churn.mend(world);
-            damage.mend(world);
+            churn.repair(world);
+            damage.repair(world);
         });
         Cast { shape, clients: &mut clients, faults: &mut faults, churn: &mut churn }.play(&mut world);
         clients.judge(&mut world);

@@ -118,9 +118,9 @@ fn owners_that_differ_only_in_a_damaged_record_come_to_rest() {
         net.pass(10_000);
         net.sent.clear();
         net.pass(10_000);
-        let mends = |message: &Message| matches!(message, Message::TreeWant { .. } | Message::Replicate(_));
+        let repairs = |message: &Message| matches!(message, Message::TreeWant { .. } | Message::Replicate(_));
         assert!(net.sent.iter().any(|(.., message)| matches!(message, Message::TreeKeys { .. })));
-        assert!(!net.sent.iter().any(|(.., message)| mends(message)), "{flaw:?}");
+        assert!(!net.sent.iter().any(|(.., message)| repairs(message)), "{flaw:?}");
     }
 }
 

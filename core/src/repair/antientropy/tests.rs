@@ -95,7 +95,7 @@ fn no_list_covers_a_damaged_record_and_its_neighbours_are_still_compared() {
 }
 
 #[test]
-fn one_round_mends_a_few_differences_both_ways() {
+fn one_round_repairs_a_few_differences_both_ways() {
     let (mut a, mut b) = (MemStore::default(), MemStore::default());
     for leaf in 0..40 {
         put(&mut a, &key(leaf, 1), 5);
@@ -123,7 +123,7 @@ fn an_empty_replica_is_filled_from_either_side_in_bounded_rounds() {
 }
 
 #[test]
-fn a_leaf_too_large_for_one_list_is_mended_slice_by_slice() {
+fn a_leaf_too_large_for_one_list_is_repaired_slice_by_slice() {
     let (mut a, mut b) = (MemStore::default(), MemStore::default());
     for n in 0..2000 {
         put(if n % 3 == 0 { &mut a } else { &mut b }, &key(9, n), 1);

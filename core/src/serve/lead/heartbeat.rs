@@ -27,7 +27,7 @@ const ASK_MS: u64 = 200;
 /// A leader that has not answered for so long is not heard any more. It is longer than the second for which
 /// a busy disk can hold up all answers.
 const SILENCE_MS: u64 = 1_500;
-/// Partitions that have been open for so long differ. So they are mended, and not only compared.
+/// Partitions that have been open for so long differ. So they are repaired, and not only compared.
 const OPEN_MS: u64 = 400;
 /// How many hash trees one question compares.
 const ROOTS_MAX: usize = 1_024;

@@ -23,7 +23,7 @@ const GROWN: usize = 8;
 pub struct Churn {
     shape: Shape,
     next: Time,
-    mend_at: Time,
+    repair_at: Time,
     /// The machine that is to be added next, and the one that replaces the lost node.
     spare: Option<usize>,
     heir: Option<usize>,
@@ -32,7 +32,7 @@ pub struct Churn {
 impl Churn {
     /// Nothing has changed yet.
     pub fn new(shape: Shape) -> Churn {
-        Churn { shape, next: Time(FIRST_MS), mend_at: Time(0), spare: None, heir: None }
+        Churn { shape, next: Time(FIRST_MS), repair_at: Time(0), spare: None, heir: None }
     }
 
     /// If it is time, changes something or loses a disk.
@@ -46,7 +46,7 @@ impl Churn {
     }
 
     fn choose(&mut self, world: &mut World, may_lose: bool) {
-        self.mend(world);
+        self.repair(world);
         if !self.shape.changes_members || world.now < self.next {
             return;
         }
@@ -96,7 +96,7 @@ impl Churn {
             _ => world.destroy(node),
         }
         world.judge.facts.lost = Some(node);
-        self.mend_at = world.now.plus(world.rng.random_range(0..unnoticed_ms));
+        self.repair_at = world.now.plus(world.rng.random_range(0..unnoticed_ms));
     }
 
     /// The cluster has come to rest, so it can afford to lose a disk again.
@@ -109,12 +109,12 @@ impl Churn {
     }
 
     /// Switches off what may be, and has the lost node replaced or removed. This goes on when the faults have ended.
-    pub fn mend(&mut self, world: &mut World) {
+    pub fn repair(&mut self, world: &mut World) {
         world.switch_off_spent();
-        if !self.shape.changes_members || world.now < self.mend_at {
+        if !self.shape.changes_members || world.now < self.repair_at {
             return;
         }
-        self.mend_at = world.now.plus(AGAIN_MS);
+        self.repair_at = world.now.plus(AGAIN_MS);
         // The only node that knew of a chosen layout may have crashed. The next change finishes that one first.
         let newest = Some(world.judge.facts.layout.version);
         let is_forgotten = world.present().into_iter().all(|node| world.layout_version(node) < newest);

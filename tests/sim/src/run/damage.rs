@@ -80,7 +80,7 @@ impl Damage {
     }
 
     /// Once the faults have ended, scrubs all disks and gives up the keys that are reported as lost.
-    pub fn mend(&mut self, world: &mut World) {
+    pub fn repair(&mut self, world: &mut World) {
         world.cool_disk(None);
         world.judge.damage.is_thin = false;
         let calm_at = *self.calm_at.get_or_insert(world.now.plus(RECOVERY_MS));

@@ -59,8 +59,8 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
     faults.recover(&mut world);
     come_to_rest(&mut world, shape, |world| {
         clients.hear(world, false);
-        churn.mend(world);
-        damage.mend(world);
+        churn.repair(world);
+        damage.repair(world);
     });
     if !shape.sequel.is_empty() && world.judge.breaches.is_empty() {
         clients.slow_down();
@@ -69,7 +69,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         faults.recover(&mut world);
         come_to_rest(&mut world, shape, |world| {
             clients.hear(world, false);
-            churn.mend(world);
+            churn.repair(world);
         });
     }
     let led = clients.history.judge(&mut world);

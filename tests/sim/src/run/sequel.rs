@@ -137,7 +137,7 @@ impl Cast<'_> {
         let Shape { is_led, keys, .. } = self.shape;
         let hear = |world: &mut World| {
             self.clients.listen(world);
-            self.churn.mend(world);
+            self.churn.repair(world);
         };
         if is_led { converge::settle(world, keys, hear) } else { converge::converge(world, keys, hear) }
     }

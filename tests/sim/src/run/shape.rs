@@ -69,7 +69,7 @@ impl Shape {
         (shape.changes_members, shape.changes_layout, shape.tuning.old_nodes) = (true, false, 0);
         // A lost disk may have been the only one to know a writer.
         shape.tuning.unknown_writers_max = 4_096;
-        // Fast anti-entropy would mend what a move has missed before anybody could notice.
+        // Fast anti-entropy would repair what a move has missed before anybody could notice.
         shape.tuning.tree_interval_ms = shape.tuning.tree_interval_ms.max(100);
         // So would the next write of the same key, and a third copy that nobody counted.
         shape.keys *= if seed.is_multiple_of(2) { 8 } else { 1 };
