@@ -74,7 +74,8 @@ pub(crate) fn counts(state: &State, wall_ms: u64, update: &Update) -> Vec<Entry>
 
 /// Whether the state has a part of a counter.
 pub(crate) fn has_counters(state: &State) -> bool {
-    items(state).any(|(_, _, item)| matches!(item.part, Part::Tally(_) | Part::Baseline(_) | Part::Doubt { .. }))
+    items(state)
+        .any(|(_, _, item)| matches!(item.part, Part::ActorCount(_) | Part::Baseline(_) | Part::Provisional { .. }))
 }
 
 fn entries_where(state: &State, wall_ms: u64, is_wanted: impl Fn(&Bytes, bool) -> bool) -> Vec<Entry> {
@@ -121,8 +122,8 @@ impl Baselines {
     /// What an item adds to its counter. `None`: it is no share, or a baseline has reached it.
     fn share(&self, item: &Item) -> Option<i64> {
         match item.part {
-            Part::Doubt { amount, .. } => Some(amount),
-            Part::Tally(actor_count) => match self.0.get(&actor_count.start) {
+            Part::Provisional { amount, .. } => Some(amount),
+            Part::ActorCount(actor_count) => match self.0.get(&actor_count.start) {
                 Some(seen) => (seen.upto < actor_count.upto).then(|| actor_count.total.wrapping_sub(seen.total)),
                 None => Some(actor_count.total),
             },
@@ -146,7 +147,7 @@ fn part_of(payload: &Payload) -> Option<Part> {
 }
 
 fn actor_count_of(payload: &Payload) -> Option<Sum> {
-    if let Some(Part::Tally(sum)) = part_of(payload) { Some(sum) } else { None }
+    if let Some(Part::ActorCount(sum)) = part_of(payload) { Some(sum) } else { None }
 }
 
 /// The expiry of what lives until this time.

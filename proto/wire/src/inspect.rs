@@ -64,9 +64,9 @@ fn write(Write { stamp, payload, is_expired, is_hidden }: Write) -> v1::HeldWrit
         _ if payload.value.is_none() => ("tombstone", 0),
         None => ("value", 0),
         Some(Part::Field { .. }) => ("field", 0),
-        Some(Part::Tally(sum)) => ("tally", sum.total),
+        Some(Part::ActorCount(sum)) => ("tally", sum.total),
         Some(Part::Baseline(sum)) => ("baseline", sum.total),
-        Some(Part::Doubt { amount, .. }) => ("doubt", amount),
+        Some(Part::Provisional { amount, .. }) => ("doubt", amount),
         Some(Part::Receipt) => ("receipt", 0),
         Some(Part::Whole) => ("map", 0),
     };

@@ -55,9 +55,9 @@ fn payload(payload: &Payload) -> String {
     let sum = |what: &str, sum: Sum| format!("{what} {} of {}..{}", count(sum.total), dot(sum.start), sum.upto);
     let what = match payload.item().map(|item| item.part) {
         None | Some(Part::Field { .. }) => value(payload.value.as_ref()),
-        Some(Part::Tally(actor_count)) => sum("tally", actor_count),
+        Some(Part::ActorCount(actor_count)) => sum("tally", actor_count),
         Some(Part::Baseline(seen)) => sum("baseline", seen),
-        Some(Part::Doubt { amount, .. }) => format!("doubt {}", count(amount)),
+        Some(Part::Provisional { amount, .. }) => format!("doubt {}", count(amount)),
         Some(Part::Receipt) => "receipt".to_owned(),
         Some(Part::Whole) => payload.value.as_ref().map(state_of).unwrap_or_default(),
     };

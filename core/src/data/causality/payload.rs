@@ -65,11 +65,11 @@ pub enum Part {
         time: u64,
     },
     /// A per-actor count: one writer has added so much to the counter.
-    Tally(Sum),
+    ActorCount(Sum),
     /// A remove saw so much of a per-actor count.
     Baseline(Sum),
     /// A provisional increment: a retry added an amount, and its first attempt may exist elsewhere.
-    Doubt {
+    Provisional {
         /// What it added.
         amount: i64,
         /// When, by a clock that only its writer can read.
@@ -170,9 +170,9 @@ impl Item {
                 out.put_u8(0);
                 out.put_u64(time);
             }
-            Part::Tally(sum) => sum.write(1, out),
+            Part::ActorCount(sum) => sum.write(1, out),
             Part::Baseline(sum) => sum.write(2, out),
-            Part::Doubt { amount, at } => {
+            Part::Provisional { amount, at } => {
                 out.put_u8(3);
                 out.put_i64(amount);
                 out.put_u64(at.0);
@@ -186,9 +186,9 @@ impl Item {
         let (name, update_hash) = (r.bytes()?, r.u64()?);
         let part = match r.u8()? {
             0 => Part::Field { time: r.u64()? },
-            1 => Part::Tally(Sum::read(r)?),
+            1 => Part::ActorCount(Sum::read(r)?),
             2 => Part::Baseline(Sum::read(r)?),
-            3 => Part::Doubt { amount: r.u64()?.cast_signed(), at: Time(r.u64()?) },
+            3 => Part::Provisional { amount: r.u64()?.cast_signed(), at: Time(r.u64()?) },
             4 => Part::Receipt,
             5 => Part::Whole,
             _ => return Err(Malformed("unknown kind of item")),

@@ -158,7 +158,7 @@ impl Writing {
             author.request = author.request.inverted();
         }
         let is_own_provisional = |(dot, payload, item): &(Dot, &Payload, &Item)| {
-            let Part::Doubt { at, .. } = item.part else { return false };
+            let Part::Provisional { at, .. } = item.part else { return false };
             let is_young = at >= author.provisional_clock.old_before || planted(Bug::OldProvisionalsKeepSpace);
             dot.actor == author.actor && is_young && item.update_hash != IMPORTED && payload.lives(author.wall_ms)
         };
@@ -219,7 +219,7 @@ impl Writing {
         if self.author.actor == LEADER {
             items.push(self.mint_actor_count(name, None, count, expires_ms));
         } else if !kept.iter().any(|(_, payload)| is_equal(payload)) {
-            let part = Part::Doubt { amount: count, at: self.author.provisional_clock.now };
+            let part = Part::Provisional { amount: count, at: self.author.provisional_clock.now };
             let item = Item { name: name.clone(), update_hash: IMPORTED, part };
             items.push((self.next_dot(), payload(request, item, Bytes::new(), expires_ms)));
         }
@@ -251,7 +251,7 @@ impl Writing {
         if let Some(amount) = amount.filter(|_| is_provisional) {
             items.push(self.mint(
                 name,
-                Part::Doubt { amount, at: self.author.provisional_clock.now },
+                Part::Provisional { amount, at: self.author.provisional_clock.now },
                 Bytes::new(),
                 expires_ms,
             ));
@@ -270,7 +270,7 @@ impl Writing {
     /// The amount of a provisional increment that may join the author's per-actor count. Two nodes must
     /// not take the same one.
     fn old_provisional(&self, dot: Dot, payload: &Payload) -> Option<i64> {
-        let Part::Doubt { amount, at } = part_of(payload)? else { return None };
+        let Part::Provisional { amount, at } = part_of(payload)? else { return None };
         let is_own = dot.actor == self.author.actor || planted(Bug::ForeignProvisionalsJoin);
         (is_own && at < self.author.provisional_clock.old_before && !self.author.provisional_clock.is_moving)
             .then_some(amount)
@@ -322,7 +322,7 @@ impl Writing {
     ) -> (Dot, Payload) {
         let next = Dot { actor: self.author.actor, counter: self.counter + 1 };
         let (start, total) = so_far.map_or((next, 0), |sum| (sum.start, sum.total));
-        let actor_count = Part::Tally(Sum { start, upto: next.counter, total: total.wrapping_add(more) });
+        let actor_count = Part::ActorCount(Sum { start, upto: next.counter, total: total.wrapping_add(more) });
         self.mint(name, actor_count, Bytes::new(), expires_ms)
     }
 
@@ -342,7 +342,7 @@ fn needs_actor_count(items: &Named, expires_ms: Option<u64>) -> bool {
 }
 
 fn is_share(payload: &Payload) -> bool {
-    matches!(part_of(payload), Some(Part::Tally(_) | Part::Doubt { .. }))
+    matches!(part_of(payload), Some(Part::ActorCount(_) | Part::Provisional { .. }))
 }
 
 /// Merges may have made a map too large, so only growth is refused. Per-actor counts are exempt, or

@@ -19,7 +19,7 @@ const EPOCH: Epoch = Epoch { boot: 0, number: 1 };
 /// Gives `state` a new checkpoint. `old` covers what the map knew `reapAfter` ago.
 pub(crate) fn write(state: &mut State, old: &Context) {
     let provisionals =
-        items(state).filter(|(dot, _, item)| matches!(item.part, Part::Doubt { .. }) && old.covers(*dot));
+        items(state).filter(|(dot, _, item)| matches!(item.part, Part::Provisional { .. }) && old.covers(*dot));
     let newest = Context(provisionals.map(|(dot, _, _)| (dot.actor, dot.counter)).collect());
     let mut name = BytesMut::new();
     for (actor, counter) in newest.0 {

@@ -68,7 +68,7 @@ pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
 /// The provisional increments that a round may combine. Their first attempts can no longer cancel them after that.
 pub(crate) fn old_provisionals(state: &State) -> impl Iterator<Item = (Dot, &Payload)> {
     let old = checkpoint::read(state);
-    let provisionals = items(state).filter(|(_, _, item)| matches!(item.part, Part::Doubt { .. }));
+    let provisionals = items(state).filter(|(_, _, item)| matches!(item.part, Part::Provisional { .. }));
     provisionals
         .map(|(dot, payload, _)| (dot, payload))
         .filter(move |(dot, _)| old.as_ref().is_none_or(|old| old.covers(*dot)))
@@ -102,7 +102,7 @@ pub(crate) fn reaped(state: &State, expired_ms: u64, reader: Incarnation) -> Sta
         let start = if planted(Bug::CombinedActorCountStartsAnew) { dot } else { first.start };
         let total =
             shares.iter().filter_map(|(_, payload)| baselines.share(payload.item()?)).fold(0, i64::wrapping_add);
-        let item = Item { name: name.clone(), update_hash: 0, part: Part::Tally(Sum { start, total, ..first }) };
+        let item = Item { name: name.clone(), update_hash: 0, part: Part::ActorCount(Sum { start, total, ..first }) };
         next.add(dot, payload(RequestId(hash.into()), item, Bytes::new(), expiry(until_ms)));
         combined.extend(shares.iter().map(|(dot, _)| *dot));
     }

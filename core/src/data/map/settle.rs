@@ -50,7 +50,7 @@ pub(super) fn cancelled(state: &State, noted: &[RequestId]) -> BTreeSet<Dot> {
 }
 
 fn provisionals(state: &State) -> impl Iterator<Item = (Dot, &Payload, &Item)> {
-    items(state).filter(|(_, _, item)| matches!(item.part, Part::Doubt { .. }))
+    items(state).filter(|(_, _, item)| matches!(item.part, Part::Provisional { .. }))
 }
 
 fn first_attempt(provisional: &Payload) -> RequestId {

@@ -54,10 +54,10 @@ fn maps() -> impl Strategy<Value = State> {
         let sum = Sum { start: Dot { actor: actor(writer), counter: name.into() }, upto: 1, total: 1 };
         let (part, has_value) = match kind {
             0 => (Part::Field { time: writer }, true),
-            1 => (Part::Tally(sum), true),
+            1 => (Part::ActorCount(sum), true),
             2 => (Part::Receipt, false),
             3 => (Part::Baseline(sum), false),
-            _ => (Part::Doubt { amount: 1, at: Time(1) }, true),
+            _ => (Part::Provisional { amount: 1, at: Time(1) }, true),
         };
         (writer, payload(item(name, part), has_value, expires_ms))
     });
@@ -93,7 +93,7 @@ proptest! {
     #[test]
     fn a_map_of_fields_and_actor_counts_is_marked_exactly_if_the_backlog_keeps_it(state in maps()) {
         let (is_marked, is_kept) = judge(&Key::map("b", "k"), &state, Mode::Leaderless);
-        let is_rare = |part| matches!(part, Part::Baseline(_) | Part::Doubt { .. });
+        let is_rare = |part| matches!(part, Part::Baseline(_) | Part::Provisional { .. });
         let has_rare = state.dots().any(|(_, payload)| is_rare(payload.item().unwrap().part));
         prop_assert_eq!(is_marked, is_kept || has_rare);
     }

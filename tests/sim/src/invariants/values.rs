@@ -277,7 +277,7 @@ fn uses_baseline(state: &State) -> bool {
     let parts = || state.dots().filter_map(|(_, payload)| Some(&payload.item()?.part));
     parts().any(|part| {
         let Part::Baseline(seen) = part else { return false };
-        parts().any(|part| matches!(part, Part::Tally(sum) if sum.start == seen.start && sum.upto > seen.upto))
+        parts().any(|part| matches!(part, Part::ActorCount(sum) if sum.start == seen.start && sum.upto > seen.upto))
     })
 }
 

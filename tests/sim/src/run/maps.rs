@@ -111,8 +111,8 @@ fn is_reapable(key: &Key, state: &State, is_eager: bool) -> bool {
         match item.part {
             Part::Whole => return false,
             Part::Baseline(_) | Part::Receipt => is_compact = false,
-            Part::Tally(_) => is_compact &= actor_counts.insert(&item.name),
-            Part::Doubt { .. } => _ = provisionals.insert(&item.name),
+            Part::ActorCount(_) => is_compact &= actor_counts.insert(&item.name),
+            Part::Provisional { .. } => _ = provisionals.insert(&item.name),
             Part::Field { .. } => {}
         }
         if payload.expires_ms.is_some() {

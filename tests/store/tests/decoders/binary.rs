@@ -45,9 +45,9 @@ fn map(inner: Bytes) -> State {
     let kinds = [
         (Kind::Timed(5), Some("value".into())),
         (item(Part::Field { time: u64::MAX }), Some("field".into())),
-        (item(Part::Tally(sum(4, i64::MAX))), Some(Bytes::new())),
+        (item(Part::ActorCount(sum(4, i64::MAX))), Some(Bytes::new())),
         (item(Part::Baseline(sum(2, i64::MIN))), Some(Bytes::new())),
-        (item(Part::Doubt { amount: 3, at: Time(9) }), Some(Bytes::new())),
+        (item(Part::Provisional { amount: 3, at: Time(9) }), Some(Bytes::new())),
         (item(Part::Receipt), None),
         (item(Part::Whole), Some(inner)),
     ];

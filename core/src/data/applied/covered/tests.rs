@@ -230,7 +230,7 @@ fn the_single_dedup_records_of_earlier_formats_are_found_after_their_conversion(
 #[test]
 fn a_provisional_is_looked_for_once_and_settled_when_its_dedup_record_arrives() {
     let (mut memory, mut state) = (Memory::new(1_000), State::default());
-    let item = Item { name: Bytes::new(), update_hash: 7, part: Part::Doubt { amount: 1, at: Time(1) } };
+    let item = Item { name: Bytes::new(), update_hash: 7, part: Part::Provisional { amount: 1, at: Time(1) } };
     let (request, kind) = (put(1).request.inverted(), Kind::Item(item.into()));
     state.add(put(2).dot, Payload { request, value: Some(Bytes::new()), expires_ms: None, kind });
     let mut settle = |memory: &mut Memory| memory.covered.settle(&mut memory.store, &key(), &mut state).unwrap();

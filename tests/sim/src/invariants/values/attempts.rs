@@ -137,7 +137,7 @@ impl Story {
         counts: &mut ValueCounts,
     ) -> Option<Broken> {
         for item in new.iter().filter_map(|(_, payload)| payload.item()) {
-            let (Part::Tally(sum), Some(name)) = (&item.part, place_of(&item.name)) else { continue };
+            let (Part::ActorCount(sum), Some(name)) = (&item.part, place_of(&item.name)) else { continue };
             for other in self.attempts.iter_mut().filter(|other| other.is_retry && other.dot.actor == attempt.dot.actor)
             {
                 let write = &self.writes[other.write];
