@@ -22,9 +22,11 @@ pub use covered::Regrouper;
 pub(crate) use covered::{Covered, is_dedup_record};
 
 const VERSION: u8 = 1;
+/// The bytes of the version and the count before a list.
+const HEAD_BYTES: usize = 5;
 /// The bytes of one put in a message: its request id, the hash of its value, and its dot.
 const PUT_BYTES: usize = 16 + 8 + 28;
-/// The most puts that one message may name.
+/// The most puts that one list may name.
 const PUTS_MAX: usize = 256;
 
 /// A put that a replica has applied. Its value may be covered by now.
@@ -108,7 +110,7 @@ pub(crate) fn encode(puts: &[AppliedPut]) -> Bytes {
         return Bytes::new();
     }
     let puts = puts.get(..PUTS_MAX).unwrap_or(puts);
-    let mut out = BytesMut::with_capacity(5 + puts.len() * PUT_BYTES);
+    let mut out = BytesMut::with_capacity(HEAD_BYTES + puts.len() * PUT_BYTES);
     out.put_u8(VERSION);
     out.put_u32(puts.len() as u32);
     for put in puts {
@@ -140,6 +142,17 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Vec<AppliedPut>, Malformed> {
     Ok(puts)
 }
 
+/// Any number of puts, as full lists and then one with the rest.
+pub(crate) fn encode_all(puts: &[AppliedPut]) -> Bytes {
+    puts.chunks(PUTS_MAX).flat_map(encode).collect()
+}
+
+/// Reads what [`encode_all`] has written.
+pub(crate) fn decode_all(bytes: &Bytes) -> Result<Vec<AppliedPut>, Malformed> {
+    let lists = bytes.chunks(HEAD_BYTES + PUTS_MAX * PUT_BYTES).map(|list| decode(bytes.slice_ref(list)));
+    Ok(lists.collect::<Result<Vec<_>, _>>()?.concat())
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
@@ -169,6 +182,7 @@ mod tests {
         }
         let many = vec![puts[0]; PUTS_MAX + 1];
         assert_eq!(decode(encode(&many)).unwrap().len(), PUTS_MAX);
+        assert_eq!(decode_all(&encode_all(&many)).unwrap(), many);
     }
 
     #[test]

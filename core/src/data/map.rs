@@ -33,7 +33,7 @@ use bytes::Bytes;
 use crate::base::id::RequestId;
 use crate::data::causality::{Dot, Item, Kind, Part, Payload, State, Sum};
 pub(crate) use apply::{Author, ProvisionalClock, Refusal, apply};
-pub(crate) use combine::{expired_by, is_wasteful, is_worth_a_pause, old_provisionals, reapable_at, reaped};
+pub(crate) use combine::{expired_by, final_retries, is_wasteful, is_worth_a_pause, reapable_at, reaped};
 pub(crate) use settle::{awaited_attempts, settle};
 pub use update::{CHANGES_MAX, COUNT_MAX, Change, Edit, Update};
 pub use whole::led_entries;

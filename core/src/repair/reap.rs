@@ -351,11 +351,9 @@ fn combines(shared: &Shared, key: &Key) -> bool {
 }
 
 fn offer_of(key: Key, hash: u64, state: &State, expires_ms: u64) -> Candidate {
-    // An update has a provisional increment for each of its counters, and one of them is enough to name it.
-    let mut named = BTreeSet::new();
-    let retries = map::old_provisionals(state).filter(|(_, payload)| named.insert(payload.request));
-    let retries: Vec<_> = retries.map(|(dot, payload)| AppliedPut::new(dot, payload)).collect();
-    Candidate { key, hash, expires_ms, retries: applied::encode(&retries) }
+    let retries: Vec<_> =
+        map::final_retries(state).into_iter().map(|(dot, payload)| AppliedPut::new(dot, payload)).collect();
+    Candidate { key, hash, expires_ms, retries: applied::encode_all(&retries) }
 }
 
 /// Prefetches as many of these records as an offer holds, and returns whether they are there.

@@ -30,7 +30,7 @@ pub(super) const PROVISIONALS_MAX: usize = 256;
 /// A counter with so many provisional increments and no per-actor count gets an empty one with the next.
 const LONE_PROVISIONALS_MAX: usize = 3;
 /// The `update_hash` of an imported count. No update has it.
-const IMPORTED: u64 = 0;
+pub(super) const IMPORTED: u64 = 0;
 
 /// Who writes an update, and when.
 #[derive(Clone, Copy, Debug)]

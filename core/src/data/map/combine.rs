@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
+use super::apply::IMPORTED;
 use super::{Baselines, actor_count_of, checkpoint, expiry, items, payload};
 use crate::base::id::{Incarnation, RequestId};
 use crate::base::planted::{Bug, planted};
@@ -65,13 +66,19 @@ pub(crate) fn expired_by(state: &State, wall_ms: u64) -> u64 {
     state.dots().filter_map(|(_, payload)| payload.expires_ms).filter(|at| *at <= wall_ms).max().unwrap_or(0)
 }
 
-/// The provisional increments that a round may combine. Their first attempts can no longer cancel them after that.
-pub(crate) fn old_provisionals(state: &State) -> impl Iterator<Item = (Dot, &Payload)> {
-    let old = checkpoint::read(state);
-    let provisionals = items(state).filter(|(_, _, item)| matches!(item.part, Part::Provisional { .. }));
-    provisionals
-        .map(|(dot, payload, _)| (dot, payload))
-        .filter(move |(dot, _)| old.as_ref().is_none_or(|old| old.covers(*dot)))
+/// One provisional increment of each retry that a round would combine. No other attempt can cancel it after that.
+pub(crate) fn final_retries(state: &State) -> Vec<(Dot, &Payload)> {
+    let (old, mut named) = (checkpoint::read(state), BTreeSet::new());
+    let is_retry = |item: &Item| matches!(item.part, Part::Provisional { .. }) && item.update_hash != IMPORTED;
+    groups(state, &Baselines::of(state))
+        .into_values()
+        .filter(|shares| shares.iter().any(|(_, payload)| actor_count_of(payload).is_some()))
+        .flatten()
+        .filter(|(dot, payload)| {
+            payload.item().is_some_and(is_retry) && old.as_ref().is_none_or(|old| old.covers(*dot))
+        })
+        .filter(|(_, payload)| named.insert(payload.request))
+        .collect()
 }
 
 /// What a reader makes of a state that all members have granted. `expired_ms`: the time that has passed for all.

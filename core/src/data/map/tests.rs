@@ -307,3 +307,15 @@ fn a_lone_counter_is_reapable_before_it_has_a_kibibyte() {
         assert!(paused.encode().len() < 900, "{} bytes after {epoch} crashes", paused.encode().len());
     }
 }
+
+#[test]
+fn a_round_names_only_the_retries_that_it_combines() {
+    let retry = |request| Author { is_retry: true, ..author(0, 0, request) };
+    let import = Edit::Import { content: Content::Count(5), overwrites: false };
+    let mut state = write(&State::default(), &one("combined", import), author(0, 0, 1));
+    state = write(&state, &one("combined", Edit::Add(1)), author(1, 0, 2));
+    state = write(&state, &one("combined", Edit::Add(1)), retry(3));
+    state = write(&state, &one("alone", Edit::Add(1)), retry(4));
+    let named: Vec<_> = final_retries(&state).iter().map(|(_, payload)| payload.request.inverted()).collect();
+    assert_eq!(named, [RequestId(3)]);
+}

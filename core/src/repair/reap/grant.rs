@@ -111,7 +111,7 @@ impl Reaping {
                 && !awaits_state
                 && is_due
                 && is_reaped_alike(replica.store, replica.shared, key)?
-                && note_retries(replica, candidate);
+                && record_retries(replica, candidate)?;
             if is_granted {
                 self.grants.note(key, mark);
             }
@@ -161,21 +161,26 @@ impl Reaping {
     }
 }
 
-/// Notes the retries that the round makes final, and returns whether it could. Without them, a member that does
+/// Records the retries that the round makes final, and returns whether it could. Without them, a member that does
 /// not store the map would take their first attempts for new increments when it is cut off.
-fn note_retries(replica: &mut Replica, Candidate { key, retries, .. }: &Candidate) -> bool {
+fn record_retries(replica: &mut Replica, Candidate { key, retries, .. }: &Candidate) -> Result<bool, StoreError> {
     let is_reader = replica.shared.is_primary(replica.shared.partition_of(key), replica.shared.me());
     if retries.is_empty() || is_reader || planted(Bug::FinalRetriesUnrecorded) {
-        return true;
+        return Ok(true);
     }
     // A dedup record is less than twice as large as its form in a message.
     let bytes = 2 * retries.len();
-    let (Ok(puts), Ok(())) = (applied::decode(retries.clone()), replica.admission.log.admit(key, bytes)) else {
-        return false;
+    let (Ok(puts), Ok(())) = (applied::decode_all(retries), replica.admission.log.admit(key, bytes)) else {
+        return Ok(false);
     };
     replica.admission.log.wrote(key, bytes);
-    puts.iter().for_each(|put| replica.covered.keep(replica.store, key, put));
-    true
+    for put in &puts {
+        // Rounds that fail again and again must not push the records of other requests out.
+        if !replica.covered.has_retry(replica.store, key, put.request.inverted())? {
+            replica.covered.keep(replica.store, key, put);
+        }
+    }
+    Ok(true)
 }
 
 /// Whether all readers would make the same of `key`. One that has gone back to release 0.3.0 ignores checkpoints.

@@ -177,11 +177,9 @@ impl Node {
                 Err(failure) => failure.with_unknown_outcome(),
             },
             Earlier::AnotherPut => Failure::RequestIdReused,
-            // The retry has been applied, but no state that this node can reach would confirm it.
+            // A retry has been applied, but no state that this node can reach would confirm it.
             Earlier::Nothing
-                if !start.put.is_retry
-                    && !start.is_read_strict
-                    && self.covered.has_retry(store, &start.put.key, start.put.request)? =>
+                if !start.is_read_strict && self.covered.has_retry(store, &start.put.key, start.put.request)? =>
             {
                 unsent(&start.put).with_unknown_outcome()
             }

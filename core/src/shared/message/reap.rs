@@ -13,7 +13,7 @@ pub struct Candidate {
     pub hash: u64,
     /// Values count as dead if they expire by this time, in milliseconds since 1970; 0 if none does.
     pub expires_ms: u64,
-    /// The retried increments that the round makes final, as a list of applied puts.
+    /// The retried increments that the round makes final, as lists of applied puts.
     pub retries: Bytes,
 }
 

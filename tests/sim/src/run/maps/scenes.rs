@@ -56,6 +56,7 @@ scenes! {
     a_fallback_is_asked_again_after_its_handoff: Four,
     only_a_fallback_has_the_first_attempt: Four,
     a_first_attempt_reaches_a_fallback_after_the_round: Four,
+    late_attempts_reach_the_fallback_that_took_their_retry: Four,
     two_retries_miss_each_other: Three,
     a_crash_loses_two_increments: Three,
     two_writers_meet_an_old_provisional: Three,
@@ -196,6 +197,20 @@ fn a_first_attempt_reaches_a_fallback_after_the_round(stage: &mut Stage) {
     stage.wait(300);
     cut_off(stage, fallback);
     stage.send(fallback, &late);
+}
+
+/// The fallback knows the request id, so it takes each attempt for a retry.
+fn late_attempts_reach_the_fallback_that_took_their_retry(stage: &mut Stage) {
+    let ([owner, ..], fallback) = stage.roles();
+    stage.change(owner, Wish::Add);
+    let late = stage.update(&[(0, Wish::Add)]);
+    cut_off(stage, fallback);
+    stage.retry(fallback, &late);
+    stage.heal();
+    stage.wait_until("a round ends", |stage| stage.has_combined(owner));
+    cut_off(stage, fallback);
+    let answers = [stage.send(fallback, &late), stage.retry(fallback, &late)];
+    stage.expect(Invariant::CountedOnce, matches!(answers, [Some(Err(_)), Some(Err(_))]), "both attempts are refused");
 }
 
 fn two_retries_miss_each_other(stage: &mut Stage) {
