@@ -106,12 +106,12 @@ impl Buckets {
 impl Bucket {
     fn problems(&self, cluster: &ClusterConfig) -> Vec<(&'static str, BucketProblem)> {
         let (bytes, bytes_max) = (self.name.len(), cluster.limits.key_bytes_max);
-        let (is_led, replication_factor) = (cluster.mode != Mode::Leaderless, cluster.replication_factor);
+        let (is_leader_mode, replication_factor) = (cluster.mode != Mode::Leaderless, cluster.replication_factor);
         let mut problems = Vec::new();
         if !(1..=bytes_max as usize).contains(&bytes) {
             problems.push(("name", BucketProblem::NameLength { bytes, bytes_max }));
         }
-        if is_led && self.conflicts == Conflicts::LastWriteWins {
+        if is_leader_mode && self.conflicts == Conflicts::LastWriteWins {
             problems.push(("conflicts", BucketProblem::WithLeader));
         }
         if self.default_ttl_ms.is_some_and(|ttl_ms| ttl_ms > TTL_MS_MAX) {
@@ -122,7 +122,7 @@ impl Bucket {
         }
         for (field, quorum) in [("readQuorum", self.read_quorum), ("writeQuorum", self.write_quorum)] {
             match quorum {
-                Some(_) if is_led => problems.push((field, BucketProblem::WithLeader)),
+                Some(_) if is_leader_mode => problems.push((field, BucketProblem::WithLeader)),
                 Some(value) if !(1..=replication_factor).contains(&value) => {
                     problems.push((field, BucketProblem::Quorum { value, replication_factor }));
                 }

@@ -79,19 +79,19 @@ pub fn run(flags: &Salvage, report: &mut dyn FnMut(String)) -> Result<(), Salvag
     let mut exporter = Exporter { out: BufWriter::new(open(data, to)?), waiting: None, key_count: 0 };
     exporter.out.get_ref().draft().map_or(Ok(()), remove_at_signal).map_err(failed)?;
     let source = Source::open(data)?;
-    let is_led = source.layout().map(|layout| layout.leader.is_some()).or(flags.is_led());
-    if flags.is_led().is_some_and(|asked| Some(asked) != is_led) {
+    let is_leader_mode = source.layout().map(|layout| layout.leader.is_some()).or(flags.is_leader_mode());
+    if flags.is_leader_mode().is_some_and(|asked| Some(asked) != is_leader_mode) {
         return Err(SalvageError::OtherMode);
     }
     let wall_ms = unix_ms();
     let damaged = source.read(|key, state| {
-        exporter.add(&key, Shown::of(&key, &state, is_led.unwrap_or(false), wall_ms)).map_err(failed)
+        exporter.add(&key, Shown::of(&key, &state, is_leader_mode.unwrap_or(false), wall_ms)).map_err(failed)
     })?;
     report_skipped(&source, &damaged, report);
     if exporter.key_count == 0 {
         return Err(SalvageError::Empty(data.clone()));
     }
-    if is_led.is_none() {
+    if is_leader_mode.is_none() {
         report("the layout is unreadable; if the cluster had a leader, repeat this with --mode leader".to_owned());
     }
     let key_count = exporter.key_count;

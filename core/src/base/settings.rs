@@ -34,9 +34,9 @@ pub struct Settings {
     pub part_bytes: u32,
     pub in_flight_max: u32,
     /// How long a node remembers the request id of a put whose value was covered.
-    pub retry_memory_ms: u64,
+    pub dedup_retention_ms: u64,
     /// After so many more covered puts, it may forget an id sooner.
-    pub retry_memory_puts: u32,
+    pub dedup_retention_puts: u32,
     /// The most writers that a context may name although none of R replicas knows them.
     pub unknown_writers_max: usize,
     /// No context makes a record grow beyond so many writers.
@@ -80,8 +80,8 @@ impl Settings {
             joiner_patience_ms: 60_000,
             part_bytes: 512 << 10,
             in_flight_max: 4_096,
-            retry_memory_ms: 3_600_000,
-            retry_memory_puts: 1 << 20,
+            dedup_retention_ms: 3_600_000,
+            dedup_retention_puts: 1 << 20,
             unknown_writers_max: 4_096,
             writers_max: 8_192,
             default_ttl_ms: 0,

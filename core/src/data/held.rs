@@ -46,22 +46,25 @@ pub struct Write {
 }
 
 impl Held {
-    /// Describes the `state` of `key`. `is_led`: whether the cluster has a leader.
-    pub(crate) fn of(key: &Key, state: &State, is_led: bool, wall_ms: u64) -> Held {
-        let stamp = |dot: Dot| Stamp { dot, term: if is_led { term_of(dot.actor.epoch) } else { 0 } };
-        let shown =
-            if is_led { winner(state).map(|(dot, _)| dot).into_iter().collect() } else { newest(state, wall_ms) };
+    /// Describes the `state` of `key`. `is_leader_mode`: whether the cluster has a leader.
+    pub(crate) fn of(key: &Key, state: &State, is_leader_mode: bool, wall_ms: u64) -> Held {
+        let stamp = |dot: Dot| Stamp { dot, term: if is_leader_mode { term_of(dot.actor.epoch) } else { 0 } };
+        let shown = if is_leader_mode {
+            winner(state).map(|(dot, _)| dot).into_iter().collect()
+        } else {
+            newest(state, wall_ms)
+        };
         let write = |(dot, payload): (Dot, &Payload)| Write {
             stamp: stamp(dot),
             payload: payload.clone(),
             is_expired: payload.is_expired(wall_ms),
-            is_hidden: payload.lives(wall_ms) && (is_led || payload.time().is_some()) && !shown.contains(&dot),
+            is_hidden: payload.lives(wall_ms) && (is_leader_mode || payload.time().is_some()) && !shown.contains(&dot),
         };
         Held {
             hash: state.hash(),
             vector: state.context().0.into_iter().map(|(actor, counter)| stamp(Dot { actor, counter })).collect(),
             writes: state.dots().map(write).collect(),
-            entries: match (key.is_map(), is_led) {
+            entries: match (key.is_map(), is_leader_mode) {
                 (false, _) => Vec::new(),
                 (true, false) => map::entries(state, wall_ms),
                 (true, true) => map::led_entries(state, wall_ms),
@@ -113,10 +116,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_values_that_are_neither_hidden_nor_expired_are_those_that_reads_show(state in state(), is_led: bool) {
-            let writes = Held::of(&Key::new("b", "k"), &state, is_led, NOW).writes.into_iter();
+        fn the_values_that_are_neither_hidden_nor_expired_are_those_that_reads_show(state in state(), is_leader_mode: bool) {
+            let writes = Held::of(&Key::new("b", "k"), &state, is_leader_mode, NOW).writes.into_iter();
             let shown = writes.filter(|write| write.payload.value.is_some() && !write.is_hidden && !write.is_expired);
-            let read = if is_led { winner::live(&state, NOW) } else { state.live(NOW) };
+            let read = if is_leader_mode { winner::live(&state, NOW) } else { state.live(NOW) };
             prop_assert_eq!(shown.map(|write| write.payload).collect::<Vec<_>>(), read);
         }
     }

@@ -65,7 +65,7 @@ pub(crate) struct AntiEntropy {
     me: Incarnation,
     replication_factor: u32,
     /// Whether the cluster has a leader. Then a state travels with the puts that its newest write has covered.
-    is_led: bool,
+    is_leader_mode: bool,
     /// The time between two turns.
     interval_ms: u64,
     verify_interval_ms: u64,
@@ -114,7 +114,7 @@ impl AntiEntropy {
         AntiEntropy {
             me: settings.incarnation,
             replication_factor: settings.cluster.replication_factor,
-            is_led: settings.cluster.mode != Mode::Leaderless,
+            is_leader_mode: settings.cluster.mode != Mode::Leaderless,
             interval_ms: settings.tree_interval_ms,
             verify_interval_ms: settings.verify_interval_ms,
             patience: Patience::new(settings.replica_timeout_ms.saturating_mul(10)),
@@ -425,7 +425,7 @@ impl AntiEntropy {
             };
             let state = Stored::read(&storage_key, value)?.state;
             let purpose = Purpose::AntiEntropy;
-            let puts = if self.is_led { covered.newest_of(store, &key)? } else { Vec::new() };
+            let puts = if self.is_leader_mode { covered.newest_of(store, &key)? } else { Vec::new() };
             let (hint_for, applied) = (None, applied::encode(&puts));
             let replicate = Replicate { op: 0, key, state, hint_for, remaining_ms: 0, purpose, applied };
             outbox.send(Hold::Batch, to, Message::Replicate(replicate));

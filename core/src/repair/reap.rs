@@ -314,7 +314,7 @@ impl Reaping {
 
     /// What remains of a granted state, in which all is dead that expires by `expires_ms`.
     fn reaped(&self, shared: &Shared, key: &Key, state: &State, expires_ms: u64) -> State {
-        if combines(shared, key) {
+        if is_leaderless_map(shared, key) {
             return map::reaped(state, expires_ms, shared.me());
         }
         let mut next = state.clone();
@@ -341,12 +341,12 @@ impl Observer for Reaping {
 }
 
 /// Nothing can be reaped without this member anyway, so it needs no election.
-fn first_member(shared: &Shared) -> Option<Incarnation> {
+fn reap_coordinator(shared: &Shared) -> Option<Incarnation> {
     Some(shared.layout.as_ref()?.members.first()?.incarnation)
 }
 
 /// Whether `key` is a map with per-actor counts of many writers. A leader writes a map as one value.
-fn combines(shared: &Shared, key: &Key) -> bool {
+fn is_leaderless_map(shared: &Shared, key: &Key) -> bool {
     key.is_map() && shared.leader().is_none()
 }
 

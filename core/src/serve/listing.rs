@@ -227,8 +227,8 @@ impl Listings {
     }
 
     fn finish_step(&mut self, store: &dyn Store, shared: &mut Shared, op: ListOp) -> Result<(), StoreError> {
-        let (is_led, wall_ms) = (shared.leader().is_some(), shared.wall_ms());
-        match op.fold.listed(&op.step.list.filter, is_led, wall_ms) {
+        let (is_leader_mode, wall_ms) = (shared.leader().is_some(), shared.wall_ms());
+        match op.fold.listed(&op.step.list.filter, is_leader_mode, wall_ms) {
             Some(Listed { keys, next }) => {
                 let (_, next_partition) = partition_range(op.partition, shared.settings.cluster.partitions);
                 let next = next.or(next_partition.map(|start| Bytes::copy_from_slice(&start)));

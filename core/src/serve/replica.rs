@@ -277,8 +277,8 @@ impl Node {
         }
         let known = self.read_local(store, &replicate.key)?.unwrap_or_default();
         let (key, known) = (&replicate.key, &known.record.state);
-        let is_led = self.shared.leader().is_some() && !planted(Bug::FullFollowerRefusesAll);
+        let is_leader_mode = self.shared.leader().is_some() && !planted(Bug::FullFollowerRefusesAll);
         Ok(self.admission.takes_merge(key, incoming, known)
-            || (is_led && self.admission.takes_replacement(key, incoming, known)))
+            || (is_leader_mode && self.admission.takes_replacement(key, incoming, known)))
     }
 }

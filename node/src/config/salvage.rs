@@ -43,7 +43,7 @@ impl Salvage {
     }
 
     /// Whether the cluster had a leader, if the flags say so.
-    pub fn is_led(&self) -> Option<bool> {
+    pub fn is_leader_mode(&self) -> Option<bool> {
         self.mode.map(|mode| mode != Mode::Leaderless)
     }
 }

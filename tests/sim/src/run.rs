@@ -182,7 +182,7 @@ pub fn run(seed: u64, watch: Watch) -> Outcome {
         Mode::Maps => return maps::run(seed, watch),
     };
     let shape = if shape.hides_rollback { shape } else { shape.with_hardships(seed) };
-    if shape.is_led {
+    if shape.is_leader_mode {
         return run_led(seed, shape, watch);
     }
     let judge = Judge::new(layout(shape.config), shape.config, watch.only);

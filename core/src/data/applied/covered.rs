@@ -108,8 +108,8 @@ impl Covered {
             mark.generation += 2;
         }
         Ok(Covered {
-            keep_ms: settings.retry_memory_ms,
-            records_max: settings.retry_memory_puts,
+            keep_ms: settings.dedup_retention_ms,
+            records_max: settings.dedup_retention_puts,
             mark,
             generations: [
                 Generation::load(store, mark.generation)?,

@@ -149,7 +149,7 @@ impl Backlog {
     pub(super) fn expire(&mut self) {
         for _ in 0..EXPIRED_MAX {
             let Some(position) = self.expiring.pop(Time(self.wall_ms)) else { return };
-            self.insert(position, 0, if self.is_led() { 0 } else { self.wait_ms(position) });
+            self.insert(position, 0, if self.is_leader_mode() { 0 } else { self.wait_ms(position) });
         }
     }
 
@@ -174,7 +174,7 @@ impl Backlog {
     /// When each writer dies. Under a leader only the winner lives. If the values that it has beaten were kept,
     /// one of them would win once its tombstone is gone.
     fn deaths<'a>(&self, state: &'a State) -> impl Iterator<Item = (Actor, u64)> + 'a {
-        let winner = (self.is_led() && !planted(Bug::BeatenValueOutlivesReap)).then(|| winner(state)).flatten();
+        let winner = (self.is_leader_mode() && !planted(Bug::BeatenValueOutlivesReap)).then(|| winner(state)).flatten();
         state.writers().map(move |(writer, dies_ms)| {
             (writer, if winner.is_none_or(|(dot, _)| dot.actor == writer) { dies_ms } else { 0 })
         })
@@ -183,7 +183,7 @@ impl Backlog {
     /// From when on a state is worth a round, by the wall clock: when nothing lives, when many writers are dead,
     /// or when a writer has died that takes values with it.
     fn reapable_at(&self, place: &[u8], state: &State) -> Option<u64> {
-        if Key::is_map_at(place) && !self.is_led() && !state.is_empty() {
+        if Key::is_map_at(place) && !self.is_leader_mode() && !state.is_empty() {
             return map::reapable_at(state, self.settings.dead_writers_max);
         }
         let (mut dead, mut next) = (0, None);
@@ -224,7 +224,7 @@ impl Backlog {
         PartitionId::at((position >> 32) as u32, self.settings.cluster.partitions)
     }
 
-    fn is_led(&self) -> bool {
+    fn is_leader_mode(&self) -> bool {
         self.settings.cluster.mode != Mode::Leaderless
     }
 }

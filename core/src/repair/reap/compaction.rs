@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::grant::is_still;
+use super::grant::is_partition_stable;
 use super::pause::PAUSE_MS;
 use super::{InUse, Reaping, offer_of, prefetch};
 use crate::base::id::{Incarnation, Key};
@@ -139,7 +139,7 @@ impl Reaping {
         }
         for key in keys {
             if let Some(old) = self.busy.take_due(age, settings.reap_after_ms)
-                && is_still(shared, &key)
+                && is_partition_stable(shared, &key)
                 && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
             {
                 self.compaction = Some(MapCompaction::new(shared, key, old));

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::stamps::may_take;
-use super::{Reaping, combines};
+use super::{Reaping, is_leaderless_map};
 use crate::base::id::{Incarnation, Key, PartitionId};
 use crate::base::planted::{Bug, planted};
 use crate::base::store::{Store, StoreError};
@@ -97,7 +97,7 @@ impl Reaping {
         let (busy, mut granted) = ((in_use.busy)(), Vec::with_capacity(keys.len()));
         for candidate in keys {
             let (key, partition) = (&candidate.key, replica.shared.partition_of(&candidate.key));
-            if combines(replica.shared, key) {
+            if is_leaderless_map(replica.shared, key) {
                 self.settle_stored(replica, key)?;
             }
             let differs = differs(replica.store, replica.shared, candidate)?;
@@ -106,7 +106,7 @@ impl Reaping {
             }
             let holds_other = differs || busy.has(key, partition) || has_hint(replica.store, in_use, key)?;
             let awaits_state = self.grants.is_paused(key, replica.shared.now());
-            let is_due = is_over(replica.shared, candidate) && is_still(replica.shared, key);
+            let is_due = is_over(replica.shared, candidate) && is_partition_stable(replica.shared, key);
             let is_granted = !holds_other
                 && !awaits_state
                 && is_due
@@ -115,7 +115,7 @@ impl Reaping {
             if is_granted {
                 self.grants.note(key, mark);
             }
-            if is_granted && combines(replica.shared, key) {
+            if is_granted && is_leaderless_map(replica.shared, key) {
                 self.end_epochs(replica, key)?;
             }
             granted.push(is_granted);
@@ -133,7 +133,7 @@ impl Reaping {
         key: &Key,
     ) -> Result<PauseReport, StoreError> {
         let may_grant = self.may_reap(replica.shared, replica.admission)
-            && is_still(replica.shared, key)
+            && is_partition_stable(replica.shared, key)
             && !self.grants.is_paused(key, replica.shared.now())
             && !has_hint(replica.store, in_use, key)?;
         if !may_grant || !self.pauses.begin(replica.shared, from, op, key) {
@@ -185,7 +185,7 @@ fn record_retries(replica: &mut Replica, Candidate { key, retries, .. }: &Candid
 
 /// Whether all readers would make the same of `key`. One that has gone back to release 0.3.0 ignores checkpoints.
 fn is_reaped_alike(store: &dyn Store, shared: &Shared, key: &Key) -> Result<bool, StoreError> {
-    if !combines(shared, key) || shared.is_upgraded() {
+    if !is_leaderless_map(shared, key) || shared.is_upgraded() {
         return Ok(true);
     }
     Ok(checkpoint::read(&load(store, key)?.unwrap_or_default().record.state).is_none())
@@ -219,6 +219,6 @@ fn is_over(shared: &Shared, candidate: &Candidate) -> bool {
 }
 
 /// Whether no slot of the key's partition moves. A joiner or an old reader holds states that nobody compares.
-pub(super) fn is_still(shared: &Shared, key: &Key) -> bool {
+pub(super) fn is_partition_stable(shared: &Shared, key: &Key) -> bool {
     shared.moving(shared.partition_of(key)).is_empty() || planted(Bug::ReapedWhileMoving)
 }

@@ -2,8 +2,8 @@
 //!
 //! Invariant: a key stays in the backlog until it is reaped, so an offer may be lost.
 
-use super::grant::is_still;
-use super::{OFFER_BYTES, Reaping, combines, first_member, offer_of, prefetch};
+use super::grant::is_partition_stable;
+use super::{OFFER_BYTES, Reaping, is_leaderless_map, offer_of, prefetch, reap_coordinator};
 use crate::base::id::Key;
 use crate::base::store::{Found, StoreError};
 use crate::data::index::walk;
@@ -79,7 +79,9 @@ impl Reaping {
         expired: &mut Vec<Key>,
     ) -> Result<Option<Candidate>, StoreError> {
         let (hash, state) = (stored.hash, stored.record()?.state);
-        if combines(replica.shared, &key) && (!is_still(replica.shared, &key) || self.settle_stored(replica, &key)?) {
+        if is_leaderless_map(replica.shared, &key)
+            && (!is_partition_stable(replica.shared, &key) || self.settle_stored(replica, &key)?)
+        {
             // The map waits again, for the dedup records that the move brings, or for repair to spread
             // what has changed.
             let Ok(local) = load(replica.store, &key)? else { return Ok(None) };
@@ -97,14 +99,17 @@ impl Reaping {
         }
         let deaths = state.writers().map(|(_, dies_ms)| dies_ms);
         let expires_ms = deaths.filter(|dies_ms| *dies_ms <= replica.shared.wall_ms()).max().unwrap_or(0);
-        let expires_ms =
-            if combines(replica.shared, &key) { map::expired_by(&state, replica.shared.wall_ms()) } else { expires_ms };
+        let expires_ms = if is_leaderless_map(replica.shared, &key) {
+            map::expired_by(&state, replica.shared.wall_ms())
+        } else {
+            expires_ms
+        };
         let candidate = offer_of(key, hash, &state, expires_ms);
-        Ok(is_still(replica.shared, &candidate.key).then_some(candidate))
+        Ok(is_partition_stable(replica.shared, &candidate.key).then_some(candidate))
     }
 
     pub(crate) fn send_offer(&mut self, shared: &mut Shared, keys: Vec<Candidate>) {
-        match first_member(shared).filter(|_| !keys.is_empty()) {
+        match reap_coordinator(shared).filter(|_| !keys.is_empty()) {
             Some(first) if first != shared.me() => {
                 shared.outbox.send(Hold::Batch, first, Message::Reap(Reap::Offer(keys)))
             }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{InUse, Reaping, first_member};
+use super::{InUse, Reaping, reap_coordinator};
 use crate::base::flow::transit_ms;
 use crate::base::id::{Incarnation, Key};
 use crate::base::planted::{Bug, planted};
@@ -92,7 +92,7 @@ impl Reaping {
             return Ok(());
         }
         let offered: Vec<Candidate> = std::mem::take(&mut self.rounds).offered.into_values().collect();
-        let is_first = first_member(replica.shared) == Some(replica.shared.me())
+        let is_first = reap_coordinator(replica.shared) == Some(replica.shared.me())
             && version == replica.shared.outbox.layout_version;
         if offered.is_empty() || !is_first || !self.may_reap(replica.shared, replica.admission) {
             return Ok(());

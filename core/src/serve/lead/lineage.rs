@@ -28,7 +28,7 @@ impl Lead {
         }
         let term = replica.shared.leader().map_or(0, |leader| leader.term);
         let are_dedup_records_left =
-            self.term_since.until(replica.shared.now()) < replica.shared.settings.retry_memory_ms;
+            self.term_since.until(replica.shared.now()) < replica.shared.settings.dedup_retention_ms;
         !matches!((put.intent, expected), (Intent::WithContext, Expected::Value(Some(_))))
             && are_dedup_records_left
             && state.writers().any(|(writer, _)| !replica.minting.is_of(writer, term))

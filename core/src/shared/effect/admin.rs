@@ -72,9 +72,9 @@ pub enum Shown {
 }
 
 impl Shown {
-    /// What a read at `wall_ms` shows of the `state` of `key`. `is_led`: whether the cluster has a leader.
-    pub fn of(key: &Key, state: &State, is_led: bool, wall_ms: u64) -> Shown {
-        match (key.is_map(), is_led) {
+    /// What a read at `wall_ms` shows of the `state` of `key`. `is_leader_mode`: whether the cluster has a leader.
+    pub fn of(key: &Key, state: &State, is_leader_mode: bool, wall_ms: u64) -> Shown {
+        match (key.is_map(), is_leader_mode) {
             (false, false) => Shown::Values(state.live(wall_ms)),
             (false, true) => Shown::Values(winner::live(state, wall_ms)),
             (true, false) => Shown::Entries(map::entries(state, wall_ms)),

@@ -47,7 +47,7 @@ fn copy_all(cast: &mut Cast<'_>, world: &mut World) -> Option<(Vec<Snapshot>, La
         let node = left.swap_remove(world.rng.random_range(0..left.len()));
         snapshots.push(world.take_snapshot(node));
         // Each put whose outcome a restore leaves unknown makes a history under a leader much harder to judge.
-        let apart_ms = world.rng.random_range(0..if cast.shape.is_led { 40 } else { 400 });
+        let apart_ms = world.rng.random_range(0..if cast.shape.is_leader_mode { 40 } else { 400 });
         cast.go_on(world, apart_ms, |_, _| {});
     }
     let newest = snapshots.iter().map(|copy| &copy.layout).max_by_key(|layout| layout.version)?.clone();

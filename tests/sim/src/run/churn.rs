@@ -61,7 +61,7 @@ impl Churn {
         let edit = Edit { incarnation: incarnation(node), ..Edit::default() };
         let order = match world.rng.random_range(0..12) {
             0 | 1 if may_lose => return self.lose(world, node),
-            2..5 if !self.shape.is_led => self.add(world),
+            2..5 if !self.shape.is_leader_mode => self.add(world),
             5 | 6 => Edit { duty: Some(Duty::Leave), ..edit }.into(),
             7 => Edit { duty: Some(Duty::Drain), ..edit }.into(),
             8 => Edit { zone: Some(format!("z{}", world.rng.random_range(0..4))), ..edit }.into(),

@@ -114,7 +114,7 @@ impl Damage {
         let sole: Vec<Dot> = dots.filter(|dot| !damage.has_spare(node, &key, *dot, facts)).collect();
         let is_own = |dot: &Dot| dot.actor.incarnation == incarnation(node) && !self.shape.has_own_quorums;
         let is_only_damage = others.is_empty() && !self.without_hint.contains(&key);
-        let may_go = may_thin && is_only_damage && (self.shape.is_led || sole.iter().all(is_own));
+        let may_go = may_thin && is_only_damage && (self.shape.is_leader_mode || sole.iter().all(is_own));
         let flaw = if self.rng.random() { Flaw::Value } else { Flaw::KeyAndValue };
         if others.contains(&node) || !(sole.is_empty() || may_go) || !world.damage_record(node, &key, flaw) {
             return;

@@ -22,7 +22,7 @@ pub fn lose_two(cast: &mut Cast<'_>, world: &mut World) {
     world.judge.facts.forgotten_up_to = world.judge.facts.sent.keys().next_back().copied();
     let mut order = Order { accepts_loss: true, ..Order::default() };
     let owners = members.iter().filter(|node| world.judge.facts.layout.duty(incarnation(**node)) == Default::default());
-    let needs_heirs = cast.shape.is_led || owners.count() < 5;
+    let needs_heirs = cast.shape.is_leader_mode || owners.count() < 5;
     for _ in 0..2 {
         let lost = members.swap_remove(world.rng.random_range(0..members.len()));
         world.destroy(lost);

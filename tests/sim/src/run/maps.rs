@@ -34,7 +34,7 @@ const BUSY_MS: u64 = 1_700;
 /// The keys of a run: a plain one, and then the maps. The first map has the name of the plain key.
 fn keys(shape: Shape) -> Vec<Key> {
     let maps = (0..shape.keys).map(|n| Key::map(BUCKET, format!("k{n}")));
-    (!shape.is_led).then(|| Key::new(BUCKET, "k0")).into_iter().chain(maps).collect()
+    (!shape.is_leader_mode).then(|| Key::new(BUCKET, "k0")).into_iter().chain(maps).collect()
 }
 
 /// Runs `seed` to its end, or to the first violation.
@@ -87,7 +87,7 @@ fn begin(seed: u64, shape: Shape, watch: Watch) -> World {
 fn come_to_rest(world: &mut World, shape: Shape, hear: impl FnMut(&mut World)) {
     // Nothing is reaped before it has expired by the slowest clock.
     world.align_clocks();
-    let is_eager = shape.tuning.maps.is_some_and(|tuning| tuning.dead_writers_max == 1) && !shape.is_led;
+    let is_eager = shape.tuning.maps.is_some_and(|tuning| tuning.dead_writers_max == 1) && !shape.is_leader_mode;
     converge::settle_keys(world, &keys(shape), |key, state| is_reapable(key, state, is_eager), hear);
     for key in keys(shape) {
         if let Some((_, state)) = world.stored(&key).first().filter(|_| world.judge.breaches.is_empty()) {

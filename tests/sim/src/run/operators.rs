@@ -17,21 +17,21 @@ const CALM_MS: u64 = 400;
 #[derive(Debug)]
 pub struct Operators {
     next: Option<Time>,
-    is_led: bool,
+    is_leader_mode: bool,
 }
 
 impl Operators {
     /// No change was made yet.
     pub fn new(shape: Shape) -> Operators {
-        let is_led = shape.is_led;
-        Operators { next: (shape.changes_layout || is_led).then_some(Time(FIRST_MS)), is_led }
+        let is_leader_mode = shape.is_leader_mode;
+        Operators { next: (shape.changes_layout || is_leader_mode).then_some(Time(FIRST_MS)), is_leader_mode }
     }
 
     /// If it is time, asks a random node for a change. Several may be under way at once.
     pub fn act(&mut self, world: &mut World) {
         let Some(next) = self.next.filter(|next| world.now >= *next) else { return };
         self.next = Some(next.plus(world.rng.random_range(1..CALM_MS)));
-        if self.is_led && world.rng.random_range(0..3) > 0 {
+        if self.is_leader_mode && world.rng.random_range(0..3) > 0 {
             let node = world.rng.random_range(0..world.count());
             return world.lead(node);
         }

@@ -134,11 +134,11 @@ impl Cast<'_> {
             return;
         }
         self.faults.recover(world);
-        let Shape { is_led, keys, .. } = self.shape;
+        let Shape { is_leader_mode, keys, .. } = self.shape;
         let hear = |world: &mut World| {
             self.clients.listen(world);
             self.churn.repair(world);
         };
-        if is_led { converge::settle(world, keys, hear) } else { converge::converge(world, keys, hear) }
+        if is_leader_mode { converge::settle(world, keys, hear) } else { converge::converge(world, keys, hear) }
     }
 }

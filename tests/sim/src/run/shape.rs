@@ -35,7 +35,7 @@ pub struct Shape {
     /// Whether members come, go and are lost, so that partitions move.
     pub changes_members: bool,
     /// Whether the cluster has a leader.
-    pub is_led: bool,
+    pub is_leader_mode: bool,
     /// Whether faults chase the leader, instead of coming at random.
     pub hunts_leaders: bool,
     /// Whether a lost node is removed without a replacement whenever enough members are left.
@@ -58,7 +58,7 @@ impl Shape {
         shape.config.limits = Limits { key_bytes_max: 16, value_bytes_max: 64, ..Limits::default() };
         shape.config.mode = Mode::Leader;
         (shape.config.replicas, shape.config.replication_factor, shape.config.sloppy) = (replicas, replicas, false);
-        (shape.keys, shape.tuning.old_nodes, shape.is_led) = (shape.keys.min(2), 0, true);
+        (shape.keys, shape.tuning.old_nodes, shape.is_leader_mode) = (shape.keys.min(2), 0, true);
         shape.hunts_leaders = seed % 4 == 1;
         shape
     }
@@ -88,7 +88,7 @@ impl Shape {
         shape.hunts_leaders = seed % 16 == 7;
         // A round needs three syncs in a row, and keys that nobody touches meanwhile.
         shape.tuning.sync_ms = shape.tuning.sync_ms.min(40);
-        shape.keys = if shape.is_led { 4 } else { shape.keys.clamp(4, 12) };
+        shape.keys = if shape.is_leader_mode { 4 } else { shape.keys.clamp(4, 12) };
         shape
     }
 
@@ -99,7 +99,7 @@ impl Shape {
             self.keys = self.keys.min(8);
         }
         // Stand-ins forget a record with each handoff, so only owners can keep to a limit.
-        if seed % 7 == 5 && !(self.config.sloppy || self.is_led || self.changes_members || self.tuning.reaps) {
+        if seed % 7 == 5 && !(self.config.sloppy || self.is_leader_mode || self.changes_members || self.tuning.reaps) {
             (self.has_forger, self.tuning.unknown_writers_max) = (true, 4_096);
         }
         self
@@ -129,15 +129,16 @@ impl Shape {
         let mut shape = if seed % 8 == 7 { Shape::led(seed) } else { Shape::of(seed) };
         let mut pick = |choices: [u64; 4]| choices[rng.random_range(0..4)];
         shape.config.limits = Limits { hint_bytes_max: pick([600, 1 << 20, 1 << 20, 1 << 20]), ..Limits::default() };
-        if !shape.is_led {
+        if !shape.is_leader_mode {
             shape.config.replicas = pick([3, 4, 4, 5]) as u32;
         }
         (shape.keys, shape.changes_layout) = (pick([1, 1, 1, 2]) as u32, false);
         (shape.changes_members, shape.is_thrifty) = (pick([0, 0, 0, 1]) == 1, seed % 5 == 3);
-        shape.has_own_quorums = !shape.is_led && pick([0, 0, 1, u64::from(!shape.changes_members)]) == 1;
+        shape.has_own_quorums = !shape.is_leader_mode && pick([0, 0, 1, u64::from(!shape.changes_members)]) == 1;
         shape.calm_ms = pick([80, 200, 200, 500]);
         // The dedup records that a move brings settle a map only when it is due to be reaped.
-        let reaps = pick([0, u64::from(!shape.is_led), 1, 1]) == 1 || (shape.changes_members && !shape.is_led);
+        let reaps =
+            pick([0, u64::from(!shape.is_leader_mode), 1, 1]) == 1 || (shape.changes_members && !shape.is_leader_mode);
         let maps = MapTuning {
             reap_after_ms: pick([20, 60, 250, 700]),
             dead_writers_max: pick([1, 1, 1, 2]) as usize,
@@ -156,7 +157,7 @@ impl Shape {
             (shape.config.limits.names_max, shape.config.limits.siblings_max) = (2, 3);
         }
         shape.starts_copies = seed % 9 == 2;
-        shape.sequel = if seed % 11 == 2 && !shape.is_led { &[Act::Restore] } else { &[] };
+        shape.sequel = if seed % 11 == 2 && !shape.is_leader_mode { &[Act::Restore] } else { &[] };
         shape
     }
 
@@ -198,7 +199,7 @@ impl Shape {
                 maps: None,
                 old_nodes: if rng.random_range(0..6) == 0 { rng.random_range(1..3) } else { 0 },
             },
-            is_led: false,
+            is_leader_mode: false,
             hunts_leaders: false,
             is_thrifty: false,
             has_forger: false,

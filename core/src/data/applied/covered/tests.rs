@@ -10,7 +10,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 fn settings(puts: u32) -> Settings {
     let settings = Settings::new(Incarnation(1), ClusterConfig::default());
-    Settings { retry_memory_ms: HOUR_MS, retry_memory_puts: puts, ..settings }
+    Settings { dedup_retention_ms: HOUR_MS, dedup_retention_puts: puts, ..settings }
 }
 
 /// One node's memory and its store.

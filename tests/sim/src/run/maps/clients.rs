@@ -188,7 +188,7 @@ impl Clients {
 
     /// A leader that reaps forgets the writes of an empty map.
     fn may_retry(&self) -> bool {
-        !(self.shape.is_led && self.shape.tuning.reaps)
+        !(self.shape.is_leader_mode && self.shape.tuning.reaps)
     }
 
     fn begin(&mut self, world: &mut World, c: usize, request: Request) {
@@ -228,7 +228,7 @@ impl Clients {
 
     fn ask(&mut self, world: &mut World, node: usize, request: Request) {
         self.next += 1;
-        if self.shape.is_led {
+        if self.shape.is_leader_mode {
             self.history.asked(self.next, &request, world.terms(node, &request), world.now);
         }
         world.ask(node, self.next, request);
@@ -253,19 +253,22 @@ impl Clients {
 
     /// A new request, unless its key has had enough.
     fn choose(&mut self, world: &mut World) -> Option<Request> {
-        let first_map = usize::from(!self.shape.is_led);
+        let first_map = usize::from(!self.shape.is_leader_mode);
         let is_plain = first_map == 1 && chance(world, self.mix.plain);
         let at = if is_plain { 0 } else { world.rng.random_range(first_map..self.keys.len()) };
         let (key, is_read) = (self.keys[at].0.clone(), chance(world, if is_plain { 45 } else { 25 }));
-        self.keys[at].1 += usize::from(!is_read || self.shape.is_led);
+        self.keys[at].1 += usize::from(!is_read || self.shape.is_leader_mode);
         if self.keys[at].1 > WRITES_MAX {
             return None;
         }
         let [r, w] =
             [(); 2].map(|()| if self.shape.has_own_quorums { [0, 1, 1, 2][world.rng.random_range(0..4)] } else { 0 });
         if is_read {
-            let mode =
-                if self.shape.is_led { ReadMode::Linearizable } else { ReadMode::monotonic_if(chance(world, 20)) };
+            let mode = if self.shape.is_leader_mode {
+                ReadMode::Linearizable
+            } else {
+                ReadMode::monotonic_if(chance(world, 20))
+            };
             return Some(Request::Get(Get { key, mode, max_age_ms: 0, r, timeout_ms: 0 }));
         }
         let put = if is_plain { self.plain(world, &key) } else { self.update(world, &key) };

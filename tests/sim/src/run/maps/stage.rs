@@ -71,7 +71,7 @@ impl Stage {
         };
         let usual = Shape::with_maps(0);
         let tuning = Tuning { sync_ms: 2, tree_interval_ms: 20, reaps: true, maps: Some(maps), ..usual.tuning };
-        let shape = Shape { config, tuning, keys: 1, is_led: set == Set::Led, ..usual };
+        let shape = Shape { config, tuning, keys: 1, is_leader_mode: set == Set::Led, ..usual };
         let (world, map, plain) = (begin(0, shape, watch), Key::map(BUCKET, "k0"), Key::new(BUCKET, "k0"));
         let mut stage = Stage { world, map, plain, shape, writer: Writer::default(), token: 0 };
         stage.wait(300);
@@ -145,7 +145,7 @@ impl Stage {
 
     /// Reads `r` replicas.
     pub fn read_some(&mut self, node: usize, key: &Key, r: u32) -> Option<Result<Reply, Failure>> {
-        let mode = if self.shape.is_led { ReadMode::Linearizable } else { ReadMode::Eventual };
+        let mode = if self.shape.is_leader_mode { ReadMode::Linearizable } else { ReadMode::Eventual };
         self.get(node, Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0 })
     }
 

@@ -83,7 +83,7 @@ pub async fn write(
     seed: u64,
     stop: Arc<AtomicBool>,
 ) -> History {
-    let is_led = newest.mode == ReadMode::Linearizable;
+    let is_leader_mode = newest.mode == ReadMode::Linearizable;
     let get = || GetOptions { timeout: Some(TIMEOUT), ..newest.clone() };
     let mut rng = SmallRng::seed_from_u64(seed.wrapping_mul(31).wrapping_add(writer));
     let mut nodes: Vec<Node> = addresses.iter().map(|address| Node::new(address, writer.is_multiple_of(2))).collect();
@@ -93,14 +93,14 @@ pub async fn write(
         let node = &mut nodes[chosen];
         let key = format!("k{}", rng.random_range(0..KEYS));
         let chosen = rng.random_range(0..10);
-        match if is_led && !seen.contains_key(&key) { 0 } else { chosen } {
+        match if is_leader_mode && !seen.contains_key(&key) { 0 } else { chosen } {
             0..=3 => {
                 if let Ok(reply) = node.client.get(BUCKET, key.clone(), get()).await {
                     seen.insert(key, Seen { values: values(&reply).collect(), context: reply.context });
                 }
             }
             4 => one(node, key, true, &mut seen, &mut history).await,
-            5 if !is_led => {
+            5 if !is_leader_mode => {
                 seen.remove(&key);
                 one(node, key, false, &mut seen, &mut history).await;
             }
