@@ -23,7 +23,7 @@ use driftkv_core::time::Time;
 use driftkv_wire::traceparent::Caller;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::fairness::{Client, Clients, Held, Tenant};
+use crate::fairness::{Client, Clients, ReplyReservation, Tenant};
 use crate::metrics::{Metrics, Operation};
 use crate::security::Permitted;
 use crate::store::monitor::Monitor;
@@ -53,7 +53,7 @@ const JOBS_FOR_PEERS: usize = JOBS_MAX / 2;
 pub type Outcome = Result<Reply, Failure>;
 
 /// An outcome on its way to a session, with the number of its request.
-pub type Answer = (u64, Outcome, Option<Held>);
+pub type Answer = (u64, Outcome, Option<ReplyReservation>);
 
 /// Where the outcome of a client's request goes.
 #[derive(Debug)]

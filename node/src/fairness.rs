@@ -15,9 +15,9 @@ mod turns;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub use clients::{Client, Clients, Held, Unread, WINDOW_BYTES};
+pub use clients::{Client, Clients, ReplyReservation, Unread, WINDOW_BYTES};
 pub use shares::{Lease, Shares};
-pub use turns::Turns;
+pub use turns::FairSemaphore;
 
 /// The name of a user. The administrator and all callers without a token share the empty one.
 pub type UserName = Arc<str>;

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 
 use crate::config::unix_ms;
 use audit::{Audit, Line, Reason};
-pub use pass::{Pass, Permitted, Remote};
+pub use pass::{AuthContext, Permitted, Remote};
 pub use reload::{Reloader, SECURED_MARKER, start};
 use rules::Rules;
 use trust::Trust;

@@ -24,8 +24,8 @@ use prost::Message;
 
 use super::refusal::Refusal;
 use crate::driver::Handle;
-use crate::fairness::{Client, Held, Turns};
-use crate::security::Pass;
+use crate::fairness::{Client, FairSemaphore, ReplyReservation};
+use crate::security::AuthContext;
 
 /// After this time a page of a listing ends, however few keys it has.
 const PAGE_TIME: Duration = Duration::from_secs(1);
@@ -42,13 +42,13 @@ pub struct KvApi {
     pub(super) cluster: ClusterConfig,
     pub(super) buckets: Buckets,
     name: Arc<str>,
-    pages: Turns,
+    pages: FairSemaphore,
 }
 
 /// What a protocol knows about a call besides its request.
 pub struct CallInfo {
     /// Who calls, and with which rights.
-    pub pass: Pass,
+    pub pass: AuthContext,
     /// The connection for which the reply counts until it has left.
     pub client: Option<Client>,
     /// What the caller says about its trace.
@@ -62,13 +62,13 @@ pub struct Reserved<T> {
     /// What was read.
     pub reply: T,
     /// The reservation, which the protocol keeps for as long as it holds the reply.
-    pub held: Option<Arc<Held>>,
+    pub held: Option<Arc<ReplyReservation>>,
 }
 
 impl KvApi {
     /// Hands requests to the engine behind `handle`.
     pub fn new(handle: Handle, cluster: ClusterConfig) -> KvApi {
-        let pages = Turns::new(PAGES_MAX, PAGES_WAITING_MAX, "listings");
+        let pages = FairSemaphore::new(PAGES_MAX, PAGES_WAITING_MAX, "listings");
         KvApi { handle, cluster, buckets: Buckets::default(), name: Arc::default(), pages }
     }
 

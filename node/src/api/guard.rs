@@ -1,4 +1,4 @@
-//! Stands before all services of a port of a secured node, and gives each call its [`Pass`].
+//! Stands before all services of a port of a secured node, and gives each call its [`AuthContext`].
 //!
 //! Invariants: a caller is refused before a byte of its request is read. Only health needs no pass, so a call that
 //! is added later needs one until somebody decides otherwise.
@@ -17,7 +17,7 @@ use tonic::codegen::{BoxFuture, Service, http};
 use super::health::is_health;
 use super::{replies, status};
 use crate::connections::ConnectInfo;
-use crate::security::{Pass, PortKind, Security};
+use crate::security::{AuthContext, PortKind, Security};
 
 /// How many watches of health a port keeps. They need no token, so they must not take the places of sessions.
 const WATCHES_MAX: usize = 1_024;
@@ -42,7 +42,7 @@ impl<S> Guard<S> {
         Guard { service, security, port, watches: Arc::new(Semaphore::new(WATCHES_MAX)) }
     }
 
-    fn admit(&self, security: &Security, request: &http::Request<Body>) -> Result<Pass, Status> {
+    fn admit(&self, security: &Security, request: &http::Request<Body>) -> Result<AuthContext, Status> {
         let Some(connection) = request.extensions().get::<ConnectInfo>() else {
             return Err(Status::internal("a call has no connection; this is a bug in driftkv"));
         };
@@ -50,7 +50,7 @@ impl<S> Guard<S> {
         let path = request.uri().path();
         let call = if path.starts_with("/v1/") { "HTTP" } else { path.rsplit('/').next().unwrap_or_default() };
         let token = token(request.headers());
-        let pass = Pass::new(security, Arc::clone(&connection.remote), self.port, call, token)
+        let pass = AuthContext::new(security, Arc::clone(&connection.remote), self.port, call, token)
             .map_err(|error| status::status(&error, None))?;
         connection.seat(&pass).map_err(status::overloaded)?;
         if self.port == PortKind::Admin && !UNAUDITED.contains(&call) {

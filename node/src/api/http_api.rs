@@ -37,8 +37,8 @@ use super::startup_gate::StartupGate;
 use crate::config::Config;
 use crate::connections::ConnectInfo;
 use crate::driver::Handle;
-use crate::fairness::{Clients, Turns};
-use crate::security::{Pass, PortKind, Security};
+use crate::fairness::{Clients, FairSemaphore};
+use crate::security::{AuthContext, PortKind, Security};
 pub use header_name::Header;
 use hosts::Hosts;
 pub use http1::overloaded;
@@ -67,7 +67,7 @@ pub struct HttpApi {
 struct Shared {
     kv: StartupGate<KvService>,
     uploads: Uploads,
-    encodings: Turns,
+    encodings: FairSemaphore,
     security: Option<Security>,
     hosts: Hosts,
     cluster: ClusterConfig,
@@ -82,7 +82,8 @@ impl HttpApi {
         uploads: Uploads,
         security: Option<Security>,
     ) -> HttpApi {
-        let (clients, encodings) = (handle.clients().clone(), Turns::new(ENCODINGS_MAX, usize::MAX, "large replies"));
+        let (clients, encodings) =
+            (handle.clients().clone(), FairSemaphore::new(ENCODINGS_MAX, usize::MAX, "large replies"));
         let shared =
             Shared { kv, uploads, encodings, security, hosts: Hosts::new(config, handle), cluster: config.cluster };
         let mut router = Router::new();
@@ -127,7 +128,7 @@ impl Shared {
         match &self.security {
             Some(security) => {
                 let token = guard::token(&head.headers);
-                let pass = Pass::new(security, Arc::clone(&connection.remote), PortKind::Client, call, token)?;
+                let pass = AuthContext::new(security, Arc::clone(&connection.remote), PortKind::Client, call, token)?;
                 connection.seat(&pass).map_err(Refusal::overloaded)?;
                 head.extensions.insert(pass);
                 if token.is_some() {

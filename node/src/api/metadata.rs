@@ -6,7 +6,7 @@ use driftkv_wire::traceparent;
 
 use super::entry::CallInfo;
 use crate::connections::ConnectInfo;
-use crate::security::Pass;
+use crate::security::AuthContext;
 
 const TIMEOUT_HEADER: &str = "grpc-timeout";
 const DIGITS_MAX: usize = 8;
@@ -26,7 +26,7 @@ pub fn call_info(headers: &HeaderMap, mut extensions: Extensions) -> CallInfo {
 }
 
 /// The pass that the guard has given to a call. An unsecured node has no guard.
-pub fn take_pass(extensions: &mut Extensions) -> Pass {
+pub fn take_pass(extensions: &mut Extensions) -> AuthContext {
     extensions.remove().unwrap_or_default()
 }
 

@@ -20,7 +20,7 @@ use super::reflection::Reflection;
 use super::request_budget::STREAMS;
 use super::{replies, status};
 use crate::fairness::Shares;
-use crate::security::Pass;
+use crate::security::AuthContext;
 
 /// The largest request to reflection. It has only a name, and on an unsecured node it needs no token.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
@@ -92,7 +92,7 @@ where
         if method != "Watch" && !STREAMS.contains(&method) {
             return self.route(request);
         }
-        let tenant = request.extensions().get::<Pass>().and_then(Pass::tenant);
+        let tenant = request.extensions().get::<AuthContext>().and_then(AuthContext::tenant);
         let share = tenant.map_or(Some(None), |tenant| self.shares.take(tenant, 1).map(Some));
         let Some(place) = share.zip(Arc::clone(&self.streams).try_acquire_owned().ok()) else {
             let message = format!(

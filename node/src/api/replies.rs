@@ -12,13 +12,13 @@ use hyper::body::{Frame, SizeHint};
 use tonic::body::Body;
 use tonic::codegen::{Bytes, http};
 
-use crate::fairness::{Client, Held};
+use crate::fairness::{Client, ReplyReservation};
 
 const PIECE_BYTES: usize = 64 << 10;
 /// What a reply costs besides its bytes: its stream, its task and the buffer of gRPC.
 const REPLY_BYTES: usize = 8 << 10;
 
-/// Counts `response` for `client`. Memory that was reserved for it must be among its extensions, as an `Arc<Held>`.
+/// Counts `response` for `client`. Memory that was reserved for it must be among its extensions, as an `Arc<ReplyReservation>`.
 pub fn meter(mut response: http::Response<Body>, client: Client) -> http::Response<Body> {
     let held = response.extensions_mut().remove().unwrap_or_else(|| Arc::new(client.hold(REPLY_BYTES)));
     response
@@ -30,7 +30,7 @@ struct Metered {
     client: Client,
     /// What is left of the last frame.
     rest: Bytes,
-    held: Option<Arc<Held>>,
+    held: Option<Arc<ReplyReservation>>,
     /// What the first frame costs besides its bytes.
     overhead: usize,
 }
@@ -38,7 +38,7 @@ struct Metered {
 /// A piece keeps the memory of its whole frame.
 struct Piece {
     bytes: Bytes,
-    held: Option<Arc<Held>>,
+    held: Option<Arc<ReplyReservation>>,
 }
 
 impl AsRef<[u8]> for Piece {

@@ -25,7 +25,7 @@ use tonic::codegen::{Service, http};
 
 use super::{health, status};
 use crate::fairness::UserName;
-use crate::security::Pass;
+use crate::security::AuthContext;
 use buffer_budget::{BufferBudget, Ticket};
 
 /// How many bytes may wait at a port, unless two of its largest messages need more.
@@ -141,7 +141,7 @@ impl BufferedBody {
 
     /// The same body, as that of the request with this head.
     fn of(mut self, head: &http::request::Parts) -> BufferedBody {
-        self.user = head.extensions.get().map(Pass::user).unwrap_or_default();
+        self.user = head.extensions.get().map(AuthContext::user).unwrap_or_default();
         self.is_http2 = head.version == http::Version::HTTP_2;
         self
     }

@@ -13,7 +13,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use crate::fairness::{Client, Clients};
-use crate::security::{Pass, Remote};
+use crate::security::{AuthContext, Remote};
 
 /// What every request knows about its connection.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub struct ConnectInfo {
 impl ConnectInfo {
     /// Lets the connection keep its place, because a call with `pass` was accepted.
     /// Errors: a sentence that says why there is no capacity.
-    pub fn seat(&self, pass: &Pass) -> Result<(), String> {
+    pub fn seat(&self, pass: &AuthContext) -> Result<(), String> {
         pass.tenant().map_or(Ok(()), |tenant| self.client.seat(&tenant.user))?;
         self.remote.accepted.notify_one();
         Ok(())

@@ -92,7 +92,7 @@ struct Connection {
 
 /// Bytes of a reply. They are given back when this is dropped.
 #[derive(Debug)]
-pub struct Held {
+pub struct ReplyReservation {
     client: Client,
     bytes: usize,
     /// When a part last left, if the reply is large.
@@ -274,7 +274,7 @@ impl Client {
 
     /// Makes room for the reply to a unary read. One that is alone fits, however large it is.
     /// Errors: a sentence that says why there is no room.
-    pub fn reserve_unary(&self, bytes: usize) -> Result<Held, String> {
+    pub fn reserve_unary(&self, bytes: usize) -> Result<ReplyReservation, String> {
         if self.replies() > FEW_BYTES && self.replies().saturating_add(bytes) > CONNECTION_BYTES_MAX {
             return Err(format!("this connection has left {} MiB of replies unread", CONNECTION_BYTES_MAX >> 20));
         }
@@ -282,7 +282,7 @@ impl Client {
     }
 
     /// The same without the limit of the connection, because a session reads fewer requests instead.
-    pub fn reserve(&self, bytes: usize) -> Result<Held, String> {
+    pub fn reserve(&self, bytes: usize) -> Result<ReplyReservation, String> {
         let port = &self.0.port;
         if port.0.replies.load(Relaxed) >= BUDGET_BYTES && self.replies() + bytes > FEW_BYTES {
             let now_ms = port.now_ms();
@@ -299,7 +299,7 @@ impl Client {
     }
 
     /// Counts a reply that cannot be refused.
-    pub fn hold(&self, bytes: usize) -> Held {
+    pub fn hold(&self, bytes: usize) -> ReplyReservation {
         if self.0.port.0.replies.load(Relaxed) >= 2 * BUDGET_BYTES {
             // A single reply may be larger than the budget, and is left alone while it is being read.
             let now_ms = self.0.port.now_ms();
@@ -315,7 +315,7 @@ impl Client {
             self.note_progress();
         }
         self.0.replies.fetch_add(bytes, Relaxed);
-        Held { client: self.clone(), bytes, progress_ms: (bytes > FEW_BYTES).then(|| self.watch_reply()) }
+        ReplyReservation { client: self.clone(), bytes, progress_ms: (bytes > FEW_BYTES).then(|| self.watch_reply()) }
     }
 
     fn watch_reply(&self) -> Arc<AtomicU64> {
@@ -391,7 +391,7 @@ impl std::fmt::Debug for Client {
     }
 }
 
-impl Held {
+impl ReplyReservation {
     /// A part of the reply has left.
     pub fn note_progress(&self) {
         self.client.note_progress();
@@ -401,7 +401,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for ReplyReservation {
     fn drop(&mut self) {
         self.client.0.replies.fetch_sub(self.bytes, Relaxed);
         self.client.0.port.0.replies.fetch_sub(self.bytes, Relaxed);

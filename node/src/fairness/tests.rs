@@ -128,7 +128,7 @@ async fn a_user_keeps_its_share_and_one_with_a_slow_queue_gets_no_more() {
 
 #[tokio::test(start_paused = true)]
 async fn a_newcomer_waits_for_one_turn_of_a_user_with_a_long_queue() {
-    let turns = Turns::new(1, 256, "listings");
+    let turns = FairSemaphore::new(1, 256, "listings");
     for _ in 0..=256 {
         let turns = turns.clone();
         tokio::spawn(async move {

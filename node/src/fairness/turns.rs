@@ -14,7 +14,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The places and their queues. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Turns {
+pub struct FairSemaphore {
     /// What waits here, in the plural.
     what: &'static str,
     waiting_max: usize,
@@ -22,10 +22,10 @@ pub struct Turns {
     queues: Arc<Mutex<HashMap<UserName, Weak<Semaphore>>>>,
 }
 
-impl Turns {
+impl FairSemaphore {
     /// So many of `what` run at a time, and `waiting_max` of each user may wait.
-    pub fn new(places: usize, waiting_max: usize, what: &'static str) -> Turns {
-        Turns { what, waiting_max, places: Arc::new(Semaphore::new(places)), queues: Arc::default() }
+    pub fn new(places: usize, waiting_max: usize, what: &'static str) -> FairSemaphore {
+        FairSemaphore { what, waiting_max, places: Arc::new(Semaphore::new(places)), queues: Arc::default() }
     }
 
     /// Waits for a place. Errors: a sentence that says why there is none.

@@ -42,7 +42,7 @@ fn experiment(id: &str, faults: &str) -> String {
     format!("{{id: {id}, for: 60s, seed: 7, faults: [{faults}]}}")
 }
 
-fn lawless(id: &str, faults: &str) -> String {
+fn allowing_quorum_loss(id: &str, faults: &str) -> String {
     format!("{{id: {id}, for: 60s, seed: 7, allowQuorumLoss: true, faults: [{faults}]}}")
 }
 
@@ -128,7 +128,7 @@ fn non_members_and_the_loss_of_a_quorum_are_refused() {
     let error = node.apply(&experiment("x", cut)).unwrap_err();
     assert!(error.to_string().starts_with("disturbs 2 nodes (a, b)"), "{error}");
     assert_eq!(node.status().experiments, []);
-    assert!(node.apply(&lawless("x", cut)).is_ok());
+    assert!(node.apply(&allowing_quorum_loss("x", cut)).is_ok());
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn experiments_that_cost_the_quorum_only_together_are_refused() {
     assert!(error.starts_with("disturbs 2 nodes (b, c)"), "{error}");
     assert!(error.ends_with("(counted together with what is active: first)"), "{error}");
     assert!(node.apply(&experiment("timing", "{kind: delay, from: '*', to: '*', mean: 5ms}")).is_ok());
-    assert!(node.apply(&lawless("second", second)).is_ok());
+    assert!(node.apply(&allowing_quorum_loss("second", second)).is_ok());
 }
 
 #[test]

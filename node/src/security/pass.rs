@@ -1,6 +1,6 @@
 //! Who makes a call, and whether they may.
 //!
-//! Invariants: the engine takes a client's request only as [`Permitted`], which only a [`Pass`] makes. Each request
+//! Invariants: the engine takes a client's request only as [`Permitted`], which only a [`AuthContext`] makes. Each request
 //! is judged by the rules of its moment, however long ago its call began. Each refusal is counted.
 
 use std::net::SocketAddr;
@@ -48,7 +48,7 @@ pub struct Remote {
 
 /// The leave to make one call. The default is that of an unsecured node, and allows everything.
 #[derive(Clone, Default)]
-pub struct Pass(Option<Checked>);
+pub struct AuthContext(Option<Checked>);
 
 #[derive(Clone)]
 struct Checked {
@@ -100,7 +100,7 @@ impl Permitted {
     }
 }
 
-impl Pass {
+impl AuthContext {
     /// Judges the beginning of `call`, whose sender shows `token`.
     pub fn new(
         security: &Security,
@@ -108,7 +108,7 @@ impl Pass {
         port: PortKind,
         call: &str,
         token: Option<&[u8]>,
-    ) -> Result<Pass, v1::Error> {
+    ) -> Result<AuthContext, v1::Error> {
         let (security, states, hash) = (security.clone(), security.0.state.subscribe(), token.map(token_hash));
         let is_session = call == "Session";
         let mut checked = Checked {
@@ -124,7 +124,7 @@ impl Pass {
             noted_ms: 0,
         };
         checked.identify(call)?;
-        Ok(Pass(Some(checked)))
+        Ok(AuthContext(Some(checked)))
     }
 
     /// Who calls. An unsecured node does not tell its callers apart.

@@ -19,7 +19,7 @@ use crate::api::entry::{CallInfo, KvApi};
 use crate::api::metadata::call_info;
 use crate::api::refusal::Refusal;
 use crate::connections::ConnectInfo;
-use crate::security::Pass;
+use crate::security::AuthContext;
 
 /// `make fix` generates it from `operations` and the types of `driftkv_json`, so the node needs no generator.
 const OPENAPI: &str = include_str!("../../../../docs/reference/openapi.json");
@@ -47,7 +47,7 @@ pub async fn answer(shared: &Shared, operation: &Operation, head: Parts, body: B
         let (kv, wants_json) = (shared.kv.service().await?.into_api(), headers::wants_json(&head.headers));
         let reader = reply::Reader {
             client: head.extensions.get::<ConnectInfo>().map(|connection| connection.client.clone()),
-            user: head.extensions.get().map(Pass::user).unwrap_or_default(),
+            user: head.extensions.get().map(AuthContext::user).unwrap_or_default(),
             encodings: shared.encodings.clone(),
         };
         Ok::<_, Problem>(Asked { shared, kv, call: operation.call, head, target, wants_json, reader })

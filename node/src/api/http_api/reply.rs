@@ -12,7 +12,7 @@ use super::Problem;
 use super::body::with_body;
 use crate::api::entry::Reserved;
 use crate::api::refusal::Refusal;
-use crate::fairness::{Client, Held, Turns, UserName};
+use crate::fairness::{Client, FairSemaphore, ReplyReservation, UserName};
 
 pub const JSON: &str = "application/json";
 const CONTEXT: HeaderName = HeaderName::from_static("driftkv-context");
@@ -23,11 +23,11 @@ const INLINE_BYTES_MAX: usize = 64 << 10;
 pub struct Reader {
     pub client: Option<Client>,
     pub user: UserName,
-    pub encodings: Turns,
+    pub encodings: FairSemaphore,
 }
 
 /// A value as it was stored, with the space that was reserved for it.
-pub fn value(bytes: Bytes, held: Option<Arc<Held>>) -> Response {
+pub fn value(bytes: Bytes, held: Option<Arc<ReplyReservation>>) -> Response {
     with_reservation(with_body(StatusCode::OK, "application/octet-stream", bytes), held)
 }
 
@@ -36,7 +36,7 @@ pub fn not_modified() -> Response {
     (StatusCode::NOT_MODIFIED, [(CACHE_CONTROL, "no-store")]).into_response()
 }
 
-fn with_reservation(mut response: Response, held: Option<Arc<Held>>) -> Response {
+fn with_reservation(mut response: Response, held: Option<Arc<ReplyReservation>>) -> Response {
     if let Some(held) = held {
         response.extensions_mut().insert(held);
     }

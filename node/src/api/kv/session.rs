@@ -33,7 +33,7 @@ use crate::api::entry::KvApi;
 use crate::api::status;
 use crate::driver::{Answer, Handle, Outcome, ReplyTo};
 use crate::fairness::{Client, Unread};
-use crate::security::Pass;
+use crate::security::AuthContext;
 use driftkv_wire::answer::{self, Quorum};
 use driftkv_wire::client;
 use driftkv_wire::traceparent;
@@ -70,7 +70,7 @@ pub struct Session {
     to: mpsc::Sender<Answer>,
     /// Completes when the engine ends. `None` means that it has ended.
     engine: Option<Awaited>,
-    pass: Pass,
+    pass: AuthContext,
     /// Completes when the rights change, so that a session which rests learns of that too.
     rights: Option<Awaited>,
     client: Option<Client>,
@@ -80,7 +80,7 @@ pub struct Session {
 
 impl Session {
     /// A session that hands its requests to the engine behind `api`.
-    pub fn new(requests: Requests, api: &KvApi, pass: Pass, client: Option<Client>) -> Session {
+    pub fn new(requests: Requests, api: &KvApi, pass: AuthContext, client: Option<Client>) -> Session {
         let KvApi { handle, cluster, buckets, .. } = api.clone();
         let (to, outcomes) = mpsc::channel(IN_FLIGHT_MAX);
         let mut serving = handle.serving();
@@ -244,7 +244,7 @@ impl Stream for Session {
     }
 }
 
-fn next_change(pass: &Pass) -> Option<Awaited> {
+fn next_change(pass: &AuthContext) -> Option<Awaited> {
     pass.change().map(|change| Box::pin(change) as Awaited)
 }
 

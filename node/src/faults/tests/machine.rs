@@ -6,7 +6,7 @@ use std::{thread, time::Duration};
 
 use tokio::time::Instant;
 
-use super::{counters, experiment, lawless, ms, node, states, with};
+use super::{allowing_quorum_loss, counters, experiment, ms, node, states, with};
 
 /// How long a sync is delayed.
 fn held(node: &super::Faults) -> Duration {
@@ -52,7 +52,7 @@ fn a_sync_is_released_when_its_experiment_is_cleared_and_another_still_holds_it(
 fn a_sync_fails_as_often_as_the_rate_says_and_says_that_it_was_injected() {
     let node = node("a");
     let faults = "{kind: disk-error, node: a, rate: 25%}, {kind: disk-error, node: b, rate: 100%}";
-    node.apply(&lawless("x", faults)).unwrap();
+    node.apply(&allowing_quorum_loss("x", faults)).unwrap();
     let failures: Vec<String> =
         (0..400).filter_map(|_| node.before_sync().err()).map(|error| error.to_string()).collect();
     assert!((60..140).contains(&failures.len()), "{}", failures.len());
