@@ -40,7 +40,7 @@ pub(crate) struct Anchor {
     /// Where the next save writes. The other copy is durable.
     next_at: u64,
     /// Whether the two copies differ.
-    pub(crate) is_uneven: bool,
+    pub(crate) copies_differ: bool,
 }
 
 impl Anchor {
@@ -133,7 +133,7 @@ impl Anchor {
     pub(crate) fn save_both(&mut self, disk: &dyn Disk) -> Result<(), Error> {
         self.save(disk)?;
         self.save(disk)?;
-        self.is_uneven = false;
+        self.copies_differ = false;
         Ok(())
     }
 
@@ -154,7 +154,7 @@ impl Anchor {
         let mut page = self.write();
         page.resize(PAGE as usize, 0);
         disk.write_synced(ANCHOR, self.next_at, &page)?;
-        (self.next_at, self.is_uneven) = (PAGE - self.next_at, true);
+        (self.next_at, self.copies_differ) = (PAGE - self.next_at, true);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::anchor::Anchor;
 use crate::disk::{ANCHOR, Disk};
-use crate::index::Namer;
+use crate::index::KeyIndexer;
 use crate::planted::{Bug, planted};
 use crate::recover::{list, load_anchor, recover};
 use crate::{Error, Found, Options, Writer, stored_bytes};
@@ -27,7 +27,7 @@ pub enum Pass {
     Compare,
 }
 
-/// Takes a shelf, a key and its value.
+/// Takes a keyspace, a key and its value.
 pub type Visit<'a> = &'a mut dyn FnMut(u8, Bytes, Bytes) -> Result<(), Error>;
 
 /// A log that equals its source, and is not in force yet.
@@ -44,10 +44,10 @@ pub fn convert(
 ) -> Result<Converted, Error> {
     let anchor = begin(&**disk, options, commit)?;
     let (_, mut writer) = recover(Arc::clone(disk), options, anchor, &|_, _| {})?;
-    let (namer, mut changes, mut bytes) = (Namer::new(options.shelves, anchor.secret), Vec::new(), 0);
-    source(Pass::Copy, &mut |shelf, key, value| {
+    let (indexer, mut changes, mut bytes) = (KeyIndexer::new(options.keyspaces, anchor.secret), Vec::new(), 0);
+    source(Pass::Copy, &mut |keyspace, key, value| {
         bytes += stored_bytes(key.len(), value.len());
-        changes.push(namer.put(shelf, (key, value)));
+        changes.push(indexer.put(keyspace, (key, value)));
         if bytes >= FRAME_BYTES.min(options.segment_bytes / 8) {
             bytes = 0;
             writer.write(std::mem::take(&mut changes).iter(), commit, || {})?;
@@ -59,9 +59,9 @@ pub fn convert(
     let anchor = load_anchor(&**disk)?.ok_or_else(|| disk.damaged(ANCHOR, 0, "it has vanished"))?;
     let (log, writer) = recover(Arc::clone(disk), options, anchor, &|_, _| {})?;
     let (mut keys, mut equal) = (0, 0);
-    source(Pass::Compare, &mut |shelf, key, value| {
+    source(Pass::Compare, &mut |keyspace, key, value| {
         keys += 1;
-        equal += u64::from(log.get(shelf, &key)? == Found::Whole(value));
+        equal += u64::from(log.get(keyspace, &key)? == Found::Whole(value));
         Ok(())
     })?;
     if (equal, log.keys(), log.last_commit()) != (keys, keys, commit) && !planted(Bug::ComparisonSkipped) {

@@ -14,7 +14,7 @@ use crate::planted::{Bug, planted};
 pub(crate) const SECTOR: u64 = 512;
 /// `checksum (8) | commit (8) | length of the records (4) | retired file (4) | fold of their checksums (8)`
 pub(crate) const FRAME_HEADER: u64 = 32;
-/// `checksum (8) | kind (1) | shelf (1) | key length (2) | value length (4)`. Key and value follow.
+/// `checksum (8) | kind (1) | keyspace (1) | key length (2) | value length (4)`. Key and value follow.
 pub(crate) const RECORD_HEADER: u64 = 16;
 /// Records begin at multiples of this.
 pub(crate) const ALIGNMENT: u64 = 8;
@@ -67,7 +67,7 @@ impl Salt {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Record<'a> {
     Value {
-        shelf: u8,
+        keyspace: u8,
         key: &'a [u8],
         value: &'a [u8],
     },
@@ -78,7 +78,7 @@ pub(crate) enum Record<'a> {
     },
     /// The same in format 3.
     KeyedDeletionMarker {
-        shelf: u8,
+        keyspace: u8,
         key: &'a [u8],
         horizon: u64,
     },
@@ -118,22 +118,22 @@ impl<'a> Record<'a> {
         if !salt.has_signed(offset, bytes) && !planted(Bug::RecordsUnchecked) {
             return None;
         }
-        let (sum, kind, shelf) = (bytes.get_u64_le(), bytes.get_u8(), bytes.get_u8());
+        let (sum, kind, keyspace) = (bytes.get_u64_le(), bytes.get_u8(), bytes.get_u8());
         let (key_bytes, value_bytes) = (bytes.get_u16_le().into(), bytes.get_u32_le() as usize);
         let (key, rest) = bytes.split_at_checked(key_bytes)?;
         let value = rest.get(..value_bytes)?;
         let record = match kind {
-            VALUE => Record::Value { shelf, key, value },
+            VALUE => Record::Value { keyspace, key, value },
             KEYED_DELETION_MARKER => {
-                numbers(value).map(|[horizon]| Record::KeyedDeletionMarker { shelf, key, horizon })?
+                numbers(value).map(|[horizon]| Record::KeyedDeletionMarker { keyspace, key, horizon })?
             }
             DELETION_MARKER => {
                 let [group, prefix, print, horizon] = numbers(value)?;
-                Record::DeletionMarker { id: Id { shelf, group, prefix, print }, horizon }
+                Record::DeletionMarker { id: Id { keyspace, group, prefix, print }, horizon }
             }
             LOST => {
                 let [group, prefix, print, tag, flags] = numbers(value)?;
-                Record::Lost { id: Id { shelf, group, prefix, print }, tag, flags: flags as u8, key }
+                Record::Lost { id: Id { keyspace, group, prefix, print }, tag, flags: flags as u8, key }
             }
             _ => Record::Filler,
         };
@@ -142,9 +142,9 @@ impl<'a> Record<'a> {
 
     /// Appends the record without its checksum. `out` must end at a multiple of [`ALIGNMENT`].
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        let mut put = |kind: u8, shelf: u8, key: &[u8], value: &[u8]| {
+        let mut put = |kind: u8, keyspace: u8, key: &[u8], value: &[u8]| {
             out.put_u64_le(0);
-            out.put_slice(&[kind, shelf]);
+            out.put_slice(&[kind, keyspace]);
             out.put_u16_le(key.len() as u16);
             out.put_u32_le(value.len() as u32);
             out.put_slice(key);
@@ -152,17 +152,17 @@ impl<'a> Record<'a> {
             out.resize(out.len().next_multiple_of(ALIGNMENT as usize), 0);
         };
         match *self {
-            Record::Value { shelf, key, value } => put(VALUE, shelf, key, value),
-            Record::KeyedDeletionMarker { shelf, key, horizon } => {
-                put(KEYED_DELETION_MARKER, shelf, key, &horizon.to_le_bytes())
+            Record::Value { keyspace, key, value } => put(VALUE, keyspace, key, value),
+            Record::KeyedDeletionMarker { keyspace, key, horizon } => {
+                put(KEYED_DELETION_MARKER, keyspace, key, &horizon.to_le_bytes())
             }
             Record::DeletionMarker { id, horizon } => {
                 let value = [id.group, id.prefix, id.print, horizon].map(u64::to_le_bytes);
-                put(DELETION_MARKER, id.shelf, &[], value.as_flattened());
+                put(DELETION_MARKER, id.keyspace, &[], value.as_flattened());
             }
             Record::Lost { id, tag, flags, key } => {
                 let value = [id.group, id.prefix, id.print, tag, flags.into()].map(u64::to_le_bytes);
-                put(LOST, id.shelf, key, value.as_flattened());
+                put(LOST, id.keyspace, key, value.as_flattened());
             }
             Record::Filler => put(FILLER, 0, &[], &[0; (PAGE - RECORD_HEADER) as usize]),
         }

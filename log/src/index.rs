@@ -15,7 +15,7 @@ use self::sorted::Sorted;
 use crate::disk::FileId;
 use crate::format::{ALIGNMENT, Record};
 use crate::planted::{Bug, planted};
-use crate::{Change, OnDamage, Pair, Shelf};
+use crate::{Change, Keyspace, OnDamage, Pair};
 
 /// The most memory that a key takes in a large index.
 pub const BYTES_PER_KEY: u64 = 42;
@@ -29,7 +29,7 @@ const LENGTH_BITS: u32 = 17;
 /// From so many steps on, a length is rounded up to [`LARGE_STEP`] bytes.
 const LARGE: u64 = 1 << (LENGTH_BITS - 1);
 const LARGE_STEP: u64 = 32 << 10;
-/// The mirror copies of a shelf lie on the shelf with this bit added.
+/// The mirror copies of a keyspace lie on the keyspace with this bit added.
 const MIRRORS: u8 = 0x80;
 
 /// Where a record is, and its flags.
@@ -77,9 +77,9 @@ impl Place {
 /// What stands for a key in the index. Ids are in the order of their keys, unless they differ only in the print.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id {
-    /// The shelf.
-    pub shelf: u8,
-    /// The first eight bytes of the key if that shelf has groups, and otherwise 0.
+    /// The keyspace.
+    pub keyspace: u8,
+    /// The first eight bytes of the key if that keyspace has groups, and otherwise 0.
     pub group: u64,
     /// The next eight bytes.
     pub prefix: u64,
@@ -88,18 +88,18 @@ pub struct Id {
 }
 
 impl Id {
-    /// The highest id on a shelf.
-    pub fn last_of(shelf: u8) -> Id {
-        Id { shelf, group: u64::MAX, prefix: u64::MAX, print: u64::MAX }
+    /// The highest id on a keyspace.
+    pub fn last_of(keyspace: u8) -> Id {
+        Id { keyspace, group: u64::MAX, prefix: u64::MAX, print: u64::MAX }
     }
 
     /// The id of the other copy of a record that is stored twice.
     pub(crate) fn mirror(self) -> Id {
-        Id { shelf: self.shelf ^ MIRRORS, ..self }
+        Id { keyspace: self.keyspace ^ MIRRORS, ..self }
     }
 
     pub(crate) fn is_mirror(self) -> bool {
-        self.shelf & MIRRORS != 0
+        self.keyspace & MIRRORS != 0
     }
 }
 
@@ -149,66 +149,68 @@ struct Slot {
 
 /// Computes what the index knows of keys and records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Namer {
-    shelves: &'static [Shelf],
+pub(crate) struct KeyIndexer {
+    keyspaces: &'static [Keyspace],
     hasher: SipHasher13,
 }
 
-impl Namer {
-    pub(crate) fn new(shelves: &'static [Shelf], secret: u128) -> Namer {
-        Namer { shelves, hasher: SipHasher13::new_with_key(&secret.to_le_bytes()) }
+impl KeyIndexer {
+    pub(crate) fn new(keyspaces: &'static [Keyspace], secret: u128) -> KeyIndexer {
+        KeyIndexer { keyspaces, hasher: SipHasher13::new_with_key(&secret.to_le_bytes()) }
     }
 
-    fn shelf(&self, shelf: u8) -> Option<&Shelf> {
-        self.shelves.get(usize::from(shelf & !MIRRORS))
+    fn keyspace(&self, keyspace: u8) -> Option<&Keyspace> {
+        self.keyspaces.get(usize::from(keyspace & !MIRRORS))
     }
 
-    pub(crate) fn is_grouped(&self, shelf: u8) -> bool {
-        self.shelf(shelf).is_none_or(|shelf| shelf.is_grouped)
+    pub(crate) fn is_grouped(&self, keyspace: u8) -> bool {
+        self.keyspace(keyspace).is_none_or(|keyspace| keyspace.is_grouped)
     }
 
     pub(crate) fn on_damage(&self, id: Id) -> OnDamage {
-        self.shelf(id.shelf).map_or(OnDamage::Report, |shelf| (shelf.on_damage)(id.group))
+        self.keyspace(id.keyspace).map_or(OnDamage::Report, |keyspace| (keyspace.on_damage)(id.group))
     }
 
     /// The lowest id that a key from `key` on can have.
-    pub(crate) fn lowest(&self, shelf: u8, key: &[u8]) -> Id {
+    pub(crate) fn lowest(&self, keyspace: u8, key: &[u8]) -> Id {
         let mut start = [0; 16];
         start.iter_mut().zip(key).for_each(|(to, from)| *to = *from);
         let start = u128::from_be_bytes(start);
         let (first, second) = ((start >> 64) as u64, start as u64);
-        let (group, prefix) = if self.is_grouped(shelf) { (first, second) } else { (0, first) };
-        Id { shelf, group, prefix, print: 0 }
+        let (group, prefix) = if self.is_grouped(keyspace) { (first, second) } else { (0, first) };
+        Id { keyspace, group, prefix, print: 0 }
     }
 
     pub(crate) fn label(&self, part: &[u8]) -> u32 {
         self.hasher.hash(part) as u32
     }
 
-    pub(crate) fn id(&self, shelf: u8, key: &[u8]) -> Id {
+    pub(crate) fn id(&self, keyspace: u8, key: &[u8]) -> Id {
         let hash = if planted(Bug::PrefixIsKey) { 0 } else { self.hasher.hash(key) };
-        let part = self.shelf(shelf).and_then(|shelf| shelf.labelled).map(|part| part(key));
+        let part = self.keyspace(keyspace).and_then(|keyspace| keyspace.labelled).map(|part| part(key));
         let print = part.map_or(hash, |part| u64::from(self.label(part)) << 32 | hash >> 32);
-        Id { print, ..self.lowest(shelf, key) }
+        Id { print, ..self.lowest(keyspace, key) }
     }
 
-    fn describe(&self, shelf: u8, key: &[u8], value: &[u8]) -> (u64, u8) {
-        self.shelf(shelf).map_or((0, 0), |shelf| (shelf.describe)(key, value))
+    fn describe(&self, keyspace: u8, key: &[u8], value: &[u8]) -> (u64, u8) {
+        self.keyspace(keyspace).map_or((0, 0), |keyspace| (keyspace.describe)(key, value))
     }
 
-    pub(crate) fn put(&self, shelf: u8, (key, value): Pair) -> Change {
-        let (id, (tag, flags)) = (self.id(shelf, &key), self.describe(shelf, &key, &value));
+    pub(crate) fn put(&self, keyspace: u8, (key, value): Pair) -> Change {
+        let (id, (tag, flags)) = (self.id(keyspace, &key), self.describe(keyspace, &key, &value));
         Change { id, pair: Some((key, value)), tag, flags }
     }
 
     /// The item for a record at `offset` of `file`. A filler has none.
     pub(crate) fn item(&self, record: &Record, file: FileId, offset: u64) -> Option<Item> {
         let (kind, id, (tag, flags)) = match *record {
-            Record::Value { shelf, key, value } => (Kind::Value, self.id(shelf, key), self.describe(shelf, key, value)),
+            Record::Value { keyspace, key, value } => {
+                (Kind::Value, self.id(keyspace, key), self.describe(keyspace, key, value))
+            }
             Record::Lost { id, tag, flags, .. } => (Kind::Lost, id, (tag, flags)),
             Record::DeletionMarker { id, horizon } => (Kind::DeletionMarker, id, (horizon, 0)),
-            Record::KeyedDeletionMarker { shelf, key, horizon } => {
-                (Kind::DeletionMarker, self.id(shelf, key), (horizon, 0))
+            Record::KeyedDeletionMarker { keyspace, key, horizon } => {
+                (Kind::DeletionMarker, self.id(keyspace, key), (horizon, 0))
             }
             Record::Filler => return None,
         };
@@ -218,7 +220,7 @@ impl Namer {
 
 #[derive(Debug, Default)]
 pub(crate) struct Index {
-    /// The entries of each shelf and group.
+    /// The entries of each keyspace and group.
     groups: BTreeMap<(u8, u64), Sorted>,
     /// Mirror copies count for neither of these.
     keys: u64,
@@ -228,7 +230,7 @@ pub(crate) struct Index {
 impl Index {
     /// The tag and the place of a key.
     pub(crate) fn get(&self, id: Id) -> Option<(u64, Place)> {
-        self.groups.get(&(id.shelf, id.group))?.get((id.prefix, id.print)).map(|slot| (slot.tag, slot.place))
+        self.groups.get(&(id.keyspace, id.group))?.get((id.prefix, id.print)).map(|slot| (slot.tag, slot.place))
     }
 
     /// Whether `item` is the newest record of its key.
@@ -238,7 +240,7 @@ impl Index {
 
     /// Adds, replaces or removes an entry. Returns the place of the one before it.
     pub(crate) fn apply(&mut self, item: &Item) -> Option<Place> {
-        let (slot, group) = (item.slot()?, (item.id.shelf, item.id.group));
+        let (slot, group) = (item.slot()?, (item.id.keyspace, item.id.group));
         let sorted = self.groups.entry(group).or_default();
         let (bytes, is_gone) = (sorted.bytes(), slot.place == Place::NOWHERE);
         let before = if is_gone { sorted.remove(slot.name) } else { sorted.insert(slot) };
@@ -254,18 +256,18 @@ impl Index {
 
     /// The ids, tags and places of all keys from `first` on.
     pub(crate) fn from(&self, first: Id) -> impl Iterator<Item = (Id, u64, Place)> {
-        self.groups.range((first.shelf, first.group)..).flat_map(move |(&(shelf, group), sorted)| {
-            let is_first = (shelf, group) == (first.shelf, first.group);
+        self.groups.range((first.keyspace, first.group)..).flat_map(move |(&(keyspace, group), sorted)| {
+            let is_first = (keyspace, group) == (first.keyspace, first.group);
             let slots = sorted.from(if is_first { (first.prefix, first.print) } else { (0, 0) });
             slots.map(move |&Slot { name: (prefix, print), tag, place }| {
-                (Id { shelf, group, prefix, print }, tag, place)
+                (Id { keyspace, group, prefix, print }, tag, place)
             })
         })
     }
 
     /// The lowest possible id of each group that has keys.
     pub(crate) fn groups(&self) -> impl Iterator<Item = Id> {
-        self.groups.keys().map(|&(shelf, group)| Id { shelf, group, prefix: 0, print: 0 })
+        self.groups.keys().map(|&(keyspace, group)| Id { keyspace, group, prefix: 0, print: 0 })
     }
 
     pub(crate) fn keys(&self) -> u64 {

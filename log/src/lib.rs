@@ -61,7 +61,7 @@ pub use writer::{Writer, Written};
 ///
 /// The index knows eight bytes of each key. Scans are quick if few keys share them.
 #[derive(Clone, Copy, Debug)]
-pub struct Shelf {
+pub struct Keyspace {
     /// Whether the first eight bytes of a key name one of a few groups. The index then knows the next eight too.
     pub is_grouped: bool,
     /// Takes a tag and two bits of flags from a key and its value. An [`Entry`] has them without a read.
@@ -89,8 +89,8 @@ pub enum OnDamage {
 /// How a log is opened.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Up to four shelves, which calls name by their place in this list. It must be the same at every start.
-    pub shelves: &'static [Shelf],
+    /// Up to four keyspaces, which calls name by their place in this list. It must be the same at every start.
+    pub keyspaces: &'static [Keyspace],
     /// The size of the segments of an empty log. It is a multiple of 4,096.
     pub segment_bytes_min: u64,
     /// The size up to which segments grow with the log. Only a log of more than a thousand has larger ones.
@@ -111,7 +111,7 @@ pub type Pair = (Bytes, Bytes);
 pub struct Entry {
     /// Its name.
     pub id: Id,
-    /// The tag from [`Shelf::describe`].
+    /// The tag from [`Keyspace::describe`].
     pub tag: u64,
     /// The flags from there.
     pub flags: u8,
@@ -157,7 +157,7 @@ pub struct Stats {
     pub damaged_dead: u64,
     /// Damaged headers, summaries, anchors and mirror copies.
     pub damaged_metadata: u64,
-    /// Damaged records with [`OnDamage::Forget`], for each shelf.
+    /// Damaged records with [`OnDamage::Forget`], for each keyspace.
     pub forgotten: [u64; 4],
 }
 

@@ -49,7 +49,7 @@ pub enum Headroom {
     },
 }
 
-/// Reads and commits. A shelf is named by its place in [`crate::Options::shelves`].
+/// Reads and commits. A keyspace is named by its place in [`crate::Options::keyspaces`].
 pub struct Log {
     reader: Reader,
     overlay: BTreeMap<Id, Newest>,
@@ -85,18 +85,18 @@ impl Log {
     }
 
     /// The id of a key, whether it exists or not.
-    pub fn id(&self, shelf: u8, key: &[u8]) -> Id {
-        self.shared().namer.id(shelf, key)
+    pub fn id(&self, keyspace: u8, key: &[u8]) -> Id {
+        self.shared().indexer.id(keyspace, key)
     }
 
-    /// The upper half of the print of all keys for which [`crate::Shelf::labelled`] returns `part`.
+    /// The upper half of the print of all keys for which [`crate::Keyspace::labelled`] returns `part`.
     pub fn label(&self, part: &[u8]) -> u32 {
-        self.shared().namer.label(part)
+        self.shared().indexer.label(part)
     }
 
     /// The value under `key`. It costs at most one read.
-    pub fn get(&self, shelf: u8, key: &[u8]) -> Result<Found<Bytes>, Error> {
-        Ok(match self.read(self.id(shelf, key), Extent::Whole)? {
+    pub fn get(&self, keyspace: u8, key: &[u8]) -> Result<Found<Bytes>, Error> {
+        Ok(match self.read(self.id(keyspace, key), Extent::Whole)? {
             Found::Whole((found, value)) if found == key => Found::Whole(value),
             Found::Damaged(entry) => Found::Damaged(entry),
             _ => Found::Absent,
@@ -143,26 +143,27 @@ impl Log {
         entries
     }
 
-    /// Up to `limit` entries of the shelf of `first` that are known to be damaged, from `first` on.
+    /// Up to `limit` entries of the keyspace of `first` that are known to be damaged, from `first` on.
     pub fn damaged(&self, first: Id, limit: usize) -> Vec<Entry> {
         let durable = lock(&self.shared().durable);
-        let ids = durable.damaged.range(first..=Id::last_of(first.shelf)).filter(|id| !self.overlay.contains_key(id));
+        let ids =
+            durable.damaged.range(first..=Id::last_of(first.keyspace)).filter(|id| !self.overlay.contains_key(id));
         ids.filter_map(|id| Some(durable.locate(*id)?.0)).take(limit).collect()
     }
 
-    /// How many of these a shelf has.
-    pub fn damaged_count(&self, shelf: u8) -> u64 {
-        let (durable, all) = (lock(&self.shared().durable), Id { shelf, ..Id::default() }..=Id::last_of(shelf));
+    /// How many of these a keyspace has.
+    pub fn damaged_count(&self, keyspace: u8) -> u64 {
+        let (durable, all) = (lock(&self.shared().durable), Id { keyspace, ..Id::default() }..=Id::last_of(keyspace));
         durable.damaged.range(all).filter(|id| !self.overlay.contains_key(id)).count() as u64
     }
 
     /// Up to `limit` pairs in key order, from `from` (inclusive) to `to` (exclusive; `None` is the end).
     ///
     /// Errors: also if a record in that range is [`Found::Damaged`].
-    pub fn scan(&self, shelf: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, Error> {
-        let namer = &self.shared().namer;
-        let last = to.map_or(Id::last_of(shelf), |to| Id { print: u64::MAX, ..namer.lowest(shelf, to) });
-        let (mut pairs, mut first, mut previous) = (Vec::new(), namer.lowest(shelf, from), None);
+    pub fn scan(&self, keyspace: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, Error> {
+        let indexer = &self.shared().indexer;
+        let last = to.map_or(Id::last_of(keyspace), |to| Id { print: u64::MAX, ..indexer.lowest(keyspace, to) });
+        let (mut pairs, mut first, mut previous) = (Vec::new(), indexer.lowest(keyspace, from), None);
         'all: loop {
             let count = limit.saturating_sub(pairs.len()).min(SCAN_ENTRIES) + 2;
             let entries = self.entries(first, last, count);
@@ -192,10 +193,10 @@ impl Log {
     }
 
     /// Up to `limit` ids from `from` (inclusive) to `to` (exclusive), as far as the bytes in the index can tell.
-    pub fn ids(&self, shelf: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Vec<Id> {
-        let namer = &self.shared().namer;
-        let end = to.map(|to| namer.lowest(shelf, to));
-        let entries = self.entries(namer.lowest(shelf, from), end.unwrap_or(Id::last_of(shelf)), limit);
+    pub fn ids(&self, keyspace: u8, from: &[u8], to: Option<&[u8]>, limit: usize) -> Vec<Id> {
+        let indexer = &self.shared().indexer;
+        let end = to.map(|to| indexer.lowest(keyspace, to));
+        let entries = self.entries(indexer.lowest(keyspace, from), end.unwrap_or(Id::last_of(keyspace)), limit);
         entries.iter().map(|entry| entry.id).filter(|id| Some(*id) != end).collect()
     }
 
@@ -217,9 +218,9 @@ impl Log {
     }
 
     /// Puts a value in the open batch. A key has at most 65,535 bytes.
-    pub fn put(&mut self, shelf: u8, key: Bytes, value: Bytes) {
+    pub fn put(&mut self, keyspace: u8, key: Bytes, value: Bytes) {
         assert!(key.len() <= u16::MAX.into(), "the key is too long");
-        self.change(self.shared().namer.put(shelf, (key, value)));
+        self.change(self.shared().indexer.put(keyspace, (key, value)));
     }
 
     /// Deletes a key in the open batch.
@@ -301,7 +302,7 @@ impl Log {
         self.unsynced().map(|commit| commit.bytes).sum()
     }
 
-    /// The number of durable keys on all shelves.
+    /// The number of durable keys on all keyspaces.
     pub fn keys(&self) -> u64 {
         lock(&self.shared().durable).index.keys()
     }

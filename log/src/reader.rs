@@ -98,7 +98,7 @@ impl Reader {
                 None => {}
             }
         };
-        match self.0.namer.on_damage(id) {
+        match self.0.indexer.on_damage(id) {
             OnDamage::Forget => Ok(Found::Absent),
             OnDamage::UseMirror if !id.is_mirror() => match self.read(id.mirror(), extent)? {
                 Found::Whole(pair) => Ok(Found::Whole(pair)),
@@ -131,7 +131,7 @@ impl Reader {
         if (bytes.len() as u64) < wanted {
             bytes = self.bytes(location, wanted)?;
         }
-        let key = bytes.get(RECORD_HEADER as usize..key_end).filter(|key| self.0.namer.id(id.shelf, key) == id);
+        let key = bytes.get(RECORD_HEADER as usize..key_end).filter(|key| self.0.indexer.id(id.keyspace, key) == id);
         Ok(key.map(|key| (bytes.slice_ref(key), bytes.slice(key_end..))))
     }
 

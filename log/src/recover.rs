@@ -12,7 +12,7 @@ use std::sync::Arc;
 use self::find::{find, find_headless};
 use crate::anchor::Anchor;
 use crate::disk::{ANCHOR, Disk, FileId, SUMMARIES, unless_full};
-use crate::index::{Id, Item, Kind, Loader, Namer};
+use crate::index::{Id, Item, KeyIndexer, Kind, Loader};
 use crate::segments::{Segment, Segments};
 use crate::shared::{Durable, Shared, lock};
 use crate::summary::Summary;
@@ -97,9 +97,9 @@ pub(crate) fn read(
     gaps: &mut Gaps,
     progress: &dyn Fn(u64, u64),
 ) -> Result<Recovered, Error> {
-    let (namer, (durable, queue, synced, reservation, stats)) =
-        (Namer::new(options.shelves, anchor.secret), Default::default());
-    let shared = Arc::new(Shared { disk, namer, durable, queue, synced, reservation, stats });
+    let (indexer, (durable, queue, synced, reservation, stats)) =
+        (KeyIndexer::new(options.keyspaces, anchor.secret), Default::default());
+    let shared = Arc::new(Shared { disk, indexer, durable, queue, synced, reservation, stats });
     let (mut segments, mut head, unsettled) = find(&shared, anchor, options.checks_all, gaps)?;
     if matches!(gaps, Gaps::Note(_)) && segments.head.sequence < anchor.sequence {
         head = find_headless(&shared, anchor, &unsettled.files, &mut segments)?.unwrap_or(head);
@@ -112,7 +112,7 @@ pub(crate) fn read(
             continue;
         };
         let is_refused = options.refuses_damage && matches!(gaps, Gaps::Refuse);
-        if is_refused && item.kind == Kind::Value && namer.on_damage(item.id) == OnDamage::Report {
+        if is_refused && item.kind == Kind::Value && indexer.on_damage(item.id) == OnDamage::Report {
             return Err(shared.disk.damaged(
                 item.place.file(),
                 item.place.offset(),
@@ -126,11 +126,11 @@ pub(crate) fn read(
 
 /// What a sealed or closed segment holds.
 fn contents(shared: &Shared, anchor: &Anchor, segment: &Segment, checks_all: bool) -> Result<Contents, Error> {
-    let (disk, namer) = (&*shared.disk, &shared.namer);
+    let (disk, indexer) = (&*shared.disk, &shared.indexer);
     if !checks_all {
-        return Contents::of(disk, anchor, namer, segment);
+        return Contents::of(disk, anchor, indexer, segment);
     }
-    let survey = Survey::whole(disk, anchor, namer, segment)?;
+    let survey = Survey::whole(disk, anchor, indexer, segment)?;
     disk.forget(segment.file);
     Ok(survey.finish(Summary::read(disk, segment)?))
 }
@@ -148,7 +148,7 @@ fn replay(
     let mut in_order: Vec<Segment> = segments.all().copied().collect();
     in_order.sort_by_key(|segment| segment.sequence);
     let (disk, mut done, total) = (&*shared.disk, 0, in_order.iter().map(|segment| segment.end).sum());
-    let (mut loader, mut durable, mut head) = (Loader::new(shared.namer), Durable::default(), Some(head));
+    let (mut loader, mut durable, mut head) = (Loader::new(shared.indexer), Durable::default(), Some(head));
     let (mut items, mut broken, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     for (number, mut segment) in in_order.iter().copied().enumerate() {
         progress(done, total);

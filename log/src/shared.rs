@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::disk::{Disk, FileId};
 use crate::format::Salt;
-use crate::index::{Id, Index, Item, Kind, Namer, Place};
+use crate::index::{Id, Index, Item, KeyIndexer, Kind, Place};
 use crate::{Change, Entry, OnDamage, Stats};
 
 /// A commit on its way to the disk.
@@ -50,7 +50,7 @@ pub(crate) struct Reservation {
 
 pub(crate) struct Shared {
     pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) namer: Namer,
+    pub(crate) indexer: KeyIndexer,
     /// Nobody waits for the disk while holding this.
     pub(crate) durable: Mutex<Durable>,
     /// The commits that the writer has not taken yet.
@@ -102,9 +102,12 @@ impl Shared {
     pub(crate) fn mirrored(&self) -> Vec<Entry> {
         let durable = lock(&self.durable);
         let groups =
-            durable.index.groups().filter(|id| !id.is_mirror() && self.namer.on_damage(*id) == OnDamage::UseMirror);
+            durable.index.groups().filter(|id| !id.is_mirror() && self.indexer.on_damage(*id) == OnDamage::UseMirror);
         let members = |first: Id| {
-            durable.index.from(first).take_while(move |(id, ..)| (id.shelf, id.group) == (first.shelf, first.group))
+            durable
+                .index
+                .from(first)
+                .take_while(move |(id, ..)| (id.keyspace, id.group) == (first.keyspace, first.group))
         };
         groups.flat_map(members).map(|found| durable.entry(found)).collect()
     }
@@ -122,15 +125,15 @@ impl Shared {
         }
         drop(durable);
         let mut stats = lock(&self.stats);
-        let (count, outcome) = match self.namer.on_damage(id) {
+        let (count, outcome) = match self.indexer.on_damage(id) {
             OnDamage::Report => (Some(&mut stats.damaged_live), "it must be replaced by a good copy"),
-            OnDamage::Forget => (stats.forgotten.get_mut(usize::from(id.shelf)), "it is lost, and counts as absent"),
+            OnDamage::Forget => (stats.forgotten.get_mut(usize::from(id.keyspace)), "it is lost, and counts as absent"),
             OnDamage::UseMirror => (Some(&mut stats.damaged_metadata), "it is stored twice"),
         };
         count.into_iter().for_each(|count| *count += 1);
         drop(stats);
         let (file, at) = (self.disk.path(location.place.file()), location.place.offset());
-        tracing::warn!(file, at, shelf = id.shelf, "a live record is damaged; {outcome}");
+        tracing::warn!(file, at, keyspace = id.keyspace, "a live record is damaged; {outcome}");
         true
     }
 

@@ -16,7 +16,7 @@ use crate::segments::Segment;
 
 /// `checksum (8) | from (4) | to (4)`. The items follow, and then zeros.
 const SECTOR_HEADER: usize = 16;
-/// `kind (1) | shelf (1) | prefix (8) | print (8) | tag (8) | place (6)`, and `group (8)` if the kind says so.
+/// `kind (1) | keyspace (1) | prefix (8) | print (8) | tag (8) | place (6)`, and `group (8)` if the kind says so.
 const ITEM_BYTES: usize = 32;
 const HAS_GROUP: u8 = 0x80;
 /// The kinds, numbered from 1 on.
@@ -77,12 +77,12 @@ impl Summary {
 
 fn read_item(segment: &Segment, rest: &mut &[u8]) -> Option<Item> {
     let mut fields = rest.split_off(..ITEM_BYTES)?;
-    let (code, shelf) = (fields.get_u8(), fields.get_u8());
+    let (code, keyspace) = (fields.get_u8(), fields.get_u8());
     let kind = *KINDS.get(usize::from(code & !HAS_GROUP).checked_sub(1)?)?;
     let (prefix, print, tag) = (fields.get_u64_le(), fields.get_u64_le(), fields.get_u64_le());
     let place = Place::in_file(segment.file, fields.get_uint_le(6));
     let group = if code & HAS_GROUP == 0 { 0 } else { rest.try_get_u64_le().ok()? };
-    Some(Item { kind, id: Id { shelf, group, prefix, print }, tag, place })
+    Some(Item { kind, id: Id { keyspace, group, prefix, print }, tag, place })
 }
 
 fn encode(segment: &Segment, items: &[Item]) -> Vec<u8> {
@@ -94,7 +94,7 @@ fn encode(segment: &Segment, items: &[Item]) -> Vec<u8> {
             items.next_if(|item| body.len() + ITEM_BYTES + 8 * usize::from(item.id.group != 0) <= capacity)
         {
             let code = KINDS.iter().take_while(|kind| **kind != item.kind).count() as u8 + 1;
-            body.put_slice(&[if item.id.group == 0 { code } else { code | HAS_GROUP }, item.id.shelf]);
+            body.put_slice(&[if item.id.group == 0 { code } else { code | HAS_GROUP }, item.id.keyspace]);
             [item.id.prefix, item.id.print, item.tag].into_iter().for_each(|number| body.put_u64_le(number));
             body.put_uint_le(item.place.without_file(), 6);
             if item.id.group != 0 {

@@ -7,7 +7,7 @@ use crate::Error;
 use crate::anchor::Anchor;
 use crate::disk::Disk;
 use crate::header::Header;
-use crate::index::{Item, Namer};
+use crate::index::{Item, KeyIndexer};
 use crate::planted::{Bug, planted};
 use crate::segments::Segment;
 use crate::summary::Summary;
@@ -40,12 +40,17 @@ pub(crate) struct Survey {
 
 impl Contents {
     /// Reads the segment only if its summary is not whole.
-    pub(crate) fn of(disk: &dyn Disk, anchor: &Anchor, namer: &Namer, segment: &Segment) -> Result<Contents, Error> {
+    pub(crate) fn of(
+        disk: &dyn Disk,
+        anchor: &Anchor,
+        indexer: &KeyIndexer,
+        segment: &Segment,
+    ) -> Result<Contents, Error> {
         let summary = Summary::read(disk, segment)?;
         if summary.covers(&(0..segment.end)) {
             return Ok(Contents { items: summary.items, has_summary: true, ..Contents::default() });
         }
-        Ok(Survey::whole(disk, anchor, namer, segment)?.finish(summary))
+        Ok(Survey::whole(disk, anchor, indexer, segment)?.finish(summary))
     }
 }
 
@@ -60,19 +65,24 @@ impl Survey {
     }
 
     /// Reads all of a segment.
-    pub(crate) fn whole(disk: &dyn Disk, anchor: &Anchor, namer: &Namer, segment: &Segment) -> Result<Survey, Error> {
+    pub(crate) fn whole(
+        disk: &dyn Disk,
+        anchor: &Anchor,
+        indexer: &KeyIndexer,
+        segment: &Segment,
+    ) -> Result<Survey, Error> {
         let mut survey = Survey::begin(disk, anchor, segment)?;
-        survey.step(disk, namer, u64::MAX)?;
+        survey.step(disk, indexer, u64::MAX)?;
         Ok(survey)
     }
 
     /// Reads about so many bytes more. Returns whether the end is reached.
-    pub(crate) fn step(&mut self, disk: &dyn Disk, namer: &Namer, bytes: u64) -> Result<bool, Error> {
+    pub(crate) fn step(&mut self, disk: &dyn Disk, indexer: &KeyIndexer, bytes: u64) -> Result<bool, Error> {
         let (file, pause_at) = (self.segment.file, self.walk.at.saturating_add(bytes));
         while self.walk.at < pause_at {
             match self.walk.next(disk)? {
                 None => return Ok(true),
-                Some(Step::Record(offset, record)) => self.items.extend(namer.item(&record, file, offset)),
+                Some(Step::Record(offset, record)) => self.items.extend(indexer.item(&record, file, offset)),
                 Some(Step::Frame { start, is_mixed: true, .. }) => {
                     self.items.retain(|item| item.place.offset() < start);
                     self.gaps.push(start..self.walk.at);

@@ -16,21 +16,21 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::disk::simulated::{Simulated, State};
-use crate::{Error, Extent, Found, Id, Log, OnDamage, Options, Shelf, Writer};
+use crate::{Error, Extent, Found, Id, Keyspace, Log, OnDamage, Options, Writer};
 
 const SEGMENT: u64 = 64 << 10;
-const SHELVES: [Shelf; 3] = [
-    Shelf {
+const KEYSPACES: [Keyspace; 3] = [
+    Keyspace {
         is_grouped: false,
         describe,
         labelled: Some(|key| &key[..key.len().min(1)]),
         on_damage: |_| OnDamage::Report,
     },
-    Shelf { is_grouped: true, describe, labelled: None, on_damage: by_group },
-    Shelf { is_grouped: true, describe, labelled: None, on_damage: |_| OnDamage::Forget },
+    Keyspace { is_grouped: true, describe, labelled: None, on_damage: by_group },
+    Keyspace { is_grouped: true, describe, labelled: None, on_damage: |_| OnDamage::Forget },
 ];
 const OPTIONS: Options = Options {
-    shelves: &SHELVES,
+    keyspaces: &KEYSPACES,
     segment_bytes_min: SEGMENT,
     segment_bytes: SEGMENT,
     secret: 7,
@@ -52,15 +52,15 @@ fn by_group(group: u64) -> OnDamage {
     if group % 8 < 2 { OnDamage::Forget } else { OnDamage::UseMirror }
 }
 
-fn set(log: &mut Log, shelf: u8, key: Bytes, value: Option<Bytes>) {
+fn set(log: &mut Log, keyspace: u8, key: Bytes, value: Option<Bytes>) {
     match value {
-        Some(value) => log.put(shelf, key, value),
-        None => log.delete(log.id(shelf, &key)),
+        Some(value) => log.put(keyspace, key, value),
+        None => log.delete(log.id(keyspace, &key)),
     }
 }
 
-fn get(log: &Log, shelf: u8, key: &[u8]) -> Option<Bytes> {
-    match log.get(shelf, key).unwrap() {
+fn get(log: &Log, keyspace: u8, key: &[u8]) -> Option<Bytes> {
+    match log.get(keyspace, key).unwrap() {
         Found::Whole(value) => Some(value),
         Found::Absent => None,
         Found::Damaged(entry) => panic!("{entry:?} is damaged"),
@@ -96,8 +96,8 @@ fn value(rng: &mut SmallRng, bytes: usize) -> Bytes {
 /// Everything that a log holds.
 fn content(log: &Log) -> Result<Map, Error> {
     let mut map = Map::new();
-    for shelf in 0..SHELVES.len() as u8 {
-        map.extend(log.scan(shelf, b"", None, usize::MAX)?.into_iter().map(|(key, value)| ((shelf, key), value)));
+    for keyspace in 0..KEYSPACES.len() as u8 {
+        map.extend(log.scan(keyspace, b"", None, usize::MAX)?.into_iter().map(|(key, value)| ((keyspace, key), value)));
     }
     Ok(map)
 }
@@ -120,14 +120,14 @@ impl History {
         let mut map = self.newest();
         for _ in 0..rng.random_range(1..6) {
             let keys = if rng.random_ratio(1, 4) { 60 } else { 6 };
-            let (shelf, key) = (rng.random_range(0..2), key(rng.random_range(0..keys)));
+            let (keyspace, key) = (rng.random_range(0..2), key(rng.random_range(0..keys)));
             let bytes =
                 if rng.random_ratio(1, 150) { rng.random_range(0..2 * SEGMENT) } else { rng.random_range(0..2_500) };
             let value = rng.random_ratio(3, 4).then(|| value(rng, bytes as usize));
-            set(log, shelf, key.clone(), value.clone());
+            set(log, keyspace, key.clone(), value.clone());
             match value {
-                Some(value) => map.insert((shelf, key), value),
-                None => map.remove(&(shelf, key)),
+                Some(value) => map.insert((keyspace, key), value),
+                None => map.remove(&(keyspace, key)),
             };
         }
         self.maps.insert(log.commit(), Arc::new(map));

@@ -63,7 +63,7 @@ pub struct Writer {
     /// The next victim, while another thread reads it.
     next_victim: Option<(FileId, Prefetch)>,
     /// The bytes of commits since compaction has last had its turn.
-    unpaid: u64,
+    compaction_debt: u64,
     /// Whether a segment has begun or ended since a victim was last looked for.
     has_changed: bool,
     scrub: Scrub,
@@ -87,7 +87,7 @@ impl Writer {
             draft: Draft::default(),
             compaction: None,
             next_victim: None,
-            unpaid: 0,
+            compaction_debt: 0,
             has_changed: true,
             scrub: Scrub::default(),
             last: Written::default(),
@@ -129,8 +129,8 @@ impl Writer {
         hold: impl FnOnce(),
     ) -> Result<(), Error> {
         self.settle()?;
-        let namer = self.shared.namer;
-        let has_mirror = |change: &Change| namer.on_damage(change.id) == OnDamage::UseMirror;
+        let indexer = self.shared.indexer;
+        let has_mirror = |change: &Change| indexer.on_damage(change.id) == OnDamage::UseMirror;
         let size = |change: &Change| record_of(change, 0).0.bytes() << u8::from(has_mirror(change));
         let filler = if changes.clone().any(has_mirror) { PAGE } else { 0 };
         let bytes = FRAME_HEADER + filler + changes.clone().map(size).sum::<u64>();
@@ -148,7 +148,7 @@ impl Writer {
             }
             writer.append(commit, 0, || hold.take().into_iter().for_each(|hold| hold()))
         })?;
-        self.unpaid += bytes.next_multiple_of(PAGE);
+        self.compaction_debt += bytes.next_multiple_of(PAGE);
         Ok(())
     }
 
@@ -168,7 +168,7 @@ impl Writer {
         (self.has_changed, self.scrub.may_summarize) = (true, true);
         self.when_there_is_space(|writer| {
             writer.review_space()?;
-            if writer.anchor.is_uneven {
+            if writer.anchor.copies_differ {
                 writer.anchor.save_both(&*writer.shared.disk)?;
             }
             Ok(())
@@ -259,7 +259,9 @@ impl Writer {
 fn record_of(change: &Change, horizon: u64) -> (Record<'_>, Item) {
     let &Change { id, tag, flags, .. } = change;
     match &change.pair {
-        Some((key, value)) => (Record::Value { shelf: id.shelf, key, value }, unplaced(Kind::Value, id, tag, flags)),
+        Some((key, value)) => {
+            (Record::Value { keyspace: id.keyspace, key, value }, unplaced(Kind::Value, id, tag, flags))
+        }
         None => (Record::DeletionMarker { id, horizon }, unplaced(Kind::DeletionMarker, id, horizon, 0)),
     }
 }

@@ -170,7 +170,7 @@ fn find_end(
     let (mut items, mut whole) = (Vec::new(), 0);
     loop {
         match walk.next(disk)? {
-            Some(Step::Record(offset, record)) => items.extend(shared.namer.item(&record, head.file, offset)),
+            Some(Step::Record(offset, record)) => items.extend(shared.indexer.item(&record, head.file, offset)),
             Some(Step::Frame { start, frame, is_mixed: false, .. }) => {
                 // The head has grown for this frame, and a crash has kept only a part of its new length.
                 if walk.at > head.size {
@@ -210,5 +210,5 @@ fn salvage_head(shared: &Shared, anchor: &Anchor, head: &mut Segment) -> Result<
             _ => head.end = walk.at,
         }
     }
-    Ok(Survey::whole(disk, anchor, &shared.namer, head)?.finish(Summary::read(disk, head)?))
+    Ok(Survey::whole(disk, anchor, &shared.indexer, head)?.finish(Summary::read(disk, head)?))
 }

@@ -201,7 +201,7 @@ fn converted(disk: &Arc<Simulated>, copied: &Map, compared: &Map) -> Result<(), 
     let options = Options { secret: copied.len() as u128 + u128::from(disk.list().unwrap().len() as u64), ..OPTIONS };
     let converted = convert(&disk, options, 99, &mut |pass, visit| {
         let map = if pass == Pass::Copy { copied } else { compared };
-        map.iter().try_for_each(|((shelf, key), value)| visit(*shelf, key.clone(), value.clone()))
+        map.iter().try_for_each(|((keyspace, key), value)| visit(*keyspace, key.clone(), value.clone()))
     });
     converted?.finish()
 }

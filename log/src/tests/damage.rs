@@ -50,11 +50,11 @@ pub(super) fn head(state: &State) -> u32 {
 /// only in the way that its group allows, and never shows another value.
 fn count_losses(log: &Log, expected: &Map) -> Result<u64, String> {
     let mut losses = 0;
-    for ((shelf, key), value) in expected {
-        let id = log.id(*shelf, key);
+    for ((keyspace, key), value) in expected {
+        let id = log.id(*keyspace, key);
         match (
-            log.get(*shelf, key).map_err(|error| error.to_string())?,
-            (SHELVES[usize::from(*shelf)].on_damage)(id.group),
+            log.get(*keyspace, key).map_err(|error| error.to_string())?,
+            (KEYSPACES[usize::from(*keyspace)].on_damage)(id.group),
         ) {
             (Found::Whole(found), _) if found == value => {}
             (Found::Damaged(entry), OnDamage::Report) if entry.tag == value.len() as u64 => losses += 1,
@@ -62,7 +62,7 @@ fn count_losses(log: &Log, expected: &Map) -> Result<u64, String> {
             (_, on_damage) => return Err(format!("a key with {on_damage:?} is absent or has another value")),
         }
     }
-    let ids: Vec<Id> = expected.keys().map(|(shelf, key)| log.id(*shelf, key)).collect();
+    let ids: Vec<Id> = expected.keys().map(|(keyspace, key)| log.id(*keyspace, key)).collect();
     let entries = log.entries(Id::default(), Id::last_of(1), usize::MAX);
     ensure(entries.iter().all(|entry| ids.contains(&entry.id)), || "a deleted key is back".to_owned())?;
     Ok(losses)
@@ -188,8 +188,8 @@ fn a_salvage_shows_an_older_value_only_if_it_names_a_gap_and_changes_nothing() {
         }
         let damaged = Simulated::with(state);
         let (log, gaps, _) = crate::salvage(damaged.clone(), OPTIONS).unwrap();
-        let only_reported = |map: Map| map.into_iter().filter(|((shelf, _), _)| *shelf == 0).collect::<Map>();
-        let is_right = |((shelf, key), value): (&(u8, Bytes), &Bytes)| match log.get(*shelf, key).unwrap() {
+        let only_reported = |map: Map| map.into_iter().filter(|((keyspace, _), _)| *keyspace == 0).collect::<Map>();
+        let is_right = |((keyspace, key), value): (&(u8, Bytes), &Bytes)| match log.get(*keyspace, key).unwrap() {
             Found::Whole(found) => found == value,
             found => found != Found::Absent,
         };

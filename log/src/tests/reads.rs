@@ -7,18 +7,18 @@ use crate::{Disk, Folder};
 
 /// Compares a random get, tag and scan with the map.
 fn compare(log: &Log, map: &Map, rng: &mut SmallRng) -> Finding {
-    let (shelf, from, limit) = (rng.random_range(0..2), key(rng.random_range(0..60)), rng.random_range(0..12));
-    let expected = map.get(&(shelf, from.clone()));
-    ensure(get(log, shelf, &from).as_ref() == expected, || "a get differs".to_owned())?;
-    let described = log.entry(log.id(shelf, &from)).map(|entry| (entry.tag, entry.flags));
+    let (keyspace, from, limit) = (rng.random_range(0..2), key(rng.random_range(0..60)), rng.random_range(0..12));
+    let expected = map.get(&(keyspace, from.clone()));
+    ensure(get(log, keyspace, &from).as_ref() == expected, || "a get differs".to_owned())?;
+    let described = log.entry(log.id(keyspace, &from)).map(|entry| (entry.tag, entry.flags));
     ensure(described == expected.map(|value| describe(&from, value)), || "a tag differs".to_owned())?;
     let from = from.slice(..rng.random_range(0..=from.len()));
     let to = rng.random_ratio(2, 3).then(|| key(rng.random_range(0..60)).slice(..rng.random_range(0..=17)));
     let range = map
-        .range((shelf, from.clone())..(shelf + 1, Bytes::new()))
+        .range((keyspace, from.clone())..(keyspace + 1, Bytes::new()))
         .map(|((_, key), value)| (key.clone(), value.clone()));
     let expected: Vec<_> = range.take_while(|(key, _)| to.as_ref().is_none_or(|to| key < to)).take(limit).collect();
-    ensure(log.scan(shelf, &from, to.as_deref(), limit).unwrap() == expected, || "a scan differs".to_owned())
+    ensure(log.scan(keyspace, &from, to.as_deref(), limit).unwrap() == expected, || "a scan differs".to_owned())
 }
 
 pub(super) fn trial() -> Finding {
@@ -68,9 +68,11 @@ fn a_get_costs_one_read_and_a_tag_or_an_absent_key_none_also_after_a_restart() {
     let (disk, _, _, history) = worked(100, &mut seeded(0)).unwrap();
     let (log, _) = open(&disk).unwrap();
     let (map, before) = (history.newest(), disk.state().reads);
-    assert!(map.keys().all(|(shelf, key)| log.entry(log.id(*shelf, key)).is_some()) && get(&log, 0, b"no").is_none());
+    assert!(
+        map.keys().all(|(keyspace, key)| log.entry(log.id(*keyspace, key)).is_some()) && get(&log, 0, b"no").is_none()
+    );
     assert_eq!(disk.state().reads, before);
-    assert!(map.keys().all(|(shelf, key)| get(&log, *shelf, key).is_some()));
+    assert!(map.keys().all(|(keyspace, key)| get(&log, *keyspace, key).is_some()));
     assert_eq!(disk.state().reads, before + map.len() as u64);
 }
 
@@ -112,7 +114,8 @@ fn a_start_reads_at_most_a_twentieth_of_a_log_with_values_of_a_kibibyte() {
 fn what_another_thread_has_fetched_is_not_read_again() {
     let (disk, _, _, history) = worked(50, &mut seeded(0)).unwrap();
     let (mut log, _) = open(&disk).unwrap();
-    let wanted: Vec<_> = history.newest().keys().map(|(shelf, key)| (log.id(*shelf, key), Extent::Whole)).collect();
+    let wanted: Vec<_> =
+        history.newest().keys().map(|(keyspace, key)| (log.id(*keyspace, key), Extent::Whole)).collect();
     disk.state().is_cold = true;
     assert!(wanted.iter().all(|(id, extent)| !log.fetch_cached(*id, *extent)));
     log.keep(log.reader().fetch(&wanted));

@@ -61,7 +61,7 @@ impl Writer {
     }
 
     fn keep_pace(&mut self, limit: u64) -> Result<bool, Error> {
-        let mut owed = std::mem::take(&mut self.unpaid).saturating_mul(PACE);
+        let mut owed = std::mem::take(&mut self.compaction_debt).saturating_mul(PACE);
         loop {
             if self.compaction.is_none() && std::mem::take(&mut self.has_changed) {
                 self.mark_damaged_segments()?;
@@ -147,7 +147,7 @@ impl Writer {
 
     fn begin_compaction(&mut self, victim: Segment, need: Need) -> Result<(), Error> {
         let Contents { mut items, unknown, .. } =
-            Contents::of(&*self.shared.disk, &self.anchor, &self.shared.namer, &victim)?;
+            Contents::of(&*self.shared.disk, &self.anchor, &self.shared.indexer, &victim)?;
         let oldest = self.segments.oldest_but(victim.file);
         if !unknown.is_empty() && !self.complete_from_index(&victim, &mut items) {
             self.has_changed = true;
@@ -264,7 +264,7 @@ impl Writer {
             self.draft.add(&Record::DeletionMarker { id, horizon: tag }, item);
             return Ok(());
         }
-        let (reader, on_damage) = (Reader(Arc::clone(&self.shared)), self.shared.namer.on_damage(id));
+        let (reader, on_damage) = (Reader(Arc::clone(&self.shared)), self.shared.indexer.on_damage(id));
         match (record_in(&mut compaction.window, &*self.shared.disk, salt, place.offset(), end)?, on_damage) {
             (Some((record @ Record::Value { .. }, _)), OnDamage::Report | OnDamage::UseMirror) => {
                 self.draft.add(&record, item)
@@ -300,7 +300,7 @@ impl Writer {
                         "no copy of a record is whole",
                     ));
                 };
-                self.draft.add(&Record::Value { shelf: id.shelf, key: &key, value: &value }, item);
+                self.draft.add(&Record::Value { keyspace: id.keyspace, key: &key, value: &value }, item);
             }
             _ => self.draft.add(
                 &Record::DeletionMarker { id, horizon },

@@ -75,7 +75,7 @@ impl Draft {
     pub(super) fn add_pair(&mut self, record: &Record, item: Item) {
         for id in [item.id, item.id.mirror()] {
             let record = match *record {
-                Record::Value { key, value, .. } => Record::Value { shelf: id.shelf, key, value },
+                Record::Value { key, value, .. } => Record::Value { keyspace: id.keyspace, key, value },
                 Record::DeletionMarker { horizon, .. } => Record::DeletionMarker { id, horizon },
                 other => other,
             };

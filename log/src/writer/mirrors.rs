@@ -36,7 +36,7 @@ impl Writer {
                 break;
             }
             for (item, (key, value)) in &mirrors {
-                self.draft.add(&Record::Value { shelf: item.id.shelf, key, value }, *item);
+                self.draft.add(&Record::Value { keyspace: item.id.keyspace, key, value }, *item);
             }
             self.append(self.synced(), 0, || {})?;
         }

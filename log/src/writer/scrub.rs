@@ -59,7 +59,7 @@ impl Writer {
                 return Ok(true);
             };
             let began = survey.walk.at;
-            let is_done = survey.step(&*self.shared.disk, &self.shared.namer, budget)?;
+            let is_done = survey.step(&*self.shared.disk, &self.shared.indexer, budget)?;
             lock(&self.shared.stats).scrubbed_bytes += survey.walk.at - began;
             budget = budget.saturating_sub((survey.walk.at - began).max(SEGMENT_COST));
             if is_done {
@@ -131,7 +131,7 @@ impl Writer {
             self.scrub.may_summarize = self.scrub.next_to_summarize.is_some();
             return Ok(false);
         };
-        if survey.step(&*self.shared.disk, &self.shared.namer, STEP_BYTES)? {
+        if survey.step(&*self.shared.disk, &self.shared.indexer, STEP_BYTES)? {
             self.scrub.may_summarize = self.conclude(survey)?;
         } else {
             self.scrub.summarizing = Some(survey);

@@ -164,7 +164,7 @@ impl Writer {
             match walk.next(disk)? {
                 None => return Ok(()),
                 Some(Step::Record(_, record)) => {
-                    self.shared.namer.item(&record, 0, 0).into_iter().for_each(|item| self.draft.add(&record, item));
+                    self.shared.indexer.item(&record, 0, 0).into_iter().for_each(|item| self.draft.add(&record, item));
                 }
                 Some(Step::Frame { is_mixed: false, .. }) => {}
                 Some(_) => {

@@ -128,7 +128,7 @@ fn label_of(entry: &Entry) -> u64 {
 }
 
 fn entries(reader: &Reader) -> impl Iterator<Item = Entry> {
-    let mut next = Some(Id { shelf: DATA, ..Id::default() });
+    let mut next = Some(Id { keyspace: DATA, ..Id::default() });
     let step = move || {
         let entries = reader.entries(next?, Id::last_of(DATA), STEP_ENTRIES + 1);
         next = entries.get(STEP_ENTRIES).map(|entry| entry.id);

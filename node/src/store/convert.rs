@@ -14,7 +14,7 @@ use driftkv_core::store::Space;
 use driftkv_log::{BYTES_PER_KEY, Disk, Error, Folder, Pass, Visit, stored_bytes};
 
 use super::dir::{self, DataDir};
-use super::disk::{Limits, OpenError, options, shelf, unopened, unseen};
+use super::disk::{Limits, OpenError, keyspace, options, unopened, unseen};
 use super::files::{self, CONVERTED, DB, LOG};
 use super::old::{self, Old};
 use super::progress::{Phase, Progress};
@@ -179,7 +179,7 @@ fn visit_all(old: &Old, size: Size, pass: Pass, visit: Visit, progress: &Progres
     old.each(&mut |space, key, value| {
         done += stored_bytes(key.len(), value.len());
         progress.set(phase, done, size.bytes);
-        visit(shelf(space), key, value)
+        visit(keyspace(space), key, value)
     })
 }
 

@@ -12,7 +12,7 @@ use driftkv_core::node::Reads;
 use driftkv_core::record::{PREFIX_BYTES_MAX, Record, describe};
 use driftkv_core::store::{Description, Entry, Found, Head, Pair, RecordId, Space, Store, StoreError};
 use driftkv_core::tree::item_hash;
-use driftkv_log::{Disk, Extent, Folder, Id, Log, OnDamage, Options, Reader, Shelf, Stats};
+use driftkv_log::{Disk, Extent, Folder, Id, Keyspace, Log, OnDamage, Options, Reader, Stats};
 pub use driftkv_log::{Fetched, Headroom, Written};
 
 use super::dir::{self, DataDir};
@@ -24,12 +24,12 @@ use super::syncer::failed;
 use super::uncached::Uncached;
 use super::{LOST, NOT_LOST, anew, convert, volume};
 
-/// The shelves of `Meta`, `Data` and `Hints`. The keys of `Data` begin with their hash. Hints begin with their target,
+/// The keyspaces of `Meta`, `Data` and `Hints`. The keys of `Data` begin with their hash. Hints begin with their target,
 /// and `Meta` with a word.
-const SHELVES: [Shelf; 3] = [
-    Shelf { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: on_damage_to_meta },
-    Shelf { is_grouped: false, describe: tag_and_flags, labelled: Some(bucket_in), on_damage: |_| OnDamage::Report },
-    Shelf { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
+const KEYSPACES: [Keyspace; 3] = [
+    Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: on_damage_to_meta },
+    Keyspace { is_grouped: false, describe: tag_and_flags, labelled: Some(bucket_in), on_damage: |_| OnDamage::Report },
+    Keyspace { is_grouped: true, describe: |_, _| (0, 0), labelled: None, on_damage: |_| OnDamage::Forget },
 ];
 /// The flags of a record.
 pub(super) const HAS_VALUE: u8 = 1;
@@ -132,7 +132,7 @@ fn found<T, U>(
     })
 }
 
-pub(super) fn shelf(space: Space) -> u8 {
+pub(super) fn keyspace(space: Space) -> u8 {
     match space {
         Space::Meta => 0,
         Space::Data => DATA,
@@ -146,7 +146,7 @@ pub(super) fn options(path: &Path) -> Options {
     let share = volume::size(path).map_or(u64::MAX, |(total, _)| total / SEGMENTS);
     let segment_bytes = 1 << share.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES).ilog2();
     Options {
-        shelves: &SHELVES,
+        keyspaces: &KEYSPACES,
         segment_bytes_min: SEGMENT_BYTES_MIN,
         segment_bytes,
         secret: rand::random(),
@@ -200,7 +200,7 @@ pub fn open(dir: &DataDir, limits: Limits, progress: &Progress) -> Result<(DiskS
 
 impl Store for DiskStore {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match self.log.get(shelf(space), key).map_err(failed("reading"))? {
+        match self.log.get(keyspace(space), key).map_err(failed("reading"))? {
             driftkv_log::Found::Absent => Ok(None),
             driftkv_log::Found::Whole(value) => Ok(Some(value)),
             driftkv_log::Found::Damaged(damaged) => Err(failed("reading")(self.log.damage_of(damaged.id))),
@@ -245,7 +245,7 @@ impl Store for DiskStore {
     }
 
     fn entries(&self, from: RecordId, last: u64, limit: usize) -> Vec<Entry> {
-        let last = Id { shelf: DATA, group: 0, prefix: last, print: u64::MAX };
+        let last = Id { keyspace: DATA, group: 0, prefix: last, print: u64::MAX };
         self.log.entries(log_id(from), last, limit).into_iter().map(entry).collect()
     }
 
@@ -266,19 +266,19 @@ impl Store for DiskStore {
     }
 
     fn put(&mut self, space: Space, key: Bytes, value: Bytes) {
-        self.log.put(shelf(space), key, value);
+        self.log.put(keyspace(space), key, value);
     }
 
     fn delete(&mut self, space: Space, key: Bytes) {
-        self.log.delete(self.log.id(shelf(space), &key));
+        self.log.delete(self.log.id(keyspace(space), &key));
     }
 
     fn scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Pair>, StoreError> {
-        self.log.scan(shelf(space), from, to, limit).map_err(failed("scanning"))
+        self.log.scan(keyspace(space), from, to, limit).map_err(failed("scanning"))
     }
 
     fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8], limit: usize) -> usize {
-        let ids = self.log.ids(shelf(space), from, Some(to), limit);
+        let ids = self.log.ids(keyspace(space), from, Some(to), limit);
         ids.iter().for_each(|id| self.log.delete(*id));
         ids.len()
     }
@@ -289,7 +289,7 @@ impl Store for DiskStore {
 
     fn prefetch_scan(&self, space: Space, from: &[u8], to: Option<&[u8]>, limit: usize) -> bool {
         // A scan that goes on behind a key reads that one too.
-        self.are_cached(self.log.ids(shelf(space), from, to, limit.saturating_add(1)))
+        self.are_cached(self.log.ids(keyspace(space), from, to, limit.saturating_add(1)))
     }
 
     fn commit(&mut self) -> Result<CommitNo, StoreError> {
@@ -337,7 +337,7 @@ impl DiskStore {
     /// That is all of a scan, because even its reads from the cache would delay the batch.
     pub fn fetch_cached(&mut self, reads: Reads) -> Option<Uncached> {
         let records = reads.records.iter().map(|id| (log_id(*id), Extent::Whole));
-        let hints = reads.hints.iter().map(|key| (self.log.id(shelf(Space::Hints), key), Extent::Whole));
+        let hints = reads.hints.iter().map(|key| (self.log.id(keyspace(Space::Hints), key), Extent::Whole));
         let all = records.chain(hints).chain(reads.heads.iter().map(|id| (log_id(*id), Extent::Start)));
         let ids: Vec<_> = all.filter(|(id, extent)| reads.is_scan || !self.log.fetch_cached(*id, *extent)).collect();
         (!ids.is_empty()).then_some(Uncached { ids, if_wanted: reads.if_wanted, is_scan: reads.is_scan })

@@ -3,11 +3,11 @@
 use driftkv_core::store::RecordId;
 use driftkv_log::Id;
 
-/// The shelf of `Space::Data`.
+/// The keyspace of `Space::Data`.
 pub(super) const DATA: u8 = 1;
 
 pub(super) fn log_id(RecordId { position, label, print }: RecordId) -> Id {
-    Id { shelf: DATA, group: 0, prefix: position, print: u64::from(label) << 32 | u64::from(print) }
+    Id { keyspace: DATA, group: 0, prefix: position, print: u64::from(label) << 32 | u64::from(print) }
 }
 
 pub(super) fn record_id(id: Id) -> RecordId {
