@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use crate::api::{Nothing, Problem};
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::snapshot::NO_FAULTS;
 use crate::watch::Watcher;
 use load::Loads;
@@ -67,7 +67,7 @@ impl Calls {
     async fn call<Takes: DeserializeOwned, Gives, F: Future<Output = Result<Gives, Problem>>>(
         &self,
         body: &[u8],
-        work: impl FnOnce(Takes, Picture) -> F,
+        work: impl FnOnce(Takes, ClusterView) -> F,
     ) -> Result<Gives, Problem> {
         let takes = parse(body)?;
         let busy = |_| Problem::new("BUSY", "Too many calls wait for the nodes.").advise("Try again in a moment.");
@@ -96,7 +96,7 @@ fn bytes(field: &str, text: Option<String>, base64: Option<String>) -> Result<Op
     }
 }
 
-fn check_faults_are_allowed(picture: &Picture) -> Result<(), Problem> {
+fn check_faults_are_allowed(picture: &ClusterView) -> Result<(), Problem> {
     match picture.allows_faults() {
         Some(true) => Ok(()),
         Some(false) => Err(Problem::new("FAULTS_NOT_ALLOWED", NO_FAULTS)),

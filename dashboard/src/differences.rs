@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use driftkv_admin::health::Divergence;
 
-use crate::picture::{Picture, WatchedNode};
+use crate::picture::{ClusterView, WatchedNode};
 
 /// How much later than the first sight of a difference all owners must have answered again.
 const WINDOW_MS: u64 = 1_200;
@@ -42,7 +42,7 @@ type Held<'a> = (&'a WatchedNode, u64, u64);
 
 impl Differences {
     /// Compares the digests of the next picture.
-    pub fn note(&mut self, picture: &Picture) {
+    pub fn note(&mut self, picture: &ClusterView) {
         let Some(layout) = &picture.layout else { return };
         let answering = picture.nodes.iter().filter(|node| node.answer().is_some());
         let reported: Vec<_> = answering.filter_map(|node| Some((node, node.digests.as_ref()?))).collect();

@@ -11,7 +11,7 @@ use driftkv_proto::v1::Mode;
 use crate::api::{Event, Level};
 use crate::differences::Differences;
 use crate::phrases::list;
-use crate::picture::{NO_ANSWER, Picture, WatchedNode};
+use crate::picture::{ClusterView, NO_ANSWER, WatchedNode};
 use crate::plans;
 
 const EVENTS_MAX: usize = 200;
@@ -55,7 +55,7 @@ enum What {
 }
 
 impl Events {
-    pub fn note(&mut self, picture: &Picture, differences: &Differences) {
+    pub fn note(&mut self, picture: &ClusterView, differences: &Differences) {
         let mut now = conditions(picture, differences);
         let before = self.holding.take().unwrap_or_else(|| {
             // These were there before anybody watched.
@@ -118,7 +118,7 @@ impl Events {
     }
 }
 
-fn conditions(picture: &Picture, differences: &Differences) -> BTreeSet<Condition> {
+fn conditions(picture: &ClusterView, differences: &Differences) -> BTreeSet<Condition> {
     let mut all = BTreeSet::new();
     let Some(layout) = &picture.layout else { return all };
     let mut add = |holds: bool, what: What, name: &str| all.extend(holds.then(|| (what, name.to_owned())));
@@ -148,7 +148,7 @@ fn conditions(picture: &Picture, differences: &Differences) -> BTreeSet<Conditio
 }
 
 /// Whether the picture could show that a condition has ended.
-fn is_observed((what, name): &Condition, picture: &Picture, differences: &Differences) -> bool {
+fn is_observed((what, name): &Condition, picture: &ClusterView, differences: &Differences) -> bool {
     let is = |name: &str, test: fn(&WatchedNode) -> bool| picture.members().filter(|node| node.name == name).all(test);
     match what {
         What::Plan(_) | What::Member | What::Moving | What::Leaderless => true,

@@ -9,7 +9,7 @@ use driftkv_proto::v1::{RequestStatus, StatusReply};
 
 use crate::api::{Band, Point};
 use crate::differences::Differences;
-use crate::picture::{Dated, Picture};
+use crate::picture::{ClusterView, Dated};
 use crate::plans;
 
 const SPAN_MS: u64 = 300_000;
@@ -35,7 +35,7 @@ struct Traffic {
 
 impl History {
     /// Adds the point of this picture.
-    pub fn note(&mut self, picture: &Picture, differences: &Differences) {
+    pub fn note(&mut self, picture: &ClusterView, differences: &Differences) {
         let traffic = self.count(picture);
         let traffic = traffic.as_ref();
         let tenths = |rate: f64| (rate * 10.0).round() / 10.0;
@@ -66,7 +66,7 @@ impl History {
         self.bands.retain(|band| band.to_ms.is_none_or(|to_ms| kept.contains(&to_ms)));
     }
 
-    fn count(&mut self, picture: &Picture) -> Option<Traffic> {
+    fn count(&mut self, picture: &ClusterView) -> Option<Traffic> {
         let mut traffic: Option<Traffic> = None;
         self.counted.retain(|name, _| picture.node(name).is_some());
         for node in picture.nodes.iter().filter(|node| node.answer().is_some()) {
@@ -84,7 +84,7 @@ impl History {
         traffic
     }
 
-    fn note_plans(&mut self, picture: &Picture) {
+    fn note_plans(&mut self, picture: &ClusterView) {
         for band in self.bands.iter_mut().filter(|band| picture.plans.iter().all(|plan| plan.id != band.id)) {
             band.to_ms.get_or_insert(picture.now_ms);
         }

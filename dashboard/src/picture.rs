@@ -20,7 +20,7 @@ pub const NO_ANSWER: &str = "no answer";
 
 /// The cluster at one moment.
 #[derive(Clone, Debug, Default)]
-pub struct Picture {
+pub struct ClusterView {
     pub now_ms: u64,
     /// The newest that any node has shown.
     pub layout: Option<Arc<Layout>>,
@@ -126,9 +126,9 @@ impl WatchedNode {
     }
 }
 
-impl Picture {
+impl ClusterView {
     /// Puts together what was seen. Of several `nodes` of one name, one that answers is kept.
-    pub fn new(now_ms: u64, layout: Option<Arc<Layout>>, mut nodes: Vec<WatchedNode>) -> Picture {
+    pub fn new(now_ms: u64, layout: Option<Arc<Layout>>, mut nodes: Vec<WatchedNode>) -> ClusterView {
         let members = layout.iter().flat_map(|layout| &layout.members);
         nodes.extend(members.map(|it| WatchedNode {
             name: it.name.clone(),
@@ -140,7 +140,7 @@ impl Picture {
         nodes.sort_by(|a, b| (natural(&a.name), rank(a)).cmp(&(natural(&b.name), rank(b))));
         nodes.dedup_by(|a, b| a.name == b.name);
         let plans = active_plans(&nodes, now_ms);
-        Picture { now_ms, layout, nodes, plans, default_quorums: None }
+        ClusterView { now_ms, layout, nodes, plans, default_quorums: None }
     }
 
     pub fn node(&self, name: &str) -> Option<&WatchedNode> {

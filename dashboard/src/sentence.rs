@@ -12,7 +12,7 @@ use driftkv_user_io::shell::quoted;
 
 use crate::api::{Level, Sentence};
 use crate::phrases::{count, list, they};
-use crate::picture::{NO_ANSWER, Picture, WatchedNode};
+use crate::picture::{ClusterView, NO_ANSWER, WatchedNode};
 use crate::plans;
 
 #[cfg(test)]
@@ -24,14 +24,14 @@ pub const HEAL: &str = "chaos clear";
 
 /// What the rules look at.
 struct Case<'a> {
-    picture: &'a Picture,
+    picture: &'a ClusterView,
     layout: &'a Layout,
     differing: usize,
 }
 
 /// The sentence about a picture in which so many partitions differ. Its command has only the words after the
 /// name of the program.
-pub fn of(picture: &Picture, differing: usize) -> Sentence {
+pub fn of(picture: &ClusterView, differing: usize) -> Sentence {
     if picture.nodes.iter().all(|node| node.answer().is_none()) {
         return nobody(picture);
     }
@@ -87,7 +87,7 @@ fn asking() -> Sentence {
     say(Level::Busy, "The nodes are being asked.")
 }
 
-fn nobody(picture: &Picture) -> Sentence {
+fn nobody(picture: &ClusterView) -> Sentence {
     let has = |state| picture.nodes.iter().any(|node| node.state() == state);
     if picture.nodes.is_empty() || picture.is_awaited() {
         asking()
@@ -103,11 +103,11 @@ fn nobody(picture: &Picture) -> Sentence {
     }
 }
 
-fn faults(picture: &Picture) -> impl Iterator<Item = &Fault> {
+fn faults(picture: &ClusterView) -> impl Iterator<Item = &Fault> {
     picture.plans.iter().flat_map(|plan| &plan.experiment.faults)
 }
 
-fn is_paused(picture: &Picture, node: &WatchedNode) -> bool {
+fn is_paused(picture: &ClusterView, node: &WatchedNode) -> bool {
     faults(picture).any(|fault| matches!(fault, Fault::Pause { .. }) && fault.matches_node(&node.name))
 }
 

@@ -7,14 +7,14 @@ use driftkv_proto::v1::{self, Layout, StatusReply};
 
 use crate::api::{Bucket, Disk, Duty, Facts, Hints, Mode, Move, Node, Plan, Ring, Store};
 use crate::differences::Differences;
-use crate::picture::{Picture, Poll, WatchedNode};
+use crate::picture::{ClusterView, Poll, WatchedNode};
 use crate::sentence::HEAL;
 use crate::{Cluster, Line, plans};
 
 pub const NO_FAULTS: &str = "This cluster does not allow faults, and does not show what single nodes hold. That needs \
                              allowFaults: true in the manifest, or the flag --allow-faults of driftkv-node.";
 
-pub fn facts(picture: &Picture, name: &str, cluster: &dyn Cluster) -> Facts {
+pub fn facts(picture: &ClusterView, name: &str, cluster: &dyn Cluster) -> Facts {
     let quorums = picture.quorums().filter(|_| picture.mode() == Some(v1::Mode::Leaderless));
     let is_closed = |status: &StatusReply| status.security.as_ref().is_some_and(|security| security.is_required);
     Facts {
@@ -58,7 +58,7 @@ fn buckets(setting: &str) -> Vec<Bucket> {
     all
 }
 
-pub fn node(picture: &Picture, watched_node: &WatchedNode) -> Node {
+pub fn node(picture: &ClusterView, watched_node: &WatchedNode) -> Node {
     let empty = Layout::default();
     let layout = picture.layout.as_deref().unwrap_or(&empty);
     let (index, member) = (0..).zip(&layout.members).find(|(_, member)| member.name == watched_node.name).unzip();
@@ -115,7 +115,7 @@ fn store(reported: &v1::StoreStatus) -> Store {
     }
 }
 
-pub fn ring(picture: &Picture, differences: &Differences) -> Option<Ring> {
+pub fn ring(picture: &ClusterView, differences: &Differences) -> Option<Ring> {
     let layout = picture.layout.as_ref()?;
     let place = |member: &v1::Member| picture.nodes.iter().position(|node| node.name == member.name);
     let places: Vec<usize> = layout.members.iter().map(place).collect::<Option<_>>()?;
@@ -134,7 +134,7 @@ pub fn ring(picture: &Picture, differences: &Differences) -> Option<Ring> {
     })
 }
 
-pub fn plans(picture: &Picture, cluster: &dyn Cluster) -> Vec<Plan> {
+pub fn plans(picture: &ClusterView, cluster: &dyn Cluster) -> Vec<Plan> {
     let members = picture.member_names();
     let plan = |plans::Active { id, remaining_ms, experiment }: &plans::Active| Plan {
         id: id.clone(),

@@ -18,7 +18,7 @@ use crate::api::{Level, Load, Problem, Sentence, Snapshot};
 use crate::differences::Differences;
 use crate::events::Events;
 use crate::history::History;
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::{Cluster, Line, Settings, Trouble, sentence, snapshot};
 pub use node::ANSWER_MAX;
 use roster::Roster;
@@ -109,7 +109,7 @@ impl Watcher {
     }
 
     /// A picture with a layout. Only a call that wakes the watcher has to wait for it.
-    pub async fn picture(&self) -> Result<Picture, Problem> {
+    pub async fn picture(&self) -> Result<ClusterView, Problem> {
         self.want();
         let until = Instant::now() + FIRST_LOOK_MAX;
         loop {
@@ -179,8 +179,8 @@ impl Watcher {
         state.events.note(&picture, &state.differences);
     }
 
-    fn picture_of(&self, state: &State) -> Picture {
-        Picture { default_quorums: self.settings.quorums, ..state.roster.picture(now_ms()) }
+    fn picture_of(&self, state: &State) -> ClusterView {
+        ClusterView { default_quorums: self.settings.quorums, ..state.roster.picture(now_ms()) }
     }
 
     fn want(&self) {

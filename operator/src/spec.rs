@@ -102,9 +102,9 @@ pub const KIND: &str = "KVCluster";
     x_kube(validation = Rule::new("!self.unsafeLeadership || (self.mode == 'Leader' && self.allowFaults)")
         .message("unsafeLeadership needs mode: Leader and allowFaults: true, because such a cluster can lose writes")
         .field_path(".unsafeLeadership")),
-    x_kube(validation = security::no_leap("oldSelf", "self")
+    x_kube(validation = security::no_direct_mode_change("oldSelf", "self")
         .message("security.mode cannot go to Required at once, because clients without a token would be cut off. Set it to Optional first.")),
-    x_kube(validation = security::no_leap("self", "oldSelf")
+    x_kube(validation = security::no_direct_mode_change("self", "oldSelf")
         .message("security.mode is Required, and this change would open the cluster. Keep spec.security, or set its mode to Optional first.")),
     x_kube(validation = Rule::new("self.readQuorum <= self.replicationFactor")
         .message("readQuorum must be at most replicationFactor").field_path(".readQuorum")),

@@ -6,14 +6,14 @@ use driftkv_admin::view::{self, Node};
 
 use crate::Line;
 use crate::api::{BucketSizes, Problem};
-use crate::picture::{Picture, WatchedNode};
+use crate::picture::{ClusterView, WatchedNode};
 use crate::watch::Watcher;
 
 /// How many buckets the page lists.
 const SHOWN_MAX: u32 = 100;
 
 /// Asks the members that answer.
-pub async fn count(watcher: &Watcher, picture: Picture) -> Result<BucketSizes, Problem> {
+pub async fn count(watcher: &Watcher, picture: ClusterView) -> Result<BucketSizes, Problem> {
     let layout = picture.layout.as_ref().ok_or_else(Problem::no_layout)?;
     let command = watcher.cluster.command(Line::Cluster("buckets"));
     let member = |node: &WatchedNode| {

@@ -7,16 +7,16 @@ use driftkv_user_io::shell::quoted;
 use super::check_faults_are_allowed;
 use crate::api::{Applied, Disturbance, Fault, Heal, Healed, Preview, Problem};
 use crate::phrases::{count, list};
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::sentence::HEAL;
 use crate::watch::Watcher;
 use crate::{Line, plans};
 
-pub fn preview(watcher: &Watcher, picture: &Picture, wish: &Disturbance) -> Result<Preview, Problem> {
+pub fn preview(watcher: &Watcher, picture: &ClusterView, wish: &Disturbance) -> Result<Preview, Problem> {
     Ok(previewed(watcher, picture, &plan(picture, wish)?))
 }
 
-pub async fn apply(watcher: &Watcher, picture: Picture, wish: Disturbance) -> Result<Applied, Problem> {
+pub async fn apply(watcher: &Watcher, picture: ClusterView, wish: Disturbance) -> Result<Applied, Problem> {
     let plan = plan(&picture, &wish)?;
     let Preview { text, command, quorum_loss, .. } = previewed(watcher, &picture, &plan);
     if let Some(why) = quorum_loss.filter(|_| !plan.allow_quorum_loss) {
@@ -28,7 +28,7 @@ pub async fn apply(watcher: &Watcher, picture: Picture, wish: Disturbance) -> Re
     Ok(Applied { id: plan.id, text, command })
 }
 
-pub async fn heal(watcher: &Watcher, picture: Picture, Heal { id }: Heal) -> Result<Healed, Problem> {
+pub async fn heal(watcher: &Watcher, picture: ClusterView, Heal { id }: Heal) -> Result<Healed, Problem> {
     let id = id.unwrap_or_default();
     let words = if id.is_empty() { HEAL.to_owned() } else { format!("{HEAL} {}", quoted(&id)) };
     let command = watcher.cluster.command(Line::Cluster(&words));
@@ -38,7 +38,7 @@ pub async fn heal(watcher: &Watcher, picture: Picture, Heal { id }: Heal) -> Res
 }
 
 /// A plan with a new id, which names only members and which nodes can read.
-fn plan(picture: &Picture, wish: &Disturbance) -> Result<Experiment, Problem> {
+fn plan(picture: &ClusterView, wish: &Disturbance) -> Result<Experiment, Problem> {
     check_faults_are_allowed(picture)?;
     let for_ms = u64::from(wish.seconds) * 1_000;
     if !(1..=EXPERIMENT_MS_MAX).contains(&for_ms) {
@@ -73,14 +73,14 @@ fn fault(wish: &Fault, for_ms: u64) -> Result<faults::Fault, Problem> {
     })
 }
 
-fn previewed(watcher: &Watcher, picture: &Picture, plan: &Experiment) -> Preview {
+fn previewed(watcher: &Watcher, picture: &ClusterView, plan: &Experiment) -> Preview {
     let (disturbed, quorum_loss) = harm(picture, plan);
     let command = watcher.cluster.command(Line::Apply(&plans::text(plan)));
     Preview { text: plans::describe(plan, &picture.member_names()), command, disturbed, quorum_loss }
 }
 
 /// The nodes that are disturbed with this plan, and why that needs consent. The active plans count as nodes count them.
-fn harm(picture: &Picture, plan: &Experiment) -> (Vec<String>, Option<String>) {
+fn harm(picture: &ClusterView, plan: &Experiment) -> (Vec<String>, Option<String>) {
     let members = picture.member_names();
     if plan.disturbed(&members).is_empty() {
         return (Vec::new(), None);

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use super::bytes;
 use crate::Line;
 use crate::api::{Inspected, Placement, Problem, Subject};
-use crate::picture::{Picture, Poll, WatchedNode};
+use crate::picture::{ClusterView, Poll, WatchedNode};
 use crate::watch::{ANSWER_MAX, Watcher};
 
 /// How much later than the first node the others may answer.
@@ -35,7 +35,7 @@ impl Key {
         Ok(Key { bucket: if bucket.is_empty() { BUCKET_DEFAULT.to_owned() } else { bucket }, key, is_map })
     }
 
-    pub fn place(&self, picture: &Picture) -> Option<ring::Place> {
+    pub fn place(&self, picture: &ClusterView) -> Option<ring::Place> {
         let position = if self.is_map { ring::map_position } else { ring::position };
         Some(ring::place_at(picture.layout.as_ref()?, position(&self.bucket, &self.key)))
     }
@@ -58,7 +58,7 @@ pub fn operand(bytes: &[u8], flag: &str) -> (String, String) {
     }
 }
 
-pub fn place(picture: &Picture, subject: Subject) -> Result<Placement, Problem> {
+pub fn place(picture: &ClusterView, subject: Subject) -> Result<Placement, Problem> {
     let place = Key::new(subject)?.place(picture).ok_or_else(Problem::no_layout)?;
     let names = |members: Vec<Member>| members.into_iter().map(|member| member.name).collect();
     Ok(Placement {
@@ -70,7 +70,7 @@ pub fn place(picture: &Picture, subject: Subject) -> Result<Placement, Problem> 
 }
 
 /// Asks the owners, the nearest fallbacks, and every member that keeps hints.
-pub async fn inspect(watcher: &Watcher, picture: Picture, subject: Subject) -> Result<Inspected, Problem> {
+pub async fn inspect(watcher: &Watcher, picture: ClusterView, subject: Subject) -> Result<Inspected, Problem> {
     let (key, layout) = (Key::new(subject)?, picture.layout.as_ref().ok_or_else(Problem::no_layout)?);
     let (operand, flags) = key.words();
     let words = format!("inspect {operand}{flags}{}", if key.is_map { " --map" } else { "" });
@@ -87,7 +87,7 @@ pub async fn inspect(watcher: &Watcher, picture: Picture, subject: Subject) -> R
 }
 
 /// Asks all at the same time, except those that are known to be silent.
-async fn ask(picture: &Picture, members: Vec<&Member>, request: &InspectRequest) -> Vec<Reply> {
+async fn ask(picture: &ClusterView, members: Vec<&Member>, request: &InspectRequest) -> Vec<Reply> {
     let (mut replies, mut tasks) = (Vec::new(), JoinSet::new());
     for (index, member) in members.into_iter().enumerate() {
         let name = member.name.clone();

@@ -15,7 +15,7 @@ use tokio::time::{Instant, interval};
 use super::check_faults_are_allowed;
 use crate::Line;
 use crate::api::{Level, Load, LoadOrder, LoadPreview, Nothing, Problem};
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::watch::Watcher;
 use ledger::{KEYS, Ledger};
 
@@ -64,7 +64,7 @@ pub fn preview(watcher: &Watcher, order: &LoadOrder) -> Result<LoadPreview, Prob
 }
 
 impl Loads {
-    pub fn start(&self, watcher: &Arc<Watcher>, picture: &Picture, order: &LoadOrder) -> Result<Load, Problem> {
+    pub fn start(&self, watcher: &Arc<Watcher>, picture: &ClusterView, order: &LoadOrder) -> Result<Load, Problem> {
         check_faults_are_allowed(picture)?;
         let LoadPreview { command } = preview(watcher, order)?;
         let quorums = [order.r, order.w].map(|count| count.unwrap_or(0));

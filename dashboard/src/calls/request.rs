@@ -13,7 +13,7 @@ use super::bytes;
 use super::key::{Key, operand};
 use crate::Line;
 use crate::api::{Answer, Intent, Op, Participant, Problem, ReadMode, Request, Subject};
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::watch::Watcher;
 
 /// A page cannot show more than this.
@@ -32,7 +32,7 @@ struct Order {
     has_context: bool,
 }
 
-pub async fn send(watcher: &Watcher, picture: Picture, request: Request) -> Result<Answer, Problem> {
+pub async fn send(watcher: &Watcher, picture: ClusterView, request: Request) -> Result<Answer, Problem> {
     let node =
         picture.node(&request.node).ok_or_else(|| Problem::invalid(format!("There is no node {}.", request.node)))?;
     let order = Order::new(request)?;

@@ -7,7 +7,7 @@ use driftkv_admin::AdminEndpoint;
 use driftkv_proto::faults::Experiment;
 use driftkv_proto::v1::{ActiveExperiment, FaultStatus, Layout, Member, Mode, PeerStatus, StatusReply};
 
-use super::{Dated, Picture, Poll, WatchedNode};
+use super::{ClusterView, Dated, Poll, WatchedNode};
 use crate::{Cluster, Endpoint, Line, Settings, Trouble, Work};
 
 /// Nodes `n0`, `n1` and so on, with N=3, R=2 and W=2. Partition p belongs to the nodes from p on.
@@ -61,7 +61,7 @@ impl Scene {
     }
 
     /// The picture of the next second.
-    pub fn next(&mut self) -> Picture {
+    pub fn next(&mut self) -> ClusterView {
         self.now_ms += 1_000;
         let experiment = |text: &&str| ActiveExperiment {
             id: Experiment::parse(text).unwrap().id,
@@ -82,7 +82,7 @@ impl Scene {
             ..WatchedNode::default()
         };
         let watched_nodes = self.statuses.iter().enumerate().map(watched_node).collect();
-        Picture::new(self.now_ms, Some(Arc::new(self.layout.clone())), watched_nodes)
+        ClusterView::new(self.now_ms, Some(Arc::new(self.layout.clone())), watched_nodes)
     }
 }
 

@@ -1,6 +1,6 @@
 use driftkv_proto::v1::{DiskStatus, HintStatus, Mode, StoreStatus};
 
-use super::{HEAL, Level, Picture, of};
+use super::{ClusterView, HEAL, Level, of};
 use crate::picture::Poll;
 use crate::picture::scene::Scene;
 
@@ -27,7 +27,7 @@ fn all_is_well_only_once_every_member_has_answered() {
     let mut picture = scene.next();
     picture.nodes[3].poll = Poll::Awaited;
     assert_eq!(of(&picture, 0).level, Level::Busy);
-    assert_eq!(of(&Picture::default(), 0).level, Level::Busy);
+    assert_eq!(of(&ClusterView::default(), 0).level, Level::Busy);
     scene.statuses.pop();
     says(&mut scene, Level::Warning, "n4 does not answer, but every key still has a quorum.");
 }

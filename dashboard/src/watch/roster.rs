@@ -9,7 +9,7 @@ use driftkv_client::{Client, Connector};
 use driftkv_proto::v1::{Layout, Member, StatusReply};
 
 use crate::Endpoint;
-use crate::picture::{Picture, Poll, WatchedNode};
+use crate::picture::{ClusterView, Poll, WatchedNode};
 
 #[derive(Default)]
 pub struct Roster {
@@ -23,8 +23,8 @@ pub struct Roster {
 }
 
 impl Roster {
-    pub fn picture(&self, now_ms: u64) -> Picture {
-        Picture::new(now_ms, self.layout.clone(), self.watched_nodes.values().cloned().collect())
+    pub fn picture(&self, now_ms: u64) -> ClusterView {
+        ClusterView::new(now_ms, self.layout.clone(), self.watched_nodes.values().cloned().collect())
     }
 
     /// The clients of the members.

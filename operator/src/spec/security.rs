@@ -132,7 +132,7 @@ impl UserSpec {
 
 /// The rule that one spec must have security if the other has the mode `Required`.
 #[cfg(feature = "crd")]
-pub(super) fn no_leap(unsecured: &str, secured: &str) -> kube::core::Rule {
+pub(super) fn no_direct_mode_change(unsecured: &str, secured: &str) -> kube::core::Rule {
     let has_security = format!("has({unsecured}.security) && {unsecured}.security.mode != 'Disabled'");
     let rule = format!("({has_security}) || !has({secured}.security) || {secured}.security.mode != 'Required'");
     kube::core::Rule::new(rule).field_path(".security")
