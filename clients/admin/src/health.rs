@@ -11,7 +11,7 @@ use driftkv_proto::v1::{DigestsReply, DiskStatus, HintStatus, IndexStatus, Layou
 use crate::{Error, NodeState, Refusal, view};
 
 /// A renewal is overdue when the certificate ends this soon.
-const RENEWAL_OVERDUE_MS: u64 = 60 * 86_400_000;
+pub const RENEWAL_OVERDUE_MS: u64 = 60 * 86_400_000;
 
 /// Something in the status of one node that deserves a look.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -38,11 +38,8 @@ pub enum Finding<'a> {
 
 /// All findings about one node. A healthy node has none.
 pub fn findings(status: &StatusReply) -> impl Iterator<Item = Finding<'_>> {
-    let index = match status.index {
-        Some(index) if index.is_full => Some(Finding::IndexFull(index)),
-        Some(index) if index.bytes > index.bytes_max / 4 * 3 => Some(Finding::IndexNearlyFull(index)),
-        _ => None,
-    };
+    let index = tight_index(status)
+        .map(|index| if index.is_full { Finding::IndexFull(index) } else { Finding::IndexNearlyFull(index) });
     let problem = status.security.as_ref().map(|security| security.problem.as_str());
     let own = [
         status.disk.as_ref().filter(|disk| disk.is_full).map(Finding::DiskFull),
@@ -115,6 +112,11 @@ pub fn unanswered<T>(answer: &Result<T, Error>) -> &'static str {
 /// Whether a node has a reason to talk to nobody. What it says about peers and hints then means nothing.
 pub fn is_apart(status: &StatusReply) -> bool {
     matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring | NodeState::Displaced)
+}
+
+/// The index of a node, if it takes more than three quarters of its limit.
+pub fn tight_index(status: &StatusReply) -> Option<IndexStatus> {
+    status.index.filter(|index| index.is_full || index.bytes > index.bytes_max / 4 * 3)
 }
 
 /// Whether a node belongs to another cluster than the one with this id.

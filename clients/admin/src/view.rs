@@ -114,7 +114,7 @@ impl View {
     }
 
     /// How many nodes can join at once. The members that serve must remain a majority.
-    pub fn joiners_max(&self) -> usize {
+    pub fn room(&self) -> usize {
         membership::joiners_max(&self.layout, self.serving().count()).max(1)
     }
 

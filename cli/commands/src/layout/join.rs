@@ -48,8 +48,8 @@ pub async fn add(args: &AddArgs, connector: &Connector, mut view: View) -> Resul
         settings::check(&view, status, args.allow_other_settings)?;
         request.newcomers.push(Remote::of(at, status)?.member(stand_in()));
     }
-    if nodes.len() > view.joiners_max() && view.has_majority() {
-        let joiners_max = count(view.joiners_max() as u64, "node");
+    if nodes.len() > view.room() && view.has_majority() {
+        let joiners_max = count(view.room() as u64, "node");
         return Err(Failure::usage(format!(
             "only {joiners_max} can join at once, so that those that serve stay a majority"
         ))

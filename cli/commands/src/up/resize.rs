@@ -65,7 +65,7 @@ async fn turn(plan: &Plan) -> Result<Option<String>, Failure> {
     let mut request = EditLayoutRequest { edits, ..EditLayoutRequest::default() };
     let absent: Vec<&NodePlan> =
         changes.missing.iter().filter_map(|ordinal| plan.nodes.get(*ordinal as usize)).collect();
-    for node in absent.iter().take(view.joiners_max()) {
+    for node in absent.iter().take(view.room()) {
         if let Some(found) = view.outsiders().find(|(_, status)| status.name == node.name) {
             join::check(&view.layout, &found.1)?;
             request.newcomers.push(node.member(join::emptied(&view.layout, found).await?));
