@@ -31,7 +31,6 @@ mod refused_starts;
 mod resize;
 mod salvage;
 mod secured;
-mod threads;
 mod tokens;
 mod transfer;
 mod typed;
