@@ -168,7 +168,7 @@ impl ClusterView {
         self.members().filter_map(port).collect()
     }
 
-    /// The statuses of the nodes that answer, and have no reason to talk to nobody.
+    /// The statuses of the nodes that answer, and are in service.
     pub fn answers(&self) -> impl Iterator<Item = &StatusReply> {
         self.nodes.iter().filter_map(WatchedNode::answer).filter(|status| !is_apart(status))
     }

@@ -30,7 +30,7 @@ use crate::shared::{Shared, lock};
 use crate::summary::Summary;
 use crate::{Change, Error, OnDamage, Options};
 
-/// The most that places can describe.
+/// The most that an entry of the index can address.
 const FRAME_BYTES_MAX: u64 = (2 << 30) - (1 << 20);
 
 /// What one sync made durable.

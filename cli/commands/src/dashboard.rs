@@ -3,7 +3,7 @@
 //! Invariants: the address has the secret, so it is never written to a file that others can read. Nodes that do not
 //! answer never end the command. Nothing here can stop `up` from running its nodes.
 //! Not here: the server and its page (`driftkv_dashboard`), the nodes and faults of this program
-//! (`dashboard/direct.rs`) and of the plugin (`kubectl/dashboard.rs`).
+//! (`dashboard/direct.rs`) and of the plugin (`operator/kubectl`).
 
 mod direct;
 

@@ -109,7 +109,7 @@ pub fn unanswered<T>(answer: &Result<T, Error>) -> &'static str {
     }
 }
 
-/// Whether a node has a reason to talk to nobody. What it says about peers and hints then means nothing.
+/// Whether a node is out of service on purpose. What it says about peers and hints then means nothing.
 pub fn is_apart(status: &StatusReply) -> bool {
     matches!(status.state(), NodeState::Retiring | NodeState::Retired | NodeState::Restoring | NodeState::Displaced)
 }
