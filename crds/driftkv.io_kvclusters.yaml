@@ -929,8 +929,8 @@ spec:
               rule: "!has(self.buckets) || self.buckets.all(bucket, size(bytes(bucket.name)) <= self.limits.keyBytesMax)"
             - fieldPath: .buckets
               message: >-
-                a bucket can only have a defaultTtl if mode is Leader, because the leader
-                orders all writes and asks a majority
+                a bucket can only have a defaultTtl and quotas if mode is Leader, because the
+                leader orders all writes and asks a majority
               rule: "!has(self.buckets) || self.buckets.all(bucket, self.mode != 'Leader' || !(has(bucket.conflicts) || has(bucket.readQuorum) || has(bucket.writeQuorum)))"
           status:
             default: {}
@@ -940,7 +940,7 @@ spec:
               caGeneration:
                 description: |-
                   The generation of the cluster's CA. A higher `spec.security.caGeneration` replaces it.
-                  It is absent while the cluster is open.
+                  It is absent while the cluster is unsecured.
                 minimum: 0
                 nullable: true
                 type: integer
