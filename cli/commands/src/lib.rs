@@ -8,7 +8,7 @@
 //! - `up/`: runs a manifest as local processes
 //! - `secure/`: keeps the credentials of a secured cluster in a directory
 
-#[allow(missing_docs, reason = "clap would print a comment on these types as help")]
+#[allow(missing_docs, rustdoc::broken_intra_doc_links, reason = "clap prints these comments as help")]
 pub mod args;
 mod backup;
 mod bootstrap;
