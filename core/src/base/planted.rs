@@ -320,6 +320,8 @@ pub enum Bug {
     BusyMapRemoved,
     /// Requests wait until the node that has paused their map lets them go on.
     PauseNeverExpires,
+    /// A map that is only read is left to the round for idle keys.
+    ReadMapNeverPaused,
 }
 
 #[cfg(feature = "planted")]

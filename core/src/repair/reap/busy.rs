@@ -25,14 +25,24 @@ pub(super) struct BusyMaps {
 struct Watch {
     /// What the map knew when the watch began.
     old: Context,
-    written_at: Time,
+    /// `None` if it has not been written since it was found idle.
+    written_at: Option<Time>,
     failures: u32,
+}
+
+/// A map whose turn has come.
+pub(super) struct Due {
+    /// What it knew when its watch began.
+    pub(super) old: Context,
+    /// Whether it has just been found idle. The round for idle keys is then tried first, because it needs no pause.
+    /// Reads can defeat that round, so the map is due once more.
+    pub(super) has_become_idle: bool,
 }
 
 impl BusyMaps {
     /// Notes that a map has changed. Returns whether it is watched.
     pub(super) fn touch(&mut self, key: &Key, age: Time) -> bool {
-        self.watches.get_mut(key).map(|watch| watch.written_at = age).is_some()
+        self.watches.get_mut(key).map(|watch| watch.written_at = Some(age)).is_some()
     }
 
     /// Begins a watch. It lasts a little longer than the wait of an idle map, which needs no pause.
@@ -41,7 +51,7 @@ impl BusyMaps {
             // The key of a request would keep the buffer of its whole message alive.
             let key = Key::new(key.bucket().to_vec(), key.key().to_vec());
             self.due.insert((age.plus(reap_after_ms).plus(reap_after_ms / 8), key.clone()));
-            self.watches.insert(key, Watch { old: state.context(), written_at: age, failures: 0 });
+            self.watches.insert(key, Watch { old: state.context(), written_at: Some(age), failures: 0 });
         }
     }
 
@@ -49,10 +59,11 @@ impl BusyMaps {
         self.due.iter().take_while(move |(at, _)| *at <= age).map(|(_, key)| key)
     }
 
-    /// Takes out the first of those. Returns what it knew when its watch began, unless it has become idle.
-    pub(super) fn take_due(&mut self, age: Time, reap_after_ms: u64) -> Option<Context> {
-        let watch = self.watches.get(&self.due.pop_first()?.1)?;
-        (watch.written_at.until(age) < reap_after_ms).then(|| watch.old.clone())
+    /// Takes out the first of those.
+    pub(super) fn take_due(&mut self, age: Time, reap_after_ms: u64) -> Option<Due> {
+        let watch = self.watches.get_mut(&self.due.pop_first()?.1)?;
+        let has_become_idle = watch.written_at.take_if(|at| at.until(age) >= reap_after_ms).is_some();
+        Some(Due { old: watch.old.clone(), has_become_idle })
     }
 
     /// Ends the watch of a map that was taken out.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::busy::Due;
 use super::grant::is_partition_stable;
 use super::pause::PAUSE_MS;
 use super::{InUse, Reaping, offer_of, prefetch};
@@ -138,10 +139,15 @@ impl Reaping {
             return Ok(());
         }
         for key in keys {
-            if let Some(old) = self.busy.take_due(age, settings.reap_after_ms)
+            if let Some(Due { old, has_become_idle }) = self.busy.take_due(age, settings.reap_after_ms)
+                && !(has_become_idle && planted(Bug::ReadMapNeverPaused))
                 && is_partition_stable(shared, &key)
                 && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
             {
+                if has_become_idle {
+                    self.busy.put_back(key, age, self.backlog.again_ms(), false);
+                    continue;
+                }
                 self.compaction = Some(MapCompaction::new(shared, key, old));
                 break;
             }

@@ -149,10 +149,15 @@ impl Stage {
         self.get(node, Get { key: key.clone(), mode, max_age_ms: 0, r, timeout_ms: 0 })
     }
 
-    /// Sends any read, and waits for its answer.
-    pub fn get(&mut self, node: usize, get: Get) -> Option<Result<Reply, Failure>> {
+    /// Sends any read, and does not wait.
+    pub fn post_get(&mut self, node: usize, get: Get) {
         self.token += 1;
         self.world.ask(node, self.token, Request::Get(get));
+    }
+
+    /// Sends any read, and waits for its answer.
+    pub fn get(&mut self, node: usize, get: Get) -> Option<Result<Reply, Failure>> {
+        self.post_get(node, get);
         self.answer()
     }
 

@@ -1,7 +1,7 @@
 //! Scripts with a map that is never idle.
 //! Source: docs/design.md, Busy maps.
 
-use driftkv_core::effect::Put;
+use driftkv_core::effect::{Get, Put, ReadMode};
 use driftkv_core::map::{Content, Edit};
 use driftkv_core::message::{Message, Reap};
 
@@ -9,30 +9,41 @@ use super::{Cut, Invariant, REAP_AFTER_MS, Stage, Wish, cut_off};
 use crate::world::is_node;
 
 const COUNTERS: usize = 20;
+const RESTARTS: usize = 3 * 8;
 
-/// In the end only one node writes, as at first.
-pub fn a_busy_map_goes_through_rollouts(stage: &mut Stage) {
-    let mut count = 0;
-    let mut increment = |stage: &mut Stage, node| {
-        let update = stage.edit((0..COUNTERS).map(|name| (name, Edit::Add(1))));
-        stage.write(node, &update);
-        count += 1;
-    };
-    increment(stage, 0);
+fn increment_all(stage: &mut Stage, node: usize, timeout_ms: u32) {
+    let update = stage.edit((0..COUNTERS).map(|name| (name, Edit::Add(1))));
+    stage.write(node, &Put { timeout_ms, ..update });
+}
+
+/// Increments all counters, and again after each restart. Returns the first size of the map.
+fn grow_by_rollouts(stage: &mut Stage) -> usize {
+    increment_all(stage, 0, 0);
     let first_bytes = stage.state(0).encode().len();
-    for node in (0..3).cycle().take(3 * 8) {
+    for node in (0..3).cycle().take(RESTARTS) {
         stage.world.stop(node);
         stage.world.start(node);
         stage.wait(100);
-        increment(stage, node);
+        increment_all(stage, node, 0);
     }
-    let until = stage.world.now.plus(3 * REAP_AFTER_MS);
-    while stage.world.now < until {
-        increment(stage, 0);
-        stage.wait(200);
-    }
+    first_bytes
+}
+
+fn expect_small(stage: &mut Stage, first_bytes: usize) {
     let is_small = (0..3).all(|node| stage.state(node).encode().len() <= 3 * first_bytes);
     stage.expect(Invariant::RecordsStaySmall, is_small, "the map has at most three times its first size");
+}
+
+/// In the end only one node writes, as at first.
+pub fn a_busy_map_goes_through_rollouts(stage: &mut Stage) {
+    let (first_bytes, mut count) = (grow_by_rollouts(stage), 1 + RESTARTS as i64);
+    let until = stage.world.now.plus(3 * REAP_AFTER_MS);
+    while stage.world.now < until {
+        increment_all(stage, 0, 0);
+        count += 1;
+        stage.wait(200);
+    }
+    expect_small(stage, first_bytes);
     let is_exact = stage.contents(1) == vec![Content::Count(count); COUNTERS];
     stage.expect(Invariant::CountedOnce, is_exact, "the counts are exact");
 }
@@ -49,7 +60,7 @@ pub fn only_retries_count_between_rollouts(stage: &mut Stage) {
     }
     stage.wait(3 * REAP_AFTER_MS);
     let is_small = (0..3).all(|node| stage.state(node).dots().count() == 1);
-    stage.expect(Invariant::RecordsStaySmall, is_small, "the counter is one tally");
+    stage.expect(Invariant::RecordsStaySmall, is_small, "the counter is one per-actor count");
     stage.expect(Invariant::CountedOnce, stage.contents(1) == [Content::Count(12)], "the count is exact");
 }
 
@@ -92,4 +103,17 @@ pub fn a_cut_interrupts_a_pause(stage: &mut Stage) {
         stage.write(node, &Put { timeout_ms, ..update });
     }
     stage.expect(Invariant::EveryRequestEnds, began.until(stage.world.now) < 1_000, "no update waits for a second");
+}
+
+/// Nobody writes any more, but a read is under way at every moment. So no round for idle keys succeeds.
+pub fn a_map_is_always_being_read(stage: &mut Stage) {
+    let first_bytes = grow_by_rollouts(stage);
+    stage.world.lag(2, 60, |message| matches!(message, Message::FetchReply(_)));
+    let get = Get { key: stage.map.clone(), mode: ReadMode::Eventual, max_age_ms: 0, r: 3, timeout_ms: 3_000 };
+    let until = stage.world.now.plus(3 * REAP_AFTER_MS);
+    while stage.world.now < until {
+        stage.post_get(2, get.clone());
+        stage.wait(30);
+    }
+    expect_small(stage, first_bytes);
 }
