@@ -39,6 +39,15 @@ pub(super) struct Due {
     pub(super) has_become_idle: bool,
 }
 
+/// How an attempt to compact a map has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    Succeeded,
+    /// It did not take place, or a member was in the way. That says nothing about the next attempt.
+    Postponed,
+    Failed,
+}
+
 impl BusyMaps {
     /// Notes that a map has changed. Returns whether it is watched.
     pub(super) fn touch(&mut self, key: &Key, age: Time) -> bool {
@@ -73,11 +82,33 @@ impl BusyMaps {
 
     /// Lets such a map be due again. A round that fails ends per-actor counts and so makes the map larger. Where rounds
     /// always fail, they must therefore become rare.
-    pub(super) fn put_back(&mut self, key: Key, age: Time, again_ms: u64, has_failed: bool) {
+    pub(super) fn put_back(&mut self, key: Key, age: Time, again_ms: u64, attempt: Attempt) {
         if let Some(watch) = self.watches.get_mut(&key) {
-            let wait_ms = if has_failed { again_ms << watch.failures } else { again_ms };
-            watch.failures = if has_failed { DOUBLINGS_MAX.min(watch.failures + 1) } else { 0 };
+            let (wait_ms, failures) = match attempt {
+                Attempt::Succeeded => (again_ms, 0),
+                Attempt::Postponed => (again_ms, watch.failures),
+                Attempt::Failed => (again_ms << watch.failures, DOUBLINGS_MAX.min(watch.failures + 1)),
+            };
+            watch.failures = failures;
             self.due.insert((age.plus(wait_ms), key));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_success_ends_the_doubling_of_waits() {
+        let (mut maps, key) = (BusyMaps::default(), Key::map("b", "k"));
+        maps.watch(&key, &State::default(), Time(0), 0);
+        let (failed, postponed, succeeded) = (Attempt::Failed, Attempt::Postponed, Attempt::Succeeded);
+        let waits = [failed, failed, postponed, failed, succeeded, failed].map(|attempt| {
+            maps.take_due(Time(0), 0);
+            maps.put_back(key.clone(), Time(0), 10, attempt);
+            maps.due.first().map(|(at, _)| at.0)
+        });
+        assert_eq!(waits, [10, 20, 10, 40, 10, 10].map(Some));
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::busy::Due;
+use super::busy::{Attempt, Due};
 use super::grant::is_partition_stable;
 use super::pause::PAUSE_MS;
 use super::{InUse, Reaping, offer_of, prefetch};
@@ -31,6 +31,9 @@ use crate::shared::outbox::Hold;
 const POLL_MS: u64 = 10;
 /// After this time the map is offered again, because a member may have been unable to grant it for a moment.
 const OFFER_AGAIN_MS: u64 = 250;
+/// No offer leaves in this last part of a pause. Its round would fail after some members have granted the map, and
+/// each grant makes a map larger until a round succeeds.
+const ROUND_MS: u64 = PAUSE_MS / 4;
 /// How many busy maps one tick looks at.
 const BUSY_LOOKS: usize = 16;
 /// A round leaves the writers of all owners behind, and fewer than so many more. That must not cause the next pause.
@@ -109,12 +112,14 @@ impl MapCompaction {
         let readers = shared.primaries(shared.partition_of(&self.key));
         let is_agreed = readers.iter().all(|reader| self.reports.get(reader) == Some(&own));
         let has_checkpoint = self.checkpoint.map(PauseReport::Idle) == Some(own);
+        let is_late = shared.now().plus(ROUND_MS) > self.until && !planted(Bug::LateOfferSent);
         match (has_checkpoint, self.offered_at) {
             (false, None) => Step::WriteCheckpoint,
             // A request that met one reader before its drop would give the forgotten writers back to the others.
             _ if !is_agreed => Step::Wait,
             (false, Some(_)) => Step::End { is_reaped: true },
-            (true, Some(at)) if at.until(shared.now()) < OFFER_AGAIN_MS => Step::Wait,
+            (true, Some(at)) if is_late || at.until(shared.now()) < OFFER_AGAIN_MS => Step::Wait,
+            (true, None) if is_late => Step::End { is_reaped: false },
             (true, _) => Step::Offer,
         }
     }
@@ -145,7 +150,7 @@ impl Reaping {
                 && load(store, &key)?.is_ok_and(|local| map::is_worth_a_pause(&local.record.state, &old, least))
             {
                 if has_become_idle {
-                    self.busy.put_back(key, age, self.backlog.again_ms(), false);
+                    self.busy.put_back(key, age, self.backlog.again_ms(), Attempt::Postponed);
                     continue;
                 }
                 self.compaction = Some(MapCompaction::new(shared, key, old));
@@ -182,10 +187,14 @@ impl Reaping {
                 if !is_reaped {
                     replica.shared.outbox.observe(Event::TidyingFailed);
                 }
-                // A member that has gone away says nothing about the next attempt.
-                let has_failed =
-                    !is_reaped && self.may_reap(replica.shared, replica.admission) && compaction.was_costly(now);
-                self.busy.put_back(key, self.backlog.age, self.backlog.again_ms(), has_failed);
+                let attempt = if is_reaped {
+                    Attempt::Succeeded
+                } else if self.may_reap(replica.shared, replica.admission) && compaction.was_costly(now) {
+                    Attempt::Failed
+                } else {
+                    Attempt::Postponed
+                };
+                self.busy.put_back(key, self.backlog.age, self.backlog.again_ms(), attempt);
                 return Ok(());
             }
         }

@@ -117,3 +117,19 @@ pub fn a_map_is_always_being_read(stage: &mut Stage) {
     }
     expect_small(stage, first_bytes);
 }
+
+/// The reports take so long that the round would begin within the pause, and end after it.
+pub fn a_pause_is_too_short_for_its_round(stage: &mut Stage) {
+    grow_by_rollouts(stage);
+    for node in 0..3 {
+        stage.world.lag(node, 340, |message| matches!(message, Message::Reap(Reap::Paused { .. })));
+        stage.world.lag(node, 200, |message| matches!(message, Message::Reap(Reap::Ask { .. })));
+    }
+    let counts = |stage: &Stage| stage.state(0).dots().filter(|(_, payload)| payload.value.is_some()).count();
+    let (before, until) = (counts(stage), stage.world.now.plus(2 * REAP_AFTER_MS));
+    while stage.world.now < until {
+        increment_all(stage, 0, 30_000);
+        stage.wait(30);
+    }
+    stage.expect(Invariant::RecordsStaySmall, counts(stage) <= before, "the attempts add no per-actor count");
+}
