@@ -320,6 +320,8 @@ pub enum Bug {
     BusyMapRemoved,
     /// Requests wait until the node that has paused their map lets them go on.
     PauseNeverExpires,
+    /// A pause leaves a request no time for its round trips.
+    PauseIgnoresRoundTrips,
     /// A busy map is offered although its pause is nearly over.
     LateOfferSent,
     /// A map that is only read is left to the round for idle keys.

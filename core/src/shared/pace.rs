@@ -14,6 +14,8 @@
 
 use crate::base::time::Time;
 
+/// An update is forwarded, reads, and is replicated.
+pub(crate) const ROUND_TRIPS_OF_UPDATE: u64 = 3;
 /// With fewer operations under way, nothing is refused, however slow they are.
 const BUSY_MIN: usize = 32;
 /// The window in which operations are counted. It takes two windows to tell a burst from slightly
@@ -32,12 +34,23 @@ pub(crate) struct Pace {
     /// The operations that end in a second; `None` if that is not known, because the last window
     /// was not busy.
     rate: Option<u64>,
+    /// About how long the slowest recent question to another node took.
+    round_trip_ms: u64,
 }
 
 impl Pace {
     /// An operation ended well.
     pub(crate) fn ended(&mut self) {
         self.ended += 1;
+    }
+
+    /// Another node has answered a question for a client after this time.
+    pub(crate) fn answered(&mut self, took_ms: u64) {
+        self.round_trip_ms = took_ms.max(self.round_trip_ms * 3 / 4);
+    }
+
+    pub(crate) fn round_trip_ms(&self) -> u64 {
+        self.round_trip_ms
     }
 
     /// Whether an operation would spend more than half of its time behind the `in_flight` others.

@@ -10,10 +10,11 @@ use crate::base::planted::{Bug, planted};
 use crate::base::time::Time;
 use crate::shared::Shared;
 use crate::shared::effect::Request;
+use crate::shared::pace::ROUND_TRIPS_OF_UPDATE;
 
 /// The longest pause.
 pub(super) const PAUSE_MS: u64 = 800;
-/// A request keeps the time of so many syncs for its own work.
+/// A request keeps the time of so many syncs, and of its round trips, for its own work.
 const SYNCS_RESERVED: u64 = 6;
 /// A pause ends before its requests have this size, which the driver limits too.
 const WAITING_BYTES_MAX: usize = 16 << 20;
@@ -67,12 +68,14 @@ impl Pauses {
         let is_crowded = self.waiting_count() >= shared.settings.in_flight_max as usize / 4;
         let Some(pause) = self.running.get_mut(request.key()) else { return Some((token, at, request)) };
         let timeout_ms = at.until(shared.deadline(at, request.timeout_ms()));
-        let patience_ms = (timeout_ms / 3).min(timeout_ms.saturating_sub(SYNCS_RESERVED * self.sync_ms));
+        let round_trip_ms = if planted(Bug::PauseIgnoresRoundTrips) { 0 } else { shared.pace.round_trip_ms() };
+        let work_ms = SYNCS_RESERVED * self.sync_ms + ROUND_TRIPS_OF_UPDATE * round_trip_ms;
+        let wait_ms = (timeout_ms / 3).min(timeout_ms.saturating_sub(work_ms));
         if let Request::Put(put) = &request {
             pause.bytes += put.bytes_added().unwrap_or(0);
         }
         let is_full = is_crowded || pause.bytes > WAITING_BYTES_MAX;
-        pause.until = if is_full { Time(0) } else { pause.until.min(at.plus(patience_ms)) };
+        pause.until = if is_full { Time(0) } else { pause.until.min(at.plus(wait_ms)) };
         pause.waiting.push((token, at, request));
         None
     }

@@ -33,6 +33,7 @@ use crate::shared::forwarded::{decode_forwarded_outcome, decode_forwarded_put, d
 use crate::shared::message::Message;
 use crate::shared::operation::Owner;
 use crate::shared::outbox::Hold;
+use crate::shared::pace::ROUND_TRIPS_OF_UPDATE;
 
 /// The requests that this node has forwarded, by operation.
 #[derive(Debug, Default)]
@@ -208,6 +209,7 @@ impl Node {
         }
         let Some(forward) = self.forwards.ops.remove(&op) else { return };
         self.shared.timers.remove(Owner::Forward.op(op));
+        self.shared.pace.answered(forward.sent.until(self.shared.now()) / ROUND_TRIPS_OF_UPDATE);
         let outcome = decode_forwarded_outcome(outcome).unwrap_or_else(|_| {
             self.shared.outbox.observe(Event::MalformedMessage(from));
             Err(lost(forward.needed, false))

@@ -326,7 +326,9 @@ impl Node {
             return Ok(());
         }
         if let Some(asked) = asked.filter(|_| !op.quorum.is_reached()) {
-            self.hedge.answered(asked.since.until(self.shared.now()));
+            let took_ms = asked.since.until(self.shared.now());
+            self.hedge.answered(took_ms);
+            self.shared.pace.answered(took_ms);
         }
         op.evidence.was_applied |= reply.was_applied;
         op.evidence.puts.extend(applied);

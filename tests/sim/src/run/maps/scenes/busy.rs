@@ -133,3 +133,13 @@ pub fn a_pause_is_too_short_for_its_round(stage: &mut Stage) {
     }
     stage.expect(Invariant::RecordsStaySmall, counts(stage) <= before, "the attempts add no per-actor count");
 }
+
+/// Each update needs most of its time for its two round trips.
+pub fn a_pause_meets_updates_on_slow_links(stage: &mut Stage) {
+    grow_by_rollouts(stage);
+    (0..3).for_each(|node| stage.world.lag(node, 40, |message| !matches!(message, Message::Swim(_))));
+    let until = stage.world.now.plus(2 * REAP_AFTER_MS);
+    while stage.world.now < until {
+        increment_all(stage, 0, 210);
+    }
+}
