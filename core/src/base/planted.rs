@@ -320,6 +320,8 @@ pub enum Bug {
     BusyMapRemoved,
     /// Requests wait until the node that has paused their map lets them go on.
     PauseNeverExpires,
+    /// A round ends although a member has gone back to a release that ignores checkpoints.
+    DropReachesOldRelease,
     /// A pause leaves a request no time for its round trips.
     PauseIgnoresRoundTrips,
     /// A busy map is offered although its pause is nearly over.

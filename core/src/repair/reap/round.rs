@@ -38,6 +38,8 @@ struct Round {
     /// For each key, whether all who have answered have granted it.
     granted: Vec<bool>,
     awaited: BTreeSet<Incarnation>,
+    /// Whether all members had this release when it began. Only then can a map with a checkpoint be granted.
+    was_upgraded: bool,
     questions: u32,
     ask_at: Time,
 }
@@ -111,6 +113,7 @@ impl Reaping {
             granted: vec![true; keys.len()],
             keys,
             awaited,
+            was_upgraded: replica.shared.is_upgraded(),
             questions: 0,
             ask_at: replica.shared.now(),
         });
@@ -137,6 +140,10 @@ impl Reaping {
     /// Once all members have answered, has the readers drop what all have granted.
     fn end_round(&mut self, replica: &mut Replica) -> Result<(), StoreError> {
         let Some(round) = self.rounds.open.take_if(|round| round.awaited.is_empty()) else { return Ok(()) };
+        // A reader that has gone back to release 0.3.0 since its grant would make something else of a checkpoint.
+        if round.was_upgraded && !replica.shared.is_upgraded() && !planted(Bug::DropReachesOldRelease) {
+            return Ok(());
+        }
         let keys = only(round.keys, round.granted);
         for member in replica.shared.other_members() {
             let theirs = read_by(replica.shared, member, &keys);

@@ -163,7 +163,7 @@ const DAMAGE: [(Bug, Invariant, Mode); 10] = [
 ];
 
 /// Those that random runs seldom meet, each with the scene that is written for it.
-const SCRIPTED: [(Bug, Invariant, &str); 45] = [
+const SCRIPTED: [(Bug, Invariant, &str); 46] = [
     (
         Bug::NewValuesReplacedUnread,
         Invariant::RetriesAreRecognised,
@@ -188,6 +188,7 @@ const SCRIPTED: [(Bug, Invariant, &str); 45] = [
     (Bug::FinalRetriesUnrecorded, Invariant::CountedOnce, "a_first_attempt_reaches_a_fallback_after_the_round"),
     (Bug::BusyMapRemoved, Invariant::RetriesAreRecognised, "a_busy_map_is_empty_for_a_moment"),
     (Bug::PauseNeverExpires, Invariant::EveryRequestEnds, "a_cut_interrupts_a_pause"),
+    (Bug::DropReachesOldRelease, Invariant::CountedOnce, "a_reader_is_downgraded_after_its_grant"),
     (Bug::PauseIgnoresRoundTrips, Invariant::EveryRequestEnds, "a_pause_meets_updates_on_slow_links"),
     (Bug::LateOfferSent, Invariant::RecordsStaySmall, "a_pause_is_too_short_for_its_round"),
     (Bug::ReadMapNeverPaused, Invariant::RecordsStaySmall, "a_map_is_always_being_read"),

@@ -23,7 +23,7 @@ mod order;
 use busy::{
     a_busy_map_goes_through_rollouts, a_busy_map_has_a_young_provisional, a_busy_map_is_empty_for_a_moment,
     a_cut_interrupts_a_pause, a_map_is_always_being_read, a_pause_is_too_short_for_its_round,
-    a_pause_meets_updates_on_slow_links, only_retries_count_between_rollouts,
+    a_pause_meets_updates_on_slow_links, a_reader_is_downgraded_after_its_grant, only_retries_count_between_rollouts,
 };
 use damage::{
     a_damaged_remove_meets_a_stale_owner, a_move_meets_a_damaged_record, a_stand_in_is_asked_for_a_damaged_owner,
@@ -91,6 +91,7 @@ scenes! {
     a_map_is_always_being_read: Usual,
     a_pause_is_too_short_for_its_round: Usual,
     a_pause_meets_updates_on_slow_links: Usual,
+    a_reader_is_downgraded_after_its_grant: Usual,
     only_retries_count_between_rollouts: Usual,
 }
 

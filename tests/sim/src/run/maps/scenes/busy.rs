@@ -1,6 +1,7 @@
 //! Scripts with a map that is never idle.
 //! Source: docs/design.md, Busy maps.
 
+use driftkv_core::chain::{LEVEL, MAP_LEVEL};
 use driftkv_core::effect::{Get, Put, ReadMode};
 use driftkv_core::map::{Content, Edit};
 use driftkv_core::message::{Message, Reap};
@@ -142,4 +143,23 @@ pub fn a_pause_meets_updates_on_slow_links(stage: &mut Stage) {
     while stage.world.now < until {
         increment_all(stage, 0, 210);
     }
+}
+
+/// The round stays open meanwhile, because the answer of another reader is lost.
+pub fn a_reader_is_downgraded_after_its_grant(stage: &mut Stage) {
+    grow_by_rollouts(stage);
+    stage.wait(REAP_AFTER_MS / 2);
+    increment_all(stage, 0, 0);
+    stage.world.lag(1, 100, |message| matches!(message, Message::Reap(Reap::Ask { .. })));
+    let has_checkpoint = |stage: &Stage| stage.state(1).dots().any(|(dot, _)| !is_node(dot.actor.incarnation));
+    stage.wait_until("the map has a checkpoint", has_checkpoint);
+    stage.wait(50);
+    stage.world.cut(1, 0, Cut::Silent);
+    stage.wait(150);
+    stage.world.restart_at_level(2, MAP_LEVEL);
+    stage.wait(100);
+    stage.world.heal();
+    stage.wait(500);
+    stage.expect(Invariant::CountedOnce, !stage.has_combined(2), "the earlier release gets no order to reap");
+    stage.world.restart_at_level(2, LEVEL);
 }
