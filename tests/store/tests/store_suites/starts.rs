@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use driftkv_harness::cluster::{Cluster, NodeProcess, Shape, eventually};
 use driftkv_harness::http::{Http, VERSIONS};
@@ -51,9 +50,8 @@ async fn a_node_that_opens_its_data_is_alive_and_not_ready_and_serves_afterwards
 async fn a_signal_ends_a_node_that_opens_its_data() {
     let mut cluster = Cluster::start(Shape::of(3)).await;
     start_slowly(&mut cluster.nodes[0]).await;
-    let asked = Instant::now();
+    // Nobody feeds the pipe, so a node that waited for its opening would never end.
     assert!(cluster.nodes[0].stop().success());
-    assert!(asked.elapsed() < Duration::from_secs(5), "{:?}", asked.elapsed());
 }
 
 #[tokio::test]

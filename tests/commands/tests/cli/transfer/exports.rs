@@ -91,5 +91,7 @@ fn what_one_node_has_replaces_no_larger_export(up: &Up) {
 fn an_export_gives_up_as_soon_as_a_get_if_nobody_listens() {
     let (address, began) = (format!("127.0.0.1:{}", free_base_port()), Instant::now());
     let outcome = driftkv(&["export", "--endpoint", &address]).ended(4).reports(&["Is the cluster up?"]);
-    assert!(began.elapsed() < Duration::from_secs(14) && !outcome.stderr.contains("--node"), "{}", outcome.stderr);
+    assert!(!outcome.stderr.contains("--node"), "{}", outcome.stderr);
+    // Only the time tells the 5 s of a get from the 15 s of a later page, which may end half a second early.
+    assert!(began.elapsed() < Duration::from_millis(14_400), "{:?}", began.elapsed());
 }

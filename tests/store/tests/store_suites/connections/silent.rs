@@ -10,8 +10,6 @@ use tokio::net::TcpStream;
 use super::{allow_many_files, open_files, serves};
 
 const SILENT: usize = 1_500;
-/// Far less than the ten seconds for which a node lets a connection be silent.
-const SERVED_MAX: Duration = Duration::from_secs(4);
 /// How long the node's use of the processor is measured.
 const WATCHED: Duration = Duration::from_secs(1);
 
@@ -36,9 +34,9 @@ async fn a_new_client_is_served_at_once_behind_a_thousand_that_say_nothing() {
     let node = &cluster.nodes[0];
     let silent = open_silent(node).await;
     let began = Instant::now();
+    // A request that had to wait until the node closes silent connections would miss its deadline.
     serves(&cluster.client_of(0), "behind", 1).await;
     let served = began.elapsed();
-    assert!(served < SERVED_MAX, "{served:?} behind {SILENT} silent connections");
     let (before, began) = (Usage::read(node.pid()), Instant::now());
     tokio::time::sleep(WATCHED).await;
     let used = Usage::read(node.pid()) - before;

@@ -1,12 +1,15 @@
 //! Tests the faults of nodes: pauses, crashes, slow and failing disks, and wrong clocks. Also tests
 //! which experiments are refused.
 
-use std::time::{Duration, Instant};
+use std::pin::pin;
+use std::time::Duration;
 
 use driftkv_harness::cluster::{Cluster, SOON, Shape, eventually};
-use driftkv_proto::error::from_status;
+use driftkv_proto::client::admin;
+use driftkv_proto::error::{KvError, from_status};
 use driftkv_proto::v1::kv_client::KvClient;
-use driftkv_proto::v1::{ErrorCode, Options, PutRequest};
+use driftkv_proto::v1::{ClearFaultsRequest, ErrorCode, Options, PutRequest};
+use tokio::time::{sleep, timeout};
 
 use super::{all_there_once, apply, begin, counters, experiment, expired, heal, inject, put_ms, three, w};
 
@@ -132,75 +135,66 @@ async fn wrong_clocks_lose_no_write() {
     println!("clock skew +30 s and -30 s: 40 of 40 acknowledged writes there");
 }
 
-/// The put waits for owners that are cut off. By the node's clock it may wait for 12 s.
-#[tokio::test]
-async fn a_clock_that_jumps_ahead_ends_what_waits_for_a_deadline() {
-    let cluster = three().await;
-    inject(&cluster, "cut", "20s", "{kind: partition, groups: [[n0], [n1, n2]]}").await;
+/// Sends a put to n0 that needs all three owners, and returns the error with which it ends.
+async fn failing_put(cluster: &Cluster, key: &'static str, timeout_ms: u32) -> KvError {
     let mut kv = KvClient::connect(format!("http://{}", cluster.nodes[0].client)).await.unwrap();
-    let options = Options { w: 3, timeout_ms: 12_000, ..Options::default() };
     let request = PutRequest {
         bucket: "b".to_owned(),
-        key: "k".into(),
+        key: key.into(),
         value: "x".into(),
-        options: Some(options),
+        options: Some(Options { w: 3, timeout_ms, ..Options::default() }),
         ..PutRequest::default()
     };
-    let began = Instant::now();
-    let put = tokio::spawn(async move { kv.put(request).await });
+    from_status(&kv.put(request).await.unwrap_err(), true)
+}
+
+async fn put_is_under_way(cluster: &Cluster) {
     eventually("the put is under way", async || {
         let status = cluster.nodes[0].status().await?;
         (status.operations_in_flight > 0).then_some(())
     })
     .await;
-    let jumped = began.elapsed();
-    inject(&cluster, "jump", "5s", "{kind: clock-skew, node: n0, by: 60s}").await;
-    let error = from_status(&put.await.unwrap().unwrap_err(), true);
-    let took = began.elapsed();
-    println!(
-        "clock skew +60 s after {:.2} s: a put that waits, with a timeout of 12 s, ended after {:.2} s",
-        jumped.as_secs_f64(),
-        took.as_secs_f64()
-    );
+}
+
+/// The put waits for owners that are cut off. Its timeout is twice as long as the test waits for it.
+#[tokio::test]
+async fn a_clock_that_jumps_ahead_ends_what_waits_for_a_deadline() {
+    let cluster = three().await;
+    begin(&cluster, "cut", "{kind: partition, groups: [[n0], [n1, n2]]}").await;
+    let jump = async {
+        put_is_under_way(&cluster).await;
+        begin(&cluster, "jump", "{kind: clock-skew, node: n0, by: 90s}").await;
+    };
+    let (error, ()) = tokio::join!(timeout(SOON, failing_put(&cluster, "k", 60_000)), jump);
+    let error = error.expect("the jump ends the put");
     assert_eq!(error.code, ErrorCode::DeadlineExceeded, "{error}");
-    assert!(took < Duration::from_secs(6), "{took:?}");
 }
 
 /// The put waits for answers that never come. Its timeout of 1 s runs out only when the experiment
-/// ends and the clock goes on. No message comes then to wake the node. The next put is answered in
-/// time.
+/// ends and the clock goes on. No message comes then to wake the node. The next put ends too.
 #[tokio::test]
 async fn a_clock_that_stands_still_ends_no_deadline_until_its_experiment_is_over() {
     let cluster = three().await;
-    inject(&cluster, "cut", "30s", "{kind: partition, groups: [[n0], [n1, n2]]}").await;
-    inject(&cluster, "still", "4s", "{kind: clock-skew, node: n0, by: -600s}").await;
-    let mut kv = KvClient::connect(format!("http://{}", cluster.nodes[0].client)).await.unwrap();
-    let mut took = Vec::new();
-    for key in ["still", "after"] {
-        let options = Options { w: 3, timeout_ms: 1_000, ..Options::default() };
-        let request = PutRequest {
-            bucket: "b".to_owned(),
-            key: key.into(),
-            value: "x".into(),
-            options: Some(options),
-            ..PutRequest::default()
-        };
-        let began = Instant::now();
-        let error = from_status(&kv.put(request).await.unwrap_err(), true);
-        // Once the clock runs again, n0 may know that the others are out of reach, and then it
-        // refuses without waiting for them.
-        let is_told =
-            error.code == ErrorCode::DeadlineExceeded || (key == "after" && error.code == ErrorCode::QuorumNotReached);
-        assert!(is_told, "{key}: {error}");
-        took.push(began.elapsed());
-        expired(&cluster, "still").await;
+    begin(&cluster, "cut", "{kind: partition, groups: [[n0], [n1, n2]]}").await;
+    begin(&cluster, "still", "{kind: clock-skew, node: n0, by: -600s}").await;
+    let mut put = pin!(failing_put(&cluster, "still", 1_000));
+    let overdue = async {
+        put_is_under_way(&cluster).await;
+        sleep(Duration::from_secs(3)).await;
+    };
+    tokio::select! {
+        biased;
+        error = &mut put => panic!("the put ended while the clock stood still: {error}"),
+        () = overdue => {}
     }
-    println!(
-        "clock skew -600 s for 4 s: a put with a timeout of 1 s ended after {:.2?}, the next one after {:.2?}",
-        took[0], took[1]
-    );
-    assert!(took[0] > Duration::from_secs(3) && took[0] < Duration::from_secs(10), "{took:?}");
-    assert!(took[1] < Duration::from_secs(3), "{took:?}");
+    // The cut stays, so only its deadline can end the put.
+    let mut node = admin(&cluster.nodes[0].admin.to_string()).unwrap();
+    node.clear_faults(ClearFaultsRequest { id: "still".to_owned() }).await.unwrap();
+    let error = timeout(SOON, put).await.expect("the put ends when the clock goes on");
+    assert_eq!(error.code, ErrorCode::DeadlineExceeded, "{error}");
+    // By now n0 may know that the others are out of reach, and then it refuses without waiting for them.
+    let error = timeout(SOON, failing_put(&cluster, "after", 1_000)).await.expect("the clock runs again");
+    assert!(matches!(error.code, ErrorCode::DeadlineExceeded | ErrorCode::QuorumNotReached), "{error}");
 }
 
 #[tokio::test]
