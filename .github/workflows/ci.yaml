@@ -32,6 +32,17 @@ jobs:
     - run: make test
       env: {REQUIRE_ALL: "1"}
 
+  rolling:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+    # The upgrade begins at an earlier commit, which the test builds.
+    - uses: actions/checkout@v6
+      with: {fetch-depth: 0, persist-credentials: false}
+    - uses: ./.github/actions/setup
+    - run: make test T=rolling
+      env: {REQUIRE_ALL: "1"}
+
   test-clients:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
