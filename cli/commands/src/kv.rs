@@ -3,31 +3,22 @@
 //! it does.
 //! Not here: how results look (`show`).
 
-use std::ffi::OsStr;
 use std::io::IsTerminal;
-use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use bytes::Bytes;
 use driftkv_client::{Client, GetOptions, PutOptions};
-use driftkv_proto::FRAME_BYTES_MAX;
 use driftkv_proto::error::KvError;
 use driftkv_proto::v1::{Intent, ReadMode};
 
 use crate::args::{DeleteArgs, DeleteIntent, GetArgs, KeyArgs, Output, PutArgs, PutIntent, WriteArgs};
-use crate::context::{announce, is_stdin};
+use crate::context::is_stdin;
 use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::key::Key;
 use crate::maps::other;
 use crate::signals::{Signals, end_with};
-use crate::{context, input, program, show, style, token, transfer};
-
-/// The most bytes that are read for a value. It is more than any cluster takes, so that the cluster
-/// itself refuses most values that are too large, and names its own limit.
-const VALUE_BYTES_READ: usize = FRAME_BYTES_MAX / 2;
-const VALUE_LIMIT: &str =
-    "A cluster takes values of up to `limits.valueBytesMax` in its manifest, which is 1048576 bytes by default.";
+use crate::{context, program, show, style, token, transfer, value};
 
 /// `driftkv get`.
 pub async fn get(args: &GetArgs, endpoints: &Endpoints) -> Result<(), Failure> {
@@ -174,26 +165,15 @@ pub fn how_to_repeat(options: &PutOptions) -> String {
 }
 
 fn read_value(args: &PutArgs) -> Result<Bytes, Failure> {
-    value(args.value.as_deref(), args.file.as_deref())
-}
-
-/// The value that is a word of the command line, or comes from a file or from stdin.
-pub fn value(word: Option<&OsStr>, file: Option<&Path>) -> Result<Bytes, Failure> {
-    let file = match file {
-        Some(file) => file,
-        None if is_stdin(word) => Path::new(input::STDIN),
-        None => return Ok(Bytes::copy_from_slice(word.unwrap_or_default().as_bytes())),
-    };
-    announce(file, "value");
-    let is_about_size = |failure: &Failure| failure.message.contains(&VALUE_BYTES_READ.to_string());
-    let read = input::bytes(file, VALUE_BYTES_READ);
-    read.map(Bytes::from).map_err(|failure| if is_about_size(&failure) { failure.hint(VALUE_LIMIT) } else { failure })
+    value::read(args.value.as_deref(), args.file.as_deref())
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{OsStrExt, options, read_value, write_failure};
+    use std::os::unix::ffi::OsStrExt;
+
+    use super::{options, read_value, write_failure};
     use crate::args::{Command, PutArgs};
     use clap::Parser;
     use driftkv_proto::error::KvError;

@@ -45,6 +45,7 @@ pub mod style;
 pub mod token;
 pub mod transfer;
 pub mod up;
+mod value;
 
 use args::Command;
 use endpoints::Endpoints;

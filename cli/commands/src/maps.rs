@@ -24,7 +24,7 @@ use tonic::Code;
 use crate::args::maps::{CounterCommand, Increment, MapCommand, MapsCommand, Name, Names, SetCommand};
 use crate::endpoints::Endpoints;
 use crate::error::Failure;
-use crate::{kv, style, token};
+use crate::{style, token, value};
 use part::Part;
 use update::{Edit, Purpose};
 
@@ -45,7 +45,7 @@ pub async fn run<C: clap::Args>(command: &MapsCommand<C>, endpoints: &Endpoints)
             (update, Edit { changes, ttl: life.ttl, purpose: Purpose::Other("added") })
         }
         Map(MapCommand::Put { update, name, value, file, life, .. }) => {
-            let changes = MapUpdate::new().put(name.bytes()?, kv::value(value.as_deref(), file.as_deref())?);
+            let changes = MapUpdate::new().put(name.bytes()?, value::read(value.as_deref(), file.as_deref())?);
             (update, Edit { changes, ttl: life.ttl, purpose: Purpose::Other("written") })
         }
         Set(SetCommand::Remove { update, members: names, .. }) | Map(MapCommand::Remove { update, names, .. }) => {
