@@ -1,11 +1,11 @@
-//! `driftkv dashboard`, and the dashboard beside the nodes of `driftkv up`: starts the server, and says where it is.
+//! `driftkv dashboard` starts the server, and says where it is. `up/dashboard.rs` does so beside the nodes of `up`.
 //!
 //! Invariants: the address has the secret, so it is never written to a file that others can read. Nodes that do not
-//! answer never end the command. Nothing here can stop `up` from running its nodes.
+//! answer never end the command.
 //! Not here: the server and its page (`driftkv_dashboard`), the nodes and faults of this program
 //! (`dashboard/direct.rs`) and of the plugin (`operator/kubectl`).
 
-mod direct;
+pub(crate) mod direct;
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -20,21 +20,18 @@ use driftkv_proto::v1::StatusReply;
 use tempfile::NamedTempFile;
 use tokio::time::timeout;
 
-use crate::args::{Connection, DashboardArgs, UpArgs};
-use crate::endpoints::{Endpoints, data_dir};
+use crate::args::{Connection, DashboardArgs};
+use crate::endpoints::Endpoints;
 use crate::error::{Exit, Failure};
 use crate::program;
 use crate::signals::Signals;
 use crate::style::{self, shell};
-use crate::up::plan::Plan;
 use direct::Direct;
 
 /// What errors call a fault plan that the page has made.
 pub const PLAN: &str = "the plan";
 /// How long a command waits for a first answer, before it serves the page all the same.
 const FIRST_ANSWER_MAX: Duration = Duration::from_secs(3);
-/// The usual port of the dashboard of `up` follows the four ports of its first node.
-const PORT_AFTER_BASE: u16 = 4;
 
 /// A dashboard that runs until this value is dropped.
 pub struct Served {
@@ -53,32 +50,6 @@ pub async fn run(args: &DashboardArgs, connection: &Connection) -> Result<(), Fa
     };
     let direct = Direct::new(endpoints);
     serve(direct.settings(name, args.port.unwrap_or(0)), Arc::new(direct), &mut Signals::new()?).await
-}
-
-/// Serves the dashboard of `up`, if it is wanted and possible. Returns it with the lines to print.
-pub async fn beside(args: &UpArgs, plan: &Plan) -> (Option<Served>, String) {
-    if args.no_dashboard {
-        return (None, String::new());
-    }
-    program::reach(&Connection { data: args.data.clone(), ..Connection::default() });
-    let file = plan.cluster_file();
-    if let Some(folder) = &file.credentials {
-        program::use_credentials(&data_dir(args.data.as_deref()).join(folder));
-    }
-    let direct = Arc::new(Direct::new(Endpoints::of_file(plan.data(), file, plan.connector.clone())));
-    let start = |port| Served::start(direct.settings(plan.name.clone(), port), direct.clone());
-    let port = args.dashboard_port.unwrap_or(plan.base_port().saturating_add(PORT_AFTER_BASE));
-    let (served, remark) = match start(port).await {
-        Ok(served) => (Ok(served), String::new()),
-        Err(error) => (start(0).await, format!("the dashboard takes another port than {port}: {error}\n")),
-    };
-    match served {
-        Ok(served) => {
-            let message = remark + &served.line();
-            (Some(served), message)
-        }
-        Err(error) => (None, format!("there is no dashboard: {error}\n")),
-    }
 }
 
 /// Serves the page, and prints its address. Returns when a signal comes.
@@ -127,7 +98,7 @@ pub fn apply_line(plan: &str) -> String {
 }
 
 impl Served {
-    async fn start(settings: Settings, cluster: Arc<dyn Cluster>) -> io::Result<Served> {
+    pub(crate) async fn start(settings: Settings, cluster: Arc<dyn Cluster>) -> io::Result<Served> {
         let dashboard = Dashboard::start(settings, cluster).await?;
         let mut private = None;
         if others_can_read_stdout() {
@@ -137,7 +108,7 @@ impl Served {
         Ok(Served { dashboard, private })
     }
 
-    fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         match &self.private {
             Some(file) => {
                 format!("dashboard: its address is in {}, because others can read this output\n", file.path().display())

@@ -5,6 +5,8 @@
 //! Not here: what each step does (`plan`, `data_dir`, `secured`, `group`, `restoring`, `resume`, `resize`).
 
 pub mod anew;
+#[cfg_attr(not(feature = "dashboard"), path = "up/no_dashboard.rs")]
+mod dashboard;
 pub mod data_dir;
 pub mod group;
 mod opening;
@@ -27,7 +29,6 @@ use driftkv_operator::manifest::{Manifest, TEXT_BYTES_MAX};
 use crate::args::UpArgs;
 use crate::cluster_file::{self, ClusterFile};
 use crate::connector::credentials;
-use crate::dashboard;
 use crate::endpoints;
 use crate::error::Failure;
 use crate::input;
