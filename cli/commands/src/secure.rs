@@ -6,6 +6,7 @@
 //! `driftkv up` uses the first three too (`up/secured.rs`).
 
 mod advice;
+pub mod found;
 pub mod nodes;
 pub mod state;
 pub mod store;
@@ -25,7 +26,7 @@ use crate::args::SecureArgs;
 use crate::endpoints::{self, Endpoints};
 use crate::error::Failure;
 use crate::{cluster_file, connector, input, style};
-use nodes::{Found, Node};
+use found::{Found, Node};
 use state::State;
 
 const LOCK: &str = "keys.lock";

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 
-use super::nodes::{Found, Node};
+use super::found::{Found, Node};
 use super::state::{Rotation, State};
 use super::store::{ACCEPTED, ADMIN, NODE, USERS};
 use crate::style::{date, one_line, shell};

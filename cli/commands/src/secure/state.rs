@@ -10,7 +10,7 @@ use driftkv_operator::credentials::{ClusterCredentials, CredentialsError, secret
 use driftkv_operator::spec::{SecurityMode, SecuritySpec};
 use serde::{Deserialize, Serialize};
 
-use super::nodes::{Found, Node};
+use super::found::{Found, Node};
 use crate::error::Failure;
 
 /// All secrets of one cluster. It has no `Debug`, so that nothing can print it.
