@@ -101,7 +101,7 @@ async fn write_all(
             && let Some((line, record)) = next(source, args)?
         {
             let (client, overwrites) = (client.clone(), args.overwrite);
-            tasks.spawn(async move { (line, record.key.clone(), write::write(&client, record, overwrites).await) });
+            tasks.spawn(async move { (line, record.key.clone(), write_key(&client, record, overwrites).await) });
         }
         let Some(ended) = tasks.join_next().await else { break };
         let (line, key, outcome) = ended.map_err(|error| Failure::failed(error.to_string()))?;
@@ -110,6 +110,13 @@ async fn write_all(
         }
     }
     if totals.done == keys { Ok(()) } else { Err(source.about("the file has changed since it was checked")) }
+}
+
+async fn write_key(client: &Client, record: Record, overwrites: bool) -> Result<Outcome, KvError> {
+    match record.is_map() {
+        true => map::write(client, &record.key, record.entries, overwrites).await,
+        false => write::write(client, record, overwrites).await,
+    }
 }
 
 /// The line that names a key which is not imported.

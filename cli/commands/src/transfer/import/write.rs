@@ -1,4 +1,4 @@
-//! Imports one key.
+//! Imports one key that has values. `map` imports maps, with the same outcomes.
 //! Invariants: the key is read first and gets only the values that it lacks, so an import can be repeated. Without
 //! `--overwrite`, no value is replaced.
 
@@ -42,9 +42,6 @@ pub enum Outcome {
 ///
 /// Errors: the cluster fails for a reason that is not about this key.
 pub async fn write(client: &Client, record: Record, overwrites: bool) -> Result<Outcome, KvError> {
-    if record.is_map() {
-        return super::map::write(client, &record.key, record.entries, overwrites).await;
-    }
     let Record { key, mut values, .. } = record;
     values.retain(|(_, at_ms)| time_left(*at_ms).is_some());
     if values.is_empty() {
