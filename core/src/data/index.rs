@@ -6,12 +6,15 @@
 use std::ops::RangeInclusive;
 
 use crate::base::store::{Entry, RecordId, Store};
-use crate::data::tree::PrefixRange;
 
 /// About what a read of the start of a record costs, in bytes. A longer record is *large*.
 pub(crate) const HEAD_BYTES: usize = 4 << 10;
 /// How many entries a walk fetches at first, and how many at most. Most walks are short.
 const CHUNKS: (usize, usize) = (16, 1_024);
+
+/// A half-open range of storage-key prefixes. If the end is `None`, it reaches to the end of the
+/// ring.
+pub type PrefixRange = ([u8; 16], Option<[u8; 16]>);
 
 /// The first 64 bits of a storage key or of a place on the ring. A shorter one is padded with zeros.
 pub(crate) fn position_of(place: &[u8]) -> u64 {

@@ -8,7 +8,7 @@
 //! peers are trusted.
 
 use crate::base::id::PartitionId;
-use crate::data::index::position_of;
+use crate::data::index::{PrefixRange, position_of};
 
 /// The number of branches of a tree, and of leaves of a branch.
 pub const FANOUT: usize = 64;
@@ -16,10 +16,6 @@ pub const FANOUT: usize = 64;
 pub const LEAVES: usize = FANOUT * FANOUT;
 /// How many bits of the ring position name a leaf. They follow the bits that name the partition.
 const LEAF_BITS: u32 = LEAVES.trailing_zeros();
-
-/// A half-open range of storage-key prefixes. If the end is `None`, it reaches to the end of the
-/// ring.
-pub type PrefixRange = ([u8; 16], Option<[u8; 16]>);
 
 /// What one replica holds of one partition, as hashes. Empty branches take no memory.
 #[derive(Clone, Debug)]

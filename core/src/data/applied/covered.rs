@@ -31,8 +31,8 @@ use crate::base::settings::Settings;
 use crate::base::store::{Pair, Space, Store, StoreError};
 use crate::base::time::Time;
 use crate::data::causality::{Dot, Payload, State};
+use crate::data::index::PrefixRange;
 use crate::data::map;
-use crate::data::tree::PrefixRange;
 
 /// The cursors of earlier releases begin with `put/`. Each side takes the other's for the beginning.
 const CURSOR: &[u8] = b"note";

@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use crate::base::id::{Key, PartitionId};
 use crate::base::store::{Entry, Found, Head, RecordId, Store, StoreError};
-use crate::data::index::{positions, walk};
-use crate::data::tree::{FANOUT, LEAVES, PrefixRange, Tree, item_hash, leaf_range};
+use crate::data::index::{PrefixRange, positions, walk};
+use crate::data::tree::{FANOUT, LEAVES, Tree, item_hash, leaf_range};
 
 /// The most differing leaves that one round looks into.
 pub(super) const PARTS_MAX: usize = 256;

@@ -6,9 +6,10 @@ use crate::base::config::ClusterConfig;
 use crate::base::id::{ClusterId, CommitNo, RequestId};
 use crate::base::time::Time;
 use crate::data::causality::{Actor, Dot, Epoch, Payload, State};
+use crate::data::index::PrefixRange;
 use crate::data::record::Record;
 use crate::data::store::{Flaw, MemStore, Pair, Space};
-use crate::data::tree::{LEAVES, PrefixRange, partition_range};
+use crate::data::tree::{LEAVES, partition_range};
 use crate::placement::layout::{Layout, Member};
 use crate::shared::effect::Effect;
 
