@@ -7,8 +7,7 @@ use bytes::Bytes;
 use crate::base::id::Key;
 use crate::data::causality::{Dot, Payload, State, Timestamp};
 use crate::data::map::{self, Entry};
-use crate::data::minting::term_of;
-use crate::data::winner::winner;
+use crate::data::winner::{term_of, winner};
 
 /// One state of a key, at one time of the wall clock.
 #[derive(Clone, Debug, PartialEq, Eq)]

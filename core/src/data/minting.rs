@@ -23,24 +23,15 @@ use crate::base::recent::Recent;
 use crate::base::store::{Space, Store, StoreError};
 use crate::data::causality::{Actor, Context, Dot, Epoch, Payload, State};
 use crate::data::record::Record;
-use crate::data::winner::winner;
+use crate::data::winner::{TERM_SHIFT, term_of, winner};
 
 mod fallback;
 use fallback::FallbackEpochs;
 
-/// In clusters with a leader, the number of an epoch begins with the term, so that dots have an order. The
-/// term lasts for 16 million changes of the layout.
-const TERM_SHIFT: u32 = 40;
 /// The numbers of a boot begin below this. That leaves at least half a trillion for each term.
 const FIRST_NUMBER_MAX: u64 = 1 << (TERM_SHIFT - 1);
 /// How many of the next epochs a context must not name.
 const COMING_EPOCHS: u64 = 1 << 20;
-
-/// The term in which the dots of `epoch` were minted; 0 in a leaderless cluster.
-pub(crate) fn term_of(epoch: Epoch) -> u64 {
-    epoch.number >> TERM_SHIFT
-}
-
 const BOOT: &[u8] = b"boot";
 /// No counter grows this far by minting. A context that names a higher one is forged, and an epoch
 /// that shows a higher one is no longer used.

@@ -2,8 +2,16 @@
 //! newest one wins.
 //! Not here: how the leader writes (`lead`).
 
-use crate::data::causality::{Dot, Payload, State};
-use crate::data::minting::term_of;
+use crate::data::causality::{Dot, Epoch, Payload, State};
+
+/// In clusters with a leader, the number of an epoch begins with the term, so that dots have an order. The
+/// term lasts for 16 million changes of the layout.
+pub(super) const TERM_SHIFT: u32 = 40;
+
+/// The term in which the dots of `epoch` were minted; 0 in a leaderless cluster.
+pub(crate) fn term_of(epoch: Epoch) -> u64 {
+    epoch.number >> TERM_SHIFT
+}
 
 /// The newest event of a state, with what it wrote.
 pub(crate) fn winner(state: &State) -> Option<(Dot, &Payload)> {
