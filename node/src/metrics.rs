@@ -18,7 +18,6 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::driver::Outcome;
 use crate::metrics::requests::Requests;
 use crate::store::disk::Written;
 
@@ -219,7 +218,7 @@ impl Metrics {
     }
 
     /// Records that a client's request was answered `took` after it arrived.
-    pub fn answered(&self, operation: Operation, took: Duration, outcome: &Outcome) {
+    pub fn answered(&self, operation: Operation, took: Duration, outcome: &Result<Reply, Failure>) {
         let Some(metrics) = self.0.operations.get(operation as usize) else { return };
         metrics.took.observe(took.as_secs_f64());
         self.0.requests.took(took);
