@@ -41,6 +41,7 @@ pub mod inbound;
 pub(crate) mod link;
 pub mod place;
 pub mod probe;
+pub mod relocation;
 
 pub use identity::Identity;
 use link::Link;

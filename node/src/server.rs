@@ -44,7 +44,8 @@ use crate::config::Config;
 use crate::connections;
 use crate::driver::{Clock, End, Engine, Handle, Job, Parts};
 use crate::faults::Faults;
-use crate::peers::place::{self, Place};
+use crate::peers::place::Place;
+use crate::peers::relocation;
 use crate::peers::{Identity, Peers, Quorums};
 use crate::security::{self, PortKind, Reloader, Security};
 use crate::store::dir::DirError;
@@ -150,7 +151,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
     );
     let place = Place::of(node.layout(), lineage.incarnation, &config);
     let identity = Arc::new(Identity::new(lineage.incarnation, node.process(), place, security));
-    tokio::spawn(place::search(Arc::clone(&identity)));
+    tokio::spawn(relocation::search(Arc::clone(&identity)));
     if let Err(error) = handle.volume().watch(&config.data, config.disk_bytes_reserved) {
         tracing::warn!(%error, "the free space is not known: no put is refused before the disk is full");
     }

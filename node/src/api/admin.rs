@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status};
 use crate::config::{Config, unix_ms};
 use crate::driver::{Handle, Job};
 use crate::faults::{FaultError, Faults};
-use crate::peers::{Identity, place, probe};
+use crate::peers::{Identity, probe, relocation};
 use crate::security::Security;
 use crate::store::anew::{self, OldData};
 use crate::store::volume::Space;
@@ -151,7 +151,7 @@ impl Admin for AdminApi {
         let has_newcomers = !request.get_ref().newcomers.is_empty();
         let propose = admin::edit(request.into_inner(), unix_ms()).map_err(Status::invalid_argument)?;
         if has_newcomers {
-            place::check_growth(&self.identity).await.map_err(Status::failed_precondition)?;
+            relocation::check_growth(&self.identity).await.map_err(Status::failed_precondition)?;
         }
         self.change_layout(propose).await
     }
@@ -170,7 +170,7 @@ impl Admin for AdminApi {
             .try_for_each(|peer| admin::check_address("peer_address", &peer.peer_address))
             .map_err(Status::invalid_argument)?;
         let moves = peers.into_iter().map(|peer| (Incarnation(peer.incarnation), peer.peer_address)).collect();
-        place::declare(&self.identity, moves).await.map_err(Status::failed_precondition)?;
+        relocation::declare(&self.identity, moves).await.map_err(Status::failed_precondition)?;
         Ok(Response::new(v1::MeetReply {}))
     }
 

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::Identity;
 use super::link::shake_hands;
-use super::place::check_move;
+use super::relocation::check_move;
 
 /// How long a port may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
