@@ -36,6 +36,7 @@ pub mod args;
 pub mod backup;
 pub mod chaos;
 pub mod clock;
+pub mod context;
 pub mod election;
 pub mod error;
 pub mod events;

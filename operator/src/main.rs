@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use driftkv_client::Connector;
 use driftkv_operator::controller::args::{Args, Command, Selftest};
+use driftkv_operator::controller::context::Context;
 use driftkv_operator::controller::election::{Election, Term, Times};
 use driftkv_operator::controller::fence;
 use driftkv_operator::controller::logs::is_wanted;
 use driftkv_operator::controller::metrics::Metrics;
 use driftkv_operator::controller::nodes::Grpc;
-use driftkv_operator::controller::reconcile::Context;
 use driftkv_operator::controller::resources::Defaults;
 use driftkv_operator::controller::traces::Traces;
 use driftkv_operator::controller::{run, selftest, web};

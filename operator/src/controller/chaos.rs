@@ -14,6 +14,7 @@ use k8s_openapi::api::core::v1::{Namespace, Pod};
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, ListParams, Preconditions};
 
+use super::context::Context;
 use super::error::{Error, call, call_opt};
 use super::events::{NewEvent, transitions};
 use super::names::{ANNOTATION_EXPERIMENT, ANNOTATION_PAUSED, LABEL_CHAOS, Names, pause};
@@ -22,7 +23,7 @@ use super::observe::at;
 use super::plan::chaos::{Act, ChaosPlan, NodeView, SOON, Scene, plan};
 use super::plan::with_chaos;
 use super::reason::Reason;
-use super::reconcile::{Context, write_status};
+use super::reconcile::write_status;
 use crate::crd::KVCluster;
 
 /// How many times one pass looks at the nodes: to record, to inject, to see the effect, and two

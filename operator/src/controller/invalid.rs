@@ -9,12 +9,13 @@ use kube::Resource;
 use kube::runtime::controller::Action;
 use serde_json::{Map, Value, json};
 
+use super::context::Context;
 use super::error::{Error, call_opt};
 use super::events::{NewEvent, publish};
 use super::names::Names;
 use super::plan;
 use super::reason::Reason;
-use super::reconcile::{Context, raw, write_status};
+use super::reconcile::{raw, write_status};
 use crate::crd::{KVCluster, Phase};
 
 /// The status of a KVCluster whose spec cannot be read.

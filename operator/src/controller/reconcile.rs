@@ -5,117 +5,34 @@
 //! - A status that has not changed is not written.
 //! - A KVCluster that is being deleted is left to the garbage collector of Kubernetes.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams};
-use kube::core::DeserializeGuard;
 use kube::runtime::controller::Action;
-use kube::runtime::events::Recorder;
 use kube::{Client, Resource};
 use serde::Serialize;
 use serde_json::json;
-use tokio::sync::watch;
 
 use super::apply;
 use super::backup;
 use super::chaos;
-use super::clock::Clock;
-use super::election::Term;
+use super::context::{Context, Guarded};
 use super::error::{Error, call, call_opt, pause};
 use super::events::{NewEvent, publish, transitions};
 use super::invalid;
 use super::kind::Kind;
-use super::metrics::Metrics;
 use super::names::{MANAGER, Names};
-use super::newest::Newest;
 use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, glance, look_for, observe};
-use super::placements::Placements;
 use super::plan::authorship::Signer;
 use super::plan::{self, Inputs, with_error};
-use super::resources::{Defaults, Objection, Shape, Wanted, draft};
+use super::resources::{Objection, Shape, Wanted, draft};
 use super::review::review;
 use super::security::{Outcome, Security};
-use super::terms::Terms;
 use super::token;
-use super::traces::{Phases, Traces};
+use super::traces::Phases;
 use crate::crd::{KVCluster, KVClusterStatus};
-
-/// What all passes share.
-pub struct Context {
-    /// The client for the API server.
-    pub client: Client,
-    /// Reaches the admin ports of the nodes.
-    pub admin: Arc<dyn NodeAdmin>,
-    /// Writes events. All passes share it, because it sums up events that repeat.
-    pub recorder: Recorder,
-    /// Fills in what a spec leaves open.
-    pub defaults: Defaults,
-    /// The time that passes decide by.
-    pub clock: Clock,
-    /// The operator's own metrics.
-    pub metrics: Metrics,
-    /// Where passes are traced.
-    pub traces: Traces,
-    /// The term of the lease, which nodes check. It is empty without an election.
-    pub term: Term,
-    /// Whether experiments are allowed (`--allow-chaos`).
-    pub allows_chaos: bool,
-    /// Tells all watches that a person has asked for a backup.
-    pub backup_asked: watch::Sender<()>,
-    /// The newest generation of each KVCluster that was read.
-    newest: Newest,
-    /// The terms that the nodes of each KVCluster need, if they are above that of the lease.
-    terms: Terms,
-    /// Where the pods were when the layout last had all their zones.
-    placements: Placements,
-    /// How many passes failed in a row, by the UID of the KVCluster.
-    failures: Mutex<BTreeMap<String, u32>>,
-}
-
-impl Context {
-    /// A context without an election, without traces, and with experiments forbidden.
-    pub fn new(client: Client, admin: Arc<dyn NodeAdmin>, defaults: Defaults) -> Context {
-        let recorder = Recorder::new(client.clone(), MANAGER.into());
-        let (metrics, traces) = (Metrics::default(), Traces::default());
-        let (newest, placements, failures) = (Newest::default(), Placements::default(), Mutex::default());
-        let (term, terms, allows_chaos) = (Term::default(), Terms::default(), false);
-        Context {
-            client,
-            admin,
-            recorder,
-            defaults,
-            clock: Clock::default(),
-            metrics,
-            traces,
-            term,
-            allows_chaos,
-            backup_asked: watch::Sender::new(()),
-            newest,
-            terms,
-            placements,
-            failures,
-        }
-    }
-
-    /// Counts one more failure of this object. Returns how many there were in a row.
-    fn fail(&self, uid: &str) -> u32 {
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let count = failures.entry(uid.to_owned()).or_default();
-        *count = count.saturating_add(1);
-        *count
-    }
-
-    fn succeed(&self, uid: &str) {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
-    }
-}
-
-/// A KVCluster, or its metadata and the error if it is not valid. One invalid KVCluster must not
-/// stop the watch of all others.
-pub type Guarded = DeserializeGuard<KVCluster>;
 
 /// Makes one pass.
 ///

@@ -21,9 +21,10 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use super::backup::alone;
+use super::context::{Context, Guarded};
 use super::error::{Error, call};
 use super::names::{LABEL_CLUSTER, MANAGER};
-use super::reconcile::{Context, Guarded, on_error, reconcile};
+use super::reconcile::{on_error, reconcile};
 use crate::crd::KVBackup;
 
 /// How many passes may run at a time.

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use driftkv_operator::controller::backup::alone;
 use driftkv_operator::controller::clock::Clock;
+use driftkv_operator::controller::context::Context;
 use driftkv_operator::controller::nodes::Speaker;
-use driftkv_operator::controller::reconcile::{Context, reconcile};
+use driftkv_operator::controller::reconcile::reconcile;
 use driftkv_operator::controller::resources::Defaults;
 use driftkv_operator::crd::{KVBackup, KVCluster};
 use k8s_openapi::jiff::SignedDuration;

@@ -9,10 +9,10 @@ use kube::runtime::controller::Action;
 use kube::{Api, ResourceExt};
 
 use super::{leftovers, objects};
+use crate::controller::context::{Context, Guarded};
 use crate::controller::error::{Error, call};
 use crate::controller::plan::backup::{Asked, BackupPlan, finish, review};
 use crate::controller::reason::Reason;
-use crate::controller::reconcile::{Context, Guarded};
 use crate::controller::snapshots;
 use crate::crd::snapshot::{self, Stage};
 use crate::crd::{BackupPhase, KVBackup, LABEL_SCHEDULED};

@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
+use driftkv_operator::controller::context::{Context, Guarded};
 use driftkv_operator::controller::error::Error;
-use driftkv_operator::controller::reconcile::{Context, Guarded, on_error, reconcile};
+use driftkv_operator::controller::reconcile::{on_error, reconcile};
 use driftkv_operator::controller::resources::Defaults;
 use driftkv_operator::crd::KVCluster;
 use k8s_openapi::api::core::v1::Namespace;
