@@ -60,6 +60,7 @@ pub mod run;
 pub mod security;
 pub mod selftest;
 pub mod snapshots;
+mod status;
 pub mod terms;
 pub mod token;
 pub mod traces;

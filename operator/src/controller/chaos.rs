@@ -23,7 +23,7 @@ use super::observe::at;
 use super::plan::chaos::{Act, ChaosPlan, NodeView, SOON, Scene, plan};
 use super::plan::with_chaos;
 use super::reason::Reason;
-use super::reconcile::write_status;
+use super::status::write_status;
 use crate::crd::KVCluster;
 
 /// How many times one pass looks at the nodes: to record, to inject, to see the effect, and two

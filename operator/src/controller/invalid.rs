@@ -15,7 +15,7 @@ use super::events::{NewEvent, publish};
 use super::names::Names;
 use super::plan;
 use super::reason::Reason;
-use super::reconcile::{raw, write_status};
+use super::status::{raw, write_status};
 use crate::crd::{KVCluster, Phase};
 
 /// The status of a KVCluster whose spec cannot be read.

@@ -8,21 +8,19 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams};
+use kube::Resource;
+use kube::api::Api;
 use kube::runtime::controller::Action;
-use kube::{Client, Resource};
-use serde::Serialize;
-use serde_json::json;
 
 use super::apply;
 use super::backup;
 use super::chaos;
 use super::context::{Context, Guarded};
-use super::error::{Error, call, call_opt, pause};
+use super::error::{Error, call, pause};
 use super::events::{NewEvent, publish, transitions};
 use super::invalid;
 use super::kind::Kind;
-use super::names::{MANAGER, Names};
+use super::names::Names;
 use super::nodes::{NodeAdmin, Speaker};
 use super::observe::{Known, Observed, glance, look_for, observe};
 use super::plan::authorship::Signer;
@@ -30,6 +28,7 @@ use super::plan::{self, Inputs, with_error};
 use super::resources::{Objection, Shape, Wanted, draft};
 use super::review::review;
 use super::security::{Outcome, Security};
+use super::status::write_status;
 use super::token;
 use super::traces::Phases;
 use crate::crd::{KVCluster, KVClusterStatus};
@@ -257,28 +256,6 @@ async fn want(
         look_for(&context.client, names, config, observed).await?;
     }
     Ok(wanted)
-}
-
-/// Writes `status` by server-side apply, so that fields which are no longer set disappear.
-///
-/// `uid` protects a newer KVCluster of the same name.
-pub async fn write_status(client: &Client, names: &Names, uid: &str, status: &impl Serialize) -> Result<(), Error> {
-    let resource = ApiResource::erase::<KVCluster>(&());
-    let body = json!({
-        "apiVersion": resource.api_version,
-        "kind": resource.kind,
-        "metadata": {"name": names.cluster, "uid": uid},
-        "status": status,
-    });
-    let params = PatchParams::apply(MANAGER).force();
-    call_opt("write the status", raw(client, names).patch_status(&names.cluster, &params, &Patch::Apply(&body)))
-        .await?;
-    Ok(())
-}
-
-/// Access to KVClusters as JSON, so that fields unknown to this version survive.
-pub(super) fn raw(client: &Client, names: &Names) -> Api<DynamicObject> {
-    Api::namespaced_with(client.clone(), &names.namespace, &ApiResource::erase::<KVCluster>(&()))
 }
 
 /// Logs `error`, and returns when to try again.
