@@ -189,11 +189,6 @@ impl Node {
         Ok((leaving, commit))
     }
 
-    /// What `input` would read of the records if it were stepped now. This looks only at the index.
-    pub fn reads_of(&self, input: &Input, store: &dyn Store) -> Reads {
-        reads::of_input(self, input, store)
-    }
-
     /// Notes that `commit` and all commits before it are durable. Returns the effects that waited
     /// for this.
     pub fn synced(&mut self, commit: CommitNo) -> Vec<Effect> {

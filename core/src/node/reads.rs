@@ -48,11 +48,94 @@ pub struct Wanted {
     pub bytes_max: u64,
 }
 
-pub(super) fn of_input(node: &Node, input: &Input, store: &dyn Store) -> Reads {
-    let reads = records_of(node, input, store);
-    let merged = || reads.records.iter().filter_map(|id| store.entry(*id)).map(|entry| u64::from(entry.bytes));
-    let written_bytes = carried_bytes(input).map_or(0, |carried| carried as u64 + merged().sum::<u64>());
-    Reads { written_bytes, ..reads }
+impl Node {
+    /// What `input` would read of the records if it were stepped now. This looks only at the index.
+    pub fn reads_of(&self, input: &Input, store: &dyn Store) -> Reads {
+        let reads = self.records_read_by(input, store);
+        let merged = || reads.records.iter().filter_map(|id| store.entry(*id)).map(|entry| u64::from(entry.bytes));
+        let written_bytes = carried_bytes(input).map_or(0, |carried| carried as u64 + merged().sum::<u64>());
+        Reads { written_bytes, ..reads }
+    }
+
+    fn records_read_by(&self, input: &Input, store: &dyn Store) -> Reads {
+        match input {
+            Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. }
+            | Input::Admin { request: AdminRequest::Inspect(key), .. } => self.reads_of_keys(store, [key]),
+            Input::Admin { request: AdminRequest::Peek(keys), .. } => {
+                Reads { is_scan: true, ..self.reads_of_keys(store, keys) }
+            }
+            Input::Admin { request: AdminRequest::List(list), .. } => {
+                let ask = first_question(&self.shared, list);
+                let is_asked = list.is_local || self.shared.is_primary(ask.partition, self.shared.me());
+                if is_asked { self.reads_of_part(store, ask) } else { Reads { is_scan: true, ..Reads::default() } }
+            }
+            Input::Peer { envelope, .. } => self.reads_of_message(&envelope.message, store),
+            _ => Reads::default(),
+        }
+    }
+
+    fn reads_of_message(&self, message: &Message, store: &dyn Store) -> Reads {
+        match message {
+            Message::Replicate(replicate) => self.reads_of_keys(store, [&replicate.key]),
+            Message::Fetch(fetch) => {
+                let is_answered = self.request_to_find(fetch).is_none()
+                    && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
+                self.reads_of_keys(store, (!is_answered).then_some(&fetch.key))
+            }
+            Message::Forward { put, .. } => {
+                let key =
+                    decode_get(put).map(|get| get.key).or_else(|| Some(decode_forwarded_put(put.clone()).ok()?.key));
+                self.reads_of_keys(store, &key)
+            }
+            Message::Move(Move::ListAsk(ask)) => self.reads_of_part(store, ListAsk::clone(ask)),
+            Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max })
+                if cursor.first() != Some(&DEDUP_RECORDS) =>
+            {
+                let (from, filter) = (key_in(cursor).unwrap_or_default(), Filter::default());
+                let (op, partition, bytes_max) = (*op, *partition, *bytes_max);
+                self.reads_of_part(store, ListAsk { op, partition, from, bytes_max, filter, takes_stubs: false })
+            }
+            Message::Move(Move::HealAsk { from, .. }) => {
+                let entries = walk(store, position_of(from)..=position_of(from)).filter(|entry| !entry.is_damaged);
+                Reads { records: entries.map(|entry| entry.id).collect(), ..Reads::default() }
+            }
+            Message::Reap(Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
+                self.reads_of_keys(store, keys.iter().map(|candidate| &candidate.key))
+            }
+            _ => match self.antientropy.needs(store, self.shared.settings.cluster.partitions, message) {
+                Some(Needs::Heads(heads)) => Reads { heads, is_scan: true, ..Reads::default() },
+                Some(Needs::Records(records)) => Reads { records, is_scan: true, ..Reads::default() },
+                None => Reads::default(),
+            },
+        }
+    }
+
+    fn reads_of_keys<'a>(&self, store: &dyn Store, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
+        let mut reads = Reads::default();
+        for key in keys {
+            let entry = store.entry(store.id_of(&key.storage_key()));
+            reads.records.extend(entry.filter(|entry| !entry.is_damaged).map(|entry| entry.id));
+            reads.hints.extend(self.hints.places(key));
+        }
+        reads
+    }
+
+    fn reads_of_part(&self, store: &dyn Store, ask: ListAsk) -> Reads {
+        let settings = &self.shared.settings;
+        let ask = ListAsk { bytes_max: ask.bytes_max.min(settings.part_bytes), ..ask };
+        let (mut reads, mut records) = (Reads { is_scan: true, ..Reads::default() }, Vec::new());
+        for pick in
+            Plan::new(store, &ask, settings.cluster.partitions).picks.iter().filter(|pick| !pick.entry.is_damaged)
+        {
+            match pick.reading {
+                Reading::Whole => reads.records.push(pick.entry.id),
+                Reading::Stub | Reading::KeyFirst => reads.heads.push(pick.entry.id),
+            }
+            records.extend((pick.reading == Reading::KeyFirst).then_some(pick.entry.id));
+        }
+        let wanted = Wanted { records, filter: ask.filter, bytes_max: ask.bytes_max.into() };
+        Reads { if_wanted: Some(wanted).filter(|wanted| !wanted.records.is_empty()), ..reads }
+    }
 }
 
 /// The size of the keys, values and states that `input` may have stored, if it has any.
@@ -73,77 +156,4 @@ fn carried_bytes(input: &Input) -> Option<usize> {
         },
         _ => None,
     }
-}
-
-fn records_of(node: &Node, input: &Input, store: &dyn Store) -> Reads {
-    match input {
-        Input::Client { request: Request::Get(Get { key, .. }) | Request::Put(Put { key, .. }), .. }
-        | Input::Admin { request: AdminRequest::Inspect(key), .. } => of_keys(node, store, [key]),
-        Input::Admin { request: AdminRequest::Peek(keys), .. } => Reads { is_scan: true, ..of_keys(node, store, keys) },
-        Input::Admin { request: AdminRequest::List(list), .. } => {
-            let ask = first_question(&node.shared, list);
-            let is_asked = list.is_local || node.shared.is_primary(ask.partition, node.shared.me());
-            if is_asked { of_part(node, store, ask) } else { Reads { is_scan: true, ..Reads::default() } }
-        }
-        Input::Peer { envelope, .. } => of_message(node, &envelope.message, store),
-        _ => Reads::default(),
-    }
-}
-
-fn of_message(node: &Node, message: &Message, store: &dyn Store) -> Reads {
-    match message {
-        Message::Replicate(replicate) => of_keys(node, store, [&replicate.key]),
-        Message::Fetch(fetch) => {
-            let is_answered =
-                node.request_to_find(fetch).is_none() && is_indexed(store, &fetch.key.storage_key(), fetch.known_hash);
-            of_keys(node, store, (!is_answered).then_some(&fetch.key))
-        }
-        Message::Forward { put, .. } => {
-            let key = decode_get(put).map(|get| get.key).or_else(|| Some(decode_forwarded_put(put.clone()).ok()?.key));
-            of_keys(node, store, &key)
-        }
-        Message::Move(Move::ListAsk(ask)) => of_part(node, store, ListAsk::clone(ask)),
-        Message::Move(Move::CopyAsk { op, partition, cursor, bytes_max }) if cursor.first() != Some(&DEDUP_RECORDS) => {
-            let (from, filter) = (key_in(cursor).unwrap_or_default(), Filter::default());
-            let (op, partition, bytes_max) = (*op, *partition, *bytes_max);
-            of_part(node, store, ListAsk { op, partition, from, bytes_max, filter, takes_stubs: false })
-        }
-        Message::Move(Move::HealAsk { from, .. }) => {
-            let entries = walk(store, position_of(from)..=position_of(from)).filter(|entry| !entry.is_damaged);
-            Reads { records: entries.map(|entry| entry.id).collect(), ..Reads::default() }
-        }
-        Message::Reap(Reap::Ask { keys, .. } | Reap::Drop(keys)) => {
-            of_keys(node, store, keys.iter().map(|candidate| &candidate.key))
-        }
-        _ => match node.antientropy.needs(store, node.shared.settings.cluster.partitions, message) {
-            Some(Needs::Heads(heads)) => Reads { heads, is_scan: true, ..Reads::default() },
-            Some(Needs::Records(records)) => Reads { records, is_scan: true, ..Reads::default() },
-            None => Reads::default(),
-        },
-    }
-}
-
-fn of_keys<'a>(node: &Node, store: &dyn Store, keys: impl IntoIterator<Item = &'a Key>) -> Reads {
-    let mut reads = Reads::default();
-    for key in keys {
-        let entry = store.entry(store.id_of(&key.storage_key()));
-        reads.records.extend(entry.filter(|entry| !entry.is_damaged).map(|entry| entry.id));
-        reads.hints.extend(node.hints.places(key));
-    }
-    reads
-}
-
-fn of_part(node: &Node, store: &dyn Store, ask: ListAsk) -> Reads {
-    let settings = &node.shared.settings;
-    let ask = ListAsk { bytes_max: ask.bytes_max.min(settings.part_bytes), ..ask };
-    let (mut reads, mut records) = (Reads { is_scan: true, ..Reads::default() }, Vec::new());
-    for pick in Plan::new(store, &ask, settings.cluster.partitions).picks.iter().filter(|pick| !pick.entry.is_damaged) {
-        match pick.reading {
-            Reading::Whole => reads.records.push(pick.entry.id),
-            Reading::Stub | Reading::KeyFirst => reads.heads.push(pick.entry.id),
-        }
-        records.extend((pick.reading == Reading::KeyFirst).then_some(pick.entry.id));
-    }
-    let wanted = Wanted { records, filter: ask.filter, bytes_max: ask.bytes_max.into() };
-    Reads { if_wanted: Some(wanted).filter(|wanted| !wanted.records.is_empty()), ..reads }
 }
