@@ -252,7 +252,7 @@ impl Node {
     }
 
     /// What this node knows of the space on disks.
-    pub fn room(&self) -> &DiskAdmission {
+    pub fn admission(&self) -> &DiskAdmission {
         &self.admission
     }
 

@@ -262,7 +262,7 @@ impl Engine {
                 if commit > self.synced || self.parking.waits_for_space() {
                     self.sync.ask();
                 }
-                if self.node.room().is_outdated() {
+                if self.node.admission().is_outdated() {
                     self.volume.look_soon();
                 }
             }
@@ -283,10 +283,10 @@ impl Engine {
     }
 
     fn judge_disk(&mut self, free: u64, limit: u64) {
-        let was_full = self.node.room().is_full();
+        let was_full = self.node.admission().is_full();
         // The look did not see what is still to be written.
         self.node.look_at_disk(free.saturating_sub(self.store.unsynced_bytes() as u64), limit);
-        let (is_full, needed) = (self.node.room().is_full(), self.node.room().needed());
+        let (is_full, needed) = (self.node.admission().is_full(), self.node.admission().needed());
         self.volume.judged(is_full, needed);
         match (was_full, is_full) {
             (false, true) => tracing::error!(free, needed, "the disk is full: puts are refused until more is free"),
@@ -301,7 +301,7 @@ impl Engine {
         self.node.look_at_log(reserved);
         // The last look at the volume may be a second old.
         if let Some((_, space)) =
-            self.volume.space().filter(|(_, space)| free < space.free && !self.node.room().is_full())
+            self.volume.space().filter(|(_, space)| free < space.free && !self.node.admission().is_full())
         {
             self.judge_disk(free, space.limit);
         }
@@ -310,9 +310,9 @@ impl Engine {
     /// Tells core how much memory the index takes.
     fn look_at_index(&mut self) {
         let (bytes, limit) = (self.store.index_bytes(), self.index_bytes_max);
-        let was_full = self.node.room().index.status().is_full;
+        let was_full = self.node.admission().index.status().is_full;
         self.node.look_at_index(bytes, limit);
-        match (was_full, self.node.room().index.status().is_full) {
+        match (was_full, self.node.admission().index.status().is_full) {
             (false, true) => tracing::error!(bytes, limit, "the index is full: puts of new keys are refused"),
             (true, false) => tracing::info!(bytes, limit, "the index has room again: new keys are taken"),
             _ => {}
