@@ -298,7 +298,7 @@ impl Reaping {
                 self.raise_restore_floor(replica.store, &key);
             }
             if next.dots().any(|(dot, _)| !state.knows(dot)) {
-                replica.shared.outbox.observe(Event::TalliesCombined);
+                replica.shared.outbox.observe(Event::MapCompacted);
             }
             // The counters of the epoch would begin again, below the tops in the contexts of clients.
             own_epoch.take_if(|epoch| {

@@ -185,7 +185,7 @@ impl Reaping {
             Step::End { is_reaped } => {
                 self.pauses.end(me, compaction.op);
                 if !is_reaped {
-                    replica.shared.outbox.observe(Event::TidyingFailed);
+                    replica.shared.outbox.observe(Event::MapCompactionFailed);
                 }
                 let attempt = if is_reaped {
                     Attempt::Succeeded

@@ -355,8 +355,8 @@ impl Node {
         };
         let events = [
             (!is_fallback && local.record.own_epoch != Some(actor.epoch), Event::FreshEpoch),
-            (applied.has_added_provisionals, Event::DoubtAdded),
-            (applied.has_lacked_space, Event::DoubtsFull),
+            (applied.has_added_provisionals, Event::ProvisionalAdded),
+            (applied.has_lacked_space, Event::ProvisionalsFull),
         ];
         events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| self.shared.outbox.observe(event));
         self.minting.recent.insert(start.put.request);

@@ -155,7 +155,7 @@ impl<'a> Replica<'a> {
     pub(crate) fn settle(&mut self, key: &Key, state: &mut State) -> Result<bool, StoreError> {
         let count = if key.is_map() { self.covered.settle(self.store, key, state)? } else { 0 };
         if count > 0 {
-            self.shared.outbox.observe(Event::DoubtsSettled(count));
+            self.shared.outbox.observe(Event::ProvisionalsSettled(count));
         }
         Ok(count > 0)
     }

@@ -29,16 +29,16 @@ pub enum Event {
     FreshEpoch,
     RetryRecognised,
     /// A retried update found no earlier attempt, so its increments are provisional.
-    DoubtAdded,
+    ProvisionalAdded,
     /// A retried increment went into a per-actor count, because this node has too many provisional increments in the
     /// map. It may count twice.
-    DoubtsFull,
+    ProvisionalsFull,
     /// So many provisional increments were cancelled, because their amounts count elsewhere.
-    DoubtsSettled(u32),
+    ProvisionalsSettled(u32),
     /// Reaping has combined the per-actor counts of a map.
-    TalliesCombined,
+    MapCompacted,
     /// The pause of a busy map has ended before its round.
-    TidyingFailed,
+    MapCompactionFailed,
     /// A message of this peer was refused because it is older than a round of reaping.
     OldMark(Incarnation),
     /// A message was ignored, because it came from a copy of this peer or from one of its earlier boots.
@@ -79,11 +79,11 @@ impl Event {
             Event::OtherProcess(_) => "other_processes_ignored",
             Event::FreshEpoch => "fresh_epochs",
             Event::RetryRecognised => "retries_recognised",
-            Event::DoubtAdded => "doubts_added",
-            Event::DoubtsFull => "doubts_full",
-            Event::DoubtsSettled(_) => "maps_settled",
-            Event::TalliesCombined => "tallies_combined",
-            Event::TidyingFailed => "tidyings_failed",
+            Event::ProvisionalAdded => "doubts_added",
+            Event::ProvisionalsFull => "doubts_full",
+            Event::ProvisionalsSettled(_) => "maps_settled",
+            Event::MapCompacted => "tallies_combined",
+            Event::MapCompactionFailed => "tidyings_failed",
             Event::RecordHealed => "records_healed",
             Event::RecordMerged(_) => "records_merged",
             Event::RecordGivenUp(_) => "records_given_up",

@@ -113,10 +113,10 @@ impl Values {
     /// A node reports an event.
     pub fn observes(&mut self, event: Event) {
         match event {
-            Event::DoubtAdded => self.counts.provisionals += 1,
-            Event::DoubtsSettled(count) => self.counts.settled += count as usize,
+            Event::ProvisionalAdded => self.counts.provisionals += 1,
+            Event::ProvisionalsSettled(count) => self.counts.settled += count as usize,
             Event::RetryRecognised => self.counts.recognised += 1,
-            Event::TalliesCombined => self.counts.combined += 1,
+            Event::MapCompacted => self.counts.combined += 1,
             _ => {}
         }
     }
