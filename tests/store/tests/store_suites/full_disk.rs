@@ -33,7 +33,7 @@ const FULL_FOR: Duration = Duration::from_secs(60);
 
 /// What the load on the nodes came to.
 #[derive(Default)]
-struct Tally {
+struct Counts {
     is_over: AtomicBool,
     reads: AtomicU64,
     reads_failed: AtomicU64,
@@ -65,26 +65,26 @@ async fn kv(cluster: &Cluster, node: usize) -> KvClient<Channel> {
 }
 
 /// Writes new keys through one node, as fast as it takes or refuses them.
-async fn write_on(mut kv: KvClient<Channel>, name: String, tally: Arc<Tally>) {
+async fn write_on(mut kv: KvClient<Channel>, name: String, counts: Arc<Counts>) {
     for n in 0.. {
-        if tally.is_over.load(Ordering::Relaxed) {
+        if counts.is_over.load(Ordering::Relaxed) {
             return;
         }
         match put(&mut kv, format!("{name}-{n}")).await {
-            Ok(()) => tally.puts.fetch_add(1, Ordering::Relaxed),
-            Err(error) if error.code == ErrorCode::DiskFull => tally.refused.fetch_add(1, Ordering::Relaxed),
+            Ok(()) => counts.puts.fetch_add(1, Ordering::Relaxed),
+            Err(error) if error.code == ErrorCode::DiskFull => counts.refused.fetch_add(1, Ordering::Relaxed),
             Err(_) => 0,
         };
     }
 }
 
-async fn read_on(client: driftkv_proto::client::Client, tally: Arc<Tally>) {
+async fn read_on(client: driftkv_proto::client::Client, counts: Arc<Counts>) {
     let options = GetOptions { timeout: Some(Duration::from_millis(500)), ..GetOptions::default() };
-    while !tally.is_over.load(Ordering::Relaxed) {
+    while !counts.is_over.load(Ordering::Relaxed) {
         let read = client.get("b", "small", options.clone()).await;
         let is_there = read.is_ok_and(|read| read.siblings.len() == 1);
-        tally.reads.fetch_add(1, Ordering::Relaxed);
-        tally.reads_failed.fetch_add(u64::from(!is_there), Ordering::Relaxed);
+        counts.reads.fetch_add(1, Ordering::Relaxed);
+        counts.reads_failed.fetch_add(u64::from(!is_there), Ordering::Relaxed);
     }
 }
 
@@ -93,24 +93,24 @@ async fn disk(cluster: &Cluster, node: usize) -> Option<DiskStatus> {
 }
 
 /// Loads all nodes until their disk is full and has borne the load for a while.
-async fn fill(cluster: &Cluster) -> Arc<Tally> {
-    let (tally, mut load) = (Arc::new(Tally::default()), JoinSet::new());
+async fn fill(cluster: &Cluster) -> Arc<Counts> {
+    let (counts, mut load) = (Arc::new(Counts::default()), JoinSet::new());
     for node in 0..cluster.nodes.len() {
         for writer in 0..2 {
-            load.spawn(write_on(kv(cluster, node).await, format!("k-{node}-{writer}"), Arc::clone(&tally)));
+            load.spawn(write_on(kv(cluster, node).await, format!("k-{node}-{writer}"), Arc::clone(&counts)));
         }
-        load.spawn(read_on(cluster.client_of(node), Arc::clone(&tally)));
+        load.spawn(read_on(cluster.client_of(node), Arc::clone(&counts)));
     }
     for node in 0..cluster.nodes.len() {
         let is_full = async || disk(cluster, node).await?.is_full.then_some(());
         within(FILLING_MAX, "the node says that its disk is full", is_full).await;
     }
-    let (reads, refused) = (count(&tally.reads), count(&tally.refused));
+    let (reads, refused) = (count(&counts.reads), count(&counts.refused));
     assert!(timeout(FULL_FOR, load.join_next()).await.is_err(), "the load goes on");
-    assert!(count(&tally.reads) > reads && count(&tally.refused) > refused, "all is answered on a full disk");
-    tally.is_over.store(true, Ordering::Relaxed);
+    assert!(count(&counts.reads) > reads && count(&counts.refused) > refused, "all is answered on a full disk");
+    counts.is_over.store(true, Ordering::Relaxed);
     load.join_all().await;
-    tally
+    counts
 }
 
 #[test]
@@ -129,10 +129,14 @@ async fn fill_and_free(other: &Path) {
         client.put("b", key, "v", PutOptions::default()).await.unwrap();
     }
 
-    let tally = fill(&cluster).await;
-    let (reads, failed) = (count(&tally.reads), count(&tally.reads_failed));
-    println!("{} puts taken, {} refused, {failed} of {reads} reads failed", count(&tally.puts), count(&tally.refused));
-    assert!(count(&tally.puts) > 0 && failed * 20 <= reads, "{failed} of {reads} reads failed");
+    let counts = fill(&cluster).await;
+    let (reads, failed) = (count(&counts.reads), count(&counts.reads_failed));
+    println!(
+        "{} puts taken, {} refused, {failed} of {reads} reads failed",
+        count(&counts.puts),
+        count(&counts.refused)
+    );
+    assert!(count(&counts.puts) > 0 && failed * 20 <= reads, "{failed} of {reads} reads failed");
 
     for node in 0..3 {
         let refused = put(&mut kv(&cluster, node).await, "more".to_owned()).await.unwrap_err();
@@ -171,8 +175,8 @@ async fn fill_alone(other: &Path) {
     let cluster = Cluster::start(shape).await;
     cluster.client(0).put("b", "small", "v", PutOptions::default()).await.unwrap();
 
-    let tally = fill(&cluster).await;
-    let (reads, failed) = (count(&tally.reads), count(&tally.reads_failed));
+    let counts = fill(&cluster).await;
+    let (reads, failed) = (count(&counts.reads), count(&counts.reads_failed));
     assert!(failed * 20 <= reads, "{failed} of {reads} reads failed");
     fs::remove_file(other).unwrap();
     let mut kv = kv(&cluster, 0).await;

@@ -59,20 +59,20 @@ async fn storm(shape: Shape) {
     let writers: Vec<_> = (0..WRITERS)
         .map(|writer| tokio::spawn(load::write(addresses.clone(), cluster.newest(), writer, seed, Arc::clone(&stop))))
         .collect();
-    let tally = chaos::storm(&mut cluster, SmallRng::seed_from_u64(seed), length).await;
+    let counts = chaos::storm(&mut cluster, SmallRng::seed_from_u64(seed), length).await;
     stop.store(true, Ordering::Relaxed);
     let mut history = History::default();
     for writer in writers {
         history.join(writer.await.expect("a writer ends"));
     }
-    println!("storm: {tally}; {}", history.summary());
+    println!("storm: {counts}; {}", history.summary());
     cluster.all_reach_each_other().await;
     cluster.hints_drained().await;
     cluster.replicas_identical().await;
     let found = load::read_all(&cluster, &history).await;
     let wrong = history.judge(&found);
     assert!(wrong.is_empty(), "SEED={seed}: {} findings:\n{}", wrong.len(), wrong.join("\n"));
-    let each = [tally.kills, tally.power_failures, tally.slow_disks, tally.cuts, tally.delays];
-    assert!(each.iter().all(|times| *times > 0) && tally.bytes_lost > 0, "not every kind of harm was done: {tally}");
-    assert!(history.acknowledged() > 100, "too few writes were acknowledged: {tally}; {}", history.summary());
+    let each = [counts.kills, counts.power_failures, counts.slow_disks, counts.cuts, counts.delays];
+    assert!(each.iter().all(|times| *times > 0) && counts.bytes_lost > 0, "not every kind of harm was done: {counts}");
+    assert!(history.acknowledged() > 100, "too few writes were acknowledged: {counts}; {}", history.summary());
 }

@@ -18,7 +18,7 @@ use super::power;
 
 /// Counts the harm that was done.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct Counts {
     pub kills: u32,
     pub power_failures: u32,
     pub slow_disks: u32,
@@ -29,7 +29,7 @@ pub struct Tally {
     pub delays: u32,
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -76,18 +76,18 @@ impl Blow {
         }
     }
 
-    async fn strike(self, cluster: &mut Cluster, rng: &mut SmallRng, tally: &mut Tally) {
+    async fn strike(self, cluster: &mut Cluster, rng: &mut SmallRng, counts: &mut Counts) {
         match self {
-            Blow::Kill(count) => kill(cluster, count, rng, tally).await,
-            Blow::PowerFailure { is_amid_syncs } => power_failure(cluster, is_amid_syncs, rng, tally).await,
+            Blow::Kill(count) => kill(cluster, count, rng, counts).await,
+            Blow::PowerFailure { is_amid_syncs } => power_failure(cluster, is_amid_syncs, rng, counts).await,
             Blow::Cut => {
                 let fault = cut(cluster.nodes.len(), rng);
-                tally.cuts += u32::from(inject(cluster, &fault).await);
+                counts.cuts += u32::from(inject(cluster, &fault).await);
             }
             Blow::Delay => {
                 let mean = rng.random_range(5..80);
                 let fault = format!("{{kind: delay, from: '*', to: '*', law: exponential, mean: {mean}ms}}");
-                tally.delays += u32::from(inject(cluster, &fault).await);
+                counts.delays += u32::from(inject(cluster, &fault).await);
             }
         }
     }
@@ -95,8 +95,8 @@ impl Blow {
 
 /// Does one harm after another for `length`, and longer if not every kind has been done by then.
 /// Then ends all faults and waits until every node serves.
-pub async fn storm(cluster: &mut Cluster, mut rng: SmallRng, length: Duration) -> Tally {
-    let (end, mut tally, mut planned) = (Instant::now() + length, Tally::default(), Blow::each(&mut rng));
+pub async fn storm(cluster: &mut Cluster, mut rng: SmallRng, length: Duration) -> Counts {
+    let (end, mut counts, mut planned) = (Instant::now() + length, Counts::default(), Blow::each(&mut rng));
     while Instant::now() < end || !planned.is_empty() {
         let blow = match planned.pop() {
             Some(planned) => {
@@ -106,8 +106,8 @@ pub async fn storm(cluster: &mut Cluster, mut rng: SmallRng, length: Duration) -
             }
             None => Blow::any(&mut rng),
         };
-        blow.strike(cluster, &mut rng, &mut tally).await;
-        let is_in_vain = tally.bytes_lost == 0 && tally.power_failures < POWER_FAILURES_MAX;
+        blow.strike(cluster, &mut rng, &mut counts).await;
+        let is_in_vain = counts.bytes_lost == 0 && counts.power_failures < POWER_FAILURES_MAX;
         if planned.is_empty() && is_in_vain {
             planned.push(Blow::PowerFailure { is_amid_syncs: true });
         }
@@ -116,27 +116,27 @@ pub async fn storm(cluster: &mut Cluster, mut rng: SmallRng, length: Duration) -
     }
     clear(cluster).await;
     cluster.all_serve().await;
-    tally
+    counts
 }
 
 /// Kills all nodes at the same moment. If `is_amid_syncs`, their disks are slow meanwhile. A sync
 /// otherwise takes about a millisecond, so a write that was acknowledged too early would hardly
 /// ever be there to lose.
-async fn power_failure(cluster: &mut Cluster, is_amid_syncs: bool, rng: &mut SmallRng, tally: &mut Tally) {
-    tally.power_failures += 1;
+async fn power_failure(cluster: &mut Cluster, is_amid_syncs: bool, rng: &mut SmallRng, counts: &mut Counts) {
+    counts.power_failures += 1;
     if is_amid_syncs {
         let mean = rng.random_range(100..300);
         let is_slow = inject(cluster, &format!("{{kind: slow-disk, node: '*', mean: {mean}ms}}")).await;
-        tally.slow_disks += u32::from(is_slow);
+        counts.slow_disks += u32::from(is_slow);
         let until = rng.random_range(200..800);
         sleep(Duration::from_millis(until)).await;
     }
-    kill(cluster, cluster.nodes.len(), rng, tally).await;
+    kill(cluster, cluster.nodes.len(), rng, counts).await;
 }
 
 /// Kills `count` nodes at the same moment, removes from most of them what was not synced, and
 /// starts them in random order.
-async fn kill(cluster: &mut Cluster, count: usize, rng: &mut SmallRng, tally: &mut Tally) {
+async fn kill(cluster: &mut Cluster, count: usize, rng: &mut SmallRng, counts: &mut Counts) {
     let mut victims: Vec<usize> = (0..cluster.nodes.len()).collect();
     victims.shuffle(rng);
     victims.truncate(count);
@@ -147,14 +147,14 @@ async fn kill(cluster: &mut Cluster, count: usize, rng: &mut SmallRng, tally: &m
     }
     for victim in &victims {
         cluster.nodes[*victim].kill();
-        tally.kills += 1;
+        counts.kills += 1;
     }
     for victim in &victims {
         if rng.random_range(0..4) > 0 {
             let (unsynced, lost) = power::cut_unsynced(&cluster.nodes[*victim], rng);
-            tally.with_unsynced += u32::from(unsynced > 0);
-            tally.bytes_unsynced += unsynced;
-            tally.bytes_lost += lost;
+            counts.with_unsynced += u32::from(unsynced > 0);
+            counts.bytes_unsynced += unsynced;
+            counts.bytes_lost += lost;
         }
     }
     for victim in victims {
