@@ -260,8 +260,8 @@ pub(crate) fn size(envelope: &Envelope) -> usize {
         Message::Replicate(replicate) => replicate.state.len(),
         Message::FetchReply(reply) => reply.state.as_ref().map_or(0, |state| state.len()),
         Message::Forward { put, .. } => put.len(),
-        Message::Move(Move::CopyGive { states, notes, .. }) => {
-            states.iter().chain(notes).map(|(key, value)| key.len() + value.len()).sum()
+        Message::Move(Move::CopyGive { states, dedup_records, .. }) => {
+            states.iter().chain(dedup_records).map(|(key, value)| key.len() + value.len()).sum()
         }
         Message::Move(Move::ListGive { part: Some(part), .. }) => {
             part.states.iter().map(|listed| listed.key.len() + listed.state.len() + 16).sum()

@@ -150,7 +150,7 @@ fn carried_bytes(input: &Input) -> Option<usize> {
             Message::Replicate(copy) => Some(write(&copy.key, copy.state.len() + copy.applied.len())),
             Message::Forward { put, .. } => Some(WRITE_BYTES + put.len()),
             Message::FetchReply(reply) => reply.state.as_ref().map(|state| WRITE_BYTES + state.len()),
-            Message::Move(Move::CopyGive { states, notes, .. }) => Some(writes(states) + writes(notes)),
+            Message::Move(Move::CopyGive { states, dedup_records, .. }) => Some(writes(states) + writes(dedup_records)),
             Message::Move(Move::HealGive { witness, .. }) => Some(writes(&witness.states)),
             _ => None,
         },

@@ -36,8 +36,8 @@ impl Node {
             }
             Move::ListAsk(ask) => listing::on_ask(store, &mut self.shared, from, *ask)?,
             Move::ListGive { op, part } => self.listings.on_give(store, &mut self.shared, from, op, part)?,
-            Move::CopyGive { op, states, notes, cursor } => {
-                self.rebalancing.on_copy_give(&mut replica!(self, store), from, op, states, notes, cursor)?
+            Move::CopyGive { op, states, dedup_records, cursor } => {
+                self.rebalancing.on_copy_give(&mut replica!(self, store), from, op, states, dedup_records, cursor)?
             }
             // These belong to healing.
             Move::HealAsk { .. } | Move::HealGive { .. } => {}

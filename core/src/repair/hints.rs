@@ -155,7 +155,7 @@ impl Hints {
         let mut record = Record { own_epoch: None, ..old };
         let before = record.state.payloads();
         let is_changed = record.state.merge(incoming);
-        covered.note(store, key, before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots()), &record.state);
+        covered.remember(store, key, before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots()), &record.state);
         if !is_changed {
             return Ok(Ok(()));
         }

@@ -285,7 +285,7 @@ impl Reaping {
                 self.keys_removed += 1;
             } else {
                 // Tombstones and expired values go now, and were never covered. Under a leader they never counted.
-                replica.covered.note(
+                replica.covered.remember(
                     replica.store,
                     &key,
                     state.dots().filter(|_| replica.shared.leader().is_none()),

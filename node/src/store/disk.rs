@@ -84,18 +84,18 @@ pub struct Forgotten {
     /// Those that were kept for another node.
     pub hints: u64,
     /// Those by which retries are recognised.
-    pub notes: u64,
+    pub dedup_records: u64,
 }
 
 impl Forgotten {
     /// Takes them from the figures of the log.
     pub fn of(stats: &Stats) -> Forgotten {
-        let [notes, _, hints, _] = stats.forgotten;
-        Forgotten { hints, notes }
+        let [dedup_records, _, hints, _] = stats.forgotten;
+        Forgotten { hints, dedup_records }
     }
 }
 
-/// The notes of requests are many, and their loss only costs the recognition of retries.
+/// Deduplication records are many, and their loss only costs the recognition of retries.
 fn on_damage_to_meta(group: u64) -> OnDamage {
     if group.to_be_bytes().starts_with(b"note") { OnDamage::Forget } else { OnDamage::UseMirror }
 }

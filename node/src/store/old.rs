@@ -121,19 +121,19 @@ impl Old {
     /// Visits every key with its value, as format 3 has them.
     pub(super) fn each(&self, visit: &mut dyn FnMut(Space, Bytes, Bytes) -> Result<(), Error>) -> Result<(), Error> {
         guarded(|| {
-            let mut notes = Regrouper::default();
+            let mut regrouper = Regrouper::default();
             for (space, keyspace) in &self.spaces {
                 for pair in keyspace.iter() {
                     let (key, value) = pair.into_inner().map_err(failed)?;
                     let pair = match (space, (Bytes::from(key), Bytes::from(value))) {
                         (_, (key, _)) if key == LAST_COMMIT => None,
                         (Space::Meta, (key, _)) if key == FILLER => None,
-                        (Space::Meta, pair) => notes.convert(pair).map_err(|error| failed(error.0))?,
+                        (Space::Meta, pair) => regrouper.convert(pair).map_err(|error| failed(error.0))?,
                         (_, pair) => Some(pair),
                     };
                     pair.into_iter().try_for_each(|(key, value)| visit(*space, key, value))?;
                 }
-                notes.rest().into_iter().try_for_each(|(key, value)| visit(Space::Meta, key, value))?;
+                regrouper.rest().into_iter().try_for_each(|(key, value)| visit(Space::Meta, key, value))?;
             }
             Ok(())
         })

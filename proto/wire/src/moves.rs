@@ -26,10 +26,10 @@ pub(super) fn to_wire(message: Move) -> v1::Move {
         Move::CopyAsk { op, partition, cursor, bytes_max } => {
             Kind::CopyAsk(v1::CopyAsk { op, partition: partition.0, cursor, bytes_max, ..Default::default() })
         }
-        Move::CopyGive { op, states, notes, cursor } => Kind::CopyGive(v1::CopyGive {
+        Move::CopyGive { op, states, dedup_records, cursor } => Kind::CopyGive(v1::CopyGive {
             op,
             states: pairs(states),
-            notes: pairs(notes),
+            notes: pairs(dedup_records),
             cursor,
             ..Default::default()
         }),
@@ -84,7 +84,7 @@ pub(super) fn from_wire(message: v1::Move) -> Result<Move, Malformed> {
             Move::CopyAsk { op: m.op, partition: PartitionId(m.partition), cursor: m.cursor, bytes_max: m.bytes_max }
         }
         Kind::CopyGive(m) => {
-            Move::CopyGive { op: m.op, states: pairs(m.states), notes: pairs(m.notes), cursor: m.cursor }
+            Move::CopyGive { op: m.op, states: pairs(m.states), dedup_records: pairs(m.notes), cursor: m.cursor }
         }
         Kind::Tell(m) => {
             let progress = Progress { copied: m.copied.into_iter().map(PartitionId).collect(), is_empty: m.is_empty };

@@ -205,9 +205,9 @@ pub fn message(message: &Message) -> String {
             format!("ForwardReply {} {}", short(*op), heard.unwrap_or_else(|e| e.to_string()))
         }
         Message::Accept { version, ballot, .. } => format!("Accept {version} {ballot:?}"),
-        Message::Move(Move::CopyGive { op, states, notes, .. }) => {
+        Message::Move(Move::CopyGive { op, states, dedup_records, .. }) => {
             let states: Vec<String> = states.iter().map(|(_, state)| state_of(state)).collect();
-            format!("CopyGive {} {} and {} notes", short(*op), states.join(" "), notes.len())
+            format!("CopyGive {} {} and {} deduplication records", short(*op), states.join(" "), dedup_records.len())
         }
         Message::Move(Move::HealGive { op, witness }) => {
             let states: Vec<String> = witness.states.iter().map(|(_, state)| state_of(state)).collect();

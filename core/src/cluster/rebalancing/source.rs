@@ -33,9 +33,9 @@ pub(crate) fn on_copy_ask(
 
     let part = if cursor.first() == Some(&DEDUP_RECORDS) {
         let limit = (bytes_max as usize / RECORD_COST).max(16);
-        let (notes, next) = covered.export(store, partition_range(partition, q), at, limit)?;
+        let (dedup_records, next) = covered.export(store, partition_range(partition, q), at, limit)?;
         let cursor = next.map(|next| Bytes::from([&[DEDUP_RECORDS], &next[..]].concat())).unwrap_or_default();
-        Move::CopyGive { op, states: Vec::new(), notes, cursor }
+        Move::CopyGive { op, states: Vec::new(), dedup_records, cursor }
     } else {
         let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
         let Some((states, cursor)) = part else {
@@ -43,7 +43,7 @@ pub(crate) fn on_copy_ask(
             shared.outbox.send(Hold::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
             return Ok(());
         };
-        Move::CopyGive { op, states, notes: Vec::new(), cursor }
+        Move::CopyGive { op, states, dedup_records: Vec::new(), cursor }
     };
     shared.outbox.send(Hold::Batch, from, Message::Move(part));
     Ok(())

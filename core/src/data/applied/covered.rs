@@ -126,9 +126,9 @@ impl Covered {
         })
     }
 
-    /// Notes every put that `before` shows and `after` does not. It must be in the commit that
+    /// Remembers every put that `before` shows and `after` does not. It must be in the commit that
     /// stores `after`.
-    pub(crate) fn note<'a>(
+    pub(crate) fn remember<'a>(
         &mut self,
         store: &mut dyn Store,
         key: &Key,
@@ -145,31 +145,31 @@ impl Covered {
     pub(crate) fn settle(&mut self, store: &mut dyn Store, key: &Key, state: &mut State) -> Result<u32, StoreError> {
         let mut noted = Vec::new();
         for request in map::awaited_attempts(state) {
-            if self.is_noted(store, key, request)? {
+            if self.is_remembered(store, key, request)? {
                 noted.extend(self.find_in(store, key, state, request)?.map(|_| request));
             }
         }
         let gone = map::settle(state, &noted);
-        self.note(store, key, gone.iter().map(|(dot, payload)| (*dot, payload)), state);
+        self.remember(store, key, gone.iter().map(|(dot, payload)| (*dot, payload)), state);
         Ok(gone.len() as u32)
     }
 
-    fn is_noted(&mut self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
+    fn is_remembered(&mut self, store: &dyn Store, key: &Key, request: RequestId) -> Result<bool, StoreError> {
         let name = (position_of(key), request);
         if self.unrecorded.contains(&name) {
             return Ok(false);
         }
-        let is_noted = self.find(store, key, request)?.is_some();
-        if !is_noted {
+        let is_remembered = self.find(store, key, request)?.is_some();
+        if !is_remembered {
             if self.unrecorded.len() >= UNRECORDED_MAX {
                 self.unrecorded.clear();
             }
             self.unrecorded.insert(name);
         }
-        Ok(is_noted)
+        Ok(is_remembered)
     }
 
-    /// Notes one put.
+    /// Remembers one put.
     pub(crate) fn keep(&mut self, store: &mut dyn Store, key: &Key, put: &AppliedPut) {
         self.count_record(store);
         self.add(store, DedupRecord { position: position_of(key), content: Content::Put(*put) });
@@ -238,7 +238,7 @@ impl Covered {
         Ok(())
     }
 
-    /// Notes puts that the newest write of `key` has covered, and that they belong to it.
+    /// Remembers puts that the newest write of `key` has covered, and that they belong to it.
     pub(crate) fn keep_newest(&mut self, store: &mut dyn Store, key: &Key, puts: &[AppliedPut]) {
         puts.iter().for_each(|put| self.keep(store, key, put));
         if !puts.is_empty() {

@@ -315,7 +315,7 @@ impl Node {
         record.state.merge(seen);
         self.minting.mint_as_fallback(&key, &mut record, &start.context, payload);
         let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
-        self.covered.note(store, &key, before, &record.state);
+        self.covered.remember(store, &key, before, &record.state);
         let encoded = record.state.encode();
         self.replicate(store, start, &record.state, encoded, None)
     }
@@ -333,7 +333,7 @@ impl Node {
             let before = local.record.state.payloads();
             local.record.state.merge(seen);
             let before = before.iter().map(|(dot, put)| (*dot, put)).chain(seen.dots());
-            self.covered.note(store, &key, before, &local.record.state);
+            self.covered.remember(store, &key, before, &local.record.state);
             replica!(self, store).settle(&key, &mut local.record.state)?;
         } else {
             local = replica!(self, store).merge_data(&key, local, seen)?;
@@ -361,7 +361,7 @@ impl Node {
         events.into_iter().filter(|(is, _)| *is).for_each(|(_, event)| self.shared.outbox.observe(event));
         self.minting.recent.insert(start.put.request);
         let record = Record { own_epoch: Some(actor.epoch), state: applied.state };
-        self.covered.note(store, &key, local.record.state.dots(), &record.state);
+        self.covered.remember(store, &key, local.record.state.dots(), &record.state);
         let encoded = if is_fallback {
             self.minting.fallback.set(&key, actor.epoch, record.state.top(actor));
             record.state.encode()

@@ -140,7 +140,7 @@ impl<'a> Replica<'a> {
         let is_changed = record.state.merge(incoming);
         let before = before.iter().map(|(dot, put)| (*dot, put)).chain(incoming.dots());
         if self.shared.leader().is_none() {
-            self.covered.note(self.store, key, before, &record.state);
+            self.covered.remember(self.store, key, before, &record.state);
         }
         let is_settled = self.settle(key, &mut record.state)?;
         if !is_changed && !is_settled && is_same_epoch {
@@ -178,7 +178,7 @@ impl<'a> Replica<'a> {
             self.shared.outbox.observe(Event::FreshEpoch);
         }
         if self.shared.leader().is_none() {
-            self.covered.note(self.store, key, before.iter().map(|(dot, put)| (*dot, put)), &record.state);
+            self.covered.remember(self.store, key, before.iter().map(|(dot, put)| (*dot, put)), &record.state);
         }
         let encoded = self.save(key, hash, &record);
         (record.state, encoded)

@@ -83,12 +83,12 @@ pub enum Move {
         cursor: Bytes,
         bytes_max: u32,
     },
-    /// Storage keys with their states, or in `notes` the deduplication records of covered puts.
+    /// Storage keys with their states, or in `dedup_records` the deduplication records of covered puts.
     /// `cursor` is empty if this was the last part.
     CopyGive {
         op: u64,
         states: Vec<Pair>,
-        notes: Vec<Pair>,
+        dedup_records: Vec<Pair>,
         cursor: Bytes,
     },
     /// On the wire this is a `CopyAsk` with a further field, so release 0.3.0 answers it with a `CopyGive`.

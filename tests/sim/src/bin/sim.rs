@@ -62,7 +62,7 @@ fn show(counts: Counts) -> String {
         return show_requests(counts);
     }
     format!(
-        "{}\n{damaged} records damaged, {healed} healed from one copy, {merged} merged, {given_up} given up; {hints} hints and {groups} groups of notes lost",
+        "{}\n{damaged} records damaged, {healed} healed from one copy, {merged} merged, {given_up} given up; {hints} hints and {groups} groups of deduplication records lost",
         show_requests(counts)
     )
 }

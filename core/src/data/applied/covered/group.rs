@@ -109,12 +109,12 @@ fn read_record(r: &mut Reader) -> Result<DedupRecord, Malformed> {
         0 => DedupRecord { position: 0, content: Content::Nothing },
         1 => DedupRecord { position: r.u64()?, content: Content::Put(AppliedPut::read(RequestId(r.u128()?), r)?) },
         2 => DedupRecord { position: r.u64()?, content: Content::Newest(r.bytes()?) },
-        _ => return Err(Malformed("unknown kind of note")),
+        _ => return Err(Malformed("unknown kind of deduplication record")),
     })
 }
 
 pub(super) fn damaged(malformed: Malformed) -> StoreError {
-    StoreError(format!("damaged note of a put: {}", malformed.0))
+    StoreError(format!("damaged deduplication record: {}", malformed.0))
 }
 
 /// Gathers the single dedup records of formats 1 and 2 into groups.

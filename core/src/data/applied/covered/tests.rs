@@ -80,7 +80,7 @@ fn a_put_is_remembered_for_its_time_and_then_deleted() {
     assert_eq!(memory.records(), 0);
     let last = memory.store.last_commit();
     memory.pass(3 * HOUR_MS);
-    assert_eq!(memory.store.last_commit(), last, "a memory without notes writes nothing");
+    assert_eq!(memory.store.last_commit(), last, "a memory without records writes nothing");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn the_newest_puts_are_remembered_and_the_disk_holds_a_limited_number() {
         if n % 7_000 == 0 {
             memory.restart();
         }
-        assert!(n % 1_000 != 0 || memory.records() <= 30_000, "{} notes", memory.records());
+        assert!(n % 1_000 != 0 || memory.records() <= 30_000, "{} records", memory.records());
     }
     assert!((95_000..=100_000).all(|n| memory.knows(n)));
     assert!(!memory.knows(60_000));
@@ -155,7 +155,7 @@ fn the_dedup_records_of_a_commit_share_an_entry_and_so_do_those_of_small_commits
     assert_eq!((memory.groups().len(), memory.records()), (3, 46));
 }
 
-/// Notes three puts and two lists for each of 300 keys, in two generations.
+/// Remembers three puts and two lists for each of 300 keys, in two generations.
 fn of_many_keys() -> (Memory, Vec<Key>) {
     let (mut memory, keys) = (Memory::new(700), (0..300).map(|n| Key::new("b", n.to_string())).collect::<Vec<_>>());
     for puts in [&[put(1)][..], &[put(2), put(3)]] {

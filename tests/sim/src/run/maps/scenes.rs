@@ -270,9 +270,10 @@ fn a_move_brings_the_dedup_record_after_the_provisional(stage: &mut Stage) {
     stage.world.lose(2, is_state);
     stage.retry(1, &first);
     let heir = stage.world.add_machine();
-    stage
-        .world
-        .lose(heir, |message| matches!(message, Message::Move(Move::CopyGive { notes, .. }) if !notes.is_empty()));
+    stage.world.lose(
+        heir,
+        |message| matches!(message, Message::Move(Move::CopyGive { dedup_records, .. }) if !dedup_records.is_empty()),
+    );
     stage.wait(100);
     let leaves = Edit { incarnation: incarnation(2), duty: Some(Duty::Leave), ..Edit::default() };
     stage.world.propose(0, Order { newcomers: vec![member(heir)], edits: vec![leaves], ..Order::default() });
