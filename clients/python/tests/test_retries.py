@@ -59,7 +59,7 @@ def test_pauses_double_up_to_their_cap_and_end_before_the_deadline() -> None:
         assert longest / 2 <= seconds <= longest
 
 
-def test_an_error_has_the_last_word_of_a_node_and_the_doubt_of_all_attempts() -> None:
+def test_an_error_has_the_last_word_of_a_node_and_maybe_applied_of_all_attempts() -> None:
     script = Script(Failure(driftkv.DiskFull, "disk full"), SILENT)
     with pytest.raises(driftkv.DiskFull, match="may become visible") as caught:
         put(script)
@@ -67,7 +67,7 @@ def test_an_error_has_the_last_word_of_a_node_and_the_doubt_of_all_attempts() ->
     assert script.now <= 5
 
 
-def test_a_read_leaves_no_doubt() -> None:
+def test_a_read_is_never_maybe_applied() -> None:
     script = Script(SILENT)
     with pytest.raises(driftkv.NoAnswer) as caught:
         script.run(_values.get(script.scope, "k", None))

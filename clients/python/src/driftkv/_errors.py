@@ -28,8 +28,8 @@ class Error(Exception):
             cls.__module__ = "driftkv"
 
     def __str__(self) -> str:
-        doubt = "; the write may become visible later" if self.maybe_applied else ""
-        return super().__str__() + doubt
+        warning = "; the write may become visible later" if self.maybe_applied else ""
+        return super().__str__() + warning
 
 
 Error.__module__ = "driftkv"

@@ -56,8 +56,8 @@ class Attempts:
             self._add_new_nodes()
         self._index = 0
         self._moves = 0
-        self._is_in_doubt = False
-        self._told: Failure | None = None
+        self._maybe_applied = False
+        self._clearest: Failure | None = None
         self.count = 0
 
     @property
@@ -76,10 +76,10 @@ class Attempts:
         LOG.debug("an attempt at %s has failed: %s", self.address, failure.message)
         self.count += 1
         if failure.maybe_applied and isinstance(self._request, _WRITES):
-            self._is_in_doubt = self._request.is_retry = True
+            self._maybe_applied = self._request.is_retry = True
         # What a node has said tells more than a later silence.
-        if kind is not errors.NoAnswer or self._told is None or self._told.kind is kind:
-            self._told = failure
+        if kind is not errors.NoAnswer or self._clearest is None or self._clearest.kind is kind:
+            self._clearest = failure
         if kind in _UNWELL:
             cluster.router.on_failure(self.address, cluster.clock())
         self._add_new_nodes()
@@ -100,8 +100,8 @@ class Attempts:
         self._route = tuple(dict.fromkeys([*self._route, *router.route(b"", None, False)]))
 
     def error(self) -> errors.Error:
-        told = self._told or Failure(errors.NoAnswer, "the time was over before the request left")
-        return told.error(self._is_in_doubt)
+        unsent = Failure(errors.NoAnswer, "the time was over before the request left")
+        return (self._clearest or unsent).error(self._maybe_applied)
 
 
 def send(

@@ -35,8 +35,8 @@ class Transport:
         here = self._loops.get(loop)
         if here is None:
             here = self._loops[loop] = _InLoop(self._cluster)
-            here.keeper = _keep(self._loops, loop)
-            await here.keeper.asend(None)
+            here.finalizer = _close_at_shutdown(self._loops, loop)
+            await here.finalizer.asend(None)
         if self._is_closed:
             await here.close()
         return await here.run(steps, True)
@@ -47,7 +47,7 @@ class Transport:
             await here.close()
 
 
-async def _keep(
+async def _close_at_shutdown(
     loops: dict[asyncio.AbstractEventLoop, _InLoop], loop: asyncio.AbstractEventLoop
 ) -> AsyncGenerator[None, None]:
     """A loop closes its asynchronous generators when it shuts down, or when they are garbage."""
@@ -64,7 +64,7 @@ class _InLoop:
         self._cluster = cluster
         self._links: Links[grpc.aio.Channel] = Links(grpc.aio)
         self._chores: set[asyncio.Task[None]] = set()
-        self.keeper: AsyncGenerator[None, None] | None = None
+        self.finalizer: AsyncGenerator[None, None] | None = None
 
     async def run(self, steps: Steps[T], is_user: bool) -> T:
         outcome = None
