@@ -207,8 +207,8 @@ impl Client {
             let request = self.request(request.clone());
             async move { kv.list(request).await }
         };
-        let patience = request.page_token.is_empty().then_some(TIMEOUT_DEFAULT);
-        let attempts = Attempts::of_read(LIST_TIMEOUT, self.nodes.len()).with_patience(patience);
+        let refusal_timeout = request.page_token.is_empty().then_some(TIMEOUT_DEFAULT);
+        let attempts = Attempts::of_read(LIST_TIMEOUT, self.nodes.len()).with_refusal_timeout(refusal_timeout);
         let mut reply = self.attempts(attempts, call).await?;
         // A node that does not know the field `prefix` returns all keys.
         reply.keys.retain(|listed| listed.key.starts_with(&request.prefix));

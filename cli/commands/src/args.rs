@@ -308,14 +308,14 @@ pub enum ChaosCommand {
 
 /// Reads a duration such as `500ms`, `1m30s` or `8h`, but not 0.
 pub fn parse_time(text: &str) -> Result<Duration, String> {
-    match parse_patience(text)? {
+    match parse_time_or_zero(text)? {
         Duration::ZERO => Err("a time is at least 1ms".to_owned()),
         time => Ok(time),
     }
 }
 
 /// Reads a duration that may be 0, which means not to wait.
-pub fn parse_patience(text: &str) -> Result<Duration, String> {
+pub fn parse_time_or_zero(text: &str) -> Result<Duration, String> {
     // Requests carry their time as a number of milliseconds with 32 bits.
     driftkv_user_io::duration::ms_up_to(text, u32::MAX.into()).map(Duration::from_millis)
 }
@@ -323,7 +323,7 @@ pub fn parse_patience(text: &str) -> Result<Duration, String> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use super::{Command, parse_patience, parse_time};
+    use super::{Command, parse_time, parse_time_or_zero};
     use clap::Parser;
     use std::time::Duration;
 
@@ -349,6 +349,6 @@ mod tests {
         for wrong in ["", "5", "ms", "0s", "-1s", "99999999999999s", "5000000000ms"] {
             assert!(parse_time(wrong).is_err(), "{wrong}");
         }
-        assert_eq!(parse_patience("0s"), Ok(Duration::ZERO));
+        assert_eq!(parse_time_or_zero("0s"), Ok(Duration::ZERO));
     }
 }

@@ -146,14 +146,14 @@ fn check(nodes: &[Remote], statuses: &[StatusReply]) -> Result<StartedWith, Fail
 }
 
 /// Fails if a node of a new cluster cannot dial another one at the address that the layout would have.
-async fn check_reach(nodes: &[Remote], statuses: &[StatusReply], patience: Duration) -> Result<(), Failure> {
+async fn check_reach(nodes: &[Remote], statuses: &[StatusReply], timeout: Duration) -> Result<(), Failure> {
     let members: Vec<Member> =
         nodes.iter().zip(statuses).map(|(node, status)| node.member(status.incarnation)).collect();
     let question = |(node, own): (&Remote, &Member)| {
         (node.admin_endpoint(), members.iter().filter(|member| *member != own).cloned().collect())
     };
     let questions: Vec<reach::Question> = nodes.iter().zip(&members).map(question).collect();
-    let Some(gap) = reach::first_gap(&questions, patience).await else { return Ok(()) };
+    let Some(gap) = reach::first_gap(&questions, timeout).await else { return Ok(()) };
     Err(gap.failure().hint(
         "Open the peer ports between the nodes, or start that node with the right --advertise-peer. \
          Nothing was bootstrapped.",

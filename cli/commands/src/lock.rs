@@ -17,16 +17,16 @@ use crate::style::shell;
 /// was an earlier release.
 pub const NAME: &str = "up.lock";
 /// How long to wait for the lock. Other commands take it for a moment to see whether it is free.
-const PATIENCE: Duration = Duration::from_millis(250);
+const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Locks the directory `data`. Returns `None` if another `up` has done so.
 pub fn take(data: &Path) -> io::Result<Option<File>> {
     let lock = OpenOptions::new().create(true).append(true).open(data.join(NAME))?;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + WAIT_MAX;
     loop {
         match lock.try_lock() {
             Ok(()) => return Ok(Some(lock)),
-            Err(TryLockError::WouldBlock) if Instant::now() < until => std::thread::sleep(PATIENCE / 10),
+            Err(TryLockError::WouldBlock) if Instant::now() < until => std::thread::sleep(WAIT_MAX / 10),
             Err(TryLockError::WouldBlock) => return Ok(None),
             Err(TryLockError::Error(error)) => return Err(error),
         }

@@ -185,13 +185,13 @@ pub async fn gather<N: Candidate>(
     let endpoints = admin_endpoints(nodes);
     let deadline = Instant::now() + limit;
     // A dead node must not use up the time in which the others could be heard.
-    let patience = LOOK_MAX.min(limit / 2);
+    let look_max = LOOK_MAX.min(limit / 2);
     let mut ticks = poll_ticks();
     let mut passed: Vec<Option<StatusReply>> = vec![None; nodes.len()];
     loop {
         ticks.tick().await;
         // Of the last look, which the deadline may cut off, only whole answers count.
-        if let Ok(answers) = timeout_at(deadline, ask::statuses_soon(&endpoints, patience)).await {
+        if let Ok(answers) = timeout_at(deadline, ask::statuses_soon(&endpoints, look_max)).await {
             passed = answers.into_iter().map(|(_, answer)| answer.ok().filter(|status| passes(status))).collect();
         }
         if passed.iter().all(Option::is_some) || Instant::now() >= deadline {

@@ -3,7 +3,7 @@
 //!
 //! - The window grows while answers are about as quick as the quickest one, and shrinks when they wait in a
 //!   queue. It begins small. See LEDBAT (RFC 6817).
-//! - The patience follows the time of the answers, and doubles when it runs out. An answer to a repeated
+//! - The timeout follows the time of the answers, and doubles when it runs out. An answer to a repeated
 //!   message counts for its protocol, but not here, because nobody knows which message it answers. See RFC 6298.
 //!
 //! Not here: what is sent, and what becomes of a late answer (`rebalancing/copy`, `hints`).
@@ -15,7 +15,7 @@ const WINDOW_FIRST: u64 = 256 << 10;
 const WINDOW_MAX: u64 = 4 << 20;
 /// How much longer than twice the quickest answer one may take before the window shrinks.
 const QUEUE_MS: u64 = 500;
-/// The longest patience, as a multiple of the shortest.
+/// The longest timeout, as a multiple of the shortest.
 pub(crate) const STRETCH_MAX: u64 = 256;
 /// The speed that is assumed for a link of which nothing was measured.
 const BYTES_A_MS: u64 = 256;
@@ -30,9 +30,9 @@ pub(crate) fn transit_ms(bytes: usize) -> u64 {
 pub(crate) struct Flow {
     window: u64,
     quickest_ms: u64,
-    /// The patience as a multiple of the shortest one.
+    /// The timeout as a multiple of the shortest one.
     stretch: u64,
-    /// When the patience last ran out.
+    /// When the timeout last ran out.
     late_at: Time,
 }
 
@@ -48,7 +48,7 @@ impl Flow {
         self.window
     }
 
-    /// Whether a message should be repeated. `least_ms`: the patience on a fast link.
+    /// Whether a message should be repeated. `least_ms`: the timeout on a fast link.
     pub(crate) fn is_late(&self, sent_at: Time, now: Time, least_ms: u64) -> bool {
         sent_at.until(now) >= least_ms.saturating_mul(self.stretch)
     }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_patience_doubles_once_for_what_was_sent_together_and_returns_with_quick_answers() {
+    fn the_timeout_doubles_once_for_what_was_sent_together_and_returns_with_quick_answers() {
         let mut flow = Flow::default();
         (0..9).for_each(|_| flow.on_late(Time(5), Time(105)));
         assert!(!flow.is_late(Time(105), Time(304), 100) && flow.is_late(Time(105), Time(305), 100));

@@ -29,7 +29,7 @@ pub struct Settings {
     /// How often a node reports its progress while partitions move.
     pub move_interval_ms: u64,
     /// A move is given up when its joiner has been away for so long. Until then the slot counts for no write.
-    pub joiner_patience_ms: u64,
+    pub joiner_timeout_ms: u64,
     /// About how many bytes of a partition are copied or deleted in one step.
     pub part_bytes: u32,
     pub in_flight_max: u32,
@@ -77,7 +77,7 @@ impl Settings {
             tree_interval_ms: 50,
             verify_interval_ms: 600_000,
             move_interval_ms: 100,
-            joiner_patience_ms: 60_000,
+            joiner_timeout_ms: 60_000,
             part_bytes: 512 << 10,
             in_flight_max: 4_096,
             dedup_retention_ms: 3_600_000,

@@ -4,7 +4,7 @@
 //! - A round goes down both hash trees: root, branches, leaves, then keys with their state hashes.
 //!   After that each side sends the states that the other lacks.
 //! - The asker drives a round, and the other side keeps no memory of it. There is one round at a
-//!   time for each partition and peer. A round that is not answered expires (`patience`).
+//!   time for each partition and peer. A round that is not answered expires (`timeouts`).
 //! - Partitions that may differ come first, but every second turn goes round all of them.
 //! - Only the states that are sent are read whole. Listing and sending are limited in bytes as well as in
 //!   number, so that large records do not hold up the node.
@@ -38,15 +38,15 @@ use crate::shared::outbox::{Hold, Outbox};
 use crate::shared::peers::Peers;
 
 mod compare;
-mod patience;
 #[cfg(test)]
 mod tests;
+mod timeouts;
 mod trees;
 
 use compare::{
     KEYS_MAX, KeyHash, choose_parts, differences, differing_leaves, is_key_of, list_keys, ranges_of, wanted,
 };
-use patience::Patience;
+use timeouts::Timeouts;
 use trees::BUILD_ENTRIES;
 pub(crate) use trees::Trees;
 
@@ -69,7 +69,7 @@ pub(crate) struct AntiEntropy {
     /// The time between two turns.
     interval_ms: u64,
     verify_interval_ms: u64,
-    patience: Patience,
+    timeouts: Timeouts,
     /// Partitions that other protocols marked. The next turn adds them to `dirty` for every
     /// co-owner.
     marked: BTreeSet<PartitionId>,
@@ -117,7 +117,7 @@ impl AntiEntropy {
             is_leader_mode: settings.cluster.mode != Mode::Leaderless,
             interval_ms: settings.tree_interval_ms,
             verify_interval_ms: settings.verify_interval_ms,
-            patience: Patience::new(settings.replica_timeout_ms.saturating_mul(10)),
+            timeouts: Timeouts::new(settings.replica_timeout_ms.saturating_mul(10)),
             ..AntiEntropy::default()
         }
     }
@@ -158,7 +158,7 @@ impl AntiEntropy {
     /// Goes on building trees, and begins rounds if it is time.
     pub(crate) fn tick(&mut self, store: &dyn Store, outbox: &mut Outbox, peers: &Peers, ring: &Ring) {
         let now = outbox.now;
-        self.exchanges.retain(|round, exchange| self.patience.waits_for(*round, *exchange, now));
+        self.exchanges.retain(|round, exchange| self.timeouts.waits_for(*round, *exchange, now));
         self.trees.verify_next(now, self.verify_interval_ms);
         // Under load there is a tick with every batch, and building at each of them would slow down
         // requests.
@@ -282,7 +282,7 @@ impl AntiEntropy {
         let is_expected = !is_answer || self.is_open(number, partition, from);
         if is_shared && is_answer {
             let is_last = !matches!(message, Message::TreeBranches { .. });
-            let again = self.patience.on_answer(number, self.exchanges.get(&number).copied(), is_last, outbox.now);
+            let again = self.timeouts.on_answer(number, self.exchanges.get(&number).copied(), is_last, outbox.now);
             self.dirty.extend(again);
         }
         if !is_shared || !is_expected {

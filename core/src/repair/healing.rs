@@ -42,7 +42,7 @@ const CASE_BYTES_MAX: u64 = 4 << 20;
 /// How many damaged entries one look takes, and the time between two looks that nothing has caused.
 const LOOK_ENTRIES: usize = 256;
 const LOOK_MS: u64 = 50;
-/// The pause after a failed case doubles so often, and so does the patience on a slow link.
+/// The pause after a failed case doubles so often, and so does the timeout on a slow link.
 const DOUBLINGS_MAX: u32 = 6;
 const VERDICTS_MAX: usize = 65_536;
 const URGED_MAX: usize = 1_024;
@@ -61,7 +61,7 @@ pub(crate) struct Healing {
     cursor: RecordId,
     look_at: Time,
     count: u64,
-    /// How often the patience of cases is doubled and their number halved, because answers have come late.
+    /// How often the timeout of cases is doubled and their number halved, because answers have come late.
     slowness: u32,
     /// The item hashes of states that this boot has stored, and has replaced by states that know at least as much.
     superseded: Recent<u64>,

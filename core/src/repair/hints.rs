@@ -56,7 +56,7 @@ pub(crate) struct Hints {
     /// The time from one pass over all hints to the next.
     interval_ms: u64,
     /// On a fast link, a handoff that is not answered for so long is repeated.
-    patience_ms: u64,
+    timeout_ms: u64,
     /// Holds only targets that have hints.
     targets: BTreeMap<Incarnation, Target>,
     /// The handoffs under way by operation.
@@ -90,7 +90,7 @@ impl Hints {
             me: settings.incarnation,
             bytes_max: settings.cluster.limits.hint_bytes_max,
             interval_ms: settings.hint_interval_ms,
-            patience_ms: settings.replica_timeout_ms.saturating_mul(10),
+            timeout_ms: settings.replica_timeout_ms.saturating_mul(10),
             targets: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             own: Vec::new(),

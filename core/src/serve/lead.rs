@@ -53,7 +53,7 @@ use task::Op;
 
 /// How long this node does not hear the leader before it wants to lead, and how much longer at most. Two that
 /// wait equally long could outvote each other.
-const PATIENCE_MS: (u64, u64) = (600, 900);
+const ELECTION_TIMEOUT_MS: (u64, u64) = (600, 900);
 /// How many keys the leader remembers as its own. It reads others before it writes them.
 const OWN_KEYS_MAX: usize = 65_536;
 
@@ -156,7 +156,7 @@ impl Lead {
     ) -> bool {
         self.ask_members_about_leader(shared, root_of);
         self.note_isolation(shared);
-        let is_lost = self.is_patience_over(shared, leader);
+        let is_lost = self.has_leader_timed_out(shared, leader);
         if leader.is_unsafe {
             self.choose_unvoted(shared, minting, forwards, is_lost);
         } else if is_lost && self.is_leader_lost(shared) && !shared.is_stopping {
@@ -167,7 +167,7 @@ impl Lead {
     }
 
     /// Whether this node has not heard the leader for long enough.
-    fn is_patience_over(&mut self, shared: &Shared, leader: Leader) -> bool {
+    fn has_leader_timed_out(&mut self, shared: &Shared, leader: Leader) -> bool {
         if self.hears_leader(shared) {
             self.lost_since = None;
             return false;
@@ -177,7 +177,7 @@ impl Lead {
             self.lost_since = Some(now);
             self.ask_who_hears(shared);
         }
-        let patience = PATIENCE_MS.0 + shared.mixed(leader.term) % PATIENCE_MS.1;
-        self.lost_since.is_some_and(|since| now >= since.plus(patience))
+        let timeout_ms = ELECTION_TIMEOUT_MS.0 + shared.mixed(leader.term) % ELECTION_TIMEOUT_MS.1;
+        self.lost_since.is_some_and(|since| now >= since.plus(timeout_ms))
     }
 }

@@ -151,8 +151,8 @@ impl Listings {
         asked.sort_by_key(|node| (*node != me && !shared.peers.is_reachable(*node), (*node == me) != prefers_me));
         asked.truncate(if step.asks_all { usize::MAX } else { step.list.r as usize });
         let is_left_over = step.list.is_local && shared.is_cleaning_up(partition);
-        let patience_ms = shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };
-        shared.timers.set(Owner::List.op(op), step.deadline.min(shared.now().plus(patience_ms)));
+        let timeout_ms = shared.settings.replica_timeout_ms * if step.asks_all { 4 } else { 1 };
+        shared.timers.set(Owner::List.op(op), step.deadline.min(shared.now().plus(timeout_ms)));
         let (answered, damaged) = (Vec::new(), Vec::new());
         self.ops.insert(op, ListOp { step, partition, primaries, answered, damaged, fold: Fold::default() });
         for node in asked.iter().filter(|node| **node != me) {

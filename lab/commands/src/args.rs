@@ -8,7 +8,7 @@ use driftkv_load::plan::{Distribution, Mix, Shape};
 
 mod history;
 
-use driftkv_commands::args::{Connection, Mode, Output, parse_patience, parse_time};
+use driftkv_commands::args::{Connection, Mode, Output, parse_time, parse_time_or_zero};
 
 pub use history::{HistoryArgs, HistoryFormat, HistoryModel, JudgeArgs};
 
@@ -213,7 +213,7 @@ pub struct CheckArgs {
     pub timeout: Option<Duration>,
     /// How long to wait for missing writes before they count as lost. With 0s, each key is read
     /// once [default: 30s]
-    #[arg(long, value_name = "TIME", value_parser = parse_patience)]
+    #[arg(long, value_name = "TIME", value_parser = parse_time_or_zero)]
     pub settle: Option<Duration>,
     /// Output format
     #[arg(short, long, value_enum, default_value_t)]

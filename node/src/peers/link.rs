@@ -192,8 +192,8 @@ pub(super) async fn shake_hands(
     address: &str,
     class: Class,
 ) -> Result<(mpsc::Sender<PeerFrame>, Streaming<PeerFrame>, Handshake), String> {
-    let patience = if class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
-    let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, patience);
+    let keepalive_timeout = if class == Class::Foreground { KEEPALIVE_TIMEOUT } else { BACKGROUND_TIMEOUT };
+    let connector = Connector::default().with_keep_alive(KEEPALIVE_INTERVAL, keepalive_timeout);
     let dialled = peer::dial(&connector, address, identity.security.as_ref().map(Security::dialling)).await;
     let mut client = dialled.map_err(|error| format!("cannot connect: {}", root(&*error)))?;
     let (frames, outgoing) = mpsc::channel(FRAMES_QUEUED);

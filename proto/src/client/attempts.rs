@@ -24,7 +24,7 @@ pub struct Attempts {
     write: Write,
     began: Instant,
     deadline: Instant,
-    patience: Option<Duration>,
+    refusal_timeout: Option<Duration>,
     route: Route,
     /// The error that says most so far.
     clearest: Option<KvError>,
@@ -34,7 +34,14 @@ impl Attempts {
     /// The attempts of a read that may take `limit` and may go to `node_count` nodes.
     pub fn of_read(limit: Duration, node_count: usize) -> Self {
         let (began, route) = (Instant::now(), Route::new(0, node_count));
-        Self { write: Write::No, began, deadline: began + limit.min(LIMIT_MAX), patience: None, route, clearest: None }
+        Self {
+            write: Write::No,
+            began,
+            deadline: began + limit.min(LIMIT_MAX),
+            refusal_timeout: None,
+            route,
+            clearest: None,
+        }
     }
 
     /// The same for a write. `is_retry` says that it was sent before, with an unknown outcome.
@@ -47,8 +54,8 @@ impl Attempts {
     }
 
     /// After this time, only silent nodes get the rest of the limit.
-    pub(super) fn with_patience(self, patience: Option<Duration>) -> Self {
-        Self { patience, ..self }
+    pub(super) fn with_refusal_timeout(self, refusal_timeout: Option<Duration>) -> Self {
+        Self { refusal_timeout, ..self }
     }
 
     /// Notes that the request may now go to `node_count` nodes, of which the new ones come last.
@@ -88,7 +95,7 @@ impl Attempts {
         // If every node is too old for a read or lacks the call, waiting hardly helps.
         let is_hopeless = error.code == ErrorCode::TooOld
             || error.grpc == Code::Unimplemented
-            || (!error.is_silence() && self.patience.is_some_and(|time| self.began.elapsed() >= time));
+            || (!error.is_silence() && self.refusal_timeout.is_some_and(|time| self.began.elapsed() >= time));
         let error = match self.clearest.take() {
             Some(earlier) if clarity(&earlier) > clarity(&error) => {
                 KvError { maybe_applied: error.maybe_applied, ..earlier }

@@ -216,7 +216,7 @@ impl World {
         settings.tree_interval_ms = self.tuning.tree_interval_ms;
         settings.verify_interval_ms = 700;
         // A part has one record, so that copies of a few keys take several steps.
-        (settings.move_interval_ms, settings.joiner_patience_ms, settings.part_bytes) = (40, 400, 1);
+        (settings.move_interval_ms, settings.joiner_timeout_ms, settings.part_bytes) = (40, 400, 1);
         settings.unknown_writers_max = self.tuning.unknown_writers_max;
         settings.writers_max = WRITERS_MAX;
         settings.restored_from = self.machines[node].restored_from.iter().copied().map(incarnation).collect();

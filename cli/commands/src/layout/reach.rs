@@ -17,7 +17,7 @@ use crate::error::Failure;
 use crate::style::{self, one_line};
 
 /// How long a change of the layout waits for an address to work.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A node, and the members that it should be able to dial.
 pub type Question = (AdminEndpoint, Vec<Member>);
@@ -47,19 +47,19 @@ pub async fn of_newcomer(view: &View, (at, status): &Node, new: &Member) -> Opti
         members.push(new);
     }
     questions.push((at.clone(), members));
-    first_gap(&questions, PATIENCE).await
+    first_gap(&questions, TIMEOUT).await
 }
 
 /// The first gap from the other members that serve to `member`. A single member dials itself.
 pub async fn of_member(view: &View, member: &Member) -> Option<Gap> {
     let is_alone = view.layout.members.len() == 1;
     let others = view.serving().filter(|(_, status)| is_alone || status.incarnation != member.incarnation);
-    first_gap(&others.map(|(at, _)| (at.clone(), vec![member.clone()])).collect::<Vec<_>>(), PATIENCE).await
+    first_gap(&others.map(|(at, _)| (at.clone(), vec![member.clone()])).collect::<Vec<_>>(), TIMEOUT).await
 }
 
-/// Asks until all nodes reach their members, or `patience` is over.
-pub async fn first_gap(questions: &[Question], patience: Duration) -> Option<Gap> {
-    let deadline = Instant::now() + patience;
+/// Asks until all nodes reach their members, or `timeout` is over.
+pub async fn first_gap(questions: &[Question], timeout: Duration) -> Option<Gap> {
+    let deadline = Instant::now() + timeout;
     loop {
         let mut answers = questions.iter().cloned().map(ask).collect::<JoinSet<_>>().join_all().await;
         answers.sort_by(|(a, _), (b, _)| a.cmp(b));

@@ -201,13 +201,13 @@ async fn changed(wish: &mut watch::Receiver<Wish>) {
 /// Stops a process, gracefully if possible. Returns true if it had to be killed.
 async fn stop(mut process: NodeProcess, wish: &mut watch::Receiver<Wish>) -> bool {
     process.terminate();
-    let impatience = async {
+    let kill_requested = async {
         let _ = wish.wait_for(|wish| *wish == Wish::Kill).await;
     };
     tokio::select! {
         _ = process.ended() => return false,
         () = sleep(STOP_MAX) => {}
-        () = impatience => {}
+        () = kill_requested => {}
     }
     process.kill();
     process.ended().await;

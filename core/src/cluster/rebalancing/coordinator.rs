@@ -87,7 +87,7 @@ impl Rebalancing {
             away.map(|member| (member, before.get(&member).copied().unwrap_or(now))).collect();
         let Coordinator { away_since, reports, .. } = &mut self.coordinator;
         reports.retain(|member, _| !away_since.contains_key(member));
-        let is_long = |since: &Time| since.plus(shared.settings.joiner_patience_ms) <= now;
+        let is_long = |since: &Time| since.plus(shared.settings.joiner_timeout_ms) <= now;
         away_since.iter().filter(|(_, since)| is_long(since)).map(|(member, _)| *member).collect()
     }
 

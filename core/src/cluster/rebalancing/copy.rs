@@ -144,7 +144,7 @@ impl Rebalancing {
 
     /// Asks for the next parts, as far as the limit, the link and the disk allow. Repeats late questions.
     pub(crate) fn ask_for_copies(&mut self, shared: &mut Shared, admission: &DiskAdmission) {
-        let (now, least_ms, rate) = (shared.now(), patience_ms(shared), move_rate(shared));
+        let (now, least_ms, rate) = (shared.now(), timeout_ms(shared), move_rate(shared));
         let Copies { of, asked, postponed, flow, .. } = &mut self.copies;
         postponed.retain(|_, until| *until > now);
         let source_of = |partition: PartitionId| {
@@ -185,7 +185,7 @@ impl Rebalancing {
 
     /// The part of the question `op` must wait until a record has healed, here or at its source.
     pub(crate) fn postpone_copy(&mut self, shared: &mut Shared, admission: &DiskAdmission, op: u64) {
-        let until = shared.now().plus(patience_ms(shared));
+        let until = shared.now().plus(timeout_ms(shared));
         let Copies { asked, postponed, .. } = &mut self.copies;
         postponed
             .extend(asked.extract_if(.., |_, question| question.op == op).map(|(partition, _)| (partition, until)));
@@ -239,7 +239,7 @@ impl Rebalancing {
         replica.covered.import(replica.store, dedup_records)?;
         let (earliest_us, cost_us) =
             ((replica.shared.now().0 * 1_000).saturating_sub(CREDIT_US), bytes * 1_000_000 / move_rate(replica.shared));
-        let (now, least_ms) = (replica.shared.now(), patience_ms(replica.shared));
+        let (now, least_ms) = (replica.shared.now(), timeout_ms(replica.shared));
         let copies = &mut self.copies;
         if let Some(Question { sent_at: Some(sent_at), is_repeated: false, .. }) = copies.asked.remove(&partition) {
             copies.flow.on_answer(sent_at.until(now), bytes, least_ms);
@@ -279,7 +279,7 @@ impl Rebalancing {
 }
 
 /// How long a part may take on a fast link.
-fn patience_ms(shared: &Shared) -> u64 {
+fn timeout_ms(shared: &Shared) -> u64 {
     shared.settings.replica_timeout_ms.saturating_mul(4)
 }
 

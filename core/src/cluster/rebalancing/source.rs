@@ -39,7 +39,7 @@ pub(crate) fn on_copy_ask(
     } else {
         let part = read_states(store, positions(partition_range(partition, q)), &at, bytes_max)?;
         let Some((states, cursor)) = part else {
-            // Release 0.3.0 ignores this, and asks again when its patience ends.
+            // Release 0.3.0 ignores this, and asks again when its timeout ends.
             shared.outbox.send(Hold::Now, from, Message::FetchRefused { op, reason: Refusal::Damaged });
             return Ok(());
         };

@@ -248,18 +248,18 @@ fn a_stand_in_that_holds_nothing_does_not_outrun_an_owner_that_has_the_write() {
 #[test]
 fn a_stand_in_that_holds_nothing_counts_when_every_owner_left_is_late() {
     let (mut net, owners) = missed_by_one(0, 0);
-    let patience_ms = net.nodes[owners[2]].shared.settings.replica_timeout_ms;
-    net.pass(patience_ms + 20);
+    let late_after_ms = net.nodes[owners[2]].shared.settings.replica_timeout_ms;
+    net.pass(late_after_ms + 20);
     let Ok(Reply::Get { siblings, achieved, .. }) = &net.replies[&2] else { panic!("{:?}", net.replies.get(&2)) };
     assert_eq!((siblings.len(), achieved.primaries), (0, 1));
 }
 
 #[test]
 fn a_stand_in_that_holds_nothing_counts_at_once_where_there_is_no_time_to_wait() {
-    let patience_ms = five().nodes[0].shared.settings.replica_timeout_ms as u32;
-    let (net, _) = missed_by_one(0, patience_ms);
+    let late_after_ms = five().nodes[0].shared.settings.replica_timeout_ms as u32;
+    let (net, _) = missed_by_one(0, late_after_ms);
     assert!(net.replies[&2].is_ok(), "{:?}", net.replies.get(&2));
-    let (mut net, _) = missed_by_one(0, patience_ms + 30);
+    let (mut net, _) = missed_by_one(0, late_after_ms + 30);
     assert!(!net.replies.contains_key(&2));
     net.pass(40);
     assert!(net.replies[&2].is_ok(), "{:?}", net.replies.get(&2));
@@ -269,8 +269,8 @@ fn a_stand_in_that_holds_nothing_counts_at_once_where_there_is_no_time_to_wait()
 /// still, such a timer would be set and fire again and again.
 #[test]
 fn an_answered_read_waits_for_late_owners_and_for_nothing_else() {
-    let patience_ms = five().nodes[0].shared.settings.replica_timeout_ms;
-    let (net, owners) = missed_by_one(1, patience_ms as u32 + 30);
+    let late_after_ms = five().nodes[0].shared.settings.replica_timeout_ms;
+    let (net, owners) = missed_by_one(1, late_after_ms as u32 + 30);
     assert!(net.replies[&2].is_ok());
-    assert_eq!(net.nodes[owners[2]].shared.timers.next(), Some(net.now.plus(patience_ms)));
+    assert_eq!(net.nodes[owners[2]].shared.timers.next(), Some(net.now.plus(late_after_ms)));
 }

@@ -90,7 +90,7 @@ fn a_node_joins_or_replaces_another_about_as_fast_as_its_link_allows() {
 }
 
 #[test]
-fn hints_go_home_although_each_takes_longer_than_the_first_patience_and_than_a_round_of_reaping() {
+fn hints_go_home_although_each_takes_longer_than_the_first_timeout_and_than_a_round_of_reaping() {
     let mut net = three();
     // Anti-entropy would carry the same values.
     net.nodes.iter_mut().for_each(|node| node.shared.settings.tree_interval_ms = 1_000_000);
@@ -107,7 +107,7 @@ fn hints_go_home_although_each_takes_longer_than_the_first_patience_and_than_a_r
 }
 
 #[test]
-fn replicas_agree_although_a_round_of_anti_entropy_takes_longer_than_the_first_patience() {
+fn replicas_agree_although_a_round_of_anti_entropy_takes_longer_than_the_first_timeout() {
     let limits = crate::base::config::Limits { hint_bytes_max: 1, ..Default::default() };
     let mut net = Net::new(3, ClusterConfig { partitions: 16, limits, ..ClusterConfig::default() });
     net.cut(2);

@@ -86,7 +86,7 @@ pub(super) struct Case {
     /// When it last asked, and how often it has repeated that.
     asked_at: Time,
     repeats: u32,
-    /// How often its patience was doubled from the start.
+    /// How often its timeout was doubled from the start.
     slowness: u32,
     /// The readers that have not answered, each with the storage key from which it is asked.
     awaited: BTreeMap<Incarnation, Bytes>,
@@ -127,22 +127,22 @@ impl Case {
         case
     }
 
-    /// How often its patience is doubled by now.
+    /// How often its timeout is doubled by now.
     pub(super) fn doublings(&self) -> u32 {
         self.slowness + self.repeats
     }
 
-    fn patience_ms(&self, shared: &Shared) -> u64 {
+    fn timeout_ms(&self, shared: &Shared) -> u64 {
         (shared.settings.replica_timeout_ms + transit_ms(self.entry.bytes as usize)) << self.doublings()
     }
 
     fn is_late(&self, shared: &Shared) -> bool {
-        shared.now() >= self.asked_at.plus(self.patience_ms(shared))
+        shared.now() >= self.asked_at.plus(self.timeout_ms(shared))
     }
 
-    /// Whether all answers have come so soon that half the patience would do well.
+    /// Whether all answers have come so soon that half the timeout would do well.
     pub(super) fn is_early(&self, shared: &Shared) -> bool {
-        self.awaited.is_empty() && self.repeats == 0 && self.asked_at.until(shared.now()) < self.patience_ms(shared) / 4
+        self.awaited.is_empty() && self.repeats == 0 && self.asked_at.until(shared.now()) < self.timeout_ms(shared) / 4
     }
 
     /// Asks again if the answers are late, and returns whether it did.

@@ -90,7 +90,7 @@ impl Hints {
     ) -> Result<(), StoreError> {
         let is_late = |handoff: &Handoff| {
             let flow = self.targets.get(&handoff.target).map(|held| &held.flow);
-            flow.is_none_or(|flow| flow.is_late(handoff.sent_at, outbox.now, self.patience_ms))
+            flow.is_none_or(|flow| flow.is_late(handoff.sent_at, outbox.now, self.timeout_ms))
         };
         let late: Vec<u64> = self.in_flight.iter().filter(|(_, handoff)| is_late(handoff)).map(|(op, _)| *op).collect();
         for op in late {
@@ -153,7 +153,7 @@ impl Hints {
     pub(super) fn complete(&mut self, op: u64, now: Time) -> Option<Handoff> {
         let handoff = self.end(op)?;
         if let Some(held) = self.targets.get_mut(&handoff.target).filter(|_| !handoff.is_repeated) {
-            held.flow.on_answer(handoff.sent_at.until(now), handoff.bytes, self.patience_ms);
+            held.flow.on_answer(handoff.sent_at.until(now), handoff.bytes, self.timeout_ms);
         }
         Some(handoff)
     }

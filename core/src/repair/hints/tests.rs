@@ -162,7 +162,7 @@ fn a_hint_is_in_flight_once_and_again_when_it_is_late_and_the_late_answer_counts
     holder.keep(A, 1, 1, 10).unwrap();
     let first = holder.drain();
     assert_eq!((first.len(), holder.drain().len()), (1, 0));
-    holder.outbox.now = Time(holder.hints.patience_ms);
+    holder.outbox.now = Time(holder.hints.timeout_ms);
     holder.hints.tick(&holder.store, &mut holder.outbox, (&holder.peers, &holder.ring, &holder.covered)).unwrap();
     let again = holder.sent();
     assert_eq!(again.len(), 1);

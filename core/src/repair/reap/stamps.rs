@@ -31,7 +31,7 @@ use crate::shared::outbox::Hold;
 const MARK: &[u8] = b"reap_mark";
 const FLOOR: &[u8] = b"restore_floor";
 /// How long a node that was refused waits for the question.
-const PATIENCE_MS: u64 = 50;
+const QUESTION_TIMEOUT_MS: u64 = 50;
 /// How long it waits before it asks again for an answer that it has refused.
 const AGAIN_MS: u64 = 3;
 /// How many requests may wait to be repeated. Others are treated like lost ones.
@@ -251,7 +251,7 @@ impl Reaping {
 
     pub(super) fn on_old_mark(&mut self, shared: &Shared, from: Incarnation, op: u64, mark: Mark) {
         if mark > shared.outbox.mark {
-            let at = shared.now().plus(PATIENCE_MS);
+            let at = shared.now().plus(QUESTION_TIMEOUT_MS);
             let (awaited, _) = self.refusals.awaited.get_or_insert((mark, at));
             *awaited = mark.max(*awaited);
         }

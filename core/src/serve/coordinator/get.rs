@@ -119,9 +119,9 @@ impl FetchOp {
     }
 
     /// Counts the stand-ins that hold nothing, if no other answer is awaited or no time is left to
-    /// wait for one. `patience_ms`: how long an owner may take before it is late.
-    fn count_idle(&mut self, now: Time, patience_ms: u64) {
-        if self.waiting.is_patient() || now.plus(patience_ms) >= self.deadline {
+    /// wait for one. `late_after_ms`: how long an owner may take before it is late.
+    fn count_idle(&mut self, now: Time, late_after_ms: u64) {
+        if self.waiting.are_all_late() || now.plus(late_after_ms) >= self.deadline {
             self.idle.drain(..).for_each(|(node, owner)| self.quorum.add(node, Some(owner)));
         }
     }
@@ -367,10 +367,10 @@ impl Node {
     }
 
     fn advance_fetch(&mut self, store: &mut dyn Store, id: u64) -> Result<(), StoreError> {
-        let (now, patience_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms);
+        let (now, late_after_ms) = (self.shared.now(), self.shared.settings.replica_timeout_ms);
         let Some(op) = self.fetches.get_mut(&id) else { return Ok(()) };
         if matches!(op.phase, Phase::Asking) {
-            op.count_idle(now, patience_ms);
+            op.count_idle(now, late_after_ms);
             // A put mints on this node's record.
             let lacks_own = matches!(op.reader, Reader::Put(_)) && op.damage.owners.contains(&self.shared.me());
             if op.quorum.is_reached() && !lacks_own {
@@ -388,13 +388,13 @@ impl Node {
             }
         }
         let Some(op) = self.fetches.get(&id) else { return Ok(()) };
-        if matches!(op.phase, Phase::Answered) && op.waiting.is_patient() {
+        if matches!(op.phase, Phase::Answered) && op.waiting.are_all_late() {
             return self.repair_shown(store, id);
         }
         let late_at = op.waiting.next_late(self.shared.settings.replica_timeout_ms);
         let mut at = late_at.into_iter().chain(op.hedge_at()).chain(op.damage_due()).fold(op.deadline, Time::min);
         if matches!(op.phase, Phase::Asking) && !op.idle.is_empty() {
-            at = at.min(Time(op.deadline.0.saturating_sub(patience_ms)));
+            at = at.min(Time(op.deadline.0.saturating_sub(late_after_ms)));
         }
         self.shared.timers.set(Owner::Fetch.op(id), at);
         Ok(())

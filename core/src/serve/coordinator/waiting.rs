@@ -71,20 +71,20 @@ impl Waiting {
     }
 
     /// Whether every node that has not answered is late, so that nothing needs to wait for it.
-    pub(crate) fn is_patient(&self) -> bool {
+    pub(crate) fn are_all_late(&self) -> bool {
         self.0.values().all(|asked| asked.is_late)
     }
 
-    /// The nodes that were asked `patience_ms` ago or earlier and are not marked late yet, each
+    /// The nodes that were asked `late_after_ms` ago or earlier and are not marked late yet, each
     /// with the time when it was asked.
-    pub(crate) fn late(&self, now: Time, patience_ms: u64) -> Vec<(Incarnation, Time)> {
-        let is_late = |asked: &Asked| !asked.is_late && asked.since.plus(patience_ms) <= now;
+    pub(crate) fn late(&self, now: Time, late_after_ms: u64) -> Vec<(Incarnation, Time)> {
+        let is_late = |asked: &Asked| !asked.is_late && asked.since.plus(late_after_ms) <= now;
         self.0.iter().filter(|(_, asked)| is_late(asked)).map(|(node, asked)| (*node, asked.since)).collect()
     }
 
     /// When the next node becomes late.
-    pub(crate) fn next_late(&self, patience_ms: u64) -> Option<Time> {
-        self.0.values().filter(|asked| !asked.is_late).map(|asked| asked.since.plus(patience_ms)).min()
+    pub(crate) fn next_late(&self, late_after_ms: u64) -> Option<Time> {
+        self.0.values().filter(|asked| !asked.is_late).map(|asked| asked.since.plus(late_after_ms)).min()
     }
 }
 
@@ -102,9 +102,9 @@ mod tests {
         waiting.ask(B, Time(20), Some(Incarnation(9)));
         assert_eq!((waiting.next_late(5), waiting.late(Time(15), 5)), (Some(Time(15)), vec![(A, Time(10))]));
         assert_eq!((waiting.replace(A, false), waiting.replace(A, false)), (Some(A), None));
-        assert_eq!((waiting.next_late(5), waiting.is_patient()), (Some(Time(25)), false));
+        assert_eq!((waiting.next_late(5), waiting.are_all_late()), (Some(Time(25)), false));
         assert_eq!(waiting.replace(B, true), Some(Incarnation(9)));
-        assert!(waiting.is_patient() && !waiting.is_empty() && waiting.waits_for(A));
+        assert!(waiting.are_all_late() && !waiting.is_empty() && waiting.waits_for(A));
         assert!(waiting.remove(A).is_some() && waiting.is_empty());
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn facts(experiment: &Experiment, pooled: &[Pooled<'_>], about: &Abou
         ("copies that a read waits for (R)", each(&read_quorum)),
         ("copies that a write waits for (W)", each(&|spec| schedule::quorums(spec).w.to_string())),
         ("reads", each(&|spec| reads(spec.request.read_mode).to_owned())),
-        ("clients wait", each(&patience)),
+        ("clients wait", each(&client_timeouts)),
         ("load", each(&load)),
         ("keys", each(&|spec| spec.workload.keys.to_string())),
     ];
@@ -91,7 +91,7 @@ fn reads(mode: Reads) -> &'static str {
     }
 }
 
-fn patience(spec: &Spec) -> String {
+fn client_timeouts(spec: &Spec) -> String {
     let retry = spec.request.retry.filter(|retry| !retry.is_zero());
     let retry =
         retry.map_or_else(|| "do not try again".to_owned(), |retry| format!("try again for {} s", retry.as_secs_f64()));

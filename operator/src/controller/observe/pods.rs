@@ -1,6 +1,6 @@
 //! Picks out what plans need to know about a pod.
 //! Invariant: every pod waits for a machine and for readiness while it starts. That counts as a
-//! problem only after [`PATIENCE_S`].
+//! problem only after [`GRACE_PERIOD_S`].
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 /// The name of the container of driftkv.
 const NODE: &str = "node";
 /// How many seconds a pod may wait for a machine, or for readiness, before a person should look.
-const PATIENCE_S: i64 = 30;
+const GRACE_PERIOD_S: i64 = 30;
 
 /// A pod of the StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,7 +115,7 @@ fn is_old(condition: &PodCondition, now: Timestamp) -> bool {
 }
 
 fn is_long_ago(time: Timestamp, now: Timestamp) -> bool {
-    now.as_second().saturating_sub(time.as_second()) >= PATIENCE_S
+    now.as_second().saturating_sub(time.as_second()) >= GRACE_PERIOD_S
 }
 
 fn stuck(pod: &Pod, now: Timestamp) -> Option<String> {

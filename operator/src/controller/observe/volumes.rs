@@ -27,7 +27,7 @@ use crate::spec::StorageSpec;
 
 /// How many seconds a claim may report an error or wait for its machine while it grows. A kubelet
 /// finishes the growth of a mounted volume within about a minute.
-const PATIENCE_S: i64 = 120;
+const GRACE_PERIOD_S: i64 = 120;
 
 /// The finalizers that Kubernetes and TopoLVM put on every claim, and remove after its deletion.
 const ROUTINE_FINALIZERS: [&str; 3] = ["kubernetes.io/pvc-protection", "topolvm.io/pvc", "topolvm.cybozu.com/pvc"];
@@ -233,7 +233,7 @@ pub(super) fn resize_problem(claim: &PersistentVolumeClaim, now: Timestamp) -> O
     let age_s = now.as_second().saturating_sub(lasting.last_transition_time.as_ref()?.0.as_second());
     let resize_problem = error
         .map_or(ResizeProblem::NeedsRestart, |error| ResizeProblem::Failed(error.message.clone().unwrap_or_default()));
-    (age_s >= PATIENCE_S).then_some(resize_problem)
+    (age_s >= GRACE_PERIOD_S).then_some(resize_problem)
 }
 
 /// Whether the pod has waited for a machine for too long, which a claim may be the cause of.

@@ -119,13 +119,13 @@ fn diagnose<'a>(inputs: &Inputs<'a>) -> impl Iterator<Item = (u32, Finding<'a>)>
 
 /// Whether a pod has not existed for longer than its creation takes.
 fn lacks_pods(inputs: &Inputs<'_>) -> bool {
-    const PATIENCE_S: i64 = 60;
+    const GRACE_PERIOD_S: i64 = 60;
     let pods = &inputs.observed.pods;
     let is_missing = (0..inputs.replicas()).any(|ordinal| !pods.contains_key(&ordinal) && !inputs.is_outsider(ordinal));
     let conditions = inputs.cluster.status.iter().flat_map(|status| &status.conditions);
     let was_not_ready = conditions.into_iter().any(|condition| {
         let age_s = inputs.now.as_second().saturating_sub(condition.last_transition_time.0.as_second());
-        condition.type_ == "Ready" && condition.status == "False" && age_s >= PATIENCE_S
+        condition.type_ == "Ready" && condition.status == "False" && age_s >= GRACE_PERIOD_S
     });
     is_missing && was_not_ready
 }

@@ -10,7 +10,7 @@ use super::{Inputs, lost};
 use crate::controller::reason::Reason;
 
 /// A member that blocks for less than this is probably just restarting.
-const PATIENCE_MS: u64 = 30_000;
+const GRACE_PERIOD_MS: u64 = 30_000;
 
 pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
     let serving = || inputs.observed.nodes.values().filter(|node| node.state() == NodeState::Serving);
@@ -22,7 +22,7 @@ pub(super) fn verdict(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
         format!("to {}", least.saturating_mul(10) - 1)
     };
     let waiting = format!("{least} {most} copies of deleted or expired keys wait to be removed.");
-    let blockers = reported().flat_map(|node| &node.blocked_by).filter(|blocker| blocker.for_ms >= PATIENCE_MS);
+    let blockers = reported().flat_map(|node| &node.blocked_by).filter(|blocker| blocker.for_ms >= GRACE_PERIOD_MS);
     let blockers: BTreeMap<&str, &str> =
         blockers.map(|blocker| (blocker.name.as_str(), blocker.reason.as_str())).collect();
     let reason = if blockers.is_empty() { Reason::KeysWaiting } else { Reason::MemberBlocks };

@@ -116,9 +116,9 @@ impl Node {
         }
         self.answer_if_synced(id);
         let Some(op) = self.fetches.get(&id) else { return };
-        if op.waiting.is_patient() && op.is_agreed() {
+        if op.waiting.are_all_late() && op.is_agreed() {
             self.end_fetch(id);
-        } else if op.waiting.is_patient() {
+        } else if op.waiting.are_all_late() {
             // The repair needs the store, so the next tick does it.
             self.shared.timers.set(Owner::Fetch.op(id), self.shared.now());
         }

@@ -61,7 +61,7 @@ impl PutOp {
     /// Whether nothing more can come of this put. After the reply it no longer waits for late
     /// replicas, because others have taken their places.
     fn is_over(&self) -> bool {
-        if self.has_replied { self.waiting.is_patient() } else { self.waiting.is_empty() && !self.is_local_pending }
+        if self.has_replied { self.waiting.are_all_late() } else { self.waiting.is_empty() && !self.is_local_pending }
     }
 }
 

@@ -16,7 +16,7 @@ const EXPIRED_MAX: usize = 256;
 type Pair = (PartitionId, Incarnation);
 
 #[derive(Debug, Default)]
-pub(super) struct Patience {
+pub(super) struct Timeouts {
     /// The time for a round on a fast link.
     least_ms: u64,
     /// The pairs that need more.
@@ -24,15 +24,15 @@ pub(super) struct Patience {
     expired: BTreeMap<u64, Exchange>,
 }
 
-impl Patience {
-    pub(super) fn new(least_ms: u64) -> Patience {
-        Patience { least_ms, ..Patience::default() }
+impl Timeouts {
+    pub(super) fn new(least_ms: u64) -> Timeouts {
+        Timeouts { least_ms, ..Timeouts::default() }
     }
 
     /// Whether an open round has time left. If not, it is remembered as expired.
     pub(super) fn waits_for(&mut self, round: u64, exchange: Exchange, now: Time) -> bool {
-        let patience_ms = self.slow.get(&(exchange.partition, exchange.peer)).copied().unwrap_or(self.least_ms);
-        let has_time = exchange.since.until(now) < patience_ms;
+        let timeout_ms = self.slow.get(&(exchange.partition, exchange.peer)).copied().unwrap_or(self.least_ms);
+        let has_time = exchange.since.until(now) < timeout_ms;
         if !has_time {
             self.expired.insert(round, exchange);
         }
