@@ -256,7 +256,7 @@ impl Site {
     }
 
     /// `None`: the handshake has failed.
-    async fn door(&self, wire: Wire, version: Version) -> Option<Http> {
+    async fn connect_http(&self, wire: Wire, version: Version) -> Option<Http> {
         let address = self.cluster.nodes[0].client;
         let Some(tls) = self.tls(wire) else { return Some(Http::open(address, version).await) };
         Some(Http::over(tls.connect(&address.to_string()).await.ok()?, version).await)
@@ -267,7 +267,7 @@ impl Site {
         let bearer = self.token(caller.1).map(|token| format!("Bearer {token}"));
         let headers: Vec<_> = bearer.iter().map(|bearer| ("authorization", bearer.as_str())).collect();
         let (digests, counted) = (self.digests().await, self.refusals().await);
-        let Some(mut http) = self.door(caller.0, version).await else {
+        let Some(mut http) = self.connect_http(caller.0, version).await else {
             return assert_eq!(expected(self.mode, Port::Client, caller, Needs::Identity, true), Outcome::NoConnection);
         };
         let (mut served, mut refused) = (Vec::new(), 0.0);
@@ -285,7 +285,7 @@ impl Site {
             let answer = http.send(&route.line, &headers, route.body).await;
             // A refusal that leaves a body unread may end a connection of HTTP/1.
             if version == Version::HTTP_11 && !route.body.is_empty() {
-                http = self.door(caller.0, version).await.unwrap();
+                http = self.connect_http(caller.0, version).await.unwrap();
             }
             assert_eq!((answer.status, answer.header("retry-after")), (status, None), "{cell}");
             assert_eq!(answer.header("www-authenticate").is_some(), status == 401, "{cell}");
