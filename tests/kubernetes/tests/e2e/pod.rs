@@ -41,8 +41,8 @@ impl<'a> Terminal<'a> {
     }
 
     /// A pod without labels.
-    pub fn of_stranger(site: &'a Site) -> Terminal<'a> {
-        Terminal::open(site, "stranger", json!({}))
+    pub fn unlabelled(site: &'a Site) -> Terminal<'a> {
+        Terminal::open(site, "unlabelled", json!({}))
     }
 
     /// A pod that runs already, such as `deployment/shop`.

@@ -93,7 +93,7 @@ pub const SIDE_BY_SIDE: &[(&str, Scenario)] = &[
     ("deleted and applied again", life::delete_and_reapply),
     ("all pods killed at once", failures::all_killed),
     ("a killed pod", failures::killed_pod),
-    ("the NetworkPolicy keeps strangers from the admin port", consents::strangers),
+    ("the NetworkPolicy keeps other pods from the admin port", consents::network_policy),
     ("the notes of the chart, pasted into a shell", notes::pasted),
     ("helm test", chart::helm_test),
     ("two clusters in one namespace", life::two_clusters),

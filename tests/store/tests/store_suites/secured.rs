@@ -1,5 +1,6 @@
 //! Secured clusters as real processes: who may call what, changes under load, and folders that go wrong.
 
+mod abuse;
 pub mod calls;
 mod changes;
 mod flood;
@@ -7,7 +8,6 @@ mod folders;
 mod matrix;
 mod quotas;
 mod routes;
-mod strangers;
 
 use driftkv_harness::cluster::{NodeProcess, Shape, eventually};
 use driftkv_operator::spec::{SecurityMode, SecuritySpec, UserSpec};

@@ -135,16 +135,18 @@ pub fn refusals(operator: &Operator) {
 
 /// Any pod may use the client port. A pod without the labels of the laboratory does not reach the
 /// admin port, even with the token.
-pub fn strangers(_: &Operator) {
-    let site = Site::new("strangers");
+pub fn network_policy(_: &Operator) {
+    let site = Site::new("network-policy");
     site.apply(&image(), "allowFaults: true");
     site.ready(PATIENCE);
-    let (stranger, laboratory) = (Terminal::of_stranger(&site), Terminal::of_laboratory(&site));
-    for (code, said) in [stranger.driftkv("put k v", ""), laboratory.driftkv("chaos status", "")] {
+    let (unlabelled, laboratory) = (Terminal::unlabelled(&site), Terminal::of_laboratory(&site));
+    for (code, said) in [unlabelled.driftkv("put k v", ""), laboratory.driftkv("chaos status", "")] {
         assert_eq!(code, 0, "{said:?}");
     }
-    match stranger.driftkv("chaos status", "") {
-        (0, _) => report::skip("a stranger reached the admin port, so this Kubernetes enforces no NetworkPolicy"),
+    match unlabelled.driftkv("chaos status", "") {
+        (0, _) => {
+            report::skip("an unlabelled pod reached the admin port, so this Kubernetes enforces no NetworkPolicy")
+        }
         (code, said) => assert!(code == 4 && said.error.contains("3 of 3 nodes did not answer"), "{code} {said:?}"),
     }
     site.end();

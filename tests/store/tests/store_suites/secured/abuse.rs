@@ -1,4 +1,4 @@
-//! What strangers and curious users can still try.
+//! What unauthenticated callers and curious users can still try.
 
 use driftkv_client::v1::{ErrorCode, ListRequest};
 use driftkv_client::{GetOptions, MapUpdate, PutOptions};
@@ -60,15 +60,15 @@ async fn connections_without_an_accepted_call_give_way_to_each_other_and_not_to_
     let cluster = Cluster::start(keyring.secure(one_node())).await;
     let address = cluster.nodes[0].client;
     let session = keyring.connector("shop").session(&address.to_string(), 1).await.unwrap();
-    let mut strangers = Vec::new();
+    let mut anonymous = Vec::new();
     for _ in 0..1_100 {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(GREETING).await.unwrap();
         // The server has it when its settings come.
         stream.read_exact(&mut [0; 9]).await.unwrap();
-        strangers.push(stream);
+        anonymous.push(stream);
     }
-    for oldest in &mut strangers[..76] {
+    for oldest in &mut anonymous[..76] {
         assert!(is_closed_soon(oldest).await);
     }
     session.get("carts", "k", GetOptions::default()).await.unwrap();
