@@ -12,12 +12,12 @@ use tempfile::TempDir;
 
 use super::{Cluster, NodeProcess, Shape, eventually};
 
-/// Keys and the folders that follow from them. Dropping it deletes those.
+/// Credentials and the folders that follow from them. Dropping it deletes those.
 pub struct Keyring {
     /// What the next step aims at.
     pub spec: SecuritySpec,
-    /// The last step.
-    pub keys: ClusterCredentials,
+    /// The credentials after the last step.
+    pub current: ClusterCredentials,
     /// The token of the administrator.
     pub admin_token: String,
     home: TempDir,
@@ -31,8 +31,8 @@ impl Keyring {
 
     /// The credentials of a cluster that was new at this time, in seconds since 1970.
     pub fn made_at(spec: SecuritySpec, time: u64) -> Keyring {
-        let keys = ClusterCredentials::next(None, &spec, &[], time, &[]).expect("keys");
-        let keyring = Keyring { spec, keys, admin_token: secret(), home: TempDir::new().expect("a directory") };
+        let current = ClusterCredentials::next(None, &spec, &[], time, &[]).expect("credentials");
+        let keyring = Keyring { spec, current, admin_token: secret(), home: TempDir::new().expect("a directory") };
         keyring.hand_to_users();
         keyring
     }
@@ -72,12 +72,12 @@ impl Keyring {
 
     /// Writes the folder of one node.
     pub fn hand_to(&self, node: &str) {
-        write(&self.folder(node), &self.keys.node_files());
+        write(&self.folder(node), &self.current.node_files());
     }
 
     fn hand_to_users(&self) {
-        write(&self.folder("admin"), &Files::from([(CA, self.keys.ca_pem()), (TOKEN, self.admin_token.clone())]));
-        for (name, files) in self.keys.user_files("localhost", 7400) {
+        write(&self.folder("admin"), &Files::from([(CA, self.current.ca_pem()), (TOKEN, self.admin_token.clone())]));
+        for (name, files) in self.current.user_files("localhost", 7400) {
             write(&self.folder(&name), &files);
         }
     }
@@ -90,8 +90,9 @@ impl Keyring {
             let (name, has_folder) = (node.name.clone(), security.is_some());
             reports.push(Report { name, has_folder, uses: Uses::Folder(security.unwrap_or_default().folder_hash) });
         }
-        let next = ClusterCredentials::next(Some(&self.keys), &self.spec, &[], now(), &reports).expect("keys");
-        let has_changed = std::mem::replace(&mut self.keys, next) != self.keys;
+        let next =
+            ClusterCredentials::next(Some(&self.current), &self.spec, &[], now(), &reports).expect("credentials");
+        let has_changed = std::mem::replace(&mut self.current, next) != self.current;
         self.hand_to_users();
         has_changed
     }
@@ -111,7 +112,7 @@ impl Keyring {
 
     /// Waits until `node` uses the newest folder.
     pub async fn confirmed_by(&self, node: &NodeProcess) {
-        let hash = self.keys.folder_hash();
+        let hash = self.current.folder_hash();
         let confirms = async || node.status().await?.security.filter(|security| security.folder_hash == hash);
         eventually(&format!("{} confirms its folder", node.name), confirms).await;
     }

@@ -114,10 +114,10 @@ impl Stage {
 
     pub async fn rotate(&mut self) {
         let keyring = self.keyring.as_mut().expect("a closed cluster");
-        let (old_ca, old_token) = (keyring.keys.ca_pem(), keyring.token(USER));
+        let (old_ca, old_token) = (keyring.current.ca_pem(), keyring.token(USER));
         (keyring.spec.ca_generation, keyring.spec.users[0].tokens) = (2, vec![2]);
         keyring.settle(&self.cluster).await;
-        assert!(!keyring.keys.ca_pem().contains(&old_ca) && keyring.token(USER) != old_token);
+        assert!(!keyring.current.ca_pem().contains(&old_ca) && keyring.token(USER) != old_token);
         self.hand_out_credentials();
         self.cluster.nodes.iter_mut().for_each(|node| node.kill());
         self.restart().await;
@@ -132,7 +132,7 @@ impl Stage {
         let (Some(keyring), Some(folder)) = (&self.keyring, self.credentials()) else { return };
         let address = self.cluster.nodes[0].client;
         let (host, port) = (address.ip().to_string(), address.port().to_string());
-        let files = [(CA, keyring.keys.ca_pem()), (TOKEN, keyring.token(USER)), (HOST, host), (PORT, port)];
+        let files = [(CA, keyring.current.ca_pem()), (TOKEN, keyring.token(USER)), (HOST, host), (PORT, port)];
         keyring::write(&folder, &Files::from(files));
     }
 }

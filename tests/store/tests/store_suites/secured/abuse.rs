@@ -79,9 +79,9 @@ async fn connections_without_an_accepted_call_give_way_to_each_other_and_not_to_
 async fn a_stolen_key_loses_its_connection_when_the_ca_is_replaced() {
     let mut keyring = Keyring::new(spec(Required));
     let cluster = Cluster::start(keyring.secure(one_node())).await;
-    let stolen = keyring.keys.node_files();
+    let stolen = keyring.current.node_files();
     let identity = tls::identity(stolen.get(CERTIFICATE).unwrap(), stolen.get(KEY).unwrap()).unwrap();
-    let thief = Tls::new(tls::roots(&keyring.keys.ca_pem()).unwrap(), Some(identity)).unwrap();
+    let thief = Tls::new(tls::roots(&keyring.current.ca_pem()).unwrap(), Some(identity)).unwrap();
     let channel = calls::channel(cluster.nodes[0].peer, Some(thief));
     let rows = calls::rows(Default::default(), String::new());
     let call = rows.iter().find(|row| row.path.ends_with("/Foreground")).unwrap();

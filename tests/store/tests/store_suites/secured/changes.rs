@@ -69,12 +69,12 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
         let session = keyring.connector("shop").session(&node.client.to_string(), 8).await.unwrap();
         load.spawn(keep_writing(session, node.name.clone(), cluster.newest(), Arc::clone(&stop)));
     }
-    let (first_ca, token) = (keyring.keys.ca_pem(), keyring.folder("shop").join("token"));
+    let (first_ca, token) = (keyring.current.ca_pem(), keyring.folder("shop").join("token"));
     load.spawn(keep_connecting(cluster.nodes[0].client, first_ca.clone(), token, Arc::clone(&stop)));
 
     keyring.settle(&cluster).await;
     let renewed = reported(&cluster.nodes[0], "it answers", |_| true).await.certificate_ends_ms / 1_000;
-    assert!(renewed > now() + 364 * DAY && renewed == keyring.keys.certificate_ends_at());
+    assert!(renewed > now() + 364 * DAY && renewed == keyring.current.certificate_ends_at());
 
     keyring.spec.mode = Required;
     keyring.settle(&cluster).await;
@@ -83,7 +83,7 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
 
     keyring.spec.ca_generation = 2;
     keyring.settle(&cluster).await;
-    assert!(!keyring.keys.ca_pem().contains(&first_ca));
+    assert!(!keyring.current.ca_pem().contains(&first_ca));
 
     keyring.spec.users[0].tokens = vec![1, 2];
     keyring.settle(&cluster).await;
@@ -107,7 +107,7 @@ async fn no_request_fails_while_everything_changes(shape: Shape) {
 async fn a_revoked_token_ends_sessions_and_a_lost_right_does_not() {
     let mut keyring = Keyring::new(spec(Required));
     let cluster = Cluster::start(keyring.secure(one_node())).await;
-    let fixed = Credentials::new(&keyring.keys.ca_pem(), Some(&keyring.token("shop"))).unwrap();
+    let fixed = Credentials::new(&keyring.current.ca_pem(), Some(&keyring.token("shop"))).unwrap();
     let (connector, address) = (Connector::default().with_credentials(fixed), cluster.nodes[0].client.to_string());
     let (resting, busy) =
         (connector.session(&address, 1).await.unwrap(), connector.session(&address, 1).await.unwrap());
@@ -165,7 +165,7 @@ async fn an_unsecured_cluster_is_secured_node_by_node_and_opened_again_only_thro
 
     keyring.spec.mode = Disabled;
     keyring.settle(&cluster).await;
-    assert_eq!(keyring.keys.mode(), Disabled);
+    assert_eq!(keyring.current.mode(), Disabled);
     for index in 0..3 {
         cluster.nodes[index].stop();
         cluster.nodes[index].folder = None;

@@ -31,7 +31,7 @@ struct Caller {
 
 impl Caller {
     fn new(keyring: &Keyring, name: &str, node: &NodeProcess) -> Caller {
-        let tls = Tls::new(tls::roots(&keyring.keys.ca_pem()).unwrap(), None).unwrap();
+        let tls = Tls::new(tls::roots(&keyring.current.ca_pem()).unwrap(), None).unwrap();
         Caller { tls, token: format!("Bearer {}", keyring.token(name)), address: node.client }
     }
 

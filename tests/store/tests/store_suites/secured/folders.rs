@@ -29,9 +29,9 @@ async fn get(cluster: &Cluster, connector: Connector) -> Result<(), driftkv_clie
 
 #[tokio::test]
 async fn a_damaged_file_prevents_a_start_and_changes_nothing_later() {
-    let (keyring, foreign) = (Keyring::new(spec(Required)), Keyring::new(spec(Required)).keys.node_files());
+    let (keyring, foreign) = (Keyring::new(spec(Required)), Keyring::new(spec(Required)).current.node_files());
     let mut cluster = Cluster::start(keyring.secure(one_node())).await;
-    let (good, folder) = (keyring.keys.node_files(), keyring.folder("n0"));
+    let (good, folder) = (keyring.current.node_files(), keyring.folder("n0"));
     let half = |name: &str| good.get(name).map(|text| text[..text.len() / 2].to_owned()).unwrap();
     let damages = [
         (ACCESS, half(ACCESS), "access.yaml is damaged"),
@@ -43,7 +43,7 @@ async fn a_damaged_file_prevents_a_start_and_changes_nothing_later() {
     for (name, text, words) in &damages {
         write(&folder, &Files::from([(*name, text.clone())]));
         let status = reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await;
-        assert_eq!(status.folder_hash, keyring.keys.folder_hash());
+        assert_eq!(status.folder_hash, keyring.current.folder_hash());
         get(&cluster, keyring.connector("shop")).await.unwrap();
         keyring.hand_to("n0");
     }
@@ -71,13 +71,13 @@ async fn a_damaged_file_prevents_a_start_and_changes_nothing_later() {
 async fn a_certificate_from_the_future_waits_and_delays_no_revocation() {
     let mut keyring = Keyring::new(spec(Required));
     let cluster = Cluster::start(keyring.secure(one_node())).await;
-    let (shop, ends_at) = (keyring.connector("shop"), keyring.keys.certificate_ends_at());
+    let (shop, ends_at) = (keyring.connector("shop"), keyring.current.certificate_ends_at());
     keyring.spec.users.clear();
     keyring.step(&cluster).await;
-    keyring.keys = keyring.keys.clone().renewed(now() + 100 * DAY).unwrap();
+    keyring.current = keyring.current.clone().renewed(now() + 100 * DAY).unwrap();
     keyring.hand_to("n0");
     let status = reported(&cluster.nodes[0], "it complains", |status| status.problem.contains("not valid yet")).await;
-    assert!(status.certificate_ends_ms == ends_at * 1_000 && status.folder_hash != keyring.keys.folder_hash());
+    assert!(status.certificate_ends_ms == ends_at * 1_000 && status.folder_hash != keyring.current.folder_hash());
     assert_eq!(get(&cluster, shop).await.unwrap_err().code, ErrorCode::Unauthenticated);
     assert_eq!(Page::fetch(&cluster, 0).await.sum("driftkv_security_problem", &[]), 1.0);
     keyring.settle(&cluster).await;
@@ -99,8 +99,8 @@ async fn open_connections_outlast_the_certificate_and_a_node_starts_with_an_expi
     let is_ready = async || page::get(cluster.nodes[0].metrics, "/readyz").await.filter(|(code, _)| *code == 200);
     eventually("it is ready", is_ready).await;
     let end = Page::fetch(&cluster, 0).await.sum("driftkv_certificate_end_timestamp_seconds", &[]);
-    assert_eq!(end, keyring.keys.certificate_ends_at() as f64);
-    keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
+    assert_eq!(end, keyring.current.certificate_ends_at() as f64);
+    keyring.current = keyring.current.clone().renewed(now()).unwrap();
     keyring.hand_to("n0");
     keyring.confirmed_by(&cluster.nodes[0]).await;
     get(&cluster, keyring.connector("shop")).await.unwrap();
@@ -141,7 +141,7 @@ async fn the_external_certificate_is_shown_on_the_client_port_for_names_that_the
             !accepts(node.admin, &pem, "kv.example.com").await && !accepts(node.peer, &pem, "kv.example.com").await
         );
         for name in ["localhost", "127.0.0.1", tls::NODE_NAME] {
-            assert!(accepts(node.client, &keyring.keys.ca_pem(), name).await, "{name}");
+            assert!(accepts(node.client, &keyring.current.ca_pem(), name).await, "{name}");
         }
     }
     keyring.confirmed_by(node).await;
@@ -176,7 +176,7 @@ async fn a_damaged_file_of_admin_tokens_grants_nothing_and_the_last_good_token_s
     for (damaged, words) in [(&keyring.admin_token[..20], "cut short"), ("$DRIFTKV_ADMIN_TOKEN", "a template")] {
         fs::write(&accepted, damaged).unwrap();
         reported(&cluster.nodes[0], words, |status| status.problem.contains(words)).await;
-        write(&stranger, &Files::from([(CA, keyring.keys.ca_pem()), (TOKEN, damaged.to_owned())]));
+        write(&stranger, &Files::from([(CA, keyring.current.ca_pem()), (TOKEN, damaged.to_owned())]));
         assert_eq!(get(&cluster, keyring.connector("stranger")).await.unwrap_err().code, ErrorCode::Unauthenticated);
     }
     fs::remove_file(&accepted).unwrap();
@@ -218,7 +218,7 @@ async fn an_external_certificate_that_is_untimely_or_hidden_is_reported() {
 #[tokio::test]
 async fn a_ca_from_the_future_is_reported_with_advice_that_helps() {
     let mut keyring = Keyring::made_at(spec(Required), now() + 3 * DAY);
-    keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
+    keyring.current = keyring.current.clone().renewed(now()).unwrap();
     let cluster = Cluster::start(keyring.secure(one_node())).await;
     reported(&cluster.nodes[0], "the advice", |status| status.problem.contains("raise spec.security.caGeneration"))
         .await;

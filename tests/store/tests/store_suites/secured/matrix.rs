@@ -135,8 +135,8 @@ impl Site {
         ];
         let spec = SecuritySpec { mode: if mode == Disabled { Optional } else { mode }, users, ..Default::default() };
         let mut keyring = Keyring::made_at(spec, now() - 400 * DAY);
-        let expired = identity(&keyring.keys);
-        keyring.keys = keyring.keys.clone().renewed(now()).unwrap();
+        let expired = identity(&keyring.current);
+        keyring.current = keyring.current.clone().renewed(now()).unwrap();
         let shape = if mode == Disabled { keyring.guard_admin_port(one_node()) } else { keyring.secure(one_node()) };
         let cluster = Cluster::start(shape).await;
         if mode != Disabled {
@@ -148,7 +148,7 @@ impl Site {
 
     /// A certificate of the cluster's own CA, for another name than that of nodes.
     fn misnamed(&self) -> Arc<CertifiedKey> {
-        let ca = serde_json::from_str::<serde_json::Value>(&self.keyring.keys.to_text()).unwrap()["ca"].take();
+        let ca = serde_json::from_str::<serde_json::Value>(&self.keyring.current.to_text()).unwrap()["ca"].take();
         let mut issuer = CertificateParams::default();
         issuer.distinguished_name = DistinguishedName::new();
         issuer.distinguished_name.push(DnType::CommonName, ca["name"].as_str().unwrap());
@@ -166,12 +166,12 @@ impl Site {
         let shown = match wire {
             Wire::Clear => return None,
             Wire::Tls => None,
-            Wire::Member => Some(identity(&self.keyring.keys)),
-            Wire::Foreign => Some(identity(&Keyring::new(SecuritySpec::default()).keys)),
+            Wire::Member => Some(identity(&self.keyring.current)),
+            Wire::Foreign => Some(identity(&Keyring::new(SecuritySpec::default()).current)),
             Wire::Expired => Some(Arc::clone(&self.expired)),
             Wire::Misnamed => Some(self.misnamed()),
         };
-        Some(Tls::new(tls::roots(&self.keyring.keys.ca_pem()).unwrap(), shown).unwrap())
+        Some(Tls::new(tls::roots(&self.keyring.current.ca_pem()).unwrap(), shown).unwrap())
     }
 
     fn token(&self, token: Token) -> Option<String> {
