@@ -53,7 +53,7 @@ pub enum Event {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wish {
+enum DesiredState {
     Run,
     Stop,
     Kill,
@@ -63,7 +63,7 @@ enum Wish {
 #[derive(Debug)]
 pub struct Group {
     tasks: JoinSet<Option<String>>,
-    wishes: Vec<watch::Sender<Wish>>,
+    desired_states: Vec<watch::Sender<DesiredState>>,
     events: mpsc::Receiver<Event>,
     names: Vec<String>,
     pids: Vec<Option<u32>>,
@@ -72,14 +72,14 @@ pub struct Group {
 impl Group {
     /// Starts all nodes.
     pub fn start(plan: &Plan, program: &Path) -> Self {
-        let wishes: Vec<_> = plan.nodes.iter().map(|_| watch::Sender::new(Wish::Run)).collect();
+        let desired_states: Vec<_> = plan.nodes.iter().map(|_| watch::Sender::new(DesiredState::Run)).collect();
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let mut tasks = JoinSet::new();
-        for (node, wish) in plan.nodes.iter().zip(&wishes) {
-            tasks.spawn(keep(program.to_owned(), node.clone(), wish.subscribe(), sender.clone()));
+        for (node, desired) in plan.nodes.iter().zip(&desired_states) {
+            tasks.spawn(keep(program.to_owned(), node.clone(), desired.subscribe(), sender.clone()));
         }
         let names: Vec<String> = plan.nodes.iter().map(|node| node.name.clone()).collect();
-        Self { tasks, wishes, events, pids: vec![None; names.len()], names }
+        Self { tasks, desired_states, events, pids: vec![None; names.len()], names }
     }
 
     /// Waits for the next event.
@@ -118,12 +118,12 @@ impl Group {
 
     /// Has all nodes stop but the first `count`.
     pub fn truncate(&self, count: usize) {
-        self.wish_from(count, Wish::Stop);
+        self.set_desired_from(count, DesiredState::Stop);
     }
 
-    fn wish_from(&self, first: usize, wish: Wish) {
-        for sender in self.wishes.iter().skip(first) {
-            sender.send_replace(wish);
+    fn set_desired_from(&self, first: usize, desired: DesiredState) {
+        for sender in self.desired_states.iter().skip(first) {
+            sender.send_replace(desired);
         }
     }
 
@@ -141,7 +141,7 @@ impl Group {
                     Some(outcome) => killed.extend(outcome.ok().flatten()),
                     None => return killed,
                 },
-                () = signals.next() => self.wish_from(0, Wish::Kill),
+                () = signals.next() => self.set_desired_from(0, DesiredState::Kill),
             }
         }
     }
@@ -151,18 +151,18 @@ impl Group {
 async fn keep(
     program: std::path::PathBuf,
     node: NodePlan,
-    mut wish: watch::Receiver<Wish>,
+    mut desired: watch::Receiver<DesiredState>,
     events: mpsc::Sender<Event>,
 ) -> Option<String> {
     let mut wait = WAIT_MIN;
-    while *wish.borrow() == Wish::Run {
+    while *desired.borrow() == DesiredState::Run {
         let (started, mut is_final) = (Instant::now(), false);
         match NodeProcess::start(&program, &node) {
             Ok(mut process) => {
                 let _ = events.send(Event::Started { name: node.name.clone(), pid: process.pid() }).await;
                 let end = tokio::select! {
                     end = process.ended() => end,
-                    () = changed(&mut wish) => return stop(process, &mut wish).await.then_some(node.name),
+                    () = changed(&mut desired) => return stop(process, &mut desired).await.then_some(node.name),
                 };
                 wait = next_wait(wait, started.elapsed());
                 is_final = end.is_final;
@@ -177,7 +177,7 @@ async fn keep(
         tokio::select! {
             () = sleep(wait), if !is_final => {}
             () = ordered_anew(&node) => {}
-            () = changed(&mut wish) => {}
+            () = changed(&mut desired) => {}
         }
     }
     None
@@ -194,15 +194,15 @@ async fn ordered_anew(node: &NodePlan) {
 }
 
 /// Waits until the node should no longer run.
-async fn changed(wish: &mut watch::Receiver<Wish>) {
-    let _ = wish.wait_for(|wish| *wish != Wish::Run).await;
+async fn changed(desired: &mut watch::Receiver<DesiredState>) {
+    let _ = desired.wait_for(|desired| *desired != DesiredState::Run).await;
 }
 
 /// Stops a process, gracefully if possible. Returns true if it had to be killed.
-async fn stop(mut process: NodeProcess, wish: &mut watch::Receiver<Wish>) -> bool {
+async fn stop(mut process: NodeProcess, desired: &mut watch::Receiver<DesiredState>) -> bool {
     process.terminate();
     let kill_requested = async {
-        let _ = wish.wait_for(|wish| *wish == Wish::Kill).await;
+        let _ = desired.wait_for(|desired| *desired == DesiredState::Kill).await;
     };
     tokio::select! {
         _ = process.ended() => return false,
