@@ -15,7 +15,7 @@ use tonic::Code;
 
 use crate::escape::lines;
 use crate::program;
-pub use refusal::{Refusal, mend};
+pub use refusal::{Refusal, refusal_hint};
 
 /// The exit code of a failed command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,7 +165,7 @@ pub fn is_damage(error: &KvError) -> bool {
 
 fn hint_of(error: &KvError) -> String {
     if let Some(refusal) = Refusal::of(error) {
-        return mend(refusal);
+        return refusal_hint(refusal);
     }
     let status = || program::command("status");
     let hint = match error.code {

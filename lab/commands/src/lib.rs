@@ -38,7 +38,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use driftkv_admin as admin;
 use driftkv_commands::args::Output;
 use driftkv_commands::endpoints::Endpoints;
-use driftkv_commands::error::{Exit, Failure, Refusal, mend};
+use driftkv_commands::error::{Exit, Failure, Refusal, refusal_hint};
 use driftkv_commands::program;
 use driftkv_commands::signals::Signals;
 use driftkv_commands::style::{self, Paint};
@@ -175,7 +175,7 @@ fn verdict(results: &Results, injection: Injection) -> Result<(), Failure> {
     }
     match results.ok {
         0 if results.errors.contains_key("permission_denied") => {
-            Err(Failure::new(Exit::Refused, "no operation was permitted").hint(mend(Refusal::NoRight)))
+            Err(Failure::new(Exit::Refused, "no operation was permitted").hint(refusal_hint(Refusal::NoRight)))
         }
         0 => Err(Failure::unavailable("no operation succeeded")
             .hint(format!("`{}` shows which nodes answer.", program::command("status")))),

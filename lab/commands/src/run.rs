@@ -30,7 +30,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use driftkv_commands::error::{Exit, Failure, Refusal, mend};
+use driftkv_commands::error::{Exit, Failure, Refusal, refusal_hint};
 use driftkv_commands::input;
 use driftkv_commands::program;
 use driftkv_commands::signals::Signals;
@@ -259,7 +259,7 @@ fn failure(error: &PerformError, cell: &Cell) -> Failure {
         PerformError::Load(LoadError::Unreachable { last, .. }) => Refusal::of(last),
         _ => None,
     };
-    Failure::failed(format!("cell {}: {error}", cell.name)).hint(refusal.map(mend).unwrap_or_default())
+    Failure::failed(format!("cell {}: {error}", cell.name)).hint(refusal.map(refusal_hint).unwrap_or_default())
 }
 
 /// Asks the run to stop at the first signal, and returns at the second.

@@ -6,7 +6,7 @@ use driftkv_proto::error::from_status;
 use driftkv_proto::v1::ErrorCode;
 use tonic::{Code, Status};
 
-use super::{Exit, Failure, Refusal, exit_of, hint_of, mend};
+use super::{Exit, Failure, Refusal, exit_of, hint_of, refusal_hint};
 use crate::program;
 use crate::up::process::log_tail;
 
@@ -64,7 +64,7 @@ fn hint(error: &Error) -> String {
         Error::Address(error) => return hint_of(error),
         Error::Call { status, .. } if status.code() == Code::Unimplemented => "Upgrade it, and repeat this.",
         Error::Call { .. } => {
-            return Refusal::of_admin(error).map(mend).unwrap_or_default();
+            return Refusal::of_admin(error).map(refusal_hint).unwrap_or_default();
         }
         Error::NoAdminPort { .. } => {
             "--endpoint takes a client port, and --admin an admin port, which is usually the client port + 2."

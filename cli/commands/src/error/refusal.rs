@@ -5,7 +5,7 @@ pub use driftkv_admin::Refusal;
 use crate::program;
 
 /// What to do about `refusal`.
-pub fn mend(refusal: Refusal) -> String {
+pub fn refusal_hint(refusal: Refusal) -> String {
     if program::is_plugin() {
         let status = program::command("status");
         return format!("A change of the keys may not have reached all pods yet. `{status}` shows that.");
