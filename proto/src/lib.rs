@@ -4,7 +4,7 @@
 //! Generated types may gain fields and variants in any release, as is usual with protobuf. Build
 //! them with `..Default::default()`, and give each `match` on them a last arm.
 //!
-//! Of our crates, this one depends only on `typed`. Nodes, operator, laboratory and command line
+//! Of our crates, this one depends only on `driftkv-user-io`. Nodes, operator, laboratory and command line
 //! meet here.
 //! Not here: the protocols (`core`), and what a node does with a request or a fault (`node`).
 

@@ -110,7 +110,7 @@ pub async fn run(args: &UpArgs) -> Result<(), Failure> {
     if before.base_port == cluster.base_port {
         return outcome;
     }
-    let advice = "The directory keeps its old ports. Start it without --base-port, and mend this there first.\n\
+    let advice = "The directory keeps its old ports. Start it without --base-port, and fix this there first.\n\
                   If it is a copy, add --restore instead.";
     Err(failure.clone().and_hint(advice))
 }
