@@ -1,5 +1,5 @@
 //! `driftkv-node` is one node of a cluster.
-//! Exit codes: 0 means that it stopped in order, 1 that it failed, 2 that the configuration is
+//! Exit codes: 0 means that it stopped cleanly, 1 that it failed, 2 that the configuration is
 //! wrong, 3 that the disk was rolled back and must not serve, and 4 that the data cannot be converted.
 use std::io::Write;
 use std::os::unix::process::CommandExt;

@@ -166,7 +166,7 @@ fn report_skipped(Source { gaps, was_closed, .. }: &Source, damaged: &[u64], rep
     }
     if !was_closed && gaps.is_empty() {
         report(
-            "the node did not stop in order, so the newest writes may be missing if damage has erased them".to_owned(),
+            "the node did not stop cleanly, so the newest writes may be missing if damage has erased them".to_owned(),
         );
     }
     if !gaps.is_empty() {

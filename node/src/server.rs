@@ -59,7 +59,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// How long the streams may take to close after the engine has ended.
 const STREAMS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Why a node did not start or did not stop in order.
+/// Why a node did not start or did not stop cleanly.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// A port cannot be bound. Nothing was changed.
@@ -176,7 +176,7 @@ pub async fn serve(config: Config, stop: impl Future<Output = ()>) -> Result<(),
         let _ = tokio::time::timeout(traces::FLUSH_MAX, exporting).await;
     }
     match ended? {
-        End::Stopped => tracing::info!("stopped in order"),
+        End::Stopped => tracing::info!("stopped cleanly"),
         End::Halted(why) => return Err(ServeError::Halted(why)),
     }
     Ok(())

@@ -1,10 +1,10 @@
 //! Ends the nodes of a laboratory or a demo that was killed (by SIGKILL, or for lack of memory) and
 //! could not end them itself.
 //! The guard is another process of this program. It waits for the end of its standard input, which
-//! comes when the command ends in any way. A command that ends in order writes a byte first.
+//! comes when the command ends in any way. A command that ends cleanly writes a byte first.
 //! Invariant: the guard kills only processes whose `--data` is within the cluster's temporary
 //! directory, and deletes only that directory.
-//! Not here: the end in order (`lab::run::local`, `demo::stage`). Without /proc, on systems other
+//! Not here: the clean end (`lab::run::local`, `demo::stage`). Without /proc, on systems other
 //! than Linux, no process is killed.
 
 use std::fs;

@@ -3,7 +3,7 @@
 //! and its results.
 //! Order: plan, endpoints, experiment and directory are checked before the first request, so that a
 //! mistake leaves nothing behind.
-//! Ctrl-C ends the run in order and reports what was measured so far. Another Ctrl-C ends it at
+//! Ctrl-C ends the run cleanly and reports what was measured so far. Another Ctrl-C ends it at
 //! once.
 //!
 //! The other files:

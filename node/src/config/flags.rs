@@ -30,8 +30,8 @@ const AFTER: &str = "\
 A setting can be a flag, a variable of the environment, or a key in the --config file. The key is the flag without its \
 dashes. A flag wins over the variable, and the variable wins over the file.
 
-SIGTERM and SIGINT stop the node in order. It finishes the requests in flight and refuses new ones.
-Exit codes: 0 stopped in order, 1 failed, 2 wrong configuration, 3 the disk was rolled back and must not serve,
+SIGTERM and SIGINT stop the node cleanly. It finishes the requests in flight and refuses new ones.
+Exit codes: 0 stopped cleanly, 1 failed, 2 wrong configuration, 3 the disk was rolled back and must not serve,
 4 the data of an earlier release cannot be converted, as with too little disk or memory.
 
 Example: the first of three nodes on this machine, each with its own name and ports

@@ -25,7 +25,7 @@ pub struct Source {
     store: DiskStore,
     /// The files and ranges whose content is unknown. Because of them, a key may be older than it was, or deleted.
     pub gaps: Vec<(String, Range<u64>)>,
-    /// Whether its node stopped in order.
+    /// Whether its node stopped cleanly.
     pub was_closed: bool,
     _locks: Vec<File>,
 }

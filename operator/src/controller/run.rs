@@ -1,4 +1,4 @@
-//! Starts the watches that trigger passes, and ends them in order.
+//! Starts the watches that trigger passes, and ends them cleanly.
 //! The watches use plain list and watch requests, which every API server supports.
 //! Invariants: no pass begins after `stop` turned true, and the passes under way finish.
 

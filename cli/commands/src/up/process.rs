@@ -1,5 +1,5 @@
 //! One `driftkv-node` process: how it is found, started and ended.
-//! The process has a group of its own. So Ctrl-C reaches only us, and we stop the nodes in order.
+//! The process has a group of its own. So Ctrl-C reaches only us, and we stop the nodes cleanly.
 //! The process is killed when its handle is dropped.
 
 use std::ffi::OsString;

@@ -39,7 +39,7 @@ impl Side {
     }
 
     fn leave(&self, cluster: &mut Cluster) {
-        assert!(cluster.nodes[0].stop().success(), "the node stops in order");
+        assert!(cluster.nodes[0].stop().success(), "the node stops cleanly");
         fs::rename(&cluster.nodes[0].data, &self.data).expect("a directory");
     }
 

@@ -87,7 +87,7 @@ fn the_values_and_maps_of_a_cluster_with_a_leader_are_those_of_its_export() {
     salvage(&site, "--data n0 --to -").ended(1).reports(&["a node is using it"]);
     drop(nodes);
     salvage(&site, "--data n0 --to - --mode leaderless").ended(2).reports(&["the other mode"]);
-    salvage(&site, &format!("--data {leader} --to -")).ended(0).reports(&["did not stop in order"]);
+    salvage(&site, &format!("--data {leader} --to -")).ended(0).reports(&["did not stop cleanly"]);
     assert!(exported.contains(r#""count":7"#));
     for flags in ["", " --mode leader"] {
         assert!(sorted(salvage(&site, &format!("--data {leader} --to -{flags}"))) == exported, "{flags}");

@@ -52,10 +52,7 @@ fn the_same_directory_resumes_with_its_data_and_its_identity() {
     let (code, lines, directory) = up.stop();
     assert_eq!(code, 0, "{lines:?}");
     assert_eq!(lines.last().unwrap(), "all nodes stopped");
-    assert!(
-        !lines.iter().any(|line| line.contains("was killed")),
-        "one Ctrl-C must stop the nodes in order: {lines:?}"
-    );
+    assert!(!lines.iter().any(|line| line.contains("was killed")), "one Ctrl-C must stop the nodes cleanly: {lines:?}");
     fs::write(directory.path().join("more.yaml"), manifest(4, "  replicationFactor: 4\n")).unwrap();
     let changed = run(&["up", "-f", "more.yaml"], directory.path(), b"").ended(2);
     changed.reports(&["replicationFactor: the data has 3, now it would be 4", "Nothing was started"]);

@@ -45,7 +45,7 @@ pub async fn all(plane: &Plane) -> String {
     let fifth = stage.operator("operator-5");
     let ended = stage.end(fourth, &fifth).await;
     format!(
-        "operators that follow one another: killed {:.1} s, stood still {:.1} s, cut off {:.1} s (wanted {} s), stopped in order {:.1} s; none wrote out of its turn",
+        "operators that follow one another: killed {:.1} s, stood still {:.1} s, cut off {:.1} s (wanted {} s), stopped cleanly {:.1} s; none wrote out of its turn",
         killed.as_secs_f64(),
         stopped.as_secs_f64(),
         cut.as_secs_f64(),
@@ -199,7 +199,7 @@ impl Stage<'_> {
         taken.duration_since(at).expect("it takes its time")
     }
 
-    /// The old holder stops in order and gives the lease back, so nobody waits for its expiry.
+    /// The old holder stops cleanly and gives the lease back, so nobody waits for its expiry.
     async fn end(&self, mut old: Operator, next: &Operator) -> Duration {
         self.is_there(next).await;
         let at = SystemTime::now();

@@ -61,7 +61,7 @@ impl World {
     pub fn stop(&mut self, node: usize) {
         let durable = self.machines[node].stop();
         self.judge.synced(node, &durable);
-        self.trace.note(self.now, || format!("n{node} stops in order"));
+        self.trace.note(self.now, || format!("n{node} stops cleanly"));
         self.relink();
     }
 

@@ -149,7 +149,7 @@ async fn fill_and_free(other: &Path) {
     let context = client.get("b", "doomed", GetOptions::default()).await.unwrap().context;
     client.delete("b", "doomed", PutOptions { context, ..PutOptions::default() }).await.unwrap();
     assert!(client.get("b", "doomed", GetOptions::default()).await.unwrap().siblings.is_empty());
-    assert!(cluster.nodes[2].stop().success(), "a node with a full disk stops in order");
+    assert!(cluster.nodes[2].stop().success(), "a node with a full disk stops cleanly");
     cluster.nodes[2].start();
     cluster.all_serve().await;
 

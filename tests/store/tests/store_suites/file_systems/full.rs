@@ -80,7 +80,7 @@ async fn goes_on<T>(kind: Kind, take_space: impl FnOnce(&Volume) -> T) {
         deleted.extend(delete(&cluster, KEYS, first..first + 100).await);
         check(&cluster, KEYS, COUNT, &deleted).await;
         if first == 100 {
-            assert!(cluster.nodes[0].stop().success(), "a node with a full disk stops in order");
+            assert!(cluster.nodes[0].stop().success(), "a node with a full disk stops cleanly");
         }
         restart(&mut cluster).await;
     }
